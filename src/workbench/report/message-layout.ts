@@ -7,7 +7,7 @@
 import type { Message } from '../../common/message.ts';
 import type { Operation } from '../run/history.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
-import { evidenceOf, returnedValue } from './evidence.ts';
+import { detailsOf, returnedValue } from './problem-details.ts';
 import type { View } from './view.ts';
 
 /** More messages would take long to look at. The window of the diagram aims at fewer. */
@@ -40,7 +40,7 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
     const shown = inOrder.filter((delivery, i) => i < MAX_MESSAGES || telling.has(delivery));
     return { shown, marked: new Set(), telling, only: [] };
   }
-  const { operation, suspects } = evidenceOf(problem, operations);
+  const { operation, suspects } = detailsOf(problem, operations);
   const marked = messagesOf(operation, inOrder);
   const concerned = new Set([operation.node, ...[...suspects].map((add) => add.node)]);
   const isMany = inOrder.length > MAX_MESSAGES;
@@ -57,7 +57,7 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
 }
 
 /** The ids of the messages that show a mistake and are in the diagram. */
-export const shownEvidence = (view: View): ReadonlySet<number> =>
+export const shownMessages = (view: View): ReadonlySet<number> =>
   new Set([...chooseMessages(view).telling].map(({ id }) => id));
 
 /** The anchor of a message's arrow in the page. */

@@ -7,7 +7,7 @@ import type { AddOperation, Operation, ReadOperation } from '../run/history.ts';
 import { counted, cut, grouped, seconds } from '../run/words.ts';
 import type { Ranges } from '../../common/sim/ranges.ts';
 import { type Frame, TIME_AXIS_HEIGHT, timeAxis, timeFrame, xOf } from './axes.ts';
-import { type Evidence, evidenceOf, explain, greatest, lowest } from './evidence.ts';
+import { type ProblemDetails, detailsOf, inWords, greatest, lowest } from './problem-details.ts';
 import { sentence, signed } from './format.ts';
 import { box, element, escape, inline, label, type Picture, px, textWidth, tooltip } from './svg.ts';
 import type { View } from './view.ts';
@@ -19,10 +19,10 @@ const EXPLAINED = 3;
 const LISTED = 40;
 
 /** The picture of the first problem, if there is one. */
-export function firstEvidence(view: View): Picture | undefined {
+export function firstProblemPicture(view: View): Picture | undefined {
   const [problem] = view.problems;
   if (problem === undefined) return undefined;
-  return evidencePicture(evidenceOf(problem, view.operations));
+  return problemPicture(detailsOf(problem, view.operations));
 }
 
 /** All problems, the first at length. Empty if there are none. */
@@ -42,9 +42,9 @@ export function problemsHtml(view: View, picture: Picture | undefined): string {
         (text) =>
           `<article class="problem broken-rule"><h2 class="${look}">${escape(sentence(text))}</h2></article>`,
       ),
-    first === undefined ? '' : firstProblemHtml(evidenceOf(first, view.operations), picture),
+    first === undefined ? '' : firstProblemHtml(detailsOf(first, view.operations), picture),
     ...problems.slice(1, EXPLAINED).map((problem) => {
-      const { headline, sentences } = explain(evidenceOf(problem, view.operations));
+      const { headline, sentences } = inWords(detailsOf(problem, view.operations));
       return `<article class="next"><h3>${escape(headline)}</h3><p>${escape(sentences.join(' '))}</p></article>`;
     }),
     restHtml(rest, strict.problems.length - rest.length + 1),
@@ -58,9 +58,9 @@ function headingHtml({ results: { stats, verdicts } }: View): string {
   return `<p class="note">What “every read” found: ${counted(problems.length, 'problem')}</p>`;
 }
 
-function firstProblemHtml(evidence: Evidence, picture: Picture | undefined): string {
-  const { headline, sentences } = explain(evidence);
-  const { operation } = evidence;
+function firstProblemHtml(details: ProblemDetails, picture: Picture | undefined): string {
+  const { headline, sentences } = inWords(details);
+  const { operation } = details;
   const { node, process, invoked, completed } = operation;
   const places = [
     `process ${process} on ${node}, ${seconds(invoked.timeMs)} to ${seconds(completed.timeMs)}`,
@@ -71,12 +71,12 @@ function firstProblemHtml(evidence: Evidence, picture: Picture | undefined): str
 <h2 class="bad">${escape(headline)}</h2>
 <ul>${sentences.map((text) => `<li>${escape(text)}</li>`).join('')}</ul>
 ${picture === undefined ? '' : `<figure><div class="scroll">${inline(picture)}</div><figcaption>${escape(picture.note)}</figcaption></figure>`}
-${entriesHtml(evidence)}
+${entriesHtml(details)}
 <p class="where"><b>Where to look:</b> <a href="#messages">the messages around it</a>; ${places.map((place) => `<span>${escape(place)}</span>`).join('; ')}</p>
 </article>`;
 }
 
-function entriesHtml({ value, before, suspects, kind }: Evidence): string {
+function entriesHtml({ value, before, suspects, kind }: ProblemDetails): string {
   if (before.length === 0 || kind === 'unanswered') return '';
   const hidden = before.length - ENTRIES;
   const answer = kind === 'misses' ? before.findLast(({ total }) => total === value) : undefined;
@@ -109,9 +109,9 @@ const MAX_RECENT = 12;
  * Draws the first problem: the read beside the adds that explain it. The dashed line is where it was invoked; it must
  * include everything that was acknowledged left of this line.
  */
-function evidencePicture(evidence: Evidence): Picture {
-  const { operation, value, acknowledged, allowed, suspects } = evidence;
-  const chosen = tellingOf(evidence);
+function problemPicture(details: ProblemDetails): Picture {
+  const { operation, value, acknowledged, allowed, suspects } = details;
+  const chosen = tellingOf(details);
   const lanes = lanesOf(chosen);
   const fromMs = Math.min(...chosen.map(({ invoked }) => invoked.timeMs));
   const room = Math.max(0.2, (operation.completed.timeMs - fromMs) * 0.04);
@@ -139,18 +139,18 @@ function evidencePicture(evidence: Evidence): Picture {
       const top = topOf(other.process);
       if (other === operation) return offenderBar(frame, operation, top);
       return other.f === 'add'
-        ? addBar(frame, other, top, lookOf(other, evidence))
+        ? addBar(frame, other, top, lookOf(other, details))
         : readBar(frame, other, top);
     }),
     label(frame.right + 8, readTop + 11, answered, { class: 'bad' }),
     value === undefined
       ? ''
-      : label(frame.right + 8, readTop + 24, rightAnswer(allowed, evidence), { class: 'small muted' }),
+      : label(frame.right + 8, readTop + 24, rightAnswer(allowed, details), { class: 'small muted' }),
   ];
   return {
     name: 'evidence',
     title: `What went wrong first: ${operation.node}, ${answered}, at ${seconds(operation.invoked.timeMs)}`,
-    note: noteOf(evidence, chosen, suspects.size > 0),
+    note: noteOf(details, chosen, suspects.size > 0),
     width: EVIDENCE_WIDTH,
     height: frame.bottom + TIME_AXIS_HEIGHT,
     drawing: drawing.join(''),
@@ -161,7 +161,7 @@ function evidencePicture(evidence: Evidence): Picture {
  * Chooses the read, the operations that contradict it, and as many other adds as there is room for, the most recent
  * first.
  */
-function tellingOf({ operation, kind, suspects, earlier, before, around }: Evidence): Operation[] {
+function tellingOf({ operation, kind, suspects, earlier, before, around }: ProblemDetails): Operation[] {
   const candidates: Operation[] = [
     operation,
     ...(kind === 'goes back' && earlier !== undefined ? [earlier.read] : []),
@@ -198,7 +198,11 @@ function lanesOf(operations: readonly Operation[]): Map<number, string> {
   );
 }
 
-function noteOf({ kind, around }: Evidence, chosen: readonly Operation[], hasSuspects: boolean): string {
+function noteOf(
+  { kind, around }: ProblemDetails,
+  chosen: readonly Operation[],
+  hasSuspects: boolean,
+): string {
   const hidden = around.filter((add) => !chosen.includes(add)).length;
   const underWay = around.length > hidden ? 'Grey outlines: adds still under way, which may be in it' : '';
   const omitted = hidden > 0 ? `${counted(hidden, 'more add')} under way not shown` : '';
@@ -212,13 +216,13 @@ function noteOf({ kind, around }: Evidence, chosen: readonly Operation[], hasSus
     .join(' ');
 }
 
-function rightAnswer(allowed: Ranges, { kind, earlier }: Evidence): string {
+function rightAnswer(allowed: Ranges, { kind, earlier }: ProblemDetails): string {
   const low = kind === 'goes back' ? (earlier?.atLeast ?? 0) : lowest(allowed);
   const high = Math.max(low, greatest(allowed));
   return low === high ? `right: ${grouped(low)}` : `right: ${grouped(low)}–${grouped(high)}`;
 }
 
-function lookOf(add: AddOperation, { suspects, around }: Evidence): string {
+function lookOf(add: AddOperation, { suspects, around }: ProblemDetails): string {
   if (suspects.has(add)) return 'missing';
   return around.includes(add) ? 'stroke muted' : 'fill ok';
 }

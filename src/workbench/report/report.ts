@@ -8,7 +8,7 @@ import { commandLine, counted, cut, grouped } from '../run/words.ts';
 import { percent } from './format.ts';
 import { messagesPicture } from './messages.ts';
 import { latencyQuantilesPicture, latencyRawPicture, ratePicture } from './performance.ts';
-import { firstEvidence, problemsHtml } from './problems.ts';
+import { firstProblemPicture, problemsHtml } from './problems.ts';
 import template from './report.html';
 import { diagnosesHtml, figuresHtml, smallestHtml, verdictsHtml } from './summary.ts';
 import { escape, fillIn, inline, type Picture, standalone } from './svg.ts';
@@ -25,7 +25,7 @@ interface Report {
 
 export function report(input: ReportInput): Report {
   const view = viewOf(input);
-  const evidence = firstEvidence(view);
+  const evidence = firstProblemPicture(view);
   // Without operations, all plots would be empty.
   const plots =
     view.operations.length === 0

@@ -5,9 +5,9 @@ import { type Check, checks, type Cause, type FunctionStats, type Verdict } from
 import { counted, cut, duration, grouped, seconds } from '../run/words.ts';
 import type { Delivery } from '../../common/sim/network.ts';
 import { formatRanges } from '../../common/sim/ranges.ts';
-import { returnedValue } from './evidence.ts';
+import { returnedValue } from './problem-details.ts';
 import { eachOf, percent, sentence } from './format.ts';
-import { messageAnchor, shownEvidence } from './message-layout.ts';
+import { messageAnchor, shownMessages } from './message-layout.ts';
 import { escape } from './svg.ts';
 import type { View } from './view.ts';
 
@@ -240,7 +240,7 @@ const storyLine = (line: string): string =>
 export function diagnosesHtml(view: View): string {
   const { diagnoses } = view.results;
   if (diagnoses.length === 0) return '';
-  const drawn = shownEvidence(view);
+  const drawn = shownMessages(view);
   const articles = diagnoses.map((diagnosis) => diagnosisHtml(diagnosis, view.evidence, drawn));
   return `<section id="diagnoses"><h2>Why, and what to try</h2>
 ${articles.join('\n')}</section>`;

@@ -155,7 +155,7 @@ export interface SmallestRun {
   readonly command: string;
 }
 
-/** A mistake that was recognised in a run (diagnosis/), as results.json holds it for people. */
+/** A cause that was recognised in a run, as results.json holds it for people. */
 export interface Cause {
   /** The mistake, and its section in docs/diagnoses.md: `stale-read`. */
   readonly id: string;
@@ -190,7 +190,7 @@ export interface Verdict {
   readonly remarks: readonly string[];
 }
 
-interface Findings {
+interface Checked {
   /** Why the run was cut short, if it was. */
   readonly stopped: NodeFailure | Interrupted | undefined;
   readonly protocolProblems: readonly ProtocolProblem[];
@@ -203,13 +203,13 @@ interface Findings {
   readonly shortcomings: Readonly<Record<Check, readonly string[]>>;
 }
 
-const verdictsOn = (findings: Findings): Readonly<Record<Check, Verdict>> => ({
-  maelstrom: maelstroms(findings),
-  strict: strict(findings),
+const verdictsOn = (checked: Checked): Readonly<Record<Check, Verdict>> => ({
+  maelstrom: maelstroms(checked),
+  strict: strict(checked),
 });
 
 /** Maelstrom judges only runs that come to their end, and does not ask whether nodes keep to the protocol. */
-function maelstroms({ stopped, protocolProblems, finalReads, remarks, shortcomings }: Findings): Verdict {
+function maelstroms({ stopped, protocolProblems, finalReads, remarks, shortcomings }: Checked): Verdict {
   if (stopped !== undefined) {
     const valid = stopped instanceof NodeFailure ? 'crashed' : 'unknown';
     return { valid, problems: [stopped.message], remarks: [] };
@@ -225,7 +225,7 @@ function maelstroms({ stopped, protocolProblems, finalReads, remarks, shortcomin
   };
 }
 
-function strict({ stopped, protocolProblems, problems, remarks, shortcomings }: Findings): Verdict {
+function strict({ stopped, protocolProblems, problems, remarks, shortcomings }: Checked): Verdict {
   const found = [...protocolProblems.map(({ node, text }) => `${node} ${text}`), ...problems];
   if (stopped !== undefined) {
     const valid = stopped instanceof NodeFailure || found.length > 0 ? false : 'unknown';

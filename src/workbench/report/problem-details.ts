@@ -1,7 +1,7 @@
 /**
- * Collects the evidence for one problem, and explains it in plain words.
+ * Collects the details of one problem, and words it.
  *
- * A problem is a wrong read, or an operation that failed after healing. The evidence is the value that was due and
+ * A problem is a wrong read, or an operation that failed after healing. Its details are the value that was due and
  * the adds that would explain the difference. The reader need not know the node or the checker.
  */
 import type { Problem } from '../run/checker.ts';
@@ -18,7 +18,7 @@ interface Entry {
   readonly total: number;
 }
 
-export interface Evidence {
+export interface ProblemDetails {
   readonly operation: Operation;
   /** The value returned, if it is a read that succeeded. */
   readonly value: number | undefined;
@@ -37,7 +37,7 @@ export interface Evidence {
   readonly suspects: ReadonlySet<AddOperation>;
 }
 
-export function evidenceOf({ operation }: Problem, operations: readonly Operation[]): Evidence {
+export function detailsOf({ operation }: Problem, operations: readonly Operation[]): ProblemDetails {
   const { invoked, completed } = operation;
   const possible = operations
     .filter((other) => other.f === 'add')
@@ -75,7 +75,7 @@ function running(adds: readonly AddOperation[]): Entry[] {
     .map((add) => ({ add, total: (total += add.delta) }));
 }
 
-function kindOf({ value, allowed, earlier }: Omit<Evidence, 'kind' | 'suspects'>): Kind {
+function kindOf({ value, allowed, earlier }: Omit<ProblemDetails, 'kind' | 'suspects'>): Kind {
   if (value === undefined) return 'unanswered';
   if (value < lowest(allowed)) return 'misses';
   if (value > greatest(allowed)) return 'exceeds';
@@ -83,7 +83,13 @@ function kindOf({ value, allowed, earlier }: Omit<Evidence, 'kind' | 'suspects'>
   return (earlier?.atLeast ?? value) > value ? 'goes back' : 'no sum';
 }
 
-function suspectsOf({ value, kind, allowed, before, around }: Omit<Evidence, 'suspects'>): Set<AddOperation> {
+function suspectsOf({
+  value,
+  kind,
+  allowed,
+  before,
+  around,
+}: Omit<ProblemDetails, 'suspects'>): Set<AddOperation> {
   if (value === undefined) return new Set();
   if (kind === 'misses') return lastOfOneNode(before, lowest(allowed) - value);
   if (kind !== 'exceeds') return new Set();
@@ -141,18 +147,11 @@ function highestBefore(operations: readonly Operation[], index: number): Earlier
   return best;
 }
 
-interface Explanation {
-  /** The problem in one line. */
-  readonly headline: string;
-  /** How it is known, and what may have led to it. */
-  readonly sentences: readonly string[];
-}
-
-/** The problem in plain words. */
-export function explain(evidence: Evidence): Explanation {
-  const { operation, kind, acknowledged, earlier } = evidence;
+/** The problem in one line, then how it is known and what may have led to it. */
+export function inWords(details: ProblemDetails): { headline: string; sentences: readonly string[] } {
+  const { operation, kind, acknowledged, earlier } = details;
   const { node, process, invoked, completed, final } = operation;
-  const value = grouped(evidence.value ?? 0);
+  const value = grouped(details.value ?? 0);
   const purpose = final ? 'for the last time, after all faults had healed' : 'for the count';
   const tookMs = completed.timeMs - invoked.timeMs;
   const asked =
@@ -161,17 +160,17 @@ export function explain(evidence: Evidence): Explanation {
   switch (kind) {
     case 'misses':
       return {
-        headline: `${node} answered ${value}; ${due(evidence)}`,
-        sentences: [asked, certain(evidence), ...outdated(evidence), ...suspicion(evidence)],
+        headline: `${node} answered ${value}; ${due(details)}`,
+        sentences: [asked, certain(details), ...outdated(details), ...suspicion(details)],
       };
     case 'exceeds':
       return {
-        headline: `${node} answered ${value}; no more than ${grouped(greatest(evidence.allowed))} had ever been added`,
+        headline: `${node} answered ${value}; no more than ${grouped(greatest(details.allowed))} had ever been added`,
         sentences: [
           asked,
-          `All adds that clients had asked for by then, without those that were refused, come to ${grouped(greatest(evidence.allowed))}: ` +
-            `the answer is ${grouped((evidence.value ?? 0) - greatest(evidence.allowed))} too high, so something was counted twice or never added.`,
-          ...suspicion(evidence),
+          `All adds that clients had asked for by then, without those that were refused, come to ${grouped(greatest(details.allowed))}: ` +
+            `the answer is ${grouped((details.value ?? 0) - greatest(details.allowed))} too high, so something was counted twice or never added.`,
+          ...suspicion(details),
         ],
       };
     case 'goes back':
@@ -193,12 +192,12 @@ export function explain(evidence: Evidence): Explanation {
         headline: `${node} answered ${value}, which no set of adds comes to`,
         sentences: [
           asked,
-          `Adds of ${grouped(acknowledged)} had been acknowledged, and ${counted(evidence.around.length, 'other add')} may have ` +
-            `happened (${evidence.around
+          `Adds of ${grouped(acknowledged)} had been acknowledged, and ${counted(details.around.length, 'other add')} may have ` +
+            `happened (${details.around
               .map((add) => signed(add.delta))
               .slice(0, 12)
               .join(', ')}). ` +
-            `With any of them it could have answered ${formatRanges(evidence.allowed)}.`,
+            `With any of them it could have answered ${formatRanges(details.allowed)}.`,
         ],
       };
   }
@@ -216,12 +215,12 @@ function seenBefore({ read, value, atLeast }: EarlierRead): string[] {
   ];
 }
 
-function due({ allowed }: Evidence): string {
+function due({ allowed }: ProblemDetails): string {
   const [low, high] = [lowest(allowed), greatest(allowed)];
   return low === high ? `the only right answer was ${grouped(low)}` : `at least ${grouped(low)} was due`;
 }
 
-function certain({ value = 0, acknowledged, allowed, before, around }: Evidence): string {
+function certain({ value = 0, acknowledged, allowed, before, around }: ProblemDetails): string {
   const [low, high] = [lowest(allowed), greatest(allowed)];
   const under = around.filter((add) => add.delta !== 0);
   const others =
@@ -235,7 +234,7 @@ function certain({ value = 0, acknowledged, allowed, before, around }: Evidence)
 }
 
 /** Says until when the value was right. A counter that falls may have had it several times, so nothing follows. */
-function outdated({ operation, value = 0, before, around }: Evidence): string[] {
+function outdated({ operation, value = 0, before, around }: ProblemDetails): string[] {
   const falls = before.some(({ add }) => add.delta < 0) || around.some((add) => add.delta < 0);
   const passed = before.find(({ total }) => total > value);
   if (falls || passed === undefined) return [];
@@ -247,7 +246,7 @@ function outdated({ operation, value = 0, before, around }: Evidence): string[] 
   ];
 }
 
-function suspicion({ kind, suspects }: Evidence): string[] {
+function suspicion({ kind, suspects }: ProblemDetails): string[] {
   const adds = [...suspects];
   const nodes = [...new Set(adds.map((add) => add.node))];
   if (adds.length === 0) return [];
