@@ -80,6 +80,7 @@ export class Snapshotter {
   #unplaced: Snapshot | undefined;
   /** Failed attempts in a row. */
   #failures = 0;
+  #hasWarned = false;
   #closing = false;
   #written = 0;
 
@@ -135,8 +136,9 @@ export class Snapshotter {
     this.#running = this.#write().then(
       () => {
         this.#running = undefined;
-        if (this.#failures > 0) this.#options.warn(`${SNAPSHOT_FILE} can be written again`);
+        if (this.#hasWarned) this.#options.warn(`${SNAPSHOT_FILE} can be written again`);
         this.#failures = 0;
+        this.#hasWarned = false;
         if (this.#behind) this.changed();
       },
       (error: unknown) => {
@@ -145,14 +147,17 @@ export class Snapshotter {
         this.#hasLogged = true;
         if (log.failure !== undefined) onFailure(log.failure);
         // A snapshot that fills the disk can make the log fail too, and must not come back soon.
-        if (error !== earlier) this.#warnOf(error);
+        if (error !== earlier) this.#failures++;
+        // A failure of the log has a message of its own.
+        if (error !== log.failure) this.#warnOf(error);
         if (!this.#closing) this.#startIn(Math.min(LAST_RETRY_MS, FIRST_RETRY_MS * 2 ** this.#failures));
       },
     );
   }
 
   #warnOf(error: unknown): void {
-    if (this.#failures++ > 0) return;
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
     this.#options.warn(
       `${SNAPSHOT_FILE} cannot be written (${asError(error).message}): trying again; the log has everything, and grows until then`,
     );

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
 import { SimDiskStore } from '../../../support/sim-disk-store.ts';
-import { MemoryFiles, everything } from '../../../support/memory-files.ts';
+import { DiskError, MemoryFiles, everything } from '../../../support/memory-files.ts';
 
 const snapshotOf = ({ files }: SimDiskStore): unknown => parseJson(files.bytes('counters.json').toString());
 
@@ -45,6 +45,19 @@ describe('the snapshot', () => {
     expect(sim.failures).toEqual([]);
     expect(sim.warnings).toEqual([]);
     expect((await SimDiskStore.begin(sim.files.crash(everything))).value('likes')).toBe(7);
+  });
+
+  test('adds no warning to the failure of a log that fails beside it', async () => {
+    const sim = await SimDiskStore.begin(new MemoryFiles());
+    await sim.run(sim.add('likes'));
+    const release = sim.files.hold('sync counters.json.tmp');
+    await sim.pass(600);
+    sim.files.fail('append counters-', new DiskError('EIO'));
+    await sim.run(sim.add('likes'));
+    release();
+    await sim.pass(10_000);
+    expect(sim.warnings).toEqual(['the disk works again: increments are stored again']);
+    expect(snapshotOf(sim)).toEqual({ likes: { 'node-1': 1 } });
   });
 
   test('of many counters follows so rarely that a day of an increment a second writes less than 100 MB', async () => {
