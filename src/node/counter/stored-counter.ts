@@ -8,7 +8,7 @@
  * was sent. A swap without a reply is repeated (retrier.ts); `#commit` decides what a refused repetition means.
  * docs/how-it-works.md tells why this is right.
  */
-import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
+import type { CounterType } from '../../common/crdt/counter-type.ts';
 import { type Client, type Counter, CounterError } from './counter.ts';
 import { barrierOf, type KeyValueStore } from './key-value-store.ts';
 import { type OpenRequest, OpenRequests } from './open-requests.ts';
@@ -60,7 +60,7 @@ export class StoredCounter<Total> implements Counter {
    */
   #total: Total | undefined;
   /** The largest totals that have been read so far, by key. */
-  #seen: ReadonlyMap<string, Total> = new Map();
+  readonly #seen = new Map<string, Total>();
   #sweeps = 0;
 
   constructor(options: StoredCounterOptions<Total>) {
@@ -204,13 +204,13 @@ export class StoredCounter<Total> implements Counter {
     this.#sweeps++;
     try {
       const wanted = (): boolean => this.#open.hasAny(reads);
-      const readTotal = (key: string): Promise<[string, Total]> =>
-        this.#retrier.persist(() => this.#readTotal(key), wanted).then((total) => [key, total]);
-      const totals =
-        this.#total === undefined
-          ? await Promise.all([this.#key, ...this.#otherKeys].map(readTotal))
-          : [[this.#key, this.#total] as const, ...(await Promise.all(this.#otherKeys.map(readTotal)))];
-      this.#seen = mergeTotals(this.#kind, this.#seen, totals);
+      const own = this.#total;
+      const keys = own === undefined ? [this.#key, ...this.#otherKeys] : this.#otherKeys;
+      const totals = await Promise.all(
+        keys.map((key) => this.#retrier.persist(() => this.#readTotal(key), wanted)),
+      );
+      this.#see(this.#key, own);
+      keys.forEach((key, at) => this.#see(key, totals[at]));
       const value = this.#kind.value(this.#seen.values());
       if (value === undefined) throw new CounterError('abort', 'the value passes 2^53 - 1');
       this.#open.resolve(reads, value);
@@ -221,6 +221,10 @@ export class StoredCounter<Total> implements Counter {
       this.#sweeps--;
       this.#writes.wake();
     }
+  }
+
+  #see(key: string, total: Total = this.#kind.zero): void {
+    this.#seen.set(key, this.#kind.merge(this.#seen.get(key) ?? total, total));
   }
 
   async #readOwnTotal(): Promise<Total> {

@@ -67,9 +67,15 @@ function judgeReads(operations: readonly Operation[], minimum: MinimumRead | und
     const known = underWay.get(read);
     underWay.delete(read);
     if (known === undefined || read.value === undefined) return;
-    const pending = [...known.concurrent, ...[...unacknowledged].map((add) => add.delta)];
-    const allowed = pending.reduce(withOptional, shifted(unknown, known.acknowledged));
-    const text = explain(read.value, allowed, known);
+    const pending = known.concurrent;
+    for (const { delta } of unacknowledged) pending.push(delta);
+    // Most reads have none or all of the pending adds, and need no list of the possible sums.
+    const gain = read.value - known.acknowledged;
+    const isPlain = gain === 0 || gain === pending.reduce((sum, delta) => sum + delta, 0);
+    const text =
+      isPlain && read.value >= known.minimum
+        ? undefined
+        : problemWith(read.value, pending.reduce(withOptional, shifted(unknown, known.acknowledged)), known);
     if (text !== undefined) problems.push({ operation: read, text: `${describe(read)} ${text}` });
     minimum?.readEnded(read);
   };
@@ -90,7 +96,7 @@ function judgeReads(operations: readonly Operation[], minimum: MinimumRead | und
 }
 
 /** Returns what is wrong with `value`, or undefined. */
-function explain(
+function problemWith(
   value: number,
   allowed: Ranges,
   { acknowledged, minimum, minimumSetBy }: ReadUnderWay,
