@@ -14,7 +14,7 @@ type Wait =
   | { readonly kind: 'endless' }
   /** Milliseconds in an argument, or a time to which it points. */
   | { readonly kind: 'milliseconds' | 'timespec' | 'timeval'; readonly argument: number }
-  | { readonly kind: 'futex' | 'sleep' | 'nanosleep' };
+  | { readonly kind: 'futex' | 'sleep' | 'nanosleep' | 'signal' };
 
 const endless: Wait = { kind: 'endless' };
 const epoll: Wait = { kind: 'milliseconds', argument: 3 };
@@ -22,7 +22,7 @@ const futex: Wait = { kind: 'futex' };
 const sleep: Wait = { kind: 'sleep' };
 const timespec = (argument: number): Wait => ({ kind: 'timespec', argument });
 
-/** The system calls that wait, by number. `restart_syscall` is what a process goes on with after a stop. */
+/** The system calls that wait, by number. Any other may end at any time. */
 const WAITS: Readonly<Record<string, Readonly<Record<number, Wait>>>> = {
   x64: {
     7: { kind: 'milliseconds', argument: 2 }, // poll
@@ -30,10 +30,9 @@ const WAITS: Readonly<Record<string, Readonly<Record<number, Wait>>>> = {
     34: endless, // pause
     35: { kind: 'nanosleep' },
     61: endless, // wait4
-    128: endless, // rt_sigtimedwait
+    128: { kind: 'signal' }, // rt_sigtimedwait
     130: endless, // rt_sigsuspend
     202: futex,
-    219: endless, // restart_syscall
     230: sleep, // clock_nanosleep
     232: epoll, // epoll_wait
     247: endless, // waitid
@@ -50,9 +49,8 @@ const WAITS: Readonly<Record<string, Readonly<Record<number, Wait>>>> = {
     98: futex,
     101: { kind: 'nanosleep' },
     115: sleep, // clock_nanosleep
-    128: endless, // restart_syscall
     133: endless, // rt_sigsuspend
-    137: endless, // rt_sigtimedwait
+    137: { kind: 'signal' }, // rt_sigtimedwait
     260: endless, // wait4
     441: timespec(3), // epoll_pwait2
   },
@@ -61,7 +59,7 @@ const READ = arch() === 'arm64' ? 63 : 0;
 const STDIN = 0;
 /** FUTEX_WAIT takes a length of time, FUTEX_WAIT_BITSET a moment, and a flag says by which clock. */
 const [FUTEX_COMMAND, FUTEX_WAIT, FUTEX_WAIT_BITSET, FUTEX_CLOCK_REALTIME] = [0x7f, 0, 9, 0x100];
-const TIMER_ABSTIME = 1;
+const [TIMER_ABSTIME, CLOCK_REALTIME, CLOCK_MONOTONIC] = [1, 0, 1];
 /** Bits of the masks in `status`. */
 const [SIGALRM, SIGUSR2] = [1 << 13, 1 << 11];
 /** A timer that sends a signal. Ruby has one for itself, with SIGVTALRM. */
@@ -171,7 +169,13 @@ export class Threads {
       case 'timeval':
         return machineMs() + this.#timeMs(values[wait.argument], 1e3);
       case 'sleep':
-        return second === TIMER_ABSTIME ? this.#timeMs(third) : machineMs() + this.#timeMs(third);
+        if (second !== TIMER_ABSTIME) return machineMs() + this.#timeMs(third);
+        if (first === CLOCK_REALTIME) return fromWallClock(this.#timeMs(third));
+        return first === CLOCK_MONOTONIC ? this.#timeMs(third) : undefined;
+      case 'signal': {
+        const awaited = this.#bytesAt(first, 4)?.readInt32LE() ?? 0;
+        return (awaited & SIGALRM) === 0 ? machineMs() + this.#timeMs(third) : undefined;
+      }
       case 'nanosleep':
         // Go's monitor thread does so until all others sleep.
         return this.#isFromGo() ? undefined : machineMs() + this.#timeMs(first);
@@ -180,8 +184,8 @@ export class Threads {
         const timeMs = this.#timeMs(fourth);
         // Go waits for a length of time for purposes of its own: its programs' timers are in epoll.
         if (command === FUTEX_WAIT) return this.#isFromGo() ? Infinity : machineMs() + timeMs;
-        if (command !== FUTEX_WAIT_BITSET) return Infinity;
-        return (second & FUTEX_CLOCK_REALTIME) === 0 ? timeMs : timeMs - wallClockMs() + machineMs();
+        if (command !== FUTEX_WAIT_BITSET) return undefined;
+        return (second & FUTEX_CLOCK_REALTIME) === 0 ? timeMs : fromWallClock(timeMs);
       }
       case undefined:
         return undefined;
@@ -190,10 +194,15 @@ export class Threads {
 
   /** The time that a pointer in the process's memory leads to; Infinity if it leads nowhere. */
   #timeMs(pointer = 0, fractionsPerMs = 1e6): number {
-    if (pointer === 0) return Infinity;
-    const time = Buffer.alloc(16);
-    if (readInto(time, `/proc/${this.#pid}/mem`, pointer) < time.length) return Infinity;
+    const time = this.#bytesAt(pointer, 16);
+    if (time === undefined) return Infinity;
     return Number(time.readBigInt64LE(0)) * 1000 + Number(time.readBigInt64LE(8)) / fractionsPerMs;
+  }
+
+  #bytesAt(pointer: number | undefined, length: number): Buffer | undefined {
+    if (!pointer) return undefined;
+    const bytes = Buffer.alloc(length);
+    return readInto(bytes, `/proc/${this.#pid}/mem`, pointer) === length ? bytes : undefined;
   }
 
   /** When the next timer goes off that no system call shows. */
@@ -216,15 +225,18 @@ export class Threads {
   #hasAlarm(): boolean {
     const folder = `/proc/${this.#pid}`;
     if (ALARM.test(textOf(`${folder}/timers`))) return true;
-    const [, caught = ''] = /SigCgt:\s*(\w+)/.exec(textOf(`${folder}/status`)) ?? [];
+    // A program blocks a signal to read it from a signalfd.
+    const masks = [...textOf(`${folder}/status`).matchAll(/^Sig(?:Cgt|Blk):\s*\w*(\w{4})$/gm)];
     // Go and Ruby catch both, and use neither for timers.
-    return (Number(`0x${caught.slice(-4)}`) & (SIGALRM | SIGUSR2)) === SIGALRM;
+    return masks.some(([, mask]) => (Number(`0x${mask}`) & (SIGALRM | SIGUSR2)) === SIGALRM);
   }
 
   #isFromGo(): boolean {
     return (this.#isGo ??= startOf(`/proc/${this.#pid}/exe`).includes(GO_NOTE));
   }
 }
+
+const fromWallClock = (timeMs: number): number => timeMs - wallClockMs() + machineMs();
 
 function stateOf(folder: string): string | undefined {
   const text = textOf(`${folder}/stat`);

@@ -1,0 +1,75 @@
+/** `explain` sees until when a program sleeps, whichever way it does. Time would jump over a timer that it misses. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { machineMs } from '../../../src/common/runtime/system.ts';
+import { canSeeThreads, Threads, UNSEEN_TIMER_MS } from '../../../src/workbench/explain/sleep.ts';
+
+/** Longer than any test, so no timer goes off. */
+const SECONDS = 1000;
+const PRELUDE = `import ctypes, os, select, signal, time
+libc, S = ctypes.CDLL(None), ${SECONDS}
+longs = lambda *numbers: (ctypes.c_long * len(numbers))(*map(int, numbers))
+`;
+const isIntel = process.arch === 'x64';
+const futex = (operation: number, time: string) =>
+  `libc.syscall(${isIntel ? 202 : 98}, longs(0), ${operation}, 0, longs(${time}, 0), None, -1)`;
+
+/** Runs a line of Python. Returns until when it sleeps, and the times between which it fell asleep. */
+async function sleeping(line: string) {
+  const fromMs = machineMs();
+  const child = spawn('python3', ['-c', `${PRELUDE}print(flush=True)\n${line}`]);
+  onTestFinished(() => void child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+  const threads = new Threads(String(child.pid));
+  const untilMs = await vi.waitUntil(() => threads.sleepsUntilMs(), { timeout: 60_000, interval: 5 });
+  return { fromMs, untilMs, toMs: machineMs() };
+}
+
+describe.runIf(canSeeThreads)('a program', () => {
+  test.each([
+    ['nanosleep', 'libc.nanosleep(longs(S, 0), None)'],
+    ['clock_nanosleep until a moment', 'libc.clock_nanosleep(1, 1, longs(time.monotonic() + S, 0), None)'],
+    ['clock_nanosleep until a time of day', 'libc.clock_nanosleep(0, 1, longs(time.time() + S, 0), None)'],
+    ['pselect', 'select.select([], [], [], S)'],
+    ...(isIntel
+      ? [['select, in microseconds', 'libc.syscall(23, 0, None, None, None, longs(0, S * 1e6))']]
+      : []),
+    ['poll', 'select.poll().poll(S * 1000)'],
+    ['epoll', 'select.epoll().poll(S)'],
+    ['sigtimedwait', 'signal.sigtimedwait([signal.SIGUSR1], S)'],
+    ['a futex for a length of time, as on musl', futex(0, 'S')],
+    ['a futex until a moment', futex(9, 'time.monotonic() + S')],
+    ['a futex until a time of day', futex(0x109, 'time.time() + S')],
+    [
+      'a timerfd, as with Asio',
+      'fd = libc.timerfd_create(1, 0); libc.timerfd_settime(fd, 0, longs(0, 0, S, 0), None); select.select([fd], [], [])',
+    ],
+    ['a child process', 'os.wait() if os.fork() else select.select([0], [], [], S)'],
+  ])('that waits in %s is seen to wake in time', async (_, line) => {
+    const { fromMs, untilMs, toMs } = await sleeping(line);
+    expect(untilMs).toBeGreaterThan(fromMs + (SECONDS - 2) * 1000);
+    expect(untilMs).toBeLessThan(toMs + (SECONDS + 1) * 1000);
+  });
+
+  test.each([
+    ['an alarm that it catches', 'signal.signal(signal.SIGALRM, print); signal.alarm(S); input()'],
+    [
+      'an alarm that it blocks',
+      'signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM]); signal.alarm(S); input()',
+    ],
+    ['an alarm in sigwait', 'signal.alarm(S); signal.sigwait([signal.SIGALRM])'],
+    ['a clock that we do not read', 'libc.clock_nanosleep(11, 1, longs(time.time() + S, 0), None)'],
+    ['a file other than stdin', 'os.read(os.pipe()[0], 1)'],
+  ])('that waits for %s may wake at any time', async (_, line) => {
+    const { untilMs, toMs } = await sleeping(line);
+    expect(untilMs).toBeLessThanOrEqual(toMs + UNSEEN_TIMER_MS);
+  });
+
+  test.each([
+    ['alone', 'input()'],
+    ['with a child that has ended', 'input() if os.fork() else os._exit(0)'],
+  ])('that reads stdin, %s, has no timer', async (_, line) => {
+    expect((await sleeping(line)).untilMs).toBe(Infinity);
+  });
+});
