@@ -24,6 +24,7 @@ import { type ProcessHost, processHosts, type StartProcess } from '../run/proces
 import { shown } from '../run/words.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { isStore } from './causes/calls.ts';
+import { FULL_REST_MS } from './play.ts';
 import { canSeeThreads, NEVER_MS, Threads, UNSEEN_TIMER_MS } from './sleep.ts';
 
 /** A program that always has something to do, so that nothing can be told of it step by step. */
@@ -45,6 +46,8 @@ const MAX_POLLS = 20;
 const [START_MS, IDLE_START_MS] = [5000, 500];
 /** How often to look before the program gets the core. */
 const LOOKS = 30;
+/** The time between looks at a program that starts, which needs the core. Its first output ends the wait. */
+const START_LOOK_MS = 50;
 
 /** Lets a process do something. What it has written is told after that. */
 type Task = () => Promise<void | (() => void)>;
@@ -145,7 +148,10 @@ function newFolder(): string | undefined {
 /** Lets the processes of a run take turns. */
 class Lockstep implements Hosting {
   shortestTimerMs = Infinity;
+  intervalMs = 0;
   wasHurried = false;
+  /** Whether a client has asked for more than init and topology. */
+  isAsked = false;
   readonly clock: Clock;
   readonly onWait: OnWait;
   /** Starts and ends go first: they take real time, in which timers of other programs run. */
@@ -202,7 +208,7 @@ class SteppedProcess implements Host {
   /** Its next timer, by the machine's clock and by the virtual one. */
   #next = { dueMs: Infinity, virtualMs: Infinity, isTimeOut: false };
   #timer: Timer | undefined;
-  /** Ends the wait for its timer. */
+  /** Ends the wait for its timer, or for its start. */
   #endWait: () => void = () => {};
   /** How many of its timers in a row made it write nothing. */
   #polls = 0;
@@ -226,6 +232,8 @@ class SteppedProcess implements Host {
   }
 
   deliver(message: Message): void {
+    this.#turns.isAsked ||=
+      isClient(message.src) && !['init', 'topology'].includes(String(message.body['type']));
     const write = (): void => {
       this.#hasInput = true;
       this.#bytesRead = this.#threads.bytesRead();
@@ -290,13 +298,7 @@ class SteppedProcess implements Host {
     const leftMs = (timerMs ?? 0) - machineMs();
     if (leftMs > 0) {
       if (leftMs >= LONG_MS) onWait(true);
-      await new Promise<void>((resolve) => {
-        const timer = systemClock.after(leftMs, resolve);
-        this.#endWait = () => {
-          timer.cancel();
-          resolve();
-        };
-      });
+      await this.#wait(leftMs);
       onWait(false);
     }
     const wakesMs = await (canSeeThreads ? this.#untilItSleeps() : this.#untilItIsSilent());
@@ -308,6 +310,16 @@ class SteppedProcess implements Host {
       const hasWritten = this.#report(timerMs !== undefined);
       this.#polls = timerMs === undefined || hasWritten ? 0 : this.#polls + 1;
     };
+  }
+
+  #wait(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = systemClock.after(ms, resolve);
+      this.#endWait = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
   }
 
   #setTimer(dueMs: number, hasFired: boolean): void {
@@ -325,6 +337,8 @@ class SteppedProcess implements Host {
         isTimeOut: delayMs <= SHORT_MS && this.#output.some(isRequest),
       };
       this.#turns.shortestTimerMs = Math.min(this.#turns.shortestTimerMs, delayMs);
+      if ((hasFired || !this.#turns.isAsked) && delayMs <= FULL_REST_MS)
+        this.#turns.intervalMs = Math.max(this.#turns.intervalMs, delayMs);
     }
     const { dueMs: wakesMs, virtualMs } = this.#next;
     this.#timer = clock.after(virtualMs - nowMs, () => waiting.push(() => this.#run(wakesMs)));
@@ -350,12 +364,13 @@ class SteppedProcess implements Host {
   #take(output: Output): void {
     if (this.#isRunning || this.#timer === undefined) this.#output.push(output);
     else this.#early.push(output);
+    if (this.#lastOutputMs === 0) this.#endWait();
     this.#lastOutputMs = machineMs();
   }
 
   async #untilItSleeps(): Promise<number> {
     const startedMs = machineMs();
-    for (let looks = 1; !this.#hasEnded; looks++) {
+    for (let looks = 1; !this.#hasEnded;) {
       const untilMs = this.#threads.sleepsUntilMs();
       // A program that starts another one sleeps on the way to its answer to init.
       const startMs = untilMs === Infinity ? IDLE_START_MS : START_MS;
@@ -366,7 +381,8 @@ class SteppedProcess implements Host {
         return untilMs;
       }
       if (machineMs() - startedMs > PATIENCE_MS) throw new Restless();
-      await (looks < LOOKS ? nextTurn() : pause(systemClock, 1));
+      if (isStarting) await this.#wait(START_LOOK_MS);
+      else await (looks++ < LOOKS ? nextTurn() : pause(systemClock, 1));
     }
     return Infinity;
   }

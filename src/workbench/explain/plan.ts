@@ -15,7 +15,7 @@ export type Step =
       /** What is asked can depend on earlier answers. */
       readonly fields: (before: readonly Operation[]) => Fields;
     }
-  | { readonly f: FaultStep; readonly node: string }
+  | { readonly f: NodeStep; readonly node: string }
   /** `delay-told`: what nodes tell each other arrives late, until a request is answered. */
   | { readonly f: PlainStep }
   /** Those behind it in its group begin so much later. */
@@ -25,9 +25,9 @@ export type Step =
 
 const plainSteps = ['heal', 'rest', 'wait', 'delay-told'] as const;
 type PlainStep = (typeof plainSteps)[number];
-const faultSteps = ['partition', 'isolate-store', 'kill'] as const;
-/** Named as the faults of `--nemesis`. */
-type FaultStep = (typeof faultSteps)[number];
+/** Faults are named as those of `--nemesis`. */
+const nodeSteps = ['partition', 'isolate-store', 'kill', 'wait'] as const;
+type NodeStep = (typeof nodeSteps)[number];
 
 export interface Plan {
   /** As people write it. */
@@ -79,8 +79,8 @@ export function planFrom(text: string, { requests, nodes }: Challenge): Plan | u
     const request = requests[word];
     if (!names.includes(node)) return undefined;
     if (request === undefined) {
-      const fault = faultSteps.find((name) => name === word);
-      return fault && words.length === 0 ? { f: fault, node } : undefined;
+      const kind = nodeSteps.find((name) => name === word);
+      return kind && words.length === 0 ? { f: kind, node } : undefined;
     }
     const nth = counts.get(word) ?? 0;
     counts.set(word, nth + 1);

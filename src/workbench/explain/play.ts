@@ -10,7 +10,7 @@ import { Client } from '../run/client.ts';
 import type { Moment } from '../run/history.ts';
 import { type HostsOn, Interrupted, NodeFailure, type OnWait } from '../run/host.ts';
 import { Nodes, type Output, type ProtocolProblem } from '../run/nodes.ts';
-import { services, type StoreModel } from '../run/services.ts';
+import { isEqual, services, type StoreModel } from '../run/services.ts';
 import { type Delivery, isClient, Network, nodeNames } from '../../common/sim/network.ts';
 import { ProcessClock } from '../../common/sim/process-clock.ts';
 import { streams } from '../../common/sim/random.ts';
@@ -42,6 +42,10 @@ const MAX_PARTS = 20;
 const WAIT_MS = 1000;
 /** Programs that choose a leader, or learn of each other at intervals, may need this to serve clients. */
 export const START_MS = 10_000;
+/** How long Maelstrom leaves nodes alone before the last reads. */
+export const FULL_REST_MS = 10_000;
+/** An answer that nothing has mended for so long, nor within two of the program's intervals, stays. */
+const LASTING_MS = 2000;
 
 /** What happened, in order. */
 export type Event =
@@ -67,6 +71,10 @@ export interface Played {
   readonly hasTimers: boolean;
   /** The shortest timer that the program has set; Infinity if it has none. It may have gone off too early. */
   readonly shortestTimerMs: number;
+  /** The longest timer that it has set by itself, not for a request; undefined if nobody looked. */
+  readonly intervalMs: number | undefined;
+  /** Whether a doubted answer was the same after a further rest. */
+  readonly hasLasted: boolean;
   /** Whether a node may have given up waiting for an answer too early, since the machine was slow. */
   readonly wasHurried: boolean;
   /** Whether the nodes went on telling each other so much that some of it was dropped. */
@@ -84,6 +92,8 @@ interface PlayOptions {
   readonly patienceMs?: number | undefined;
   /** Whether an earlier run had messages without end. */
   readonly wasEndless?: boolean | undefined;
+  /** Returns a last answer that timers may yet mend. The run goes on, off the record, to see whether it lasts. */
+  readonly doubted?: (played: Played) => Operation | undefined;
   /** Ends the run early. */
   readonly stop?: AbortSignal | undefined;
   readonly onWait?: OnWait | undefined;
@@ -124,7 +134,9 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   /** How much nodes have told each other since the last request, and when that was. */
   let [told, askedMs] = [0, 0];
   /** Ends a wait for one node to tell another something. */
-  let hasTold = (): void => {};
+  let hasTold = (_node: string): void => {};
+  /** How many reads in Maelstrom's rest each read of a store stands for. */
+  let weight = 1;
   let clients = 0;
   let stop: (reason: Error) => void = () => {};
   const network = new Network({
@@ -140,7 +152,7 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
           stop(new NodeFailure(`the nodes flood each other: ${told} messages after one request`));
         if (isEndless) return [];
       }
-      if (isBetweenNodes(message)) hasTold();
+      if (isBetweenNodes(message)) hasTold(message.src);
       if (!isCounting) return [latencyMs];
       const number = counted.push(message);
       if (hit.lose.has(number)) return [];
@@ -178,6 +190,9 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   });
   for (const [name, service] of services(streams(1), storeModel)) {
     network.attach(name, ({ src, body }) => {
+      // A node that polls seq-kv catches up by the number of its reads, and a short rest has room for fewer.
+      if (name === 'seq-kv' && body['type'] === 'read')
+        for (let reads = 1; reads < weight; reads++) service.handle(src, body);
       const reply = service.handle(src, body);
       if (reply === undefined) return;
       reply.in_reply_to = body['msg_id'] ?? null;
@@ -226,7 +241,10 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
       case 'rest':
         return pause(clock, START_MS);
       case 'wait':
-        return Promise.race([new Promise<void>((resolve) => (hasTold = resolve)), pause(clock, WAIT_MS)]);
+        return new Promise<void>((resolve) => {
+          hasTold = (node) => (node === ('node' in step ? step.node : node) ? resolve() : undefined);
+          clock.after(WAIT_MS, resolve);
+        });
       case 'partition':
         apart.nodes.add(step.node);
         return undefined;
@@ -275,6 +293,44 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
       wasEmpty = isEmpty;
     }
   };
+  const rest = async (ms: number): Promise<void> => {
+    weight = Math.round(FULL_REST_MS / (GRACE_MS + ms));
+    await pause(clock, GRACE_MS);
+    for (let leftMs = ms; leftMs > 0; leftMs -= LOOK_MS) {
+      await pause(clock, Math.min(leftMs, LOOK_MS));
+      // Where nothing wakes a node any more, a longer rest changes nothing.
+      if (realClock !== undefined && !hosting.hasTimers) break;
+    }
+    weight = 1;
+  };
+  const record = (failure?: string): Played => ({
+    plan,
+    challenge,
+    nodeIds,
+    operations: [...operations],
+    events: [...events],
+    counted,
+    protocolProblems,
+    outputs: nodes.outputs,
+    failure,
+    hasTimers,
+    shortestTimerMs: hosting.shortestTimerMs ?? Infinity,
+    intervalMs: hosting.intervalMs,
+    hasLasted: false,
+    wasHurried: hosting.wasHurried ?? false,
+    isEndless,
+    storeModel,
+  });
+  /** The record up to the last answers, if the run went on after them. */
+  let judged: Played | undefined;
+  const askAgain = async (): Promise<void> => {
+    const played = record();
+    const answer = options.doubted?.(played);
+    if (answer === undefined) return;
+    await rest(Math.min(FULL_REST_MS, Math.max(LASTING_MS, 2 * (played.intervalMs ?? Infinity))));
+    const again = await invoke(answer.node, answer.f, answer.fields, true);
+    judged = { ...played, hasLasted: isEqual(again?.value, answer.value) };
+  };
   const conduct = async (): Promise<void> => {
     nodes.start();
     await nodes.ready();
@@ -290,17 +346,13 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     isCounting = false;
     if (restMs === undefined) return;
     events.push({ kind: 'rest', ms: restMs });
-    await pause(clock, GRACE_MS);
-    for (let leftMs = restMs; leftMs > 0; leftMs -= LOOK_MS) {
-      await pause(clock, Math.min(leftMs, LOOK_MS));
-      // Where nothing wakes a node any more, a longer rest changes nothing.
-      if (realClock !== undefined && !hosting.hasTimers) break;
-    }
+    await rest(restMs);
     hasTimers = hosting.hasTimers;
     // One after the other, so that no time-out of a program goes off while others are busy.
     for (const node of nodeIds) await askLast(node);
     // Late answers tell whether the machine was too slow.
     if (realClock !== undefined) await pause(clock, GRACE_MS);
+    else if (hasTimers) await askAgain();
   };
   let failure: string | undefined;
   const whole = async (): Promise<void> => {
@@ -325,22 +377,5 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   } finally {
     stopSignal?.removeEventListener('abort', interrupt);
   }
-  const { shortestTimerMs = Infinity, wasHurried = false } = hosting;
-  const { outputs } = nodes;
-  return {
-    plan,
-    challenge,
-    nodeIds,
-    operations,
-    events,
-    counted,
-    protocolProblems,
-    outputs,
-    failure,
-    hasTimers,
-    shortestTimerMs,
-    wasHurried,
-    isEndless,
-    storeModel,
-  };
+  return judged ?? record(failure);
 }

@@ -6,7 +6,7 @@
 import type { OnWait } from '../run/host.ts';
 
 /** The most that are under way at once, waiting or not: each plan has a process for every node. */
-const MAX_UNDER_WAY = 8;
+const MAX_UNDER_WAY = 12;
 
 export class Queue {
   readonly #atOnce: number;

@@ -110,7 +110,7 @@ const stepLines: Readonly<Record<Step['f'], (step: Step) => string[]>> = {
   kill: (step) => [`${nodeOf(step)} is killed and started again`],
   heal: () => ['all reach each other again'],
   rest: () => [`${duration(START_MS)} of rest`],
-  wait: () => ['until a node tells another something'],
+  wait: (step) => [`until ${nodeOf(step) || 'a node'} tells another something`],
   // The message says so itself.
   lose: () => [],
   delay: () => [],

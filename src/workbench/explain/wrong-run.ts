@@ -156,7 +156,12 @@ export const isOfRest = ({ played, wrong, isForGood }: WrongRun): boolean =>
  */
 export function restsOnTime(run: WrongRun): boolean {
   const { played, failed } = run;
-  if (isForgotten(played)) return false;
+  if (isForgotten(played) || played.hasLasted) return false;
+  // Messages that go round without any timer show the cause a thousand times.
+  const isLoop =
+    run.cause?.id === 'passed-on' || (run.cause?.id === 'swap-given-up' && failed?.gaveUp === true);
+  if (isLoop && !played.hasTimers && played.shortestTimerMs === Infinity && played.events.length > LOOP)
+    return false;
   const isAnswer = failed?.isError === true && !played.hasTimers;
   return failed?.gaveUp === true || isOfRest(run) || !(isAnswer || isProven(run));
 }
@@ -188,5 +193,7 @@ export function wasHeldUp(
   return completed.timeMs - invoked.timeMs > patienceMs;
 }
 
+/** No small run has so many events unless its messages go round. */
+const LOOP = 1000;
 /** On a machine that is not busy, a node has its answers sooner, and no time-out is shorter. */
 const QUICK_MS = 8;

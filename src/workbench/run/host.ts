@@ -62,6 +62,8 @@ export interface Hosting {
   readonly hasTimers: boolean;
   /** The shortest timer that a node has set. It may go off too early if the machine is slow. */
   readonly shortestTimerMs?: number;
+  /** The longest timer that a node has set by itself, not for a request; undefined if nobody looks. */
+  readonly intervalMs?: number;
   /** Whether a node may have given up waiting for an answer too early, since the machine was slow. */
   readonly wasHurried?: boolean;
   /** Lets processes do what is due. Resolves with whether there was anything. */

@@ -1,5 +1,6 @@
 /** Small plans find what is wrong with a node, and name the mistake. Nodes that are right are never accused. */
 import { expect, test } from 'vitest';
+import { attempt } from '../../../src/workbench/explain/attempt.ts';
 import { counter } from '../../../src/workbench/explain/challenges/counter.ts';
 import { judge, judgePlan } from '../../../src/workbench/explain/explain.ts';
 import { planFrom } from '../../../src/workbench/explain/plan.ts';
@@ -452,6 +453,24 @@ test('a node that tells the others at intervals is not said to tell nobody', asy
   expect(failures[0]).toMatchObject({ demand: 'reads', cause: { id: 'acknowledged-early' } });
 });
 
+/** Tells its total once, a while after an add. */
+class TellsOnceLater extends OvertakingTotals {
+  constructor(options: MutantOptions) {
+    super({
+      ...options,
+      async call(node, body) {
+        options.clock.after(200, () => void options.call(node, body).catch(() => {}));
+        return { type: 'total_ok' };
+      },
+    });
+  }
+}
+
+test('a partition also loses what a timer tells', async () => {
+  const { failures } = await explained(nodeWith(TellsOnceLater));
+  expect(failures).toMatchObject([{ demand: 'sum', cause: { id: 'told-once' } }]);
+});
+
 /** Hosts a node whose timers nobody sees: time jumps over them. */
 const unseenTimers =
   (node: CreateNode): HostsOn =>
@@ -479,14 +498,17 @@ test('nobody is accused of what happens in steps only: a second opinion comes fi
   ]);
 });
 
-test('a mistake that the messages prove needs no second opinion', async () => {
-  const inRealTime = (): never => {
-    throw new Error('played again');
-  };
-  const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeNamed('no-barrier'))(clock), hasTimers: false });
-  const { failures } = await judge({ challenge: counter, hostsOn, inRealTime });
-  expect(failures).toMatchObject([{ cause: { id: 'stale-read' } }]);
-});
+test.each([false, true])(
+  'a mistake that the messages prove needs no second opinion; timers: %s',
+  async (hasTimers) => {
+    const inRealTime = (): never => {
+      throw new Error('played again');
+    };
+    const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeNamed('no-barrier'))(clock), hasTimers });
+    const { failures } = await judge({ challenge: counter, hostsOn, inRealTime });
+    expect(failures).toMatchObject([{ cause: { id: 'stale-read' } }]);
+  },
+);
 
 /** Waits for the store for less than a message takes, then returns what it knows. */
 class Impatient extends PlainCounter {
@@ -505,12 +527,19 @@ class Impatient extends PlainCounter {
   }
 }
 
-test('a time-out that goes off too early proves nothing, and the search ends when its time is up', async () => {
+test('a time-out that goes off too early proves nothing', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(Impatient))(clock), wasHurried: true });
   const subject = { challenge: counter, hostsOn, inRealTime: inMemory(shippedNode) };
   expect(await judge(subject, ['sum'])).toMatchObject({ failures: [], undecided: [] });
-  const { failures, undecided } = await judge({ ...subject, patience: AbortSignal.abort() }, ['sum']);
-  expect([failures, undecided.length > 0]).toEqual([[], true]);
+});
+
+test('a search ends at the first plan without a verdict when its time is up', async () => {
+  const node = nodeWith(TellsAtIntervals);
+  const subject = { challenge: counter, hostsOn: unseenTimers(node), inRealTime: inMemory(node) };
+  let played = 0;
+  const onPlayed = () => played++;
+  const { failures, undecided } = await judge({ ...subject, onPlayed, patience: AbortSignal.abort() });
+  expect([failures, undecided.length > 1, played]).toEqual([[], true, 1]);
 });
 
 /** Keeps one total for all nodes: the largest that it has heard of. */
@@ -567,6 +596,98 @@ class Polls extends PlainCounter {
     return this.#seen;
   }
 }
+
+/** Answers reads with what it has polled from one key. */
+const polling = (everyMs: number): CreateNode =>
+  nodeWith(
+    class extends PlainCounter {
+      #seen = 0;
+
+      constructor(options: MutantOptions) {
+        super(options);
+        this.clock.after(everyMs, () => void this.#poll());
+      }
+
+      override async read() {
+        return this.#seen;
+      }
+
+      protected override key() {
+        return 'counter';
+      }
+
+      async #poll() {
+        this.clock.after(everyMs, () => void this.#poll());
+        this.#seen = await this.sum(['counter']);
+      }
+    },
+  );
+
+const oneAdd = planFrom('add n0', counter) ?? { text: '', steps: [] };
+
+test.each([
+  [100, true],
+  [500, true],
+  [3000, false],
+])(
+  'a node that polls every %d ms passes if it catches up in Maelstrom’s rest: %s',
+  async (everyMs, passes) => {
+    const { passed } = await judgePlan(oneAdd, { challenge: counter, hostsOn: inMemory(polling(everyMs)) });
+    expect(passed.length > 0).toBe(passes);
+  },
+);
+
+test('a node that polls often catches up in a short rest, too', async () => {
+  const setting = { challenge: counter, hostsOn: inMemory(polling(100)), restMs: 1000 };
+  const { played } = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
+  expect(played.operations.map(({ value }) => value)).toEqual([undefined, 2, 2, 2]);
+});
+
+/** Reads whatever state it gets, and comes to the present after five seconds. */
+class LateBarrier extends PlainCounter {
+  readonly #keys: readonly string[];
+
+  constructor(options: MutantOptions) {
+    super(options);
+    this.#keys = options.nodeIds.map((id) => this.key(id));
+    this.clock.after(5000, () => void this.barrier());
+  }
+
+  override read() {
+    return this.sum(this.#keys);
+  }
+}
+
+test('a stale read that a long timer mends within Maelstrom’s rest is a remark', async () => {
+  const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(LateBarrier))(clock), intervalMs: 5000 });
+  expect(await judgePlan(oneAdd, { challenge: counter, hostsOn })).toMatchObject({
+    passed: [oneAdd],
+    failures: [{ demand: 'reads', cause: { id: 'stale-read' } }],
+  });
+});
+
+/** Stores its total, and answers with the one in its memory. */
+class NeverLoads extends OvertakingTotals {
+  readonly #store: MutantOptions['store'];
+
+  constructor(options: MutantOptions) {
+    super(options);
+    this.#store = options.store;
+  }
+
+  override async add(delta: number) {
+    await super.add(delta);
+    await this.#store.write('total', await this.read());
+  }
+}
+
+test('a node that stores its total and does not load it after a kill is told so', async () => {
+  const plan = planFrom('add n0, kill n0', counter) ?? oneAdd;
+  const { failures } = await judgePlan(plan, { challenge: counter, hostsOn: inMemory(nodeWith(NeverLoads)) });
+  expect(failures[0]?.cause?.evidence).toBe(
+    'n0 forgot the add of 2 when it was killed, and did not get it back from total in seq-kv.',
+  );
+});
 
 /** Takes a lock in the store for each add, and keeps it. */
 class KeepsLock extends PlainCounter {

@@ -40,9 +40,9 @@ export function callsOf(events: readonly Event[]): Call[] {
     const { src: node, dest: store, body } = request;
     if (!isNode(node) || !isStore(store)) return [];
     // Programs can use a msg_id again.
-    const answeredAt = events.findIndex(
-      (later, index) => index > at && !answers.has(index) && isReply(later, request),
-    );
+    let answeredAt = at + 1;
+    while (answeredAt < events.length && (answers.has(answeredAt) || !isReply(events[answeredAt], request)))
+      answeredAt++;
     answers.add(answeredAt);
     const answer = events[answeredAt];
     const delivery = answer?.kind === 'message' ? answer.delivery : undefined;
@@ -74,8 +74,8 @@ export function callsOf(events: readonly Event[]): Call[] {
   });
 }
 
-function isReply(event: Event, { src, dest, body }: Message): boolean {
-  if (event.kind !== 'message') return false;
+function isReply(event: Event | undefined, { src, dest, body }: Message): boolean {
+  if (event?.kind !== 'message') return false;
   const { message } = event.delivery;
   const isAnswer = message.src === dest && message.dest === src && body['msg_id'] !== undefined;
   return isAnswer && message.body['in_reply_to'] === body['msg_id'];

@@ -49,7 +49,7 @@ export const remedies = {
   'acknowledged-early': 'Acknowledge an add only when the store, or the other nodes, have confirmed it.',
   'lost-update':
     'Use cas instead of write: it refuses if the key has changed since the node read it. Then read the key again, and add to ' +
-    'what it holds. To create a key, use create_if_not_exists, not a write of 0.',
+    'what it holds. To create a key, use create_if_not_exists, not a write of 0. Write no total that another node has told.',
   'stale-read':
     'For each read, first write a new random value to a key of the node’s own, such as fresh-n0, and wait for write_ok. After ' +
     'that, seq-kv answers this node from a state at least as new as that write.',

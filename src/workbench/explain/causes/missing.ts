@@ -83,6 +83,16 @@ export function whyMissing(missing: Missing): Found | undefined {
   }
   const own = missing.own(missing, true);
   if (own !== undefined) return own;
+  const killed = killOf(missing);
+  if (
+    killed > confirmed.at &&
+    read.node === add.node &&
+    !calls.some((call) => call.at > killed && isSame(call))
+  )
+    return because(
+      'memory-only',
+      `${add.node} forgot ${name} when it was killed, and did not get it back from ${place}.`,
+    );
   // Nodes that tell each other what they know may have a reason to read nothing.
   if ((asked.length > 0 && reads.length > 0) || events.some(isTelling)) return undefined;
   // A write brings nothing to light.
@@ -110,6 +120,12 @@ export function whyMissing(missing: Missing): Found | undefined {
     : because('reads-memory', `The ${noun} is under ${place}, and ${read.node} answered from memory.`);
 }
 
+/** Where the node that got the value was killed; −1 if it was not. */
+const killOf = ({ events, add }: Missing): number =>
+  events.findIndex(
+    (event) => event.kind === 'step' && event.step.f === 'kill' && event.step.node === add.node,
+  );
+
 const doing = ({ type, key, request: { body } }: Call): string =>
   type === 'cas'
     ? `Swapping ${shown(body['from'])} for itself`
@@ -119,9 +135,7 @@ const doing = ({ type, key, request: { body } }: Call): string =>
 function notWritten(missing: Missing, late: Call | undefined): Found | undefined {
   const { add, calls, read, events, noun, name } = missing;
   const { node } = add;
-  const killed = events.findIndex(
-    (event) => event.kind === 'step' && event.step.f === 'kill' && event.step.node === node,
-  );
+  const killed = killOf(missing);
   if (killed > add.completed.index) {
     const isKnown = toldBy(events, node, add.invoked.index, events.length).some(
       (event) => event.delivery.receivedMs !== undefined && missing.includes(contentOf(event)),

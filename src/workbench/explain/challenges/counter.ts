@@ -37,6 +37,8 @@ export const counter: Challenge = {
   afterStart: 'rest, add n0, add n1, add n2, add n0',
   plans: {
     sum: [
+      // What was told before the add arrives after it.
+      'delay-told, wait n0, add n0',
       [
         'read n1, add n0, add n0, add n1, add n0, add n2, add n0 + add n1 + add n2',
         'add n0, add n0',
@@ -50,24 +52,24 @@ export const counter: Challenge = {
       // After a partition, another add may tell what was lost.
       ['partition n0, add n0, add n1', 'partition n0, add n0'],
       'partition n0, add n0 + add n1, heal, add n0',
-      // What was told before the add arrives after it.
-      'delay-told, wait, add n0',
+      // The partition lasts until a timer has told of the add.
+      'partition n0, add n0, wait n0',
     ],
     reads: [
       [
-        'read n1, add n0, read n0, read n1, add n1, read n0, add n0 + read n1, read n2, partition n0, add n0, read n1',
+        'read n1, add n0, read n0, read n1, add n1, read n0, add n0 + read n1, read n2',
         'add n0, read n0',
         'add n0, read n1',
         'read n1, add n0, read n1',
         'add n0, add n1, read n0',
         'add n0 + read n1, read n2',
-        'partition n0, add n0, read n1',
       ],
+      'partition n0, add n0, read n1',
     ],
     faults: [
+      'add n0, kill n0',
       [
         'add n0, kill n0, add n0, isolate-store n0, add n0',
-        'add n0, kill n0',
         'isolate-store n0, add n0',
         'add n0, kill n0, add n0',
       ],
