@@ -16,7 +16,7 @@ import { isOfRest, isProven, restsOnTime, wasHeldUp, type WrongRun, wrongIn } fr
 /** How long nodes are left alone at first. */
 export const REST_MS = 1000;
 /** Programs may tell each other at intervals. These rests may be enough, and end sooner than Maelstrom's. */
-const SHORT_RESTS_MS = [400, 1300, 4000];
+const SHORT_RESTS_MS = [400, 1300, 5300];
 /** The time for messages after a timer. */
 const MARGIN_MS = 200;
 /** How long clients wait at first. If they do so in vain, the program gets as long as in Maelstrom. */
@@ -55,19 +55,21 @@ export async function attempt({ demand, plan, parts }: Trial, setting: Setting):
   const first = await firstOpinion(plan, demand, setting);
   const { failure, played } = first;
   if (failure === undefined) return first;
-  if (played.wasHurried && failure.wrong !== undefined && restsOnTime(failure)) {
-    // Steps were too slow for a time-out. One short run without them clears most such programs.
-    const quick = await inRealTime(played, demand, setting, played.hasTimers ? setting.restMs : 0);
-    if (quick.failure === undefined && !(quick.isUndecided && isOfRest(failure)))
-      return { ...quick, played, restMs: setting.restMs };
-  }
+  // The story of a long plan says too little.
+  const remark =
+    parts.length === 0 && isProven(failure) ? ({ ...failure, demand: 'reads' } as const) : undefined;
+  const short = await shortRun(failure, demand, setting);
+  if (short !== undefined && short.failure === undefined)
+    return { ...short, played, remark, restMs: Math.max(short.restMs, setting.restMs) };
   for (const part of parts) {
     const found = await attempt({ demand, plan: part, parts: [] }, setting);
     if (found.failure !== undefined) return found;
   }
   const told = await withLaterMessages(failure, setting);
   if (!restsOnTime(told)) return { ...first, failure: told };
-  const second = await secondOpinion(told, demand, setting);
+  // The timers have run out, so no longer rest can help.
+  const isFinal = short?.failure?.wrong !== undefined && !short.played.hasTimers && !played.wasHurried;
+  const second = isFinal ? short : await secondOpinion(told, demand, setting);
   if (second.failure !== undefined) return { ...first, failure: second.failure };
   // Steps dropped some of endless messages, a time-out of the program went off too early, or the rest was too short.
   const isExplained =
@@ -75,8 +77,6 @@ export async function attempt({ demand, plan, parts }: Trial, setting: Setting):
     setting.wasEndless ||
     played.shortestTimerMs < Infinity ||
     second.restMs > setting.restMs;
-  // The story of a long plan says too little.
-  const remark = parts.length === 0 && isProven(told) ? ({ ...told, demand: 'reads' } as const) : undefined;
   return { ...second, played, remark, isUndecided: second.isUndecided || !isExplained };
 }
 
@@ -162,6 +162,29 @@ async function inRealTime(
   }
 }
 
+/**
+ * One run in real time clears most programs for which steps were too slow, or the rest shorter than a timer. Resolves with
+ * undefined where it tells nothing.
+ */
+async function shortRun(first: WrongRun, demand: Demand, setting: Setting): Promise<Attempt | undefined> {
+  const { played, wrong } = first;
+  if (wrong === undefined || !restsOnTime(first)) return undefined;
+  if (!isOfRest(first))
+    return played.wasHurried
+      ? inRealTime(played, demand, setting, played.hasTimers ? setting.restMs : 0)
+      : undefined;
+  if (!played.wasHurried && played.pendingMs <= setting.restMs) return undefined;
+  setting.onWait?.(true);
+  const found = await inRealTime(
+    played,
+    demand,
+    setting,
+    Math.max(setting.restMs, played.pendingMs + MARGIN_MS),
+  );
+  setting.onWait?.(false);
+  return found.isUndecided ? undefined : found;
+}
+
 /** Resolves with a failure if it happens in real time as well, otherwise with the rest after which it did not. */
 async function secondOpinion(first: WrongRun, demand: Demand, setting: Setting): Promise<Attempt> {
   const { played } = first;
@@ -173,11 +196,8 @@ async function secondOpinion(first: WrongRun, demand: Demand, setting: Setting):
   const others = new AbortController();
   const stop = AbortSignal.any([others.signal, setting.stop ?? []].flat());
   const restFor = (ms: number): Promise<Attempt> => inRealTime(played, demand, { ...setting, stop }, ms);
-  const { intervalMs = 0 } = played;
-  const restsMs =
-    intervalMs > REST_MS ? [1, 2].map((times) => times * intervalMs + MARGIN_MS) : SHORT_RESTS_MS;
   setting.onWait?.(true);
-  const shorter = restsMs.filter((ms) => ms < FULL_REST_MS).map(restFor);
+  const shorter = SHORT_RESTS_MS.filter((ms) => ms > played.pendingMs + MARGIN_MS).map(restFor);
   const full = restFor(FULL_REST_MS);
   const ended = Promise.allSettled([...shorter, full]);
   try {

@@ -53,14 +53,17 @@ export async function stagesFor(hostsOn: HostsOn, stop: AbortSignal): Promise<re
     const challenge = { ...stage, nodes: 1 };
     const { first, last } = challenge;
     const plan = planFrom(`${first[0]}, ${last} n0`, challenge) ?? { text: '', steps: [] };
-    const { operations } = await play(plan, {
+    const { operations, hasStarted } = await play(plan, {
       challenge,
       hostsOn,
       stop,
       storeModel: 'latest',
       restMs: undefined,
       patienceMs: PATIENCE_MS,
+      setUpMs: PATIENCE_MS,
     });
+    // All challenges begin with the same init.
+    if (!hasStarted) break;
     if (operations.length < 2 || !operations.every(isKnown)) continue;
     if (operations.some(({ outcome }) => outcome === 'ok')) return known;
     failing ??= known;

@@ -23,6 +23,7 @@ import {
 import { type ProcessHost, processHosts, type StartProcess } from '../run/process-host.ts';
 import { shown } from '../run/words.ts';
 import { isClient } from '../../common/sim/network.ts';
+import { Gate } from '../../common/sim/process-clock.ts';
 import { isStore } from './causes/calls.ts';
 import { FULL_REST_MS } from './play.ts';
 import { canSeeThreads, NEVER_MS, Threads, UNSEEN_TIMER_MS } from './sleep.ts';
@@ -79,9 +80,27 @@ class FreeRun implements Hosting {
 
   constructor(startProcess: StartProcess) {
     this.startHost = (nodeId, events) => {
-      const host = startProcess(nodeId, events);
+      // A node that starts later than others would find their messages together with init, and its threads would race.
+      const started = new Gate();
+      started.close();
+      const timer = systemClock.after(START_MS, () => started.open());
+      const host = startProcess(nodeId, {
+        ...events,
+        onMessage(message) {
+          started.open();
+          events.onMessage(message);
+        },
+      });
       this.#threads.push(new Threads(String(host.pid)));
-      return host;
+      return {
+        ...host,
+        deliver: (message) =>
+          isClient(message.src) ? host.deliver(message) : started.pass(() => host.deliver(message)),
+        kill() {
+          timer.cancel();
+          return host.kill();
+        },
+      };
     };
   }
 
@@ -157,8 +176,8 @@ class Lockstep implements Hosting {
   /** Starts and ends go first: they take real time, in which timers of other programs run. */
   readonly urgent: Task[] = [];
   readonly waiting: Task[] = [];
-  /** The next timer of each program that has one. */
-  readonly timers = new Set<Timer>();
+  /** The next timer of each program that has one, with its length. */
+  readonly timers = new Map<Timer, number>();
   readonly startHost: StartHost;
 
   constructor(clock: Clock, startProcess: StartProcess, onWait: OnWait = () => {}) {
@@ -170,6 +189,10 @@ class Lockstep implements Hosting {
   /** Whether a program does something by itself when enough time has passed. */
   get hasTimers(): boolean {
     return this.timers.size > 0;
+  }
+
+  get pendingMs(): number {
+    return Math.max(0, ...[...this.timers.values()].filter((ms) => ms < FULL_REST_MS));
   }
 
   /** Lets one process do what is due. Resolves with whether there was anything. */
@@ -206,7 +229,7 @@ class SteppedProcess implements Host {
   #hasEnded = false;
   #lastOutputMs = 0;
   /** Its next timer, by the machine's clock and by the virtual one. */
-  #next = { dueMs: Infinity, virtualMs: Infinity, isTimeOut: false };
+  #next = { dueMs: Infinity, virtualMs: Infinity, delayMs: Infinity, isTimeOut: false };
   #timer: Timer | undefined;
   /** Ends the wait for its timer, or for its start. */
   #endWait: () => void = () => {};
@@ -334,6 +357,7 @@ class SteppedProcess implements Host {
       this.#next = {
         dueMs: Math.max(dueMs, machineMs() + delayMs),
         virtualMs: nowMs + delayMs,
+        delayMs,
         isTimeOut: delayMs <= SHORT_MS && this.#output.some(isRequest),
       };
       this.#turns.shortestTimerMs = Math.min(this.#turns.shortestTimerMs, delayMs);
@@ -342,7 +366,7 @@ class SteppedProcess implements Host {
     }
     const { dueMs: wakesMs, virtualMs } = this.#next;
     this.#timer = clock.after(virtualMs - nowMs, () => waiting.push(() => this.#run(wakesMs)));
-    timers.add(this.#timer);
+    timers.set(this.#timer, this.#next.delayMs);
   }
 
   #forgetTimer(): void {
@@ -374,7 +398,8 @@ class SteppedProcess implements Host {
       const untilMs = this.#threads.sleepsUntilMs();
       // A program that starts another one sleeps on the way to its answer to init.
       const startMs = untilMs === Infinity ? IDLE_START_MS : START_MS;
-      const isStarting = this.#lastOutputMs === 0 && machineMs() - startedMs < startMs;
+      const isSilent = this.#lastOutputMs === 0 && this.#host.unfinished?.() === undefined;
+      const isStarting = isSilent && machineMs() - startedMs < startMs;
       if (untilMs !== undefined && !isStarting) {
         // What it has written is in the pipe, and read within three turns.
         for (let turn = 0; turn < 3; turn++) await nextTurn();

@@ -15,6 +15,7 @@ import { type Delivery, isClient, Network, nodeNames } from '../../common/sim/ne
 import { ProcessClock } from '../../common/sim/process-clock.ts';
 import { streams } from '../../common/sim/random.ts';
 import { VirtualClock } from '../../common/sim/virtual-clock.ts';
+import { typeOf } from './causes/sent.ts';
 import type { Challenge, Fields, Operation } from './challenge.ts';
 import { isBetweenNodes, isCalm, isNode, type Plan, type Step } from './plan.ts';
 
@@ -65,10 +66,14 @@ export interface Played {
   readonly counted: readonly Message[];
   readonly protocolProblems: readonly ProtocolProblem[];
   readonly outputs: readonly Output[];
+  /** Whether all nodes answered init. */
+  readonly hasStarted: boolean;
   /** Why the plan could not be played to its end. */
   readonly failure: string | undefined;
   /** Whether the program had timers set at the last reads, so that a longer rest may change what they return. */
   readonly hasTimers: boolean;
+  /** The longest of those that fit into Maelstrom's rest; 0 if there is none. */
+  readonly pendingMs: number;
   /** The shortest timer that the program has set; Infinity if it has none. It may have gone off too early. */
   readonly shortestTimerMs: number;
   /** The longest timer that it has set by itself, not for a request; undefined if nobody looked. */
@@ -90,6 +95,8 @@ interface PlayOptions {
   readonly storeModel: StoreModel;
   /** How long clients wait; as long as Maelstrom's, if not given. */
   readonly patienceMs?: number | undefined;
+  /** The same for the request that sets nodes up. */
+  readonly setUpMs?: number;
   /** Whether an earlier run had messages without end. */
   readonly wasEndless?: boolean | undefined;
   /** Returns a last answer that timers may yet mend. The run goes on, off the record, to see whether it lasts. */
@@ -127,7 +134,8 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   const counted: Message[] = [];
   let isToldLate = false;
   let isCounting = false;
-  let hasTimers = false;
+  let hasStarted = false;
+  let [hasTimers, pendingMs] = [false, 0];
   let isEndless = false;
   /** Whether a node gave no answer, though nothing was in its way. */
   let isSilent = false;
@@ -263,7 +271,7 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   const setUp = async (node: string): Promise<void> => {
     const request = challenge.setUp?.(nodeIds) ?? { type: '' };
     const { type } = request;
-    const client = new Client(nextClientName(), network, clock);
+    const client = new Client(nextClientName(), network, clock, options.setUpMs);
     const { outcome, error = '' } = await client.ask(node, request, { type: `${type}_ok` });
     if (outcome !== 'ok') stop(new NodeFailure(`${node} did not answer ${type} with ${type}_ok: ${error}`));
   };
@@ -313,7 +321,9 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     protocolProblems,
     outputs: nodes.outputs,
     failure,
+    hasStarted,
     hasTimers,
+    pendingMs,
     shortestTimerMs: hosting.shortestTimerMs ?? Infinity,
     intervalMs: hosting.intervalMs,
     hasLasted: false,
@@ -331,11 +341,20 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     const again = await invoke(answer.node, answer.f, answer.fields, true);
     judged = { ...played, hasLasted: isEqual(again?.value, answer.value) };
   };
+  /** Nodes that have sent init_ok take init for answered, so it is no use to wait. */
+  const endIfMisanswered = (): void => {
+    const tries = events.filter((event) => event.kind === 'message' && typeOf(event) === 'init_ok');
+    if (tries.length >= nodeIds.length)
+      stop(new NodeFailure('the nodes send init_ok, but not as the reply to init'));
+  };
   const conduct = async (): Promise<void> => {
     nodes.start();
+    const stray = clock.after(WAIT_MS, endIfMisanswered);
     await nodes.ready();
+    stray.cancel();
     // A node that failed has ended the plan by then.
     await pause(clock, LATENCY_MS);
+    hasStarted = true;
     if (challenge.setUp !== undefined) await Promise.all(nodeIds.map(setUp));
     isCounting = true;
     for (const group of plan.steps) await takeAll(group);
@@ -347,7 +366,7 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     if (restMs === undefined) return;
     events.push({ kind: 'rest', ms: restMs });
     await rest(restMs);
-    hasTimers = hosting.hasTimers;
+    ({ hasTimers, pendingMs = 0 } = hosting);
     // One after the other, so that no time-out of a program goes off while others are busy.
     for (const node of nodeIds) await askLast(node);
     // Late answers tell whether the machine was too slow.

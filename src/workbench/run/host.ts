@@ -62,6 +62,8 @@ export interface Hosting {
   readonly hasTimers: boolean;
   /** The shortest timer that a node has set. It may go off too early if the machine is slow. */
   readonly shortestTimerMs?: number;
+  /** The longest of the timers that nodes wait for, of those that fit into Maelstrom's rest. */
+  readonly pendingMs?: number;
   /** The longest timer that a node has set by itself, not for a request; undefined if nobody looks. */
   readonly intervalMs?: number;
   /** Whether a node may have given up waiting for an answer too early, since the machine was slow. */

@@ -1,5 +1,7 @@
 /** `explain` runs programs of any language step by step, and tells the smallest run that fails. */
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
+import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import { programHosts } from '../../../src/workbench/explain/lockstep.ts';
 import { objectFrom, listFrom } from '../../support/json.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { WorkbenchDirectory } from '../../support/workbench-process.ts';
@@ -141,6 +143,29 @@ return None`,
   expect(stdout.replaceAll(/\n */g, ' ')).toContain(
     "n0 got the add, and sent nothing after that. Its stderr says: KeyError: 'value'",
   );
+});
+
+test('in real time, a node that starts slowly finds init alone, without what quicker nodes have told it', async () => {
+  // A slow machine must not end the wait for its start.
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const countsLines = `import json, os
+while lines := os.read(0, 9999).count(10): print(json.dumps({"src": "n0", "dest": "c0", "body": {"lines": lines}}), flush=True)`;
+  const { inRealTime } = programHosts(['/usr/bin/env', 'python3', '-c', countsLines], process.env);
+  const found: number[] = [];
+  await new Promise<void>((resolve, reject) => {
+    const host = inRealTime(new VirtualClock()).startHost('n0', {
+      onMessage({ body }) {
+        if (found.push(Number(body['lines'])) === 2 || body['lines'] === 2) resolve(host.kill());
+      },
+      onGarbage: reject,
+      onIgnored: reject,
+      onEnd: reject,
+    });
+    host.deliver({ src: 'c0', dest: 'n0', body: { type: 'init' } });
+    host.deliver({ src: 'n1', dest: 'n0', body: { type: 'total' } });
+  });
+  expect(found).toEqual([1, 1]);
 });
 
 test('a folder of programs is graded in one command, for people, as JSON and as JUnit', async () => {

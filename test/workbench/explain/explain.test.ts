@@ -1,6 +1,7 @@
 /** Small plans find what is wrong with a node, and name the mistake. Nodes that are right are never accused. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
+import { stagesFor } from '../../../src/workbench/explain/challenges.ts';
 import { counter } from '../../../src/workbench/explain/challenges/counter.ts';
 import { judge, judgePlan } from '../../../src/workbench/explain/explain.ts';
 import { planFrom } from '../../../src/workbench/explain/plan.ts';
@@ -643,6 +644,14 @@ test('a node that polls often catches up in a short rest, too', async () => {
   expect(played.operations.map(({ value }) => value)).toEqual([undefined, 2, 2, 2]);
 });
 
+test('one real run clears a node whose timer is longer than the rest', async () => {
+  const inRealTime = vi.fn<HostsOn>(inMemory(nodeWith(TellsAtIntervals)));
+  const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(TellsAtIntervals))(clock), pendingMs: 300 });
+  const setting = { challenge: counter, hostsOn, inRealTime, restMs: 100 };
+  const found = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
+  expect([found.failure, found.restMs, inRealTime.mock.calls.length]).toEqual([undefined, 500, 1]);
+});
+
 /** Reads whatever state it gets, and comes to the present after five seconds. */
 class LateBarrier extends PlainCounter {
   readonly #keys: readonly string[];
@@ -756,6 +765,22 @@ test.each([
     }),
   );
   expect(failures).toMatchObject([{ problem: expect.stringMatching(`^n0 replied with .*; ${flaw}$`) }]);
+});
+
+test('a program whose reply to init goes astray is asked for one challenge only, and told so', async () => {
+  const hostsOn = vi.fn<HostsOn>(
+    inMemory((ports) =>
+      shippedNode({ ...ports, send: (message) => ports.send({ ...message, body: { type: 'init_ok' } }) }),
+    ),
+  );
+  await stagesFor(hostsOn, new AbortController().signal);
+  expect(hostsOn).toHaveBeenCalledOnce();
+  expect((await judge({ challenge: counter, hostsOn })).failures).toMatchObject([
+    {
+      problem: 'the nodes send init_ok, but not as the reply to init',
+      cause: { id: 'reply-without-in-reply-to' },
+    },
+  ]);
 });
 
 /** Sends each reply of a type again, after some time. */

@@ -117,6 +117,7 @@ const proven: ReadonlySet<string | undefined> = new Set<CauseId>([
   'lost-update',
   'missing-key',
   'no-handler',
+  'no-line-end',
   'passed-on',
   'reads-other-store',
   'reads-own-key',

@@ -49,11 +49,10 @@ export const counter: Challenge = {
       ],
       // Equal amounts: the store then holds what a node wanted to write, though another wrote it.
       'add 2 n0 + add 2 n1',
+      // The partition lasts until n0 has told of its add, which a timer may do.
+      ['partition n0, add n0 + wait n0, add n1', 'partition n0, add n0', 'partition n0, add n0 + wait n0'],
       // After a partition, another add may tell what was lost.
-      ['partition n0, add n0, add n1', 'partition n0, add n0'],
       'partition n0, add n0 + add n1, heal, add n0',
-      // The partition lasts until a timer has told of the add.
-      'partition n0, add n0, wait n0',
     ],
     reads: [
       [
