@@ -98,8 +98,9 @@ async function firstOpinion(plan: Plan, demand: Demand, setting: Setting): Promi
   // With a store that is never stale, the cause may be plainer, and nobody finds in an old state what was overwritten.
   for (let runs = 1; ; runs++) {
     const fresh = await inSteps(plan, demand, setting, 'latest');
+    if (fresh.failure !== undefined && !restsOnTime(fresh.failure)) return fresh;
     // A timer that goes off between a write and the late message that undoes it can save the total.
-    const isLuck = !isCalm(plan) && played.hasTimers && isOverwritten && !fresh.played.hasLasted;
+    const isLuck = !isCalm(plan) && played.hasTimers && isOverwritten;
     if (!isLuck || runs === MAX_RUNS) return fresh.failure === undefined ? stale : fresh;
   }
 }
@@ -135,16 +136,12 @@ async function inSteps(
 
 /** Plays as Maelstrom does, and again while the machine is to blame for a wrong answer. */
 async function inRealTime(
-  {
-    plan,
-    storeModel,
-    hasTimers,
-    shortestTimerMs,
-  }: Pick<Played, 'plan' | 'storeModel' | 'hasTimers' | 'shortestTimerMs'>,
+  before: Pick<Played, 'plan' | 'storeModel' | 'hasTimers' | 'shortestTimerMs'>,
   demand: Demand,
   setting: Setting,
   restMs: number,
 ): Promise<Attempt> {
+  const { plan, storeModel, hasTimers, shortestTimerMs } = before;
   const { challenge, stop } = setting;
   for (let runs = 1; ; runs++) {
     const played = await play(plan, {
@@ -175,12 +172,8 @@ async function shortRun(first: WrongRun, demand: Demand, setting: Setting): Prom
       : undefined;
   if (!played.wasHurried && played.pendingMs <= setting.restMs) return undefined;
   setting.onWait?.(true);
-  const found = await inRealTime(
-    played,
-    demand,
-    setting,
-    Math.max(setting.restMs, played.pendingMs + MARGIN_MS),
-  );
+  const restMs = Math.max(setting.restMs, played.pendingMs + MARGIN_MS);
+  const found = await inRealTime(played, demand, setting, restMs);
   setting.onWait?.(false);
   return found.isUndecided ? undefined : found;
 }
@@ -191,7 +184,8 @@ async function secondOpinion(first: WrongRun, demand: Demand, setting: Setting):
   if (!isOfRest(first)) {
     const found = await inRealTime(played, demand, setting, REST_MS);
     // What happens in steps is told in the same words each time.
-    return { ...found, failure: found.failure && first };
+    if (found.failure === undefined || !isOfRest(found.failure))
+      return { ...found, failure: found.failure && first };
   }
   const others = new AbortController();
   const stop = AbortSignal.any([others.signal, setting.stop ?? []].flat());

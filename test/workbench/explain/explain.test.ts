@@ -652,6 +652,19 @@ test('one real run clears a node whose timer is longer than the rest', async () 
   expect([found.failure, found.restMs, inRealTime.mock.calls.length]).toEqual([undefined, 500, 1]);
 });
 
+test('a slow answer is not confirmed by a real run whose rest was only too short', async () => {
+  // It tells the others every 6 s, and acknowledges after 3 s.
+  const slow: CreateNode = ({ clock, random, send }) =>
+    nodeWith(TellsAtIntervals)({
+      random,
+      clock: { nowMs: () => clock.nowMs() / 20, after: (ms, task) => clock.after(20 * ms, task) },
+      send: (message) => void clock.after(message.body['type'] === 'add_ok' ? 3000 : 0, () => send(message)),
+    });
+  const setting = { challenge: counter, hostsOn: inMemory(slow), restMs: 1000 };
+  const { failure } = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
+  expect(failure?.problem).toBeUndefined();
+});
+
 /** Reads whatever state it gets, and comes to the present after five seconds. */
 class LateBarrier extends PlainCounter {
   readonly #keys: readonly string[];
