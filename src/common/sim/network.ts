@@ -153,7 +153,14 @@ export class Network {
 }
 
 /** Clients are named c0, c1, … as in Maelstrom. */
-export const isClient = (name: string): boolean => name.startsWith('c') && /^c\d+$/.test(name);
+export function isClient(name: string): boolean {
+  // Each message asks several times, and a regular expression takes longer.
+  if (name[0] !== 'c') return false;
+  for (let at = 1; at < name.length; at++)
+    if (name.charCodeAt(at) < ZERO || name.charCodeAt(at) > NINE) return false;
+  return name.length > 1;
+}
+const [ZERO, NINE] = [48, 57];
 
 interface InboxOptions<T extends Due> {
   readonly clock: Clock;

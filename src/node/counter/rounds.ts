@@ -37,19 +37,17 @@ export class Rounds {
     while (isNeeded()) {
       const startedMs = clock.nowMs();
       await serve();
-      await this.#gather(clock.nowMs() - startedMs);
+      const gatherMs = this.#gatherMs(clock.nowMs() - startedMs);
+      if (gatherMs >= 1 && isNeeded()) await pause(clock, gatherMs);
     }
     this.#isRunning = false;
   }
 
   /**
-   * Waits a little before the next round. The clients whose requests the last one completed are about to send more,
+   * How long to wait before the next round. The clients whose requests the last one completed are about to send more,
    * and if the next round began at once, these would just miss it and wait for all of it.
    */
-  async #gather(lastRoundMs: number): Promise<void> {
-    const { clock, isNeeded, areImmediate } = this.#options;
-    const gatherMs = Math.min(lastRoundMs * GATHER_SHARE, MAX_GATHER_MS);
-    if (areImmediate || gatherMs < 1 || !isNeeded()) return;
-    await pause(clock, gatherMs);
+  #gatherMs(lastRoundMs: number): number {
+    return this.#options.areImmediate ? 0 : Math.min(lastRoundMs * GATHER_SHARE, MAX_GATHER_MS);
   }
 }
