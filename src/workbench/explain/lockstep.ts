@@ -76,7 +76,8 @@ class FreeRun implements Hosting {
   readonly wasHurried = true;
   readonly realClock = clockFromNow();
   readonly startHost: StartHost;
-  readonly #threads: Threads[] = [];
+  /** Of the processes that have not been killed. */
+  readonly #threads = new Map<string, Threads>();
 
   constructor(startProcess: StartProcess) {
     this.startHost = (nodeId, events) => {
@@ -91,12 +92,13 @@ class FreeRun implements Hosting {
           events.onMessage(message);
         },
       });
-      this.#threads.push(new Threads(String(host.pid)));
+      this.#threads.set(nodeId, new Threads(String(host.pid)));
       return {
         ...host,
         deliver: (message) =>
           isClient(message.src) ? host.deliver(message) : started.pass(() => host.deliver(message)),
-        kill() {
+        kill: () => {
+          this.#threads.delete(nodeId);
           timer.cancel();
           return host.kill();
         },
@@ -106,7 +108,9 @@ class FreeRun implements Hosting {
 
   /** Whether a program may do something by itself. It surely does not if all have slept since the last look. */
   get hasTimers(): boolean {
-    const sleeps = this.#threads.map((threads) => canSeeThreads && threads.sleepsUntilMs() === Infinity);
+    const sleeps = [...this.#threads.values()].map(
+      (threads) => canSeeThreads && threads.sleepsUntilMs() === Infinity,
+    );
     return sleeps.includes(false);
   }
 }

@@ -155,13 +155,12 @@ export const isOfRest = ({ played, wrong, isForGood }: WrongRun): boolean =>
  * in real time before anybody is told of it.
  */
 export function restsOnTime(run: WrongRun): boolean {
-  const { played, failed } = run;
+  const { played, failed, cause } = run;
   if (isForgotten(played) || played.hasLasted) return false;
-  // Messages that go round without any timer show the cause a thousand times.
-  const isLoop =
-    run.cause?.id === 'passed-on' || (run.cause?.id === 'swap-given-up' && failed?.gaveUp === true);
-  if (isLoop && !played.hasTimers && played.shortestTimerMs === Infinity && played.events.length > LOOP)
-    return false;
+  // Messages that go round show the cause hundreds of times.
+  const isSpinning =
+    cause?.id === 'swap-given-up' && failed?.gaveUp && !played.hasTimers && played.events.length > LOOP;
+  if (cause?.id === 'passed-on' || isSpinning) return false;
   const isAnswer = failed?.isError === true && !played.hasTimers;
   return failed?.gaveUp === true || isOfRest(run) || !(isAnswer || isProven(run));
 }

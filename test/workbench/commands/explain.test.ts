@@ -152,9 +152,10 @@ test('in real time, a node that starts slowly finds init alone, without what qui
   const countsLines = `import json, os
 while lines := os.read(0, 9999).count(10): print(json.dumps({"src": "n0", "dest": "c0", "body": {"lines": lines}}), flush=True)`;
   const { inRealTime } = programHosts(['/usr/bin/env', 'python3', '-c', countsLines], process.env);
+  const hosting = inRealTime(new VirtualClock());
   const found: number[] = [];
   await new Promise<void>((resolve, reject) => {
-    const host = inRealTime(new VirtualClock()).startHost('n0', {
+    const host = hosting.startHost('n0', {
       onMessage({ body }) {
         if (found.push(Number(body['lines'])) === 2 || body['lines'] === 2) resolve(host.kill());
       },
@@ -166,6 +167,8 @@ while lines := os.read(0, 9999).count(10): print(json.dumps({"src": "n0", "dest"
     host.deliver({ src: 'n1', dest: 'n0', body: { type: 'total' } });
   });
   expect(found).toEqual([1, 1]);
+  // No rest has to wait for a node that was killed.
+  expect(hosting.hasTimers).toBe(false);
 });
 
 test('a folder of programs is graded in one command, for people, as JSON and as JUnit', async () => {
