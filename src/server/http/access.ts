@@ -56,10 +56,36 @@ export function checkHost(
 }
 
 /**
+ * The permission that requests to a route need if the server has tokens. `read`: none, unless the server is private, and the
+ * handler checks it; `increment`: a restricted token suffices, and the handler checks it; `token`: the server's token;
+ * `local`: the same, and a server without tokens accepts only requests from this machine.
+ */
+export type Needed = 'read' | 'increment' | 'token' | 'local';
+
+/** Checks a request's origin, token and address, in this order. Returns its permissions, or throws an ApiError. */
+export function admit(
+  access: Access,
+  needed: Needed | undefined,
+  request: IncomingMessage,
+  authority: Authority | undefined,
+  query: string,
+): Grant {
+  if (request.method === 'POST') checkOrigin(access, request, authority);
+  if (needed === undefined) return 'everything';
+  if (needed === 'read') return readGrantOf(access, request, query);
+  if (needed === 'increment') return grantOf(access, request, query);
+  if (grantOf(access, request) !== 'everything') {
+    throw new ApiError('forbidden', 'this token only permits incrementing or reading some counters');
+  }
+  if (needed === 'local') checkLocal(access, request, authority);
+  return 'everything';
+}
+
+/**
  * Returns the permissions of a request's token, which is in a header, or in the query if it is restricted: pictures and forms
  * have no headers. Throws an ApiError without a valid token.
  */
-export function grantOf({ tokens }: Access, { headers }: IncomingMessage, query = ''): Grant {
+function grantOf({ tokens }: Access, { headers }: IncomingMessage, query = ''): Grant {
   if (tokens === undefined) return 'everything';
   const inHeader = bearerOf(headers);
   const presented = inHeader || tokenIn(query);
@@ -81,7 +107,7 @@ const tokenIsMissing = (): ApiError =>
   new ApiError('unauthorized', 'this needs the header Authorization: Bearer TOKEN');
 
 /** The permissions of a request to read. Without a token, a private server permits nothing but what views show. */
-export function readGrantOf(access: Access, request: IncomingMessage, query: string): Grant {
+function readGrantOf(access: Access, request: IncomingMessage, query: string): Grant {
   if (!access.isPrivate) return 'everything';
   const isAnonymous = request.headers.authorization === undefined && tokenIn(query) === '';
   return isAnonymous ? NOTHING : grantOf(access, request, query);
@@ -167,11 +193,7 @@ const permits = ({ keyOrPrefix, isPrefix }: Permission, key: string): boolean =>
  * Without a token, throws an ApiError for a request that does not come from this machine, or that a page in a browser
  * on this machine may have sent.
  */
-export function checkLocal(
-  access: Access,
-  { socket }: IncomingMessage,
-  authority: Authority | undefined,
-): void {
+function checkLocal(access: Access, { socket }: IncomingMessage, authority: Authority | undefined): void {
   if (access.tokens !== undefined || access.isInsecure) return;
   if (isLoopback(socket.remoteAddress ?? '')) return checkHost(access, authority, false);
   throw new ApiError(

@@ -10,7 +10,7 @@ import { didYouMean } from '../../common/runtime/near-miss.ts';
 import { ApiError, type ErrorCode } from '../store/api-error.ts';
 import type { Store } from '../store/store.ts';
 import type { LifeState } from '../life.ts';
-import type { Access } from './access.ts';
+import type { Access, Needed } from './access.ts';
 import { fieldFrom, readFields, readJson } from './body.ts';
 import type { Metrics } from './metrics.ts';
 import type { Reply } from './reply.ts';
@@ -66,12 +66,7 @@ interface Declaration<Query, Body> {
   readonly name: string;
   /** The part of the server that must have started. */
   readonly needs?: 'store' | 'cluster';
-  /**
-   * The permission that requests need if the server has tokens. `read`: none, unless the server is private, and the
-   * handler checks it; `increment`: a restricted token suffices, and the handler checks it; `token`: the server's token;
-   * `local`: the same, and a server without tokens accepts only requests from this machine.
-   */
-  readonly access?: 'read' | 'increment' | 'token' | 'local';
+  readonly access?: Needed;
   /** Whether a request can take milliseconds. Such requests take turns. */
   readonly isCostly?: boolean;
   readonly query?: Query;

@@ -16,17 +16,7 @@ import type { TlsMaterial } from '../../common/runtime/tls-material.ts';
 import { ApiError, type ErrorCode } from '../store/api-error.ts';
 import type { Store } from '../store/store.ts';
 import type { LifeState } from '../life.ts';
-import {
-  type Access,
-  checkHost,
-  checkLocal,
-  checkOrigin,
-  corsHeaders,
-  grantOf,
-  preflightHeaders,
-  readGrantOf,
-} from './access.ts';
-import type { Grant } from './tokens.ts';
+import { type Access, admit, checkHost, checkOrigin, corsHeaders, preflightHeaders } from './access.ts';
 import { maxMergeBytesOf } from './body.ts';
 import { answerClientError } from './client-error.ts';
 import { Connections } from './connections.ts';
@@ -81,13 +71,6 @@ export interface Timeouts {
  * other as clients.
  */
 const ownCertificate = ({ cert, key }: TlsMaterial): Pick<TlsMaterial, 'cert' | 'key'> => ({ cert, key });
-
-function grantFor(route: Route, access: Access, request: IncomingMessage, query: string): Grant {
-  if (route.access === undefined) return 'everything';
-  return route.access === 'read'
-    ? readGrantOf(access, request, query)
-    : grantOf(access, request, route.access === 'increment' ? query : '');
-}
 
 const MAX_HEAD_BYTES = 16_384;
 const UNMET = new ApiError('expectation_failed', 'the only supported expectation is 100-continue');
@@ -272,12 +255,7 @@ export class HttpServer {
       const allow = route.method === 'GET' ? 'GET, HEAD' : route.method;
       throw new ApiError('method_not_allowed', `${path} takes ${allow}`, { allow });
     }
-    if (route.method === 'POST') checkOrigin(access, request, authority);
-    const grant = grantFor(route, access, request, query);
-    if (grant !== 'everything' && route.access !== 'increment' && route.access !== 'read') {
-      throw new ApiError('forbidden', 'this token only permits incrementing or reading some counters');
-    }
-    if (route.access === 'local') checkLocal(access, request, authority);
+    const grant = admit(access, route.access, request, authority, query);
     if (route.isCostly) {
       await this.#turns.next();
       if (request.socket.destroyed) return undefined;
