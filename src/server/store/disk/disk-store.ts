@@ -107,8 +107,6 @@ export class DiskStore implements Store {
   readonly #snapshotter: Snapshotter;
   readonly #groupCommit: GroupCommit;
   #identity: Identity;
-  /** The segment with the committing batch, or the one before it. */
-  #segment = 0;
   #identityCommitted: Promise<void> = Promise.resolve();
   #disk: string | undefined;
   /** Set from a failure of the log until it is repaired. */
@@ -155,29 +153,19 @@ export class DiskStore implements Store {
     this.#visitors = found.visitors;
     this.#logAheadMs = logAheadMs;
     this.#log = log;
+    const { counters, idempotencyRecords, visitors } = found;
+    const shared = { counters, idempotencyRecords, visitors, log, clock, nowMs: () => this.#nowMs() };
     this.#snapshotter = new Snapshotter({
+      ...shared,
       files,
-      log,
-      counters: found.counters,
-      idempotencyRecords: found.idempotencyRecords,
-      visitors: found.visitors,
-      clock,
-      nowMs: () => this.#nowMs(),
       snapshotBytes: found.snapshotBytes,
       minLogBytes,
       warn,
       onFailure: (error) => this.#fail(error),
     });
     this.#groupCommit = new GroupCommit({
-      nodeId: log.identity.nodeId,
-      clock,
+      ...shared,
       afterThisTurn,
-      write: (batch) => {
-        // The append can start a new segment; treating a record as older than it is does no harm.
-        this.#segment = log.newest;
-        return log.append(batch);
-      },
-      publish: (batch) => this.#publish(batch),
       onCommit: ({ increments }, durationMs) => {
         this.#snapshotter.changed();
         onCommit(increments, durationMs);
@@ -285,7 +273,7 @@ export class DiskStore implements Store {
   }
 
   async raiseTo(key: string, lowerBound: number): Promise<number> {
-    const value = this.#latest(key)?.value ?? 0;
+    const value = this.#groupCommit.stateOf(key)?.value ?? 0;
     if (lowerBound > value) return (await this.merge(key, new Map([[LOWER_BOUND, lowerBound]]))).value;
     await this.#groupCommit.batchOf(key)?.committed;
     return value;
@@ -358,7 +346,7 @@ export class DiskStore implements Store {
 
   /** Adds the merged counter to the open batch if it changes. Throws an ApiError. */
   #merge(key: string, parts: GCounter, maxNodes: number): CounterState {
-    const known = this.#latest(key);
+    const known = this.#groupCommit.stateOf(key);
     const before = known ?? zero;
     const hasForgotten = showsMore(this.#identity, before, parts);
     const identity = hasForgotten ? this.#nextIdentity() : this.#identity;
@@ -405,14 +393,10 @@ export class DiskStore implements Store {
     let added = 0;
     const hasCounted: boolean[] = [];
     for (const { key, amount, once } of increments) {
-      const before = byKey.get(key) ?? this.#latest(key);
+      const before = byKey.get(key) ?? this.#groupCommit.stateOf(key);
       if (once !== undefined) {
         const hash = visitorHash(key, once);
-        if (
-          visitors.has(hash) ||
-          this.#visitors.has(hash, this.#nowMs()) ||
-          this.#groupCommit.hasVisitor(hash)
-        ) {
+        if (visitors.has(hash) || this.#groupCommit.hasVisitor(hash)) {
           values.push(before?.value ?? 0);
           hasCounted.push(false);
           continue;
@@ -430,28 +414,20 @@ export class DiskStore implements Store {
     return { byKey, visitors, values, hasCounted };
   }
 
-  /** The newest state of a counter, including pending changes. */
-  #latest(key: string): CounterState | undefined {
-    return this.#groupCommit.pendingState(key) ?? this.#counters.get(key);
-  }
-
   /** The result of an earlier request with this idempotency key, once it is on the disk. Throws an ApiError. */
   #earlierResult(
     { id, fingerprint }: Idempotency,
     increments: readonly Increment[],
   ): Promise<Omit<Counted, 'nodeId'>> | undefined {
-    const { pendingIdempotencyRecords, pendingIdempotencyBytes } = this.#groupCommit;
-    const pending = this.#groupCommit.pendingIdempotencyRecord(id);
-    const nowMs = this.#nowMs();
-    const record = pending?.record ?? this.#idempotencyRecords.get(id, nowMs);
-    if (record === undefined) {
+    const earlier = this.#groupCommit.idempotencyRecordOf(id);
+    if (earlier === undefined) {
       if (this.#idempotencyRecords.isDone(id)) throw outcomeIsKnown();
-      const more = pendingIdempotencyRecords + 1;
-      if (this.#idempotencyRecords.hasRoomFor(more, nowMs, pendingIdempotencyBytes)) return undefined;
+      if (this.#groupCommit.hasRoomForIdempotencyRecord()) return undefined;
       throw tooManyIdempotencyKeys();
     }
+    const { record, batch } = earlier;
     if (record.fingerprint !== fingerprint) throw idempotencyKeyReused();
-    const committed = pending?.batch.committed ?? Promise.resolve();
+    const committed = batch?.committed ?? Promise.resolve();
     return committed.then(() => ({
       values: valuesAfterEach(increments, record.values),
       hasCounted: hasCountedFrom(increments, record.values),
@@ -461,11 +437,7 @@ export class DiskStore implements Store {
   /** Throws an ApiError if `added` more counters would be too many. */
   #checkRoomFor(added: number): void {
     const { maxCounters } = this.#options.limits;
-    // This counts pending changes of known counters twice: a fast bound, and usually enough.
-    if (this.#counters.size + this.#groupCommit.pendingCounters + added <= maxCounters) return;
-    const pendingKeys = this.#groupCommit.pendingKeys();
-    const unknown = new Set(pendingKeys.filter((key) => this.#counters.get(key) === undefined));
-    if (this.#counters.size + unknown.size + added > maxCounters) {
+    if (!this.#groupCommit.hasRoomForCounters(added, maxCounters)) {
       throw new ApiError('too_many_counters', `there can be at most ${maxCounters} counters`);
     }
   }
@@ -483,17 +455,7 @@ export class DiskStore implements Store {
     const { suffix } = this.#identity;
     const isOwn = (state?: CounterState): boolean => state?.suffix === suffix && state.own > 0;
     for (const counter of this.#counters.list('')) if (isOwn(counter)) return true;
-    return this.#groupCommit.pendingKeys().some((key) => isOwn(this.#groupCommit.pendingState(key)));
-  }
-
-  /** Makes a committed batch visible. */
-  #publish({ states, idempotencyRecords, visitors }: Batch): void {
-    for (const [key, state] of states) this.#counters.set(key, state);
-    if (visitors !== undefined) {
-      this.#visitors.add(visitors);
-      this.#visitors.trim(this.#nowMs());
-    }
-    for (const [id, record] of idempotencyRecords) this.#idempotencyRecords.set(id, record, this.#segment);
+    return this.#groupCommit.pendingKeys().some((key) => isOwn(this.#groupCommit.stateOf(key)));
   }
 
   /**

@@ -4,6 +4,8 @@
  * Operations collect in the open batch while the committing batch is written and synced. A synced batch is published
  * and acknowledged, and the next one follows. So a slow disk does one sync per batch, not per increment. Full batches
  * wait for their turn while new ones open behind them; only one batch is committing at a time.
+ *
+ * An operation builds on all before it, so each look-up here covers the pending batches and what is committed.
  */
 import { type CounterState, ownPartsOf, type Totals } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
@@ -12,16 +14,16 @@ import type { Clock } from '../../../common/runtime/clock.ts';
 import { ApiError } from '../api-error.ts';
 import { bytesOfRecord, type IdempotencyRecord } from '../idempotency.ts';
 import type { LogRecord } from './record.ts';
+import type { Committed } from './recovery.ts';
+import type { WriteAheadLog } from './write-ahead-log.ts';
 
-interface GroupCommitOptions {
-  readonly nodeId: string;
+interface GroupCommitOptions extends Committed {
+  readonly log: WriteAheadLog;
+  /** The time by the log's clock. */
+  readonly nowMs: () => number;
   readonly clock: Clock;
   /** Runs a task after all received requests have been handled. */
   readonly afterThisTurn: (task: () => void) => void;
-  /** Writes a batch to the disk and syncs it. After a rejection, the batch may or may not be on the disk. */
-  readonly write: (batch: Batch) => Promise<unknown>;
-  /** Makes a committed batch visible. */
-  readonly publish: (batch: Batch) => void;
   /** Called after a batch has been acknowledged, with the duration of the write and sync. */
   readonly onCommit: (batch: Batch, durationMs: number) => void;
   /** Called when a write has failed. It must call `fail`. */
@@ -52,26 +54,28 @@ export class GroupCommit {
     return this.#failure;
   }
 
-  /** The number of changed counters in all pending batches; one that is in several batches counts several times. */
-  get pendingCounters(): number {
-    return this.#sum(({ states }) => states.size);
+  /** Whether there would be at most `max` counters with `added` new ones. */
+  hasRoomForCounters(added: number, max: number): boolean {
+    const { counters } = this.#options;
+    const room = max - counters.size - added;
+    // This counts pending changes of known counters too: a fast bound, and usually enough.
+    if (this.#sum(({ states }) => states.size) <= room) return true;
+    return new Set(this.pendingKeys().filter((key) => counters.get(key) === undefined)).size <= room;
   }
 
-  get pendingIdempotencyRecords(): number {
-    return this.#sum(({ idempotencyRecords }) => idempotencyRecords.size);
-  }
-
-  get pendingIdempotencyBytes(): number {
-    return this.#sum(({ idempotencyBytes }) => idempotencyBytes);
+  hasRoomForIdempotencyRecord(): boolean {
+    const records = this.#sum(({ idempotencyRecords }) => idempotencyRecords.size);
+    const bytes = this.#sum(({ idempotencyBytes }) => idempotencyBytes);
+    return this.#options.idempotencyRecords.hasRoomFor(records + 1, this.#options.nowMs(), bytes);
   }
 
   pendingKeys(): string[] {
     return [this.#committing, ...this.#waiting].flatMap((batch) => [...(batch?.states.keys() ?? [])]);
   }
 
-  /** The newest pending state of a counter. */
-  pendingState(key: string): CounterState | undefined {
-    return this.batchOf(key)?.states.get(key);
+  /** The newest state of a counter. */
+  stateOf(key: string): CounterState | undefined {
+    return this.batchOf(key)?.states.get(key) ?? this.#options.counters.get(key);
   }
 
   /** The pending batch with the latest change of a counter. */
@@ -84,16 +88,21 @@ export class GroupCommit {
     return this.#waiting.at(-1) ?? this.#committing;
   }
 
-  /** The pending idempotency record with an id, and its batch. */
-  pendingIdempotencyRecord(id: string): { record: IdempotencyRecord; batch: Batch } | undefined {
+  /** The idempotency record with an id, and its batch while that is pending. */
+  idempotencyRecordOf(id: string): { record: IdempotencyRecord; batch: Batch | undefined } | undefined {
     const batch = this.#latest(({ idempotencyRecords }) => idempotencyRecords.has(id));
-    const record = batch?.idempotencyRecords.get(id);
-    return batch === undefined || record === undefined ? undefined : { record, batch };
+    const record =
+      batch?.idempotencyRecords.get(id) ?? this.#options.idempotencyRecords.get(id, this.#options.nowMs());
+    return record && { record, batch };
   }
 
-  /** Whether a visitor counts with a pending batch. */
+  /** Whether a visitor has counted. */
   hasVisitor(hash: string): boolean {
-    return this.#latest(({ visitorHashes }) => visitorHashes.has(hash)) !== undefined;
+    const { visitors, nowMs } = this.#options;
+    return (
+      visitors.has(hash, nowMs()) ||
+      this.#latest(({ visitorHashes }) => visitorHashes.has(hash)) !== undefined
+    );
   }
 
   /** The open batch. Add the operation to it in the same turn. Throws the failure if there is one. */
@@ -101,7 +110,7 @@ export class GroupCommit {
     if (this.#failure !== undefined) throw this.#failure;
     const newest = this.#waiting.at(-1);
     if (newest !== undefined && !newest.isFull) return newest;
-    const batch = new Batch(this.#options.nodeId);
+    const batch = new Batch(this.#options.log.identity.nodeId);
     this.#waiting.push(batch);
     if (newest === undefined && this.#committing === undefined) {
       this.#options.afterThisTurn(() => void this.#commit());
@@ -151,7 +160,7 @@ export class GroupCommit {
 
   /** Commits batch after batch until none is waiting. */
   async #commit(): Promise<void> {
-    const { clock, afterThisTurn, write, publish, onCommit, onFailure, onStall, onResponse } = this.#options;
+    const { log, clock, afterThisTurn, onCommit, onFailure, onStall, onResponse } = this.#options;
     for (let batch = this.#waiting.shift(); batch !== undefined; batch = this.#waiting.shift()) {
       this.#committing = batch;
       const startMs = clock.nowMs();
@@ -161,20 +170,33 @@ export class GroupCommit {
           if (this.#committing === batch && this.#failure === undefined) onStall();
         }),
       );
+      // The append can start a new segment; treating a record as older than it is does no harm.
+      const segment = log.newest;
       try {
-        await write(batch);
+        await log.append(batch);
       } catch (error) {
         onFailure(error);
         return;
       } finally {
         stall.cancel();
       }
-      publish(batch);
+      this.#publish(batch, segment);
       this.#committing = undefined;
       batch.resolve();
       if (this.#failure !== undefined) onResponse();
       onCommit(batch, clock.nowMs() - startMs);
     }
+  }
+
+  /** Makes a committed batch visible. */
+  #publish(batch: Batch, segment: number): void {
+    const { counters, idempotencyRecords, visitors, nowMs } = this.#options;
+    for (const [key, state] of batch.states) counters.set(key, state);
+    if (batch.visitors !== undefined) {
+      visitors.add(batch.visitors);
+      visitors.trim(nowMs());
+    }
+    for (const [id, record] of batch.idempotencyRecords) idempotencyRecords.set(id, record, segment);
   }
 }
 

@@ -16,10 +16,14 @@ import type { LogRecord, StoredIdentity } from './record.ts';
 import { replayLog, replaySnapshot } from './replay.ts';
 import { SNAPSHOT_FILE } from './snapshot.ts';
 
-export interface Recovered {
+/** What is on the disk, as memory holds it. */
+export interface Committed {
   readonly counters: Counters;
   readonly idempotencyRecords: IdempotencyRecords;
   readonly visitors: Visitors;
+}
+
+export interface Recovered extends Committed {
   /** The time by the log's clock, in milliseconds. */
   readonly nowMs: number;
   /** It must be renewed before anybody sees what was read. */

@@ -7,14 +7,14 @@
  */
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { type Clock, type Timer, pause } from '../../../common/runtime/clock.ts';
-import { type IdempotencyRecord, type IdempotencyRecords, bytesOfRecord } from '../idempotency.ts';
-import type { Visitors } from '../visitors.ts';
-import type { Counter, Counters } from '../counters.ts';
+import { type IdempotencyRecord, bytesOfRecord } from '../idempotency.ts';
+import type { Counter } from '../counters.ts';
 import { partsOf } from '../../../common/crdt/counter-state.ts';
 import { asError } from '../../../common/runtime/error.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Snapshot } from './record.ts';
+import type { Committed } from './recovery.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 import {
   SNAPSHOT_TEMPORARY,
@@ -24,12 +24,9 @@ import {
   writeTemporarySnapshot,
 } from './snapshot.ts';
 
-interface SnapshotterOptions {
+interface SnapshotterOptions extends Committed {
   readonly files: Files;
   readonly log: WriteAheadLog;
-  readonly counters: Counters;
-  readonly idempotencyRecords: IdempotencyRecords;
-  readonly visitors: Visitors;
   readonly clock: Clock;
   /** The time by the log's clock. */
   readonly nowMs: () => number;
