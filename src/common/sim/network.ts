@@ -68,9 +68,15 @@ export class Network {
   readonly #leftMs = new Map<string, number>();
   #nextId = 0;
   #order = 0;
+  #clients = 0;
 
   constructor(options: NetworkOptions) {
     this.#options = options;
+  }
+
+  /** Returns a name that no client has had. */
+  nextClientName(): string {
+    return `c${this.#clients++}`;
   }
 
   /** Connects `name`: `receive` gets its messages. */

@@ -173,7 +173,7 @@ class Lockstep implements Hosting {
   shortestTimerMs = Infinity;
   intervalMs = 0;
   wasHurried = false;
-  /** Whether a client has asked for more than init and topology. */
+  /** Whether clients have begun to ask. */
   isAsked = false;
   readonly clock: Clock;
   readonly onWait: OnWait;
@@ -197,6 +197,10 @@ class Lockstep implements Hosting {
 
   get pendingMs(): number {
     return Math.max(0, ...[...this.timers.values()].filter((ms) => ms < FULL_REST_MS));
+  }
+
+  beginRequest(): void {
+    this.isAsked = true;
   }
 
   /** Lets one process do what is due. Resolves with whether there was anything. */
@@ -259,8 +263,6 @@ class SteppedProcess implements Host {
   }
 
   deliver(message: Message): void {
-    this.#turns.isAsked ||=
-      isClient(message.src) && !['init', 'topology'].includes(String(message.body['type']));
     const write = (): void => {
       this.#hasInput = true;
       this.#bytesRead = this.#threads.bytesRead();

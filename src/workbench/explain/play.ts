@@ -10,33 +10,22 @@ import { Client } from '../run/client.ts';
 import type { Moment } from '../run/history.ts';
 import { type HostsOn, Interrupted, NodeFailure, type OnWait } from '../run/host.ts';
 import { Nodes, type Output, type ProtocolProblem } from '../run/nodes.ts';
-import { isEqual, services, type StoreModel } from '../run/services.ts';
-import { type Delivery, isClient, Network, nodeNames } from '../../common/sim/network.ts';
+import { attachServices, isEqual, services, type StoreModel } from '../run/services.ts';
+import { type Delivery, nodeNames } from '../../common/sim/network.ts';
 import { ProcessClock } from '../../common/sim/process-clock.ts';
 import { streams } from '../../common/sim/random.ts';
 import { VirtualClock } from '../../common/sim/virtual-clock.ts';
 import { typeOf } from './causes/sent.ts';
 import type { Challenge, Fields, Operation } from './challenge.ts';
-import { isBetweenNodes, isCalm, isNode, type Plan, type Step } from './plan.ts';
+import { isCalm, type Plan, type Step } from './plan.ts';
+import { LATENCY_MS, PlannedNetwork, REAL_DELAY_MS } from './planned-network.ts';
 
-const LATENCY_MS = 1;
-/** Later messages overtake a delayed one, and no time-out of a program goes off. */
-export const DELAY_MS = 10;
-/** In real time, all that belongs to a request has to happen meanwhile. */
-const REAL_DELAY_MS = 100;
 /** How long faults go on after the last step. */
 const AFTERMATH_MS = 10;
 /** Many time-outs are as long as a rest, and then none is left at its end. */
 const GRACE_MS = 100;
 /** How often to look whether a rest can end. */
 const LOOK_MS = 500;
-/** More than a request makes nodes tell each other, unless they pass on for ever what they hear. */
-const MAX_TOLD = 1000;
-const FLOOD_PER_MS = 5;
-/** With so many at once, each message makes nodes send several. No node answers its clients in that. */
-const FLOOD = 3000;
-/** Enough for what is new, if the rest only goes round. */
-const MAX_NEW = 200;
 /** No log of a small run comes in more parts. */
 const MAX_PARTS = 20;
 /** How long to wait for nodes to tell each other something. */
@@ -128,53 +117,19 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   const nodeIds = nodeNames(challenge.nodes);
   const events: Event[] = [];
   const operations: Operation[] = [];
-  const protocolProblems: ProtocolProblem[] = [];
-  const apart = { nodes: new Set<string>(), store: new Set<string>() };
-  const hit = { lose: new Set<number>(), delay: new Set<number>() };
-  const counted: Message[] = [];
-  let isToldLate = false;
-  let isCounting = false;
   let hasStarted = false;
   let [hasTimers, pendingMs] = [false, 0];
-  let isEndless = false;
   /** Whether a node gave no answer, though nothing was in its way. */
   let isSilent = false;
-  /** How much nodes have told each other since the last request, and when that was. */
-  let [told, askedMs] = [0, 0];
-  /** Ends a wait for one node to tell another something. */
-  let hasTold = (_node: string): void => {};
-  /** How many reads in Maelstrom's rest each read of a store stands for. */
-  let weight = 1;
-  let clients = 0;
   let stop: (reason: Error) => void = () => {};
-  const network = new Network({
-    model: 'ideal',
+  const onFailure = (text: string): void => stop(new NodeFailure(text));
+  const network = new PlannedNetwork({
     clock,
-    // In real time, it is Maelstrom's.
-    latencyMs: () => (realClock === undefined ? LATENCY_MS : 0),
-    copiesMs: (latencyMs, message) => {
-      if (isBetweenNodes(message) && ++told > MAX_TOLD && realClock === undefined) {
-        // Timers can send as much in a long rest, but not at once.
-        isEndless ||= wasEndless || !hosting.hasTimers || told > FLOOD_PER_MS * (clock.nowMs() - askedMs);
-        if (told > FLOOD && told > FLOOD_PER_MS ** 2 * (clock.nowMs() - askedMs))
-          stop(new NodeFailure(`the nodes flood each other: ${told} messages after one request`));
-        if (isEndless) return [];
-      }
-      if (isBetweenNodes(message)) hasTold(message.src);
-      if (!isCounting) return [latencyMs];
-      const number = counted.push(message);
-      if (hit.lose.has(number)) return [];
-      const isLate = hit.delay.has(number) || (isToldLate && isBetweenNodes(message));
-      return [isLate ? (realClock === undefined ? DELAY_MS : REAL_DELAY_MS) : latencyMs];
-    },
-    isBlocked: (src, dest) => {
-      if (src === dest || isClient(src) || isClient(dest)) return false;
-      const cutOff = isNode(src) && isNode(dest) ? apart.nodes : apart.store;
-      return cutOff.has(src) || cutOff.has(dest);
-    },
+    hosting,
+    wasEndless,
     onDelivery: (delivery) => events.push({ kind: 'message', delivery }),
+    onFailure,
   });
-  const nextClientName = (): string => `c${clients++}`;
   const moment = (): Moment => ({ index: events.length, timeMs: clock.nowMs() });
   const stopped = new Promise<never>((_, reject) => (stop = reject));
   stopped.catch(() => {});
@@ -185,28 +140,14 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     network,
     clock,
     startHost: hosting.startHost,
-    nextClientName,
     lateRepliesSilence: true,
-    // Second answers to init are told, and silence no node by chance.
-    random: { next: () => 1 },
-    lastFaultMs: () => -Infinity,
-    onProtocolProblem: (problem) => {
-      protocolProblems.push(problem);
-      if (problem.silenced) stop(new NodeFailure(`${problem.node} ${problem.text}`));
+    onProtocolProblem: ({ node, text, silenced }) => {
+      if (silenced) onFailure(`${node} ${text}`);
     },
-    onFailure: (text) => stop(new NodeFailure(text)),
+    onFailure,
   });
-  for (const [name, service] of services(streams(1), storeModel)) {
-    network.attach(name, ({ src, body }) => {
-      // A node that polls seq-kv catches up by the number of its reads, and a short rest has room for fewer.
-      if (name === 'seq-kv' && body['type'] === 'read')
-        for (let reads = 1; reads < weight; reads++) service.handle(src, body);
-      const reply = service.handle(src, body);
-      if (reply === undefined) return;
-      reply.in_reply_to = body['msg_id'] ?? null;
-      network.send({ src: name, dest: src, body: reply });
-    });
-  }
+  const stores = services(streams(1), storeModel);
+  attachServices(network, stores);
   /** As in Maelstrom, a node has a client of its own, whose ids go on. Others come while that one waits. */
   const idle = new Map(nodeIds.map((node) => [node, [] as Client[]]));
   const invoke = async (
@@ -217,9 +158,10 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   ): Promise<Operation | undefined> => {
     // Nothing that follows would tell more.
     if (isSilent) return undefined;
-    const client = idle.get(node)?.pop() ?? new Client(nextClientName(), network, clock, patienceMs);
+    const client = idle.get(node)?.pop() ?? new Client(network, clock, patienceMs);
     const invoked = moment();
-    [told, askedMs] = [wasEndless || isEndless ? MAX_TOLD - MAX_NEW : 0, clock.nowMs()];
+    hosting.beginRequest?.();
+    network.beginRequest();
     events.push({ kind: 'begun', node, f, fields });
     const { type = f, returns, isRead } = challenge.requests[f] ?? {};
     const completion = await client.ask(node, { ...fields, type }, { type: `${type}_ok`, returns, isRead });
@@ -227,7 +169,7 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
       client.close();
       isSilent = isCalm(plan);
     } else idle.get(node)?.push(client);
-    isToldLate = false;
+    network.isToldLate = false;
     const operation = { f, node, fields, final, invoked, completed: moment(), ...completion };
     operations.push(operation);
     events.push({ kind: 'ended', operation });
@@ -239,10 +181,10 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     switch (step.f) {
       case 'lose':
       case 'delay':
-        hit[step.f].add(step.message);
+        network.hit[step.f].add(step.message);
         return undefined;
       case 'delay-told':
-        isToldLate = true;
+        network.isToldLate = true;
         return undefined;
       case 'pause':
         return undefined;
@@ -250,17 +192,15 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
         return pause(clock, START_MS);
       case 'wait':
         return new Promise<void>((resolve) => {
-          hasTold = (node) => (node === ('node' in step ? step.node : node) ? resolve() : undefined);
+          network.onTold = (node) => (node === ('node' in step ? step.node : node) ? resolve() : undefined);
           clock.after(WAIT_MS, resolve);
         });
       case 'partition':
-        apart.nodes.add(step.node);
-        return undefined;
       case 'isolate-store':
-        apart.store.add(step.node);
+        network.apart[step.f].add(step.node);
         return undefined;
       case 'heal':
-        for (const each of Object.values(apart)) each.clear();
+        network.heal();
         return undefined;
       case 'kill':
         nodes.kill(step.node);
@@ -271,9 +211,9 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   const setUp = async (node: string): Promise<void> => {
     const request = challenge.setUp?.(nodeIds) ?? { type: '' };
     const { type } = request;
-    const client = new Client(nextClientName(), network, clock, options.setUpMs);
+    const client = new Client(network, clock, options.setUpMs);
     const { outcome, error = '' } = await client.ask(node, request, { type: `${type}_ok` });
-    if (outcome !== 'ok') stop(new NodeFailure(`${node} did not answer ${type} with ${type}_ok: ${error}`));
+    if (outcome !== 'ok') onFailure(`${node} did not answer ${type} with ${type}_ok: ${error}`);
   };
   /** Steps that are joined begin together, but for pauses between them. */
   const takeAll = (group: readonly Step[]): Promise<unknown> => {
@@ -302,14 +242,14 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     }
   };
   const rest = async (ms: number): Promise<void> => {
-    weight = Math.round(FULL_REST_MS / (GRACE_MS + ms));
+    stores['seq-kv'].readWeight = Math.round(FULL_REST_MS / (GRACE_MS + ms));
     await pause(clock, GRACE_MS);
     for (let leftMs = ms; leftMs > 0; leftMs -= LOOK_MS) {
       await pause(clock, Math.min(leftMs, LOOK_MS));
       // Where nothing wakes a node any more, a longer rest changes nothing.
       if (realClock !== undefined && !hosting.hasTimers) break;
     }
-    weight = 1;
+    stores['seq-kv'].readWeight = 1;
   };
   const record = (failure?: string): Played => ({
     plan,
@@ -317,8 +257,8 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     nodeIds,
     operations: [...operations],
     events: [...events],
-    counted,
-    protocolProblems,
+    counted: network.counted,
+    protocolProblems: nodes.protocolProblems,
     outputs: nodes.outputs,
     failure,
     hasStarted,
@@ -328,7 +268,7 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     intervalMs: hosting.intervalMs,
     hasLasted: false,
     wasHurried: hosting.wasHurried ?? false,
-    isEndless,
+    isEndless: network.isEndless,
     storeModel,
   });
   /** The record up to the last answers, if the run went on after them. */
@@ -344,8 +284,7 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
   /** Nodes that have sent init_ok take init for answered, so it is no use to wait. */
   const endIfMisanswered = (): void => {
     const tries = events.filter((event) => event.kind === 'message' && typeOf(event) === 'init_ok');
-    if (tries.length >= nodeIds.length)
-      stop(new NodeFailure('the nodes send init_ok, but not as the reply to init'));
+    if (tries.length >= nodeIds.length) onFailure('the nodes send init_ok, but not as the reply to init');
   };
   const conduct = async (): Promise<void> => {
     nodes.start();
@@ -356,13 +295,13 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     await pause(clock, LATENCY_MS);
     hasStarted = true;
     if (challenge.setUp !== undefined) await Promise.all(nodeIds.map(setUp));
-    isCounting = true;
+    network.isCounting = true;
     for (const group of plan.steps) await takeAll(group);
     // Nodes tell each other of the last step, and faults still hit that.
     await pause(clock, AFTERMATH_MS);
-    for (const each of Object.values(apart)) each.clear();
+    network.heal();
     hasTimers = hosting.hasTimers;
-    isCounting = false;
+    network.isCounting = false;
     if (restMs === undefined) return;
     events.push({ kind: 'rest', ms: restMs });
     await rest(restMs);
@@ -390,7 +329,7 @@ export async function play(plan: Plan, options: PlayOptions): Promise<Played> {
     await run(work);
   } catch (error) {
     // Whatever went wrong, no process is left behind.
-    stop(new NodeFailure(''));
+    onFailure('');
     await run(work);
     throw error;
   } finally {

@@ -10,7 +10,8 @@ import { type Call, callsOf, isStore } from './causes/calls.ts';
 import type { Operation } from './challenge.ts';
 import type { Delivery } from '../../common/sim/network.ts';
 import { isBetweenNodes, isInHaste, isNode, type Step } from './plan.ts';
-import { DELAY_MS, type Event, type Played, START_MS } from './play.ts';
+import { DELAY_MS } from './planned-network.ts';
+import { type Event, type Played, START_MS } from './play.ts';
 
 /** A program that polls sends any number of messages, and a client in haste any number of requests. */
 const MAX_IN_A_ROW = 12;

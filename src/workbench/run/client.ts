@@ -56,7 +56,8 @@ export class Client {
   /** The node that was asked last. */
   #asked = '';
 
-  constructor(name: string, network: Network, clock: Clock, timeoutMs = CLIENT_TIMEOUT_MS) {
+  constructor(network: Network, clock: Clock, timeoutMs = CLIENT_TIMEOUT_MS) {
+    const name = network.nextClientName();
     this.name = name;
     this.#network = network;
     this.#rpc = new Rpc((dest, body) => network.send({ src: name, dest, body }), 1, clock, timeoutMs);

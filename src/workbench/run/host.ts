@@ -68,6 +68,8 @@ export interface Hosting {
   readonly intervalMs?: number;
   /** Whether a node may have given up waiting for an answer too early, since the machine was slow. */
   readonly wasHurried?: boolean;
+  /** Tells that a client asks for something, so a timer that is set from here on may be a time-out. */
+  beginRequest?(): void;
   /** Lets processes do what is due. Resolves with whether there was anything. */
   readonly settle?: () => Promise<boolean>;
 }

@@ -28,15 +28,14 @@ interface NodesOptions {
   readonly network: Network;
   readonly clock: Clock;
   readonly startHost: StartHost;
-  readonly nextClientName: () => string;
   /** Whether a late reply, to a client that has gone, silences a node; otherwise it is lost. */
   readonly lateRepliesSilence: boolean;
-  /** Decides how long the clients that send init stay. */
-  readonly random: Random;
+  /** Decides how long the clients that send init stay. Without it, they stay longest, and no node is silenced by chance. */
+  readonly random?: Random;
   /** When the last fault ended, in ms on the run's clock: Infinity while one is active, -Infinity before the first. */
-  readonly lastFaultMs: () => number;
+  readonly lastFaultMs?: () => number;
   /** A node broke the protocol in a way that Maelstrom does not end the run for. */
-  readonly onProtocolProblem: (problem: ProtocolProblem) => void;
+  readonly onProtocolProblem?: ((problem: ProtocolProblem) => void) | undefined;
   /** A node ended or did not start, or goes on in a way that no run can. `text` says which and how. */
   readonly onFailure: (text: string) => void;
 }
@@ -107,6 +106,7 @@ interface Incarnation {
 export class Nodes implements NodeControl {
   /** Known when all nodes have been killed. */
   outputs: readonly Output[] = [];
+  readonly protocolProblems: ProtocolProblem[] = [];
   readonly #options: NodesOptions;
   readonly #running = new Map<string, Incarnation>();
   readonly #ending: Promise<void>[] = [];
@@ -144,7 +144,7 @@ export class Nodes implements NodeControl {
 
   restart(nodeId: string): void {
     if (this.#running.has(nodeId)) return;
-    const { network, clock, startHost, nextClientName, onFailure } = this.#options;
+    const { network, clock, startHost, onFailure } = this.#options;
     const host = startHost(nodeId, {
       onMessage: (message) => {
         if (!incarnation.silenced) this.#forward(nodeId, incarnation, message);
@@ -163,7 +163,7 @@ export class Nodes implements NodeControl {
     const incarnation: Incarnation = {
       host,
       requests: new Gate(),
-      initialiser: nextClientName(),
+      initialiser: network.nextClientName(),
       abandonInit: () => {},
       hasAnsweredInit: false,
       hasIgnoredText: false,
@@ -278,7 +278,9 @@ export class Nodes implements NodeControl {
   #tell(node: string, incarnation: Incarnation, problem: Omit<ProtocolProblem, 'node' | 'timeMs'>): void {
     if (incarnation.silenced) return;
     incarnation.silenced = problem.silenced;
-    this.#options.onProtocolProblem({ node, timeMs: this.#options.clock.nowMs(), ...problem });
+    const told = { node, timeMs: this.#options.clock.nowMs(), ...problem };
+    this.protocolProblems.push(told);
+    this.#options.onProtocolProblem?.(told);
   }
 
   #outputOf(
@@ -313,7 +315,7 @@ export class Nodes implements NodeControl {
       };
       // A node may need others or the store for its answer, so time with faults does not count.
       const check = (): void => {
-        const leftMs = Math.max(sentMs, lastFaultMs()) + INIT_TIMEOUT_MS - clock.nowMs();
+        const leftMs = Math.max(sentMs, lastFaultMs?.() ?? sentMs) + INIT_TIMEOUT_MS - clock.nowMs();
         if (leftMs <= 0) fail(`within ${INIT_TIMEOUT_MS / 1000} s`);
         else timer = clock.after(Math.min(leftMs, INIT_TIMEOUT_MS), check);
       };
@@ -328,7 +330,7 @@ export class Nodes implements NodeControl {
         incarnation.resumedMs = clock.nowMs();
         requests.open();
         timer?.cancel();
-        const staysMs = MAX_STAY_MS * (2.5 * random.next() - 1.5);
+        const staysMs = MAX_STAY_MS * (2.5 * (random?.next() ?? 1) - 1.5);
         if (staysMs > 0) clock.after(staysMs, () => network.detach(initialiser));
         else network.detach(initialiser);
         resolve();

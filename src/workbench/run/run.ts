@@ -9,17 +9,17 @@ import type { Message } from '../../common/message.ts';
 import { type Clock, type Timer, pause } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { Adversary, type AdversaryOptions } from '../../common/sim/adversary.ts';
-import type { NodesTargets, StoreControl } from '../../common/sim/faults/fault.ts';
+import type { NodesTargets } from '../../common/sim/faults/fault.ts';
 import { type FaultInterval, Nemesis } from '../../common/sim/nemesis.ts';
 import { type Delivery, latencySampler, type MessageCounts, Network } from '../../common/sim/network.ts';
-import { Gate, ProcessClock } from '../../common/sim/process-clock.ts';
+import { ProcessClock } from '../../common/sim/process-clock.ts';
 import { below, streams, type Streams } from '../../common/sim/random.ts';
 import { Client, type Completion, type Invocation, invocations } from './client.ts';
 import type { Moment, Operation } from './history.ts';
 import { Interrupted, NodeFailure, type StartHost } from './host.ts';
 import { Nodes, type ProtocolProblem, type Output } from './nodes.ts';
 import { isSlow, nodesFaults, type RunOptions } from './options.ts';
-import { services } from './services.ts';
+import { attachServices, services } from './services.ts';
 
 /** The environment of a run: its clock, its nodes, and the observers of its messages. */
 interface Environment {
@@ -69,8 +69,6 @@ const MAX_TRIES = 10;
 export class Run {
   /** In the order in which they completed. */
   readonly operations: Operation[] = [];
-  /** How nodes broke the protocol. */
-  readonly protocolProblems: ProtocolProblem[] = [];
   readonly options: RunOptions;
   readonly #environment: Environment;
   readonly #clock: ProcessClock;
@@ -85,7 +83,6 @@ export class Run {
   #ok = 0;
   /** Without the messages of operations that Maelstrom does not invoke. */
   #messageCounts: Readonly<MessageCounts> | undefined;
-  #clients = 0;
   #events = 0;
 
   constructor(options: RunOptions, environment: Environment) {
@@ -111,20 +108,17 @@ export class Run {
       network: this.#network,
       clock: this.#clock,
       startHost: environment.startHost,
-      nextClientName: () => this.#nextClientName(),
       lateRepliesSilence: isMaelstroms,
       random: this.#streams('init'),
       lastFaultMs: () => Math.max(-Infinity, ...this.#nemesis.active.intervals.map(({ toMs }) => toMs)),
-      onProtocolProblem: (problem) => {
-        this.protocolProblems.push(problem);
-        environment.onProtocolProblem?.(problem);
-      },
+      onProtocolProblem: environment.onProtocolProblem,
       onFailure: (text) => this.#stop(new NodeFailure(text)),
     });
+    const store = attachServices(this.#network, services(this.#streams, options.storeModel));
     const faults: AdversaryOptions = {
       kinds: nodesFaults,
       intervalMs: options.nemesisIntervalMs,
-      targets: { nodeIds: options.nodeIds, nodes: this.#nodes, store: this.#attachServices() },
+      targets: { nodeIds: options.nodeIds, nodes: this.#nodes, store },
       clock: this.#clock,
       streams: this.#streams,
     };
@@ -137,6 +131,10 @@ export class Run {
 
   get messageCounts(): Readonly<MessageCounts> {
     return this.#messageCounts ?? this.#network.counts;
+  }
+
+  get protocolProblems(): readonly ProtocolProblem[] {
+    return this.#nodes.protocolProblems;
   }
 
   /** The output of each node at the end. */
@@ -334,42 +332,11 @@ export class Run {
   }
 
   #client(): Client {
-    return new Client(this.#nextClientName(), this.#network, this.#clock);
-  }
-
-  #nextClientName(): string {
-    return `c${this.#clients++}`;
+    return new Client(this.#network, this.#clock);
   }
 
   #moment(): Moment {
     return { index: this.#events++, timeMs: this.#clock.nowMs() };
-  }
-
-  /** Returns what pauses them. The requests of each node pass a gate of their own. */
-  #attachServices(): StoreControl {
-    /** Of nodes that have been paused. */
-    const gates = new Map<string, Gate>();
-    for (const [name, service] of services(this.#streams, this.options.storeModel)) {
-      const answer = ({ src, body }: Message): void => {
-        const reply = service.handle(src, body);
-        if (reply === undefined) return;
-        reply.in_reply_to = body['msg_id'] ?? null;
-        this.#network.send({ src: name, dest: src, body: reply });
-      };
-      this.#network.attach(name, (message) => {
-        const gate = gates.get(message.src);
-        if (gate === undefined) answer(message);
-        else gate.pass(() => answer(message));
-      });
-    }
-    return {
-      pause(nodeId) {
-        const gate = gates.get(nodeId) ?? new Gate();
-        gates.set(nodeId, gate);
-        gate.close();
-      },
-      resume: (nodeId) => gates.get(nodeId)?.open(),
-    };
   }
 }
 

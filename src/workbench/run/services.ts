@@ -6,8 +6,11 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { errorCodes } from '../../node/maelstrom/errors.ts';
-import type { Body, OutgoingBody } from '../../common/message.ts';
+import type { Body, Message, OutgoingBody } from '../../common/message.ts';
 import type { Random } from '../../common/runtime/random.ts';
+import type { StoreControl } from '../../common/sim/faults/fault.ts';
+import type { Network } from '../../common/sim/network.ts';
+import { Gate } from '../../common/sim/process-clock.ts';
 import { below, type Streams } from '../../common/sim/random.ts';
 import { toJson } from './node-lines.ts';
 
@@ -111,6 +114,8 @@ interface Seen {
  * latest of all. One that changes something acts on the latest state and brings its client to it.
  */
 export class SequentialKv implements Service {
+  /** How many reads each one stands for. A node that polls catches up by their number, and a short rest has room for fewer. */
+  readWeight = 1;
   readonly #random: Random;
   readonly #model: StoreModel;
   /** The content of each key in the last states. The states are numbered from 0, the empty one. */
@@ -127,6 +132,7 @@ export class SequentialKv implements Service {
   handle(client: string, request: Body): OutgoingBody | undefined {
     const seen = this.#seenBy(client);
     if (seen.state === this.#latest) seen.staleAnswers = 0;
+    else if (request['type'] === 'read') seen.staleAnswers += this.readWeight - 1;
     const index = this.#choose(seen);
     const key = mapKey(request['key']);
     const history = this.#histories.get(key) ?? new KeyHistory();
@@ -268,14 +274,45 @@ function merge(source: Replica, target: Replica): Replica {
   return { time: Math.max(source.time, target.time), written };
 }
 
+type Services = Readonly<Record<string, Service>>;
+
 /** Creates the services of one run, by the names under which they are reached. */
-export const services = (streams: Streams, storeModel: StoreModel): ReadonlyMap<string, Service> =>
-  new Map<string, Service>([
-    ['seq-kv', new SequentialKv(streams('seq-kv'), storeModel)],
-    ['lin-kv', new LinearizableKv()],
-    ['lww-kv', new LastWriteWinsKv(streams('lww-kv'))],
-    ['lin-tso', new TimestampOracle()],
-  ]);
+export const services = (
+  streams: Streams,
+  storeModel: StoreModel,
+): Services & { readonly 'seq-kv': SequentialKv } => ({
+  'seq-kv': new SequentialKv(streams('seq-kv'), storeModel),
+  'lin-kv': new LinearizableKv(),
+  'lww-kv': new LastWriteWinsKv(streams('lww-kv')),
+  'lin-tso': new TimestampOracle(),
+});
+
+/** Puts services on a network, and returns what pauses them. The requests of each node pass a gate of their own. */
+export function attachServices(network: Network, byName: Services): StoreControl {
+  /** Of nodes that have been paused. */
+  const gates = new Map<string, Gate>();
+  for (const [name, service] of Object.entries(byName)) {
+    const answer = ({ src, body }: Message): void => {
+      const reply = service.handle(src, body);
+      if (reply === undefined) return;
+      reply.in_reply_to = body['msg_id'] ?? null;
+      network.send({ src: name, dest: src, body: reply });
+    };
+    network.attach(name, (message) => {
+      const gate = gates.get(message.src);
+      if (gate === undefined) answer(message);
+      else gate.pass(() => answer(message));
+    });
+  }
+  return {
+    pause(nodeId) {
+      const gate = gates.get(nodeId) ?? new Gate();
+      gates.set(nodeId, gate);
+      gate.close();
+    },
+    resume: (nodeId) => gates.get(nodeId)?.open(),
+  };
+}
 
 /** `lin-tso`: hands out the integers from 0 up, each once. */
 class TimestampOracle implements Service {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Body, Message } from '../../../src/common/message.ts';
 import { CLIENT_TIMEOUT_MS } from '../../../src/workbench/run/client.ts';
 import type { HostEvents } from '../../../src/workbench/run/host.ts';
-import { Nodes, type ProtocolProblem } from '../../../src/workbench/run/nodes.ts';
+import { Nodes } from '../../../src/workbench/run/nodes.ts';
 import { Network } from '../../../src/common/sim/network.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 
@@ -18,13 +18,13 @@ async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) 
     copiesMs: (latencyMs) => [latencyMs],
     isBlocked: () => false,
   });
-  const protocolProblems: ProtocolProblem[] = [];
   const failures: string[] = [];
   const events: Record<string, HostEvents> = {};
   const delivered: string[] = [];
   const say = (src: string, dest: string, body: Body = { type: 'note' }, as = src): void =>
     events[src]?.onMessage({ src: as, dest, body });
-  let clients = 100;
+  // The names below c100 are for the tests' own clients.
+  while (network.nextClientName() !== 'c99');
   const nodes = new Nodes({
     nodeIds: ['n0', 'n1'],
     network,
@@ -42,11 +42,9 @@ async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) 
         resume: () => {},
       };
     },
-    nextClientName: () => `c${clients++}`,
     lateRepliesSilence,
     random: { next: () => drawn },
     lastFaultMs: () => settings.lastFaultMs,
-    onProtocolProblem: (problem) => protocolProblems.push(problem),
     onFailure: (text) => failures.push(text),
   });
   nodes.start();
@@ -66,7 +64,7 @@ async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) 
     settings,
     network,
     nodes,
-    protocolProblems,
+    protocolProblems: nodes.protocolProblems,
     failures,
     received,
     delivered,

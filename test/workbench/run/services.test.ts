@@ -4,13 +4,13 @@ import { services } from '../../../src/workbench/run/services.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 
 const service = (name: string, seed = 1) => {
-  const found = services(streams(seed), 'random').get(name);
+  const found = services(streams(seed), 'random')[name];
   if (found === undefined) throw new Error(`there is no ${name}`);
   return found;
 };
 
 test('there are the four of Maelstrom', () => {
-  expect([...services(streams(1), 'random').keys()].toSorted()).toEqual([
+  expect(Object.keys(services(streams(1), 'random')).toSorted()).toEqual([
     'lin-kv',
     'lin-tso',
     'lww-kv',
