@@ -3,8 +3,8 @@
  */
 import type { Screen } from '../common/runtime/status-line.ts';
 import { systemClock } from '../common/runtime/system.ts';
-import { explainRun } from './explain/causes/whole-run.ts';
-import { programHosts } from './explain/lockstep.ts';
+import { explainRun } from './explain/whole-run.ts';
+import { programHosts } from './explain/program-hosts.ts';
 import { Interrupted, NodeFailure } from './run/host.ts';
 import { watchNegativeAdds } from './run/negative-adds.ts';
 import { toJson } from './run/node-lines.ts';

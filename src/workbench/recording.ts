@@ -3,7 +3,7 @@
  */
 import type { Delivery } from '../common/sim/network.ts';
 import { timestamp } from '../common/runtime/system.ts';
-import { MessageLog } from './explain/causes/whole-run.ts';
+import { MessageLog } from './explain/whole-run.ts';
 import { type RecordingError, RunDirectory } from './report/run-directory.ts';
 import type { Problem } from './run/checker.ts';
 import type { Results } from './run/results.ts';

@@ -1,5 +1,5 @@
 /** A simulated run with its diagnoses. */
-import { MessageLog, withCauses } from '../../src/workbench/explain/causes/whole-run.ts';
+import { MessageLog, withCauses } from '../../src/workbench/explain/whole-run.ts';
 import type { CreateNode } from '../../src/workbench/run/host.ts';
 import type { RunOptions } from '../../src/workbench/run/options.ts';
 import type { Results } from '../../src/workbench/run/results.ts';

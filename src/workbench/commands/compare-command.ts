@@ -1,5 +1,5 @@
 /** Runs `g-counter-workbench compare`: two programs on the same seed. */
-import { sideBySide } from '../run/format-results.ts';
+import { sideBySide } from './run-output.ts';
 import type { Results } from '../run/results.ts';
 import { UsageError } from '../../common/cli/arguments.ts';
 import { parseOptions, Settings } from '../../common/cli/settings.ts';

@@ -7,18 +7,17 @@ import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
 import { StatusLine } from '../../common/runtime/status-line.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge } from '../explain/challenge.ts';
-import { challengeNamed, challengeNames, challengesOf, stagesFor } from '../explain/challenges.ts';
+import { challengeNamed, challengeNames, challengesOf } from '../explain/challenges.ts';
 import { counter } from '../explain/challenges/counter.ts';
-import { judge, type Judgement, judgePlan } from '../explain/explain.ts';
-import { programHosts, Restless } from '../explain/lockstep.ts';
-import { planFrom, stepsHelp } from '../explain/plan.ts';
+import { explain, type Explained } from '../explain/explain.ts';
+import { stepsHelp } from '../explain/plan.ts';
+import { programHosts } from '../explain/program-hosts.ts';
 import { ELSEWHERE_MS, ON_TERMINAL_MS } from '../run/progress.ts';
-import type { Check } from '../run/results.ts';
 import { counted } from '../run/words.ts';
 import { notOf, splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
-import { asJson, asJUnit, EXIT, type Explained, inShort, told, type Verdict } from './explain-output.ts';
+import { asJson, asJUnit, EXIT, inShort, told } from './explain-output.ts';
 import { isExecutable, isFile, StartError, programFrom } from './program.ts';
 import { checkFlag, helpFlag } from './run-options.ts';
 
@@ -46,9 +45,6 @@ export const explainFlags = {
   junit: flag.custom('--junit FILE', 'also write the result as JUnit XML, for CI', String),
 };
 
-/** How long to try a program whose time-outs are too short for this machine. */
-const PATIENCE_MS = 18_000;
-
 export const explainHelp = `Usage: g-counter-workbench explain FILE [options] [-- ARGUMENTS]
 
 Starts the program as several nodes, in any language, hands it one message at a
@@ -66,13 +62,6 @@ acknowledged before it, also after kills and lost answers of the store.
 
 Exit status: 0 every program passes, 1 one is wrong, 2 a bad command line,
 3 one ends by itself or cannot be understood, 255 one could not be judged.`;
-
-interface Task {
-  readonly check: Check;
-  readonly challenge: Challenge | undefined;
-  readonly plan: string | undefined;
-  readonly stop: AbortSignal;
-}
 
 /** Explains one program or several, and resolves with the exit status. */
 export async function explainCommand(args: string[], stop: AbortSignal): Promise<number> {
@@ -99,7 +88,11 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   if (junit !== undefined) appendFileSync(junit, '');
   const all: Explained[] = [];
   for (const program of programs) {
-    const explained = await explain([program, ...forNode], { check, challenge, plan, stop });
+    const words = [program, ...forNode];
+    const hosts = programHosts(words, process.env);
+    const progress = new Progress(program);
+    const task = { ...hosts, check, challenge, plan, stop, onPlayed: progress.onPlayed };
+    const explained = await explain(words, task).finally(() => progress.end());
     all.push(explained);
     if (json) continue;
     const lines = programs.length === 1 ? told(explained) : [`${program}: ${inShort(explained)}`];
@@ -116,48 +109,6 @@ function challengeOf(plan: string, demanded: Challenge | undefined): Challenge {
   const challenge = demanded === undefined ? possible[0] : possible.find((each) => each === demanded);
   if (challenge === undefined) throw notOf(stepsHelp(demanded ?? counter), plan, '--plan');
   return challenge;
-}
-
-/**
- * Judges a program by the stages of its challenge, from the highest down to one that it passes: a right program passes the first,
- * and a wrong one fails early.
- */
-async function explain(program: readonly string[], task: Task): Promise<Explained> {
-  const { check, challenge: demanded, plan, stop } = task;
-  const progress = new Progress(program[0] ?? '');
-  const patience = new AbortController();
-  const end = systemClock.after(PATIENCE_MS, () => patience.abort());
-  const hosts = programHosts(program, process.env);
-  const judgeBy = (challenge: Challenge): Promise<Judgement> => {
-    const subject = { ...hosts, challenge, stop, patience: patience.signal, onPlayed: progress.onPlayed };
-    const single = plan === undefined ? undefined : planFrom(plan, challenge);
-    return single === undefined ? judge(subject) : judgePlan(single, subject);
-  };
-  let lowest: Explained | undefined;
-  try {
-    const stages = demanded === undefined ? await stagesFor(hosts.hostsOn, stop) : [demanded];
-    for (const challenge of stages.toReversed()) {
-      const judgement = await judgeBy(challenge).catch(ifRestless);
-      const verdict = judgement === undefined ? 'restless' : verdictOf(judgement, check);
-      if (verdict === 'right' && lowest !== undefined) return { ...lowest, solved: challenge };
-      const solved = verdict === 'right' ? challenge : undefined;
-      lowest = { program, challenge, solved, verdict, ...(judgement ?? NOTHING) };
-      if (solved !== undefined) break;
-    }
-  } catch (error) {
-    ifRestless(error);
-  } finally {
-    end.cancel();
-    progress.end();
-  }
-  return lowest ?? { program, challenge: demanded ?? counter, verdict: 'restless', ...NOTHING };
-}
-
-const NOTHING: Judgement = { failures: [], passed: [], undecided: [] };
-
-/** A program that never rests cannot be judged. */
-function ifRestless(error: unknown): undefined {
-  if (!(error instanceof Restless)) throw error;
 }
 
 /** Says now and then how far a program has come. */
@@ -199,12 +150,4 @@ function programsIn(path: string): readonly string[] {
     .filter((file) => isFile(file) && isExecutable(file));
   if (programs.length === 0) throw new StartError(`${path} has no executable files`);
   return programs;
-}
-
-function verdictOf({ failures, undecided }: Judgement, check: Check): Verdict {
-  const [first] = failures;
-  // Nobody knows what was wrong in those.
-  if (first?.demand !== 'sum' && undecided.some(({ demand }) => demand === 'sum')) return 'undecided';
-  if (first === undefined || (check === 'maelstrom' && first.demand !== 'sum')) return 'right';
-  return first.wrong === undefined ? 'broken' : 'wrong';
 }

@@ -2,27 +2,15 @@
 import { wrap } from '../../common/runtime/fold.ts';
 import type { Challenge } from '../explain/challenge.ts';
 import { counter } from '../explain/challenges/counter.ts';
-import type { Judgement } from '../explain/explain.ts';
+import type { Explained, Verdict } from '../explain/explain.ts';
 import { canSeeThreads } from '../explain/sleep.ts';
-import { smallestRun } from '../explain/smallest-run.ts';
+import { smallestLines, smallestRun } from '../explain/smallest-run.ts';
 import type { WrongRun } from '../explain/wrong-run.ts';
-import { smallestLines } from '../run/format-results.ts';
 import { counted } from '../run/words.ts';
 import { reach } from './started-as.ts';
 
 /** A wrong program, one that ended or cannot be talked to, and the workbench itself have statuses of their own. */
 export const EXIT = { right: 0, wrong: 1, broken: 3, undecided: 255, restless: 255 } as const;
-export type Verdict = keyof typeof EXIT;
-
-export interface Explained extends Judgement {
-  /** With its arguments. */
-  readonly program: readonly string[];
-  /** The highest stage, or the lowest that it does not pass. */
-  readonly challenge: Challenge;
-  /** The highest stage that it passes. */
-  readonly solved?: Challenge | undefined;
-  readonly verdict: Verdict;
-}
 
 const smallest = ({ program }: Explained, run: WrongRun) => smallestRun(run, program);
 

@@ -7,8 +7,8 @@ import { createCounterNode, workloads } from '../../node/maelstrom/counter-node.
 import { fold } from '../../common/runtime/fold.ts';
 import { silent } from '../../common/runtime/log.ts';
 import { systemClock } from '../../common/runtime/system.ts';
-import { explainRun } from '../explain/causes/whole-run.ts';
-import { programHosts } from '../explain/lockstep.ts';
+import { explainRun } from '../explain/whole-run.ts';
+import { programHosts } from '../explain/program-hosts.ts';
 import { shippedFrontEnd } from '../../server/simulation/etcd/host.ts';
 import {
   drawEtcdOptions,
@@ -16,7 +16,7 @@ import {
   smallerEtcdOptions,
 } from '../../server/simulation/etcd/options.ts';
 import { simulateEtcd } from '../../server/simulation/etcd/run.ts';
-import { formatResults } from '../run/format-results.ts';
+import { formatResults } from './run-output.ts';
 import { type CreateNode, type Hosts, inMemory } from '../run/host.ts';
 import { drawOptions, type RunOptions, smallerOptions } from '../run/options.ts';
 import type { Check, Results } from '../run/results.ts';

@@ -3,7 +3,7 @@
  */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
-import { NAME, type Reach } from '../run/format-results.ts';
+import { NAME, type Reach } from '../explain/smallest-run.ts';
 import { commandLine } from '../run/words.ts';
 
 const [, file = ''] = process.argv;

@@ -4,7 +4,7 @@
 import { constants } from 'node:os';
 import { fold } from '../../common/runtime/fold.ts';
 import { stderrLog, systemRandom } from '../../common/runtime/system.ts';
-import { formatResults } from '../run/format-results.ts';
+import { formatResults } from './run-output.ts';
 import { Interrupted } from '../run/host.ts';
 import type { RunOptions } from '../run/options.ts';
 import type { Results } from '../run/results.ts';

@@ -1,173 +1,131 @@
-/**
- * Finds the smallest run in which a program does something wrong, and says why.
- *
- * It plays small plans, the smallest first. A program passes or fails by what Maelstrom does and judges: partitions, and
- * what nodes answer after a rest. Stronger demands follow, which `--check strict` makes of it as well.
- */
-import { Interrupted } from '../run/host.ts';
-import { type Attempt, attempt, REST_MS, type Setting } from './attempt.ts';
-import { type Demand, DEMANDS } from './challenge.ts';
-import type { Plan } from './plan.ts';
-import { demandOf, othersOf, type Trial, trialsOf } from './plans.ts';
-import type { Played } from './play.ts';
-import { Queue } from './queue.ts';
-import { hasOtherFaults, luckyIn, type WrongRun } from './wrong-run.ts';
+/** Finds out which challenge a program solves, judges it by the stages of that one, and gives the verdict. */
+import { isObject, parseJson } from '../../common/runtime/json.ts';
+import { systemClock } from '../../common/runtime/system.ts';
+import type { Hosts, HostsOn } from '../run/host.ts';
+import type { Check } from '../run/results.ts';
+import { shown } from '../run/words.ts';
+import type { Challenge, Operation } from './challenge.ts';
+import { challenges } from './challenges.ts';
+import { counter } from './challenges/counter.ts';
+import { judge, type Judgement, judgePlan } from './judge.ts';
+import { Restless } from './lockstep.ts';
+import { planFrom } from './plan.ts';
+import { play } from './play.ts';
 
-/** What was found out about a program. */
-export interface Judgement {
-  /** The first wrong run for each demand, the most important first. After one of `sum`, no others are looked for. */
-  readonly failures: readonly WrongRun[];
-  readonly passed: readonly Plan[];
-  /** Those that failed in steps, but not in real time, and those that there was no time for. */
-  readonly undecided: readonly Trial[];
-}
+/** How long to try a program whose time-outs are too short for this machine. */
+const PATIENCE_MS = 18_000;
 
-export interface Subject extends Pick<Setting, 'challenge' | 'hostsOn' | 'inRealTime' | 'stop'> {
-  /** Ends the search if a plan gives no verdict after this: the program could not be judged. */
-  readonly patience?: AbortSignal | undefined;
+interface Task extends Hosts {
+  readonly check: Check;
+  /** Undefined to find it out. */
+  readonly challenge: Challenge | undefined;
+  /** Undefined for all small plans. */
+  readonly plan: string | undefined;
+  readonly stop: AbortSignal;
   /** Called after each plan with how many are done. */
-  readonly onPlayed?: (count: number) => void;
+  readonly onPlayed: (count: number) => void;
 }
 
-/** Plays one plan, for the last answers and for all. */
-export async function judgePlan(plan: Plan, subject: Subject): Promise<Judgement> {
-  const setting = { ...subject, restMs: REST_MS };
-  const trial = { demand: 'sum', plan, parts: [] } as const;
-  const { failure, isUndecided, played, remark } = await attempt(trial, setting);
-  if (isUndecided) return { failures: [], passed: [], undecided: [trial] };
-  if (failure !== undefined) {
-    const demand = hasOtherFaults(played) ? 'faults' : demandOf(plan, subject.challenge);
-    return { failures: [{ ...failure, demand }], passed: [], undecided: [] };
-  }
-  const { failure: missed = remark } = await attempt({ ...trial, demand: 'reads' }, setting);
-  const failures = [...(missed === undefined ? [] : [missed]), ...luckyIn(played)];
-  return { failures, passed: [plan], undecided: [] };
+export type Verdict = 'right' | 'wrong' | 'broken' | 'undecided' | 'restless';
+
+export interface Explained extends Judgement {
+  /** With its arguments. */
+  readonly program: readonly string[];
+  /** The highest stage, or the lowest that it does not pass. */
+  readonly challenge: Challenge;
+  /** The highest stage that it passes. */
+  readonly solved?: Challenge | undefined;
+  readonly verdict: Verdict;
 }
 
-/** Tries the plans of some demands. After a wrong sum, the others prove nothing. */
-export async function judge(subject: Subject, demands: readonly Demand[] = DEMANDS): Promise<Judgement> {
-  const { challenge } = subject;
-  const search = new Search(subject);
-  const first = trialsOf(challenge, 'sum', challenge.first);
-  // Most wrong programs fail one of these, so each has the machine to itself.
-  await search.tryAll(first, 1);
-  const asked = first.flatMap(({ plan }) =>
-    plan.steps.flat().flatMap((step) => (step.f === 'ask' ? [step.request] : [])),
-  );
-  const isSlow = asked.some((f) => !search.hasSucceeded(f));
-  if (isSlow || !search.hasSucceeded(challenge.last))
-    await search.tryAll(trialsOf(challenge, 'sum', [challenge.afterStart]), 1);
-  // Until it has started, such a program refuses all that would show something wrong.
-  const beforehand = isSlow ? 'rest, ' : '';
-  await search.tryAll(
-    demands.flatMap((demand) => othersOf(challenge, demand, search.played, beforehand)),
-    atOnceAfter([...search.played.values()]),
-  );
-  // Alone, they may be quick enough.
-  await search.tryAll(search.undecided.splice(0), 1);
-  const { failures, passed, undecided, lucky } = search;
-  const wrongSum = failures.find(({ demand }) => demand === 'sum');
-  return { failures: wrongSum === undefined ? [...failures, ...lucky] : [wrongSum], passed, undecided };
-}
-
-/** Timers up to this length go off early while other plans have their turn. */
-const SHORT_MS = 100;
-
-/** How many plans may have something to do at once: fewer if the program has short intervals, and one if it has short time-outs. */
-function atOnceAfter(runs: readonly Played[]): number {
-  const quick = runs.filter(({ shortestTimerMs }) => shortestTimerMs <= SHORT_MS);
-  if (quick.length === 0) return 4;
-  return quick.every(({ hasTimers }) => hasTimers) ? 2 : 1;
-}
-
-class Search {
-  readonly failures: WrongRun[] = [];
-  readonly passed: Plan[] = [];
-  readonly undecided: Trial[] = [];
-  /** The first run that broke the protocol, though it passed. */
-  readonly lucky: WrongRun[] = [];
-  /** The first runs that passed, by plan. */
-  readonly played = new Map<string, Played>();
-  readonly #subject: Subject;
-  /** The kinds of operations that have succeeded. */
-  readonly #succeeded = new Set<string>();
-  /** End what is left to try for a demand. */
-  readonly #ends = {
-    sum: new AbortController(),
-    clients: new AbortController(),
-    reads: new AbortController(),
-    faults: new AbortController(),
+/**
+ * Judges a program by the stages of its challenge, from the highest down to one that it passes: a right program passes the first,
+ * and a wrong one fails early.
+ */
+export async function explain(program: readonly string[], task: Task): Promise<Explained> {
+  const { check, challenge: demanded, plan, ...shared } = task;
+  const patience = new AbortController();
+  const end = systemClock.after(PATIENCE_MS, () => patience.abort());
+  const judgeBy = (challenge: Challenge): Promise<Judgement> => {
+    const subject = { ...shared, challenge, patience: patience.signal };
+    const single = plan === undefined ? undefined : planFrom(plan, challenge);
+    return single === undefined ? judge(subject) : judgePlan(single, subject);
   };
-  /** How long the program needed until its sums were right. */
-  #restMs = REST_MS;
-  /** Whether a run had messages without end. */
-  #isEndless = false;
-  /** Ends what is left to try, without a verdict. */
-  readonly #timeIsUp = new AbortController();
-
-  constructor(subject: Subject) {
-    this.#subject = subject;
+  let lowest: Explained | undefined;
+  try {
+    const stages = demanded === undefined ? await stagesFor(task.hostsOn, task.stop) : [demanded];
+    for (const challenge of stages.toReversed()) {
+      const judgement = await judgeBy(challenge).catch(ifRestless);
+      const verdict = judgement === undefined ? 'restless' : verdictOf(judgement, check);
+      if (verdict === 'right' && lowest !== undefined) return { ...lowest, solved: challenge };
+      const solved = verdict === 'right' ? challenge : undefined;
+      lowest = { program, challenge, solved, verdict, ...(judgement ?? NOTHING) };
+      if (solved !== undefined) break;
+    }
+  } catch (error) {
+    ifRestless(error);
+  } finally {
+    end.cancel();
   }
+  return lowest ?? { program, challenge: demanded ?? counter, verdict: 'restless', ...NOTHING };
+}
 
-  /** Plays plans in order, up to the first that fails for each demand. */
-  async tryAll(trials: readonly Trial[], atOnce: number): Promise<void> {
-    const queue = new Queue(atOnce);
-    const { stop: stopAll } = this.#subject;
-    const attempts = trials.map((trial) => {
-      const { demand } = trial;
-      const signals = [this.#ends.sum.signal, this.#ends[demand].signal, this.#timeIsUp.signal];
-      const stop = AbortSignal.any(stopAll === undefined ? signals : [stopAll, ...signals]);
-      return queue.run(async (onWait) => {
-        const learned = { wasEndless: this.#isEndless, restMs: this.#restMs };
-        const found = await attempt(trial, { ...this.#subject, ...learned, stop, onWait });
-        this.#isEndless ||= found.played.isEndless;
-        return found;
-      });
+const NOTHING: Judgement = { failures: [], passed: [], undecided: [] };
+
+/** A program that never rests cannot be judged. */
+function ifRestless(error: unknown): undefined {
+  if (!(error instanceof Restless)) throw error;
+}
+
+function verdictOf({ failures, undecided }: Judgement, check: Check): Verdict {
+  const [first] = failures;
+  // Nobody knows what was wrong in those.
+  if (first?.demand !== 'sum' && undecided.some(({ demand }) => demand === 'sum')) return 'undecided';
+  if (first === undefined || (check === 'maelstrom' && first.demand !== 'sum')) return 'right';
+  return first.wrong === undefined ? 'broken' : 'wrong';
+}
+
+/** How long a program may take to show that it knows a request. */
+const ANSWER_MS = 1000;
+const NOT_SUPPORTED = 10;
+
+/**
+ * Resolves with the stages of the challenge that a program solves; with those of the counter if it knows none. Each question
+ * goes to a fresh node, since many programs end at a message that they do not know.
+ */
+export async function stagesFor(hostsOn: HostsOn, stop: AbortSignal): Promise<readonly Challenge[]> {
+  /** Some answer everything with an error, and some know a request that only fails. */
+  let failing: readonly Challenge[] | undefined;
+  for (const known of challenges) {
+    const [stage] = known;
+    if (stage === undefined) continue;
+    // One node is enough, and starts sooner.
+    const challenge = { ...stage, nodes: 1 };
+    const { first, last } = challenge;
+    const plan = planFrom(`${first[0]}, ${last} n0`, challenge) ?? { text: '', steps: [] };
+    const { operations, hasStarted } = await play(plan, {
+      challenge,
+      hostsOn,
+      stop,
+      storeModel: 'latest',
+      restMs: undefined,
+      patienceMs: ANSWER_MS,
+      setUpMs: ANSWER_MS,
     });
-    const ended = Promise.allSettled(attempts);
-    try {
-      for (const [index, trial] of trials.entries()) {
-        const { sum, [trial.demand]: end } = this.#ends;
-        if (sum.signal.aborted || end.signal.aborted) continue;
-        const attempted = await attempts[index]?.catch((error: unknown) => {
-          const isLeft = this.#timeIsUp.signal.aborted && !stopAll?.aborted && error instanceof Interrupted;
-          if (!isLeft) throw error;
-          this.undecided.push(trial);
-        });
-        if (attempted !== undefined) this.#judge(trial, attempted);
-      }
-    } catch (error) {
-      this.#ends.sum.abort();
-      throw error;
-    } finally {
-      await ended;
-    }
+    // All challenges begin with the same init.
+    if (!hasStarted) break;
+    if (operations.length < 2 || !operations.every(isKnown)) continue;
+    if (operations.some(({ outcome }) => outcome === 'ok')) return known;
+    failing ??= known;
   }
+  return failing ?? challenges[0] ?? [];
+}
 
-  /** Whether an operation of this kind has succeeded. */
-  hasSucceeded(f: string): boolean {
-    return this.#succeeded.has(f);
-  }
-
-  #judge(trial: Trial, { played, failure, restMs, isUndecided, remark }: Attempt): void {
-    const { demand, plan } = trial;
-    if (remark !== undefined && !this.#ends.reads.signal.aborted) {
-      this.failures.push(remark);
-      this.#ends.reads.abort();
-    }
-    if (failure !== undefined) {
-      this.failures.push(failure);
-      this.#ends[failure.demand === 'sum' ? 'sum' : demand].abort();
-      return;
-    }
-    for (const { f, outcome } of played.operations) if (outcome === 'ok') this.#succeeded.add(f);
-    if (isUndecided) this.undecided.push(trial);
-    else this.passed.push(plan);
-    if (isUndecided && this.#subject.patience?.aborted) this.#timeIsUp.abort();
-    if (played.challenge.first.includes(plan.text) && this.lucky.length === 0)
-      this.lucky.push(...luckyIn(played));
-    this.played.set(plan.text, played);
-    this.#restMs = this.played.size === 1 ? restMs : Math.max(this.#restMs, restMs);
-    this.#subject.onPlayed?.(this.passed.length + this.undecided.length);
-  }
+/** An error says that the node knows the request, unless it says the opposite. */
+function isKnown({ outcome, isError, error = '' }: Operation): boolean {
+  if (!isError) return outcome === 'ok';
+  const body = parseJson(error);
+  return (
+    isObject(body) && body['code'] !== NOT_SUPPORTED && !/unknown|support|handler/i.test(shown(body['text']))
+  );
 }

@@ -1,16 +1,22 @@
-/**
- * Adds the smallest run that fails to the results of a run.
- */
-import { systemClock } from '../../common/runtime/system.ts';
-import { type Hosts, Interrupted } from '../run/host.ts';
-import type { Results, SmallestRun } from '../run/results.ts';
-import { explainCommand } from '../run/format-results.ts';
+/** Tells people a run in which something is wrong: its story, the problem, its cause, the remedy, and how to repeat it. */
+import { wrap } from '../../common/runtime/fold.ts';
+import type { Cause, SmallestRun } from '../run/results.ts';
+import { commandLine } from '../run/words.ts';
 import { counter } from './challenges/counter.ts';
-import { type Demand, DEMANDS } from './challenge.ts';
-import { judge } from './explain.ts';
-import { Restless } from './lockstep.ts';
 import { storyOf } from './story.ts';
 import type { WrongRun } from './wrong-run.ts';
+
+export const NAME = 'g-counter-workbench';
+
+/** How people reach the workbench and its manual from where they are. */
+export interface Reach {
+  /** The workbench as they type it. */
+  readonly command: string;
+  /** The path of a section of the manual, such as `docs/node.md#fresh`; undefined if that is not there. */
+  readonly pageOf: (docs: string) => string | undefined;
+}
+
+export const reached = (command: string, reach: Reach): string => command.replace(NAME, () => reach.command);
 
 /** The run for people. `program` is the program with its arguments. */
 export function smallestRun(
@@ -21,7 +27,7 @@ export function smallestRun(
     plan: { text: plan },
     challenge,
   } = played;
-  const command = explainCommand(program, {
+  const command = commandToExplain(program, {
     plan,
     challenge: challenge === counter ? undefined : challenge.name,
   });
@@ -30,43 +36,49 @@ export function smallestRun(
   return { plan, problem, story, diagnosis: cause?.id, command };
 }
 
-/** The longest that a run is kept waiting for its explanation. */
-const PATIENCE_MS = 10_000;
+/** The command that finds the smallest run of a program that fails, or repeats one. */
+export function commandToExplain(
+  [bin = '', ...args]: readonly string[],
+  { challenge, plan }: { readonly challenge?: string | undefined; readonly plan?: string } = {},
+): string {
+  const options = [
+    ...(challenge === undefined ? [] : ['--challenge', challenge]),
+    '--bin',
+    bin,
+    ...(plan === undefined ? [] : ['--plan', plan]),
+  ];
+  const words = ['explain', ...options, ...(args.length === 0 ? [] : ['--', ...args])];
+  return `${NAME} ${commandLine(words)}`;
+}
 
-/**
- * Adds the smallest run that shows what is wrong, and why, to the results of a run in which some read was wrong. A run
- * that Maelstrom accepts can have been lucky.
- */
-export async function withSmallestRun(
-  results: Results,
-  { stop, ...hosts }: Hosts & { readonly stop?: AbortSignal },
-): Promise<Results> {
-  const { check, verdicts, program } = results;
-  if (verdicts.strict.valid === true || results.valid === 'unknown' || stop?.aborted) return results;
-  const late = new AbortController();
-  const timer = systemClock.after(PATIENCE_MS, () => late.abort());
-  const signals = stop === undefined ? [late.signal] : [late.signal, stop];
-  const demands: readonly Demand[] = check === 'strict' ? DEMANDS : ['sum'];
-  try {
-    const { failures } = await judge(
-      { ...hosts, challenge: counter, stop: AbortSignal.any(signals) },
-      demands,
-    );
-    const { concurrency, nodeIds } = results.options;
-    const failure = failures.find(({ demand }) => demand !== 'clients' || concurrency > nodeIds.length);
-    if (failure === undefined) return { ...results, smallest: null };
-    const { cause } = failure;
-    const known = results.diagnoses.filter(({ id }) => id !== cause?.id);
-    return {
-      ...results,
-      smallest: smallestRun(failure, program),
-      diagnoses: cause === undefined ? known : [cause, ...known],
-    };
-  } catch (error) {
-    if (error instanceof Interrupted) return { ...results, smallest: null };
-    if (error instanceof Restless) return results;
-    throw error;
-  } finally {
-    timer.cancel();
-  }
+/** What happened in a small run, why, and what to change. */
+export const smallestLines = (
+  { story, problem, command }: SmallestRun,
+  diagnosis: Cause | undefined,
+  reach: Reach,
+): string[] => [
+  ...(story.length === 0 ? [] : [...story.map((line) => `  ${line}`), '']),
+  // A mistake in the protocol is the problem itself.
+  ...(diagnosis?.evidence.includes(problem) ? [] : problemLines(problem)),
+  ...(diagnosis === undefined
+    ? []
+    : [
+        ...wrap(`Why: ${diagnosis.evidence}`),
+        ...wrap(`Try: ${diagnosis.remedy}`),
+        ...moreLines(diagnosis, reach),
+      ]),
+  // Whole, since people paste it.
+  `Again: ${reached(command, reach)}`,
+];
+
+/** A stack trace follows some problems. Its paths stay whole, since people open them. */
+function problemLines(problem: string): string[] {
+  const [sentence = '', ...trace] = problem.split('\n');
+  return [...wrap(sentence, ''), ...trace];
+}
+
+/** The section of the manual, if that is there. */
+export function moreLines({ docs }: Cause, { pageOf }: Reach): string[] {
+  const page = pageOf(docs);
+  return page === undefined ? [] : [`More: ${page}`];
 }

@@ -1,7 +1,7 @@
 /** `explain` runs programs of any language step by step, and tells the smallest run that fails. */
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { programHosts } from '../../../src/workbench/explain/lockstep.ts';
+import { programHosts } from '../../../src/workbench/explain/program-hosts.ts';
 import { objectFrom, listFrom } from '../../support/json.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { WorkbenchDirectory } from '../../support/workbench-process.ts';

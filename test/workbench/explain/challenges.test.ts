@@ -3,9 +3,10 @@ import { describe, expect, test } from 'vitest';
 import type { Body, Message } from '../../../src/common/message.ts';
 import type { Clock } from '../../../src/common/runtime/clock.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
-import { challengeNamed, stagesFor } from '../../../src/workbench/explain/challenges.ts';
+import { challengeNamed } from '../../../src/workbench/explain/challenges.ts';
 import { counter } from '../../../src/workbench/explain/challenges/counter.ts';
-import { judge } from '../../../src/workbench/explain/explain.ts';
+import { stagesFor } from '../../../src/workbench/explain/explain.ts';
+import { judge } from '../../../src/workbench/explain/judge.ts';
 import { planFrom } from '../../../src/workbench/explain/plan.ts';
 import type { HostsOn } from '../../../src/workbench/run/host.ts';
 

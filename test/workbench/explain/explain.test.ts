@@ -1,13 +1,14 @@
 /** Small plans find what is wrong with a node, and name the mistake. Nodes that are right are never accused. */
 import { expect, test, vi } from 'vitest';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
-import { stagesFor } from '../../../src/workbench/explain/challenges.ts';
+import { stagesFor } from '../../../src/workbench/explain/explain.ts';
 import { counter } from '../../../src/workbench/explain/challenges/counter.ts';
-import { judge, judgePlan } from '../../../src/workbench/explain/explain.ts';
+import { judge, judgePlan } from '../../../src/workbench/explain/judge.ts';
 import { planFrom } from '../../../src/workbench/explain/plan.ts';
-import { smallestRun, withSmallestRun } from '../../../src/workbench/explain/smallest-run.ts';
+import { smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
+import { withSmallestRun } from '../../../src/workbench/explain/whole-run.ts';
 import { ExactNumber } from '../../../src/workbench/run/node-lines.ts';
-import { formatResults } from '../../../src/workbench/run/format-results.ts';
+import { formatResults } from '../../../src/workbench/commands/run-output.ts';
 import { simulate } from '../../../src/workbench/run/simulation.ts';
 import { type CreateNode, type HostsOn, inMemory } from '../../../src/workbench/run/host.ts';
 import { designNodes } from '../../mutants/designs.ts';

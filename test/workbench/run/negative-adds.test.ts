@@ -1,7 +1,7 @@
 /** A node that cannot count down, under the workload pn-counter. */
 import { expect, test } from 'vitest';
 import { reach } from '../../../src/workbench/commands/started-as.ts';
-import { formatResults } from '../../../src/workbench/run/format-results.ts';
+import { formatResults } from '../../../src/workbench/commands/run-output.ts';
 import type { AddOperation, Outcome } from '../../../src/workbench/run/history.ts';
 import { remarkOnNegativeAdds, watchNegativeAdds } from '../../../src/workbench/run/negative-adds.ts';
 import { simulate } from '../../../src/workbench/run/simulation.ts';

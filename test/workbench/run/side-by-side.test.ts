@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sideBySide } from '../../../src/workbench/run/format-results.ts';
+import { sideBySide } from '../../../src/workbench/commands/run-output.ts';
 import { add, inputOf, read } from '../../support/report-runs.ts';
 
 /** Figures as wide as they get: clients wait five seconds at most. */

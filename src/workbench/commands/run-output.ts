@@ -3,20 +3,9 @@
  */
 import { COLUMNS, fold, wrap } from '../../common/runtime/fold.ts';
 import { formatRanges } from '../../common/sim/ranges.ts';
-import type { Cause, FunctionStats, Results, SmallestRun, Verdict } from './results.ts';
-import { commandLine, counted, cut } from './words.ts';
-
-export const NAME = 'g-counter-workbench';
-
-/** How people reach the workbench and its manual from where they are. */
-export interface Reach {
-  /** The workbench as they type it. */
-  readonly command: string;
-  /** The path of a section of the manual, such as `docs/node.md#fresh`; undefined if that is not there. */
-  readonly pageOf: (docs: string) => string | undefined;
-}
-
-const reached = (command: string, reach: Reach): string => command.replace(NAME, () => reach.command);
+import { commandToExplain, moreLines, type Reach, reached, smallestLines } from '../explain/smallest-run.ts';
+import type { Cause, FunctionStats, Results, Verdict } from '../run/results.ts';
+import { counted, cut } from '../run/words.ts';
 
 const LABEL = 12;
 const PROBLEMS_SHOWN = 10;
@@ -44,60 +33,13 @@ export function formatResults(results: Results, reach: Reach): string {
       reach,
     ),
     ...(smallest === null && valid !== true
-      ? ['', NOT_FOUND, `  ${reached(explainCommand(program), reach)}`]
+      ? ['', NOT_FOUND, `  ${reached(commandToExplain(program), reach)}`]
       : []),
   ].join('\n');
 }
 
 const NOT_FOUND = 'No small run has shown the cause in a few seconds. To try all of them:';
 const LUCKY = 'This run passed by luck. The smallest one that fails:';
-
-/** Finds the smallest run of a program that fails, or repeats one. */
-export function explainCommand(
-  [bin = '', ...args]: readonly string[],
-  { challenge, plan }: { readonly challenge?: string | undefined; readonly plan?: string } = {},
-): string {
-  const options = [
-    ...(challenge === undefined ? [] : ['--challenge', challenge]),
-    '--bin',
-    bin,
-    ...(plan === undefined ? [] : ['--plan', plan]),
-  ];
-  const words = ['explain', ...options, ...(args.length === 0 ? [] : ['--', ...args])];
-  return `${NAME} ${commandLine(words)}`;
-}
-
-/** What happened in a small run, why, and what to change. */
-export const smallestLines = (
-  { story, problem, command }: SmallestRun,
-  diagnosis: Cause | undefined,
-  reach: Reach,
-): string[] => [
-  ...(story.length === 0 ? [] : [...story.map((line) => `  ${line}`), '']),
-  // A mistake in the protocol is the problem itself.
-  ...(diagnosis?.evidence.includes(problem) ? [] : problemLines(problem)),
-  ...(diagnosis === undefined
-    ? []
-    : [
-        ...wrap(`Why: ${diagnosis.evidence}`),
-        ...wrap(`Try: ${diagnosis.remedy}`),
-        ...moreLines(diagnosis, reach),
-      ]),
-  // Whole, since people paste it.
-  `Again: ${reached(command, reach)}`,
-];
-
-/** A stack trace follows some problems. Its paths stay whole, since people open them. */
-function problemLines(problem: string): string[] {
-  const [sentence = '', ...trace] = problem.split('\n');
-  return [...wrap(sentence, ''), ...trace];
-}
-
-/** The section of the manual, if that is there. */
-function moreLines({ docs }: Cause, { pageOf }: Reach): string[] {
-  const page = pageOf(docs);
-  return page === undefined ? [] : [`More: ${page}`];
-}
 
 /** Each recognised mistake once, with its remedy. */
 function diagnosisLines(diagnoses: readonly Cause[], reach: Reach): string[] {
