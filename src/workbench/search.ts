@@ -45,8 +45,8 @@ export async function search<Options extends { readonly seed: number }>(
     return stop.aborted ? 'unknown' : true;
   }
   const failing = optionsOf(Math.min(...failures));
-  const explanation = fold(`seed ${failing.seed} fails: ${describe(failing)}`).join('\n');
-  log(`\n${explanation}\nto see it again:\n  ${commandFor(failing)}\n`);
+  const heading = fold(`seed ${failing.seed} fails: ${describe(failing)}`).join('\n');
+  log(`\n${heading}\nto see it again:\n  ${commandFor(failing)}\n`);
   const smallest = await shrink(failing, smaller, async (options) => !stop.aborted && (await fails(options)));
   if (stop.aborted) {
     log(`interrupted while shrinking; the smallest run so far that still fails:\n  ${commandFor(smallest)}`);

@@ -15,10 +15,10 @@ export const EXIT = { right: 0, wrong: 1, broken: 3, undecided: 255, restless: 2
 const smallest = ({ program }: Explained, run: WrongRun) => smallestRun(run, program);
 
 export function told(explained: Explained): string[] {
-  const { challenge, verdict, failures, undecided } = explained;
+  const { challenge, verdict, wrongRuns, undecided } = explained;
   return [
     ...wrap(headingOf(explained), ''),
-    ...failures.flatMap((run) => [
+    ...wrongRuns.flatMap((run) => [
       '',
       ...(verdict === 'right' ? [...wrap(remarkOn(run), ''), ''] : []),
       ...smallestLines(smallest(explained, run), run.cause, reach),
@@ -35,7 +35,7 @@ function headingOf({
   challenge,
   solved,
   verdict,
-  failures,
+  wrongRuns,
   passed,
 }: Explained): string {
   const shows = 'The smallest run that shows it:';
@@ -47,7 +47,7 @@ function headingOf({
     const fails = `fails challenge ${describe(challenge)}. ${shows}`;
     return solves === undefined ? `${program} ${fails}` : `${solves}, and ${fails}`;
   }
-  const hasErrors = failures.some(({ demand }) => demand === 'errors');
+  const hasErrors = wrongRuns.some(({ demand }) => demand === 'errors');
   return {
     right:
       passed.length === 0
@@ -85,7 +85,7 @@ const SLOW =
 const UNSURE =
   'This system does not say when a program sleeps, so silence was taken for it. Under load, that can be wrong.';
 
-export function inShort({ challenge, solved, verdict, failures: [first], undecided }: Explained): string {
+export function inShort({ challenge, solved, verdict, wrongRuns: [first], undecided }: Explained): string {
   if (verdict === 'restless') return `${RESTLESS}${elsewhere(challenge)}`;
   const unjudged = undecided.length === 0 ? [] : [`${counted(undecided.length, 'run')} could not be judged`];
   const solves = challenge === counter || solved === undefined ? [] : [`solves ${solved.name}`];
@@ -103,7 +103,7 @@ export const asJson = (explained: Explained) => ({
   solved: explained.solved?.name,
   passed: explained.solved !== undefined,
   verdict: explained.verdict,
-  failures: explained.failures.map((run) => ({
+  failures: explained.wrongRuns.map((run) => ({
     demand: run.demand,
     ...smallest(explained, run),
     diagnosis: run.cause,
@@ -120,9 +120,9 @@ export function asJUnit(all: readonly Explained[]): string {
   const count = (...verdicts: readonly Verdict[]): number =>
     unsolved.filter(({ verdict }) => verdicts.includes(verdict)).length;
   const resultOf = (explained: Explained): string => {
-    const { solved, failures } = explained;
+    const { solved, wrongRuns } = explained;
     if (solved !== undefined) return '';
-    const [first] = failures;
+    const [first] = wrongRuns;
     const tag = first === undefined ? 'error' : 'failure';
     const story = first === undefined ? [] : smallest(explained, first).story;
     return `<${tag} message="${escapeXml(inShort(explained))}">${escapeXml(story.join('\n'))}</${tag}>`;

@@ -12,9 +12,9 @@ const PROBLEMS_SHOWN = 10;
 const WRONG_READ = /^the (?:final )?read of /;
 const STALE_READ = /^the (?:final )?read of .* (?:misses|goes back)/;
 
-/** Returns the smallest run that fails, the figures, unless the run never started, the verdicts and the diagnoses. */
+/** Returns the smallest run that fails, the figures, unless the run never started, the verdicts and the causes. */
 export function formatResults(results: Results, reach: Reach): string {
-  const { stats, smallest, diagnoses, valid, program } = results;
+  const { stats, smallest, diagnoses: causes, valid, program } = results;
   const isShown = ({ id }: Cause): boolean => id === smallest?.diagnosis;
   return [
     ...(smallest === undefined || smallest === null
@@ -23,13 +23,13 @@ export function formatResults(results: Results, reach: Reach): string {
           '',
           valid === true ? LUCKY : 'The smallest run that shows what is wrong:',
           '',
-          ...smallestLines(smallest, diagnoses.find(isShown), reach),
+          ...smallestLines(smallest, causes.find(isShown), reach),
         ]),
     ...(stats.all.count === 0 ? [] : figures(results)),
     '',
     ...verdictLines(results),
-    ...diagnosisLines(
-      diagnoses.filter((diagnosis) => !isShown(diagnosis)),
+    ...causeLines(
+      causes.filter((cause) => !isShown(cause)),
       reach,
     ),
     ...(smallest === null && valid !== true
@@ -41,15 +41,15 @@ export function formatResults(results: Results, reach: Reach): string {
 const NOT_FOUND = 'No small run has shown the cause in a few seconds. To try all of them:';
 const LUCKY = 'This run passed by luck. The smallest one that fails:';
 
-/** Each recognised mistake once, with its remedy. */
-function diagnosisLines(diagnoses: readonly Cause[], reach: Reach): string[] {
-  if (diagnoses.length === 0) return [];
-  const lines = diagnoses.flatMap((diagnosis) => {
-    const { id, count, evidence, remedy } = diagnosis;
+/** Each recognised cause once, with its remedy. */
+function causeLines(causes: readonly Cause[], reach: Reach): string[] {
+  if (causes.length === 0) return [];
+  const lines = causes.flatMap((cause) => {
+    const { id, count, evidence, remedy } = cause;
     return [
       ...wrap(`- ${id}${count === 1 ? '' : ` (${count} times; the first)`}: ${evidence}`),
       ...wrap(`  Try: ${remedy}`),
-      ...moreLines(diagnosis, reach).map((line) => `  ${line}`),
+      ...moreLines(cause, reach).map((line) => `  ${line}`),
     ];
   });
   return ['', 'Why, and what to try:', ...lines];

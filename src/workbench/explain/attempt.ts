@@ -40,7 +40,7 @@ export interface Setting extends Hosts {
 }
 
 export interface Attempt {
-  readonly failure: WrongRun | undefined;
+  readonly wrongRun: WrongRun | undefined;
   readonly played: Played;
   /** The rest after which the sums were right. */
   readonly restMs: number;
@@ -53,24 +53,24 @@ export interface Attempt {
 /** Plays a plan. If something is wrong in it, the first of its parts that shows a problem is told instead. */
 export async function attempt({ demand, plan, parts }: Trial, setting: Setting): Promise<Attempt> {
   const first = await firstOpinion(plan, demand, setting);
-  const { failure, played } = first;
-  if (failure === undefined) return first;
+  const { wrongRun, played } = first;
+  if (wrongRun === undefined) return first;
   // The story of a long plan says too little.
   const remark =
-    parts.length === 0 && isProven(failure) ? ({ ...failure, demand: 'reads' } as const) : undefined;
-  const short = await shortRun(failure, demand, setting);
-  if (short !== undefined && short.failure === undefined)
+    parts.length === 0 && isProven(wrongRun) ? ({ ...wrongRun, demand: 'reads' } as const) : undefined;
+  const short = await shortRun(wrongRun, demand, setting);
+  if (short !== undefined && short.wrongRun === undefined)
     return { ...short, played, remark, restMs: Math.max(short.restMs, setting.restMs) };
   for (const part of parts) {
     const found = await attempt({ demand, plan: part, parts: [] }, setting);
-    if (found.failure !== undefined) return found;
+    if (found.wrongRun !== undefined) return found;
   }
-  const told = await withLaterMessages(failure, setting);
-  if (!restsOnTime(told)) return { ...first, failure: told };
+  const told = await withLaterMessages(wrongRun, setting);
+  if (!restsOnTime(told)) return { ...first, wrongRun: told };
   // The timers have run out, so no longer rest can help.
-  const isFinal = short?.failure?.wrong !== undefined && !short.played.hasTimers && !played.wasHurried;
+  const isFinal = short?.wrongRun?.wrong !== undefined && !short.played.hasTimers && !played.wasHurried;
   const second = isFinal ? short : await secondOpinion(told, demand, setting);
-  if (second.failure !== undefined) return { ...first, failure: second.failure };
+  if (second.wrongRun !== undefined) return { ...first, wrongRun: second.wrongRun };
   // Steps dropped some of endless messages, a time-out of the program went off too early, or the rest was too short.
   const isExplained =
     played.isEndless ||
@@ -90,18 +90,18 @@ async function firstOpinion(plan: Plan, demand: Demand, setting: Setting): Promi
     return inRealTime(unknown, demand, setting, setting.restMs);
   }
   const stale = await inSteps(plan, demand, setting, 'stalest');
-  const { failure, played } = stale;
-  const isUnclear = failure?.wrong !== undefined && failure.cause === undefined && !played.wasHurried;
+  const { wrongRun, played } = stale;
+  const isUnclear = wrongRun?.wrong !== undefined && wrongRun.cause === undefined && !played.wasHurried;
   const isOverwritten = hasOverwritten(played);
-  const isLost = played.hasLasted && failure?.cause?.id === 'lost-update';
+  const isLost = played.hasLasted && wrongRun?.cause?.id === 'lost-update';
   if (isLost || !(isUnclear || isOverwritten)) return stale;
   // With a store that is never stale, the cause may be plainer, and nobody finds in an old state what was overwritten.
   for (let runs = 1; ; runs++) {
     const fresh = await inSteps(plan, demand, setting, 'latest');
-    if (fresh.failure !== undefined && !restsOnTime(fresh.failure)) return fresh;
+    if (fresh.wrongRun !== undefined && !restsOnTime(fresh.wrongRun)) return fresh;
     // A timer that goes off between a write and the late message that undoes it can save the total.
     const isLuck = !isCalm(plan) && played.hasTimers && isOverwritten;
-    if (!isLuck || runs === MAX_RUNS) return fresh.failure === undefined ? stale : fresh;
+    if (!isLuck || runs === MAX_RUNS) return fresh.wrongRun === undefined ? stale : fresh;
   }
 }
 
@@ -109,7 +109,7 @@ async function firstOpinion(plan: Plan, demand: Demand, setting: Setting): Promi
 async function withLaterMessages(run: WrongRun, setting: Setting): Promise<WrongRun> {
   const { demand, cause, played } = run;
   if (demand !== 'reads' || cause?.id !== 'memory-only' || !played.hasTimers) return run;
-  return (await inSteps(played.plan, demand, setting, played.storeModel, true)).failure ?? run;
+  return (await inSteps(played.plan, demand, setting, played.storeModel, true)).wrongRun ?? run;
 }
 
 async function inSteps(
@@ -131,7 +131,7 @@ async function inSteps(
       return run !== undefined && isOfRest(run) && isProven(run) ? run.wrong : undefined;
     },
   });
-  return { played, failure: wrongIn(played, demand), restMs: Math.min(restMs, restNeededIn(played)) };
+  return { played, wrongRun: wrongIn(played, demand), restMs: Math.min(restMs, restNeededIn(played)) };
 }
 
 /** Plays as Maelstrom does, and again while the machine is to blame for a wrong answer. */
@@ -152,10 +152,10 @@ async function inRealTime(
       storeModel,
       patienceMs: hasTimers || !isCalm(plan) ? undefined : PATIENCE_MS,
     });
-    const failure = wrongIn(played, demand);
-    if (failure === undefined) return { played, failure, restMs: Math.min(restMs, restNeededIn(played)) };
-    if (!wasHeldUp(failure, shortestTimerMs)) return { played, failure, restMs };
-    if (runs === MAX_RUNS) return { played, failure: undefined, restMs, isUndecided: true };
+    const wrongRun = wrongIn(played, demand);
+    if (wrongRun === undefined) return { played, wrongRun, restMs: Math.min(restMs, restNeededIn(played)) };
+    if (!wasHeldUp(wrongRun, shortestTimerMs)) return { played, wrongRun, restMs };
+    if (runs === MAX_RUNS) return { played, wrongRun: undefined, restMs, isUndecided: true };
   }
 }
 
@@ -178,14 +178,14 @@ async function shortRun(first: WrongRun, demand: Demand, setting: Setting): Prom
   return found.isUndecided ? undefined : found;
 }
 
-/** Resolves with a failure if it happens in real time as well, otherwise with the rest after which it did not. */
+/** Resolves with a wrong run if the problem shows in real time as well, otherwise with the rest after which it did not. */
 async function secondOpinion(first: WrongRun, demand: Demand, setting: Setting): Promise<Attempt> {
   const { played } = first;
   if (!isOfRest(first)) {
     const found = await inRealTime(played, demand, setting, REST_MS);
     // What happens in steps is told in the same words each time.
-    if (found.failure === undefined || !isOfRest(found.failure))
-      return { ...found, failure: found.failure && first };
+    if (found.wrongRun === undefined || !isOfRest(found.wrongRun))
+      return { ...found, wrongRun: found.wrongRun && first };
   }
   const others = new AbortController();
   const stop = AbortSignal.any([others.signal, setting.stop ?? []].flat());
@@ -197,7 +197,7 @@ async function secondOpinion(first: WrongRun, demand: Demand, setting: Setting):
   try {
     for (const run of shorter) {
       const found = await run;
-      if (found.failure === undefined && !found.isUndecided) return found;
+      if (found.wrongRun === undefined && !found.isUndecided) return found;
     }
     return await full;
   } finally {

@@ -70,15 +70,15 @@ export async function explain(program: readonly string[], task: Task): Promise<E
   return lowest ?? { program, challenge: demanded ?? counter, verdict: 'restless', ...NOTHING };
 }
 
-const NOTHING: Judgement = { failures: [], passed: [], undecided: [] };
+const NOTHING: Judgement = { wrongRuns: [], passed: [], undecided: [] };
 
 /** A program that never rests cannot be judged. */
 function ifRestless(error: unknown): undefined {
   if (!(error instanceof Restless)) throw error;
 }
 
-function verdictOf({ failures, undecided }: Judgement, check: Check): Verdict {
-  const [first] = failures;
+function verdictOf({ wrongRuns, undecided }: Judgement, check: Check): Verdict {
+  const [first] = wrongRuns;
   // Nobody knows what was wrong in those.
   if (first?.demand !== 'sum' && undecided.some(({ demand }) => demand === 'sum')) return 'undecided';
   if (first === undefined || (check === 'maelstrom' && first.demand !== 'sum')) return 'right';

@@ -16,7 +16,7 @@ import { hasOtherFaults, luckyIn, type WrongRun } from './wrong-run.ts';
 /** What was found out about a program. */
 export interface Judgement {
   /** The first wrong run for each demand, the most important first. After one of `sum`, no others are looked for. */
-  readonly failures: readonly WrongRun[];
+  readonly wrongRuns: readonly WrongRun[];
   readonly passed: readonly Plan[];
   /** Those that failed in steps, but not in real time, and those that there was no time for. */
   readonly undecided: readonly Trial[];
@@ -33,15 +33,15 @@ export interface Subject extends Pick<Setting, 'challenge' | 'hostsOn' | 'inReal
 export async function judgePlan(plan: Plan, subject: Subject): Promise<Judgement> {
   const setting = { ...subject, restMs: REST_MS };
   const trial = { demand: 'sum', plan, parts: [] } as const;
-  const { failure, isUndecided, played, remark } = await attempt(trial, setting);
-  if (isUndecided) return { failures: [], passed: [], undecided: [trial] };
-  if (failure !== undefined) {
+  const { wrongRun, isUndecided, played, remark } = await attempt(trial, setting);
+  if (isUndecided) return { wrongRuns: [], passed: [], undecided: [trial] };
+  if (wrongRun !== undefined) {
     const demand = hasOtherFaults(played) ? 'faults' : demandOf(plan, subject.challenge);
-    return { failures: [{ ...failure, demand }], passed: [], undecided: [] };
+    return { wrongRuns: [{ ...wrongRun, demand }], passed: [], undecided: [] };
   }
-  const { failure: missed = remark } = await attempt({ ...trial, demand: 'reads' }, setting);
-  const failures = [...(missed === undefined ? [] : [missed]), ...luckyIn(played)];
-  return { failures, passed: [plan], undecided: [] };
+  const { wrongRun: missed = remark } = await attempt({ ...trial, demand: 'reads' }, setting);
+  const wrongRuns = [...(missed === undefined ? [] : [missed]), ...luckyIn(played)];
+  return { wrongRuns, passed: [plan], undecided: [] };
 }
 
 /** Tries the plans of some demands. After a wrong sum, the others prove nothing. */
@@ -65,9 +65,9 @@ export async function judge(subject: Subject, demands: readonly Demand[] = DEMAN
   );
   // Alone, they may be quick enough.
   await search.tryAll(search.undecided.splice(0), 1);
-  const { failures, passed, undecided, lucky } = search;
-  const wrongSum = failures.find(({ demand }) => demand === 'sum');
-  return { failures: wrongSum === undefined ? [...failures, ...lucky] : [wrongSum], passed, undecided };
+  const { wrongRuns, passed, undecided, lucky } = search;
+  const wrongSum = wrongRuns.find(({ demand }) => demand === 'sum');
+  return { wrongRuns: wrongSum === undefined ? [...wrongRuns, ...lucky] : [wrongSum], passed, undecided };
 }
 
 /** Timers up to this length go off early while other plans have their turn. */
@@ -81,7 +81,7 @@ function atOnceAfter(runs: readonly Played[]): number {
 }
 
 class Search {
-  readonly failures: WrongRun[] = [];
+  readonly wrongRuns: WrongRun[] = [];
   readonly passed: Plan[] = [];
   readonly undecided: Trial[] = [];
   /** The first run that broke the protocol, though it passed. */
@@ -149,15 +149,15 @@ class Search {
     return this.#succeeded.has(f);
   }
 
-  #judge(trial: Trial, { played, failure, restMs, isUndecided, remark }: Attempt): void {
+  #judge(trial: Trial, { played, wrongRun, restMs, isUndecided, remark }: Attempt): void {
     const { demand, plan } = trial;
     if (remark !== undefined && !this.#ends.reads.signal.aborted) {
-      this.failures.push(remark);
+      this.wrongRuns.push(remark);
       this.#ends.reads.abort();
     }
-    if (failure !== undefined) {
-      this.failures.push(failure);
-      this.#ends[failure.demand === 'sum' ? 'sum' : demand].abort();
+    if (wrongRun !== undefined) {
+      this.wrongRuns.push(wrongRun);
+      this.#ends[wrongRun.demand === 'sum' ? 'sum' : demand].abort();
       return;
     }
     for (const { f, outcome } of played.operations) if (outcome === 'ok') this.#succeeded.add(f);

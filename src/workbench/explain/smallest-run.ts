@@ -54,19 +54,15 @@ export function commandToExplain(
 /** What happened in a small run, why, and what to change. */
 export const smallestLines = (
   { story, problem, command }: SmallestRun,
-  diagnosis: Cause | undefined,
+  cause: Cause | undefined,
   reach: Reach,
 ): string[] => [
   ...(story.length === 0 ? [] : [...story.map((line) => `  ${line}`), '']),
-  // A mistake in the protocol is the problem itself.
-  ...(diagnosis?.evidence.includes(problem) ? [] : problemLines(problem)),
-  ...(diagnosis === undefined
+  // A breach of the protocol is the problem itself.
+  ...(cause?.evidence.includes(problem) ? [] : problemLines(problem)),
+  ...(cause === undefined
     ? []
-    : [
-        ...wrap(`Why: ${diagnosis.evidence}`),
-        ...wrap(`Try: ${diagnosis.remedy}`),
-        ...moreLines(diagnosis, reach),
-      ]),
+    : [...wrap(`Why: ${cause.evidence}`), ...wrap(`Try: ${cause.remedy}`), ...moreLines(cause, reach)]),
   // Whole, since people paste it.
   `Again: ${reached(command, reach)}`,
 ];

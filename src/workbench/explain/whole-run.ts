@@ -74,18 +74,18 @@ export async function withSmallestRun(
   const signals = stop === undefined ? [late.signal] : [late.signal, stop];
   const demands: readonly Demand[] = check === 'strict' ? DEMANDS : ['sum'];
   try {
-    const { failures } = await judge(
+    const { wrongRuns } = await judge(
       { ...hosts, challenge: counter, stop: AbortSignal.any(signals) },
       demands,
     );
     const { concurrency, nodeIds } = results.options;
-    const failure = failures.find(({ demand }) => demand !== 'clients' || concurrency > nodeIds.length);
-    if (failure === undefined) return { ...results, smallest: null };
-    const { cause } = failure;
+    const wrongRun = wrongRuns.find(({ demand }) => demand !== 'clients' || concurrency > nodeIds.length);
+    if (wrongRun === undefined) return { ...results, smallest: null };
+    const { cause } = wrongRun;
     const known = results.diagnoses.filter(({ id }) => id !== cause?.id);
     return {
       ...results,
-      smallest: smallestRun(failure, program),
+      smallest: smallestRun(wrongRun, program),
       diagnoses: cause === undefined ? known : [cause, ...known],
     };
   } catch (error) {

@@ -146,6 +146,14 @@ function isForgotten({ events }: Played): boolean {
   return killed !== -1 && sent.every(({ message }) => isClient(message.src) || isClient(message.dest));
 }
 
+/** Messages that go round show their cause hundreds of times, whatever timers and rests do. */
+const goesRound = ({ played, failed, cause }: WrongRun): boolean =>
+  cause?.id === 'passed-on' ||
+  (cause?.id === 'swap-given-up' &&
+    failed?.gaveUp === true &&
+    !played.hasTimers &&
+    played.events.length > LOOP);
+
 /** Whether a longer rest may mend a last answer. */
 export const isOfRest = ({ played, wrong, isForGood }: WrongRun): boolean =>
   played.hasTimers && wrong?.final === true && !isForGood;
@@ -155,12 +163,8 @@ export const isOfRest = ({ played, wrong, isForGood }: WrongRun): boolean =>
  * in real time before anybody is told of it.
  */
 export function restsOnTime(run: WrongRun): boolean {
-  const { played, failed, cause } = run;
-  if (isForgotten(played) || played.hasLasted) return false;
-  // Messages that go round show the cause hundreds of times.
-  const isSpinning =
-    cause?.id === 'swap-given-up' && failed?.gaveUp && !played.hasTimers && played.events.length > LOOP;
-  if (cause?.id === 'passed-on' || isSpinning) return false;
+  const { played, failed } = run;
+  if (isForgotten(played) || played.hasLasted || goesRound(run)) return false;
   const isAnswer = failed?.isError === true && !played.hasTimers;
   return failed?.gaveUp === true || isOfRest(run) || !(isAnswer || isProven(run));
 }

@@ -20,7 +20,7 @@ export interface Choice {
   readonly shown: readonly Delivery[];
   /** The request and the reply of the first problem. */
   readonly marked: ReadonlySet<Delivery>;
-  /** The messages that diagnoses name. */
+  /** The messages that causes name. */
   readonly telling: ReadonlySet<Delivery>;
   /** The nodes whose messages are shown, if there were too many to show all. */
   readonly only: readonly string[];
@@ -56,7 +56,7 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
   return { shown, marked, telling, only: isMany ? [...concerned] : [] };
 }
 
-/** The ids of the messages that show a mistake and are in the diagram. */
+/** The ids of the messages that show a cause and are in the diagram. */
 export const shownMessages = (view: View): ReadonlySet<number> =>
   new Set([...chooseMessages(view).telling].map(({ id }) => id));
 

@@ -179,7 +179,7 @@ interface ArrowStyle {
   readonly colour: string;
   /** The sender, where several share a lane. */
   readonly sender: string | undefined;
-  /** Whether it belongs to the first problem, or shows a mistake. */
+  /** Whether it belongs to the first problem, or shows a cause. */
   readonly isLoud: boolean;
   /** The anchor for links to it. */
   readonly anchor: string | undefined;

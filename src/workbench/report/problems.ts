@@ -97,7 +97,7 @@ function restHtml(texts: readonly string[], start: number): string {
   return `<details><summary>${counted(texts.length, 'more problem')}</summary><ol start="${start}">${items.join('')}</ol></details>`;
 }
 
-const EVIDENCE_WIDTH = 834;
+const PROBLEM_WIDTH = 834;
 const LEFT = 104;
 const RIGHT = 716;
 const LANE = 24;
@@ -151,7 +151,7 @@ function problemPicture(details: ProblemDetails): Picture {
     name: 'evidence',
     title: `What went wrong first: ${operation.node}, ${answered}, at ${seconds(operation.invoked.timeMs)}`,
     note: noteOf(details, chosen, suspects.size > 0),
-    width: EVIDENCE_WIDTH,
+    width: PROBLEM_WIDTH,
     height: frame.bottom + TIME_AXIS_HEIGHT,
     drawing: drawing.join(''),
   };

@@ -1,5 +1,5 @@
 /**
- * Builds a run's report: one page with verdicts, diagnoses and pictures.
+ * Builds a run's report: one page with verdicts, causes and pictures.
  *
  * It uses only recorded data, so the same run always gives the same bytes. The content security policy in report.html
  * keeps even a mistake in escaping from loading or running anything.
@@ -10,7 +10,7 @@ import { messagesPicture } from './messages.ts';
 import { latencyQuantilesPicture, latencyRawPicture, ratePicture } from './performance.ts';
 import { firstProblemPicture, problemsHtml } from './problems.ts';
 import template from './report.html';
-import { diagnosesHtml, figuresHtml, smallestHtml, verdictsHtml } from './summary.ts';
+import { causesHtml, figuresHtml, smallestHtml, verdictsHtml } from './summary.ts';
 import { escape, fillIn, inline, type Picture, standalone } from './svg.ts';
 import { timelinePicture } from './timeline.ts';
 import { valuePicture } from './value.ts';
@@ -25,7 +25,7 @@ interface Report {
 
 export function report(input: ReportInput): Report {
   const view = viewOf(input);
-  const evidence = firstProblemPicture(view);
+  const firstProblem = firstProblemPicture(view);
   // Without operations, all plots would be empty.
   const plots =
     view.operations.length === 0
@@ -38,16 +38,16 @@ export function report(input: ReportInput): Report {
           timelinePicture(view),
         ];
   const messages = messagesPicture(view);
-  const files = [...(evidence === undefined ? [] : [evidence]), ...plots, messages];
+  const files = [...(firstProblem === undefined ? [] : [firstProblem]), ...plots, messages];
   return {
-    html: pageHtml(view, evidence, plots, messages),
+    html: pageHtml(view, firstProblem, plots, messages),
     pictures: new Map(files.map((picture) => [`${picture.name}.svg`, standalone(picture)])),
   };
 }
 
 function pageHtml(
   view: View,
-  evidence: Picture | undefined,
+  firstProblem: Picture | undefined,
   plots: readonly Picture[],
   messages: Picture,
 ): string {
@@ -57,8 +57,8 @@ function pageHtml(
     content: `<h1><code>${escape(commandLine(results.program))}</code> <span>${escape(title)}: ${escape(subtitle(view))}</span></h1>
 ${verdictsHtml(view)}
 ${smallestHtml(view)}
-${diagnosesHtml(view)}
-<div class="top${evidence === undefined ? ' calm' : ''}"><div>${problemsHtml(view, evidence)}</div><aside>${figuresHtml(view)}</aside></div>
+${causesHtml(view)}
+<div class="top${firstProblem === undefined ? ' calm' : ''}"><div>${problemsHtml(view, firstProblem)}</div><aside>${figuresHtml(view)}</aside></div>
 ${plots.length === 0 ? '<section><p class="note">No operation was invoked, so there is nothing to plot.</p></section>' : plots.map(sectionHtml).join('\n')}
 ${Object.keys(messageTypes).length === 0 ? '' : messageTypesHtml(messageTypes)}
 ${operations.length === 0 && deliveries.length === 0 ? '' : sectionHtml(messages)}`,

@@ -1,5 +1,5 @@
 /**
- * Sums up a run in its report: verdicts, figures and diagnoses.
+ * Sums up a run in its report: verdicts, figures and causes.
  */
 import { type Check, checks, type Cause, type FunctionStats, type Verdict } from '../run/results.ts';
 import { counted, cut, duration, grouped, seconds } from '../run/words.ts';
@@ -234,19 +234,19 @@ const storyLine = (line: string): string =>
   `<span style="--hang:${line.search(/\S|$/) + 2}ch">${escape(line)}\n</span>`;
 
 /**
- * Each recognised mistake, with its remedy and the messages that show it. Those in the message diagram are links to it.
- * Empty if no mistake was recognised.
+ * Each recognised cause, with its remedy and the messages that show it. Those in the message diagram are links to it.
+ * Empty if no cause was recognised.
  */
-export function diagnosesHtml(view: View): string {
-  const { diagnoses } = view.results;
-  if (diagnoses.length === 0) return '';
+export function causesHtml(view: View): string {
+  const { diagnoses: causes } = view.results;
+  if (causes.length === 0) return '';
   const drawn = shownMessages(view);
-  const articles = diagnoses.map((diagnosis) => diagnosisHtml(diagnosis, view.evidence, drawn));
+  const articles = causes.map((cause) => causeHtml(cause, view.evidence, drawn));
   return `<section id="diagnoses"><h2>Why, and what to try</h2>
 ${articles.join('\n')}</section>`;
 }
 
-function diagnosisHtml(
+function causeHtml(
   { id, count, evidence, remedy, docs, messages }: Cause,
   deliveries: readonly Delivery[],
   drawn: ReadonlySet<number>,

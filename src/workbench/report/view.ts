@@ -26,7 +26,7 @@ export interface ReportInput {
   readonly operations: readonly Operation[];
   /** Those inside `window`. */
   readonly deliveries: readonly Delivery[];
-  /** The messages that diagnoses name, wherever they are. */
+  /** The messages that causes name, wherever they are. */
   readonly evidence: readonly Delivery[];
   /** The part of the run that the message diagram shows. */
   readonly window: TimeWindow;

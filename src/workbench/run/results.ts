@@ -36,7 +36,7 @@ export interface Results {
   /** The sums that Maelstrom accepts of final reads. */
   readonly acceptable: Ranges;
   readonly finalReads: readonly { readonly node: string; readonly value: number | null }[];
-  /** The mistakes that were recognised, if the run was searched for any. */
+  /** The causes that were recognised, if the run was searched for any. */
   readonly diagnoses: readonly Cause[];
   /** The smallest run that shows what is wrong: null if none was found, absent if none was looked for. */
   readonly smallest?: SmallestRun | null;
@@ -149,7 +149,7 @@ export interface SmallestRun {
   readonly problem: string;
   /** What happened, line by line, for people. */
   readonly story: readonly string[];
-  /** The mistake that it shows, among the diagnoses, if it is a known one. */
+  /** The cause that it shows, among `diagnoses`, if it is a known one. */
   readonly diagnosis: string | undefined;
   /** The command that repeats it. */
   readonly command: string;
@@ -157,7 +157,7 @@ export interface SmallestRun {
 
 /** A cause that was recognised in a run, as results.json holds it for people. */
 export interface Cause {
-  /** The mistake, and its section in docs/diagnoses.md: `stale-read`. */
+  /** The cause, and its section in docs/diagnoses.md: `stale-read`. */
   readonly id: string;
   /** The first occurrence, with the names, values and moments of this run. */
   readonly evidence: string;

@@ -1,9 +1,9 @@
 /** `explain` sees until when a program sleeps, whichever way it does. Time would jump over a timer that it misses. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { machineMs } from '../../../src/common/runtime/system.ts';
 import { canSeeThreads, Threads, UNSEEN_TIMER_MS } from '../../../src/workbench/explain/sleep.ts';
+import { until } from '../../support/eventually.ts';
+import { Program } from '../../support/program.ts';
 
 /** Longer than any test, so no timer goes off. */
 const SECONDS = 1000;
@@ -18,11 +18,13 @@ const futex = (operation: number, time: string) =>
 /** Runs a line of Python. Returns until when it sleeps, and the times between which it fell asleep. */
 async function sleeping(line: string) {
   const fromMs = machineMs();
-  const child = spawn('python3', ['-c', `${PRELUDE}print(flush=True)\n${line}`]);
-  onTestFinished(() => void child.kill('SIGKILL'));
-  await once(child.stdout, 'data');
-  const threads = new Threads(String(child.pid));
-  const untilMs = await vi.waitUntil(() => threads.sleepsUntilMs(), { timeout: 60_000, interval: 5 });
+  const program = new Program('python3', ['-c', `${PRELUDE}print('ready', flush=True)\n${line}`], {
+    stdin: 'pipe',
+  });
+  onTestFinished(() => program.signal('SIGKILL'));
+  await program.says('ready');
+  const threads = new Threads(String(program.pid));
+  const untilMs = await until(() => threads.sleepsUntilMs());
   return { fromMs, untilMs, toMs: machineMs() };
 }
 

@@ -345,8 +345,8 @@ describe.each<[name: string, title: string, right: Node]>([
 ])('challenge %s', (name, title, right) => {
   const challenge = challengeNamed(name) ?? counter;
   const judged = async (node: Node) => {
-    const { failures, undecided } = await judge({ challenge, hostsOn: hosted(node) });
-    return { found: failures.map(({ demand, cause }) => [demand, cause?.id]), undecided };
+    const { wrongRuns, undecided } = await judge({ challenge, hostsOn: hosted(node) });
+    return { found: wrongRuns.map(({ demand, cause }) => [demand, cause?.id]), undecided };
   };
 
   test('the right node passes', async () => {
@@ -363,15 +363,15 @@ test('a program that ends is told with its error, and with the message that it c
   const fails = echo(() => {
     throw new TypeError('no such text');
   });
-  const { failures } = await judge({ challenge: challengeNamed('1') ?? counter, hostsOn: hosted(fails) });
-  expect(failures[0]?.cause?.evidence).toBe(
+  const { wrongRuns } = await judge({ challenge: challengeNamed('1') ?? counter, hostsOn: hosted(fails) });
+  expect(wrongRuns[0]?.cause?.evidence).toBe(
     'n0 ended with “TypeError: no such text” after it had got {"echo":"Please echo 1","type":"echo"} from a client.',
   );
 });
 
 test('a log whose polls are answered from a copy passes', async () => {
   const challenge = challengeNamed('5a') ?? counter;
-  expect((await judge({ challenge, hostsOn: hosted(fromCopy) })).failures).toEqual([]);
+  expect((await judge({ challenge, hostsOn: hosted(fromCopy) })).wrongRuns).toEqual([]);
 });
 
 test.each([

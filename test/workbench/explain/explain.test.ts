@@ -32,8 +32,8 @@ test.each([
   ['per node', shippedNode],
   ['combined', combinedNode],
 ])('the shipped node passes every plan: %s', async (_, node) => {
-  const { failures, passed } = await explained(node);
-  expect(failures).toEqual([]);
+  const { wrongRuns, passed } = await explained(node);
+  expect(wrongRuns).toEqual([]);
   expect(passed.length).toBeGreaterThan(10);
 });
 
@@ -43,8 +43,8 @@ test.each([
   ['forget-node', 'reads-own-key', 'add n0, add n1, add n2'],
   ['cache-reads', 'reads-memory', 'read n1, add n0'],
 ])('%s returns a wrong sum: %s', async (name, id, plan) => {
-  const { failures } = await explained(nodeNamed(name));
-  expect(failures).toMatchObject([{ demand: 'sum', cause: { id }, played: { plan: { text: plan } } }]);
+  const { wrongRuns } = await explained(nodeNamed(name));
+  expect(wrongRuns).toMatchObject([{ demand: 'sum', cause: { id }, played: { plan: { text: plan } } }]);
 });
 
 test.each<[name: string, reads: string | undefined, faults?: string]>([
@@ -54,8 +54,8 @@ test.each<[name: string, reads: string | undefined, faults?: string]>([
   ['add-again-on-timeout', undefined, 'added-twice'],
   ['write-zero-at-start', undefined, 'lost-update'],
 ])('%s returns the sum, and does not do more than Maelstrom asks for', async (name, reads, faults) => {
-  const { failures } = await explained(nodeNamed(name));
-  const found = failures.map(({ demand, cause }) => [demand, cause?.id]);
+  const { wrongRuns } = await explained(nodeNamed(name));
+  const found = wrongRuns.map(({ demand, cause }) => [demand, cause?.id]);
   const expected = [
     ['reads', reads],
     ['faults', faults],
@@ -201,8 +201,8 @@ class WrittenBack extends PlainCounter {
 }
 
 test('who writes an old total over a newer one is told so, though the owner may write it again', async () => {
-  const { failures } = await explained(nodeWith(WrittenBack));
-  expect(failures).toMatchObject([{ demand: 'sum', cause: { id: 'lost-update' } }]);
+  const { wrongRuns } = await explained(nodeWith(WrittenBack));
+  expect(wrongRuns).toMatchObject([{ demand: 'sum', cause: { id: 'lost-update' } }]);
 });
 
 /** Swaps one key for all nodes. Before a read, it swaps the total for itself. */
@@ -225,8 +225,11 @@ class SharedSwap extends PlainCounter {
 test('a swap of an old value for itself overwrites nothing', async () => {
   const plan = planFrom('add n0, add n1, read n0', counter);
   if (plan === undefined) throw new Error('no plan');
-  const { failures } = await judgePlan(plan, { challenge: counter, hostsOn: inMemory(nodeWith(SharedSwap)) });
-  expect(failures).toMatchObject([{ cause: { id: 'stale-read' } }]);
+  const { wrongRuns } = await judgePlan(plan, {
+    challenge: counter,
+    hostsOn: inMemory(nodeWith(SharedSwap)),
+  });
+  expect(wrongRuns).toMatchObject([{ cause: { id: 'stale-read' } }]);
 });
 
 /** Takes a missing key for a failure. */
@@ -277,8 +280,8 @@ test.each([
     'n0 got the add, and sent nothing after that.',
   ],
 ])('a program that answers adds with %s does not pass', async (_, kind, id, text, problem, evidence) => {
-  const { failures } = await explained(nodeWith(kind));
-  expect(failures).toMatchObject([
+  const { wrongRuns } = await explained(nodeWith(kind));
+  expect(wrongRuns).toMatchObject([
     { demand: 'sum', problem, cause: { id, evidence }, played: { plan: { text } } },
   ]);
 });
@@ -296,8 +299,8 @@ class SharedWrites extends PlainCounter {
 }
 
 test('a mistake that takes two adds at once is shown at two nodes, as Maelstrom meets it', async () => {
-  const { failures } = await explained(nodeWith(SharedWrites));
-  expect(failures).toMatchObject([
+  const { wrongRuns } = await explained(nodeWith(SharedWrites));
+  expect(wrongRuns).toMatchObject([
     { problem: 'n0 returned 4, but 6 had been added', played: { plan: { text: 'add n0 + add n1' } } },
   ]);
 });
@@ -324,8 +327,8 @@ const startingSlowly = (Kind: MutantKind): MutantKind =>
   };
 
 test('a program that refuses adds while it starts is judged by what it does after that', async () => {
-  expect((await explained(nodeWith(startingSlowly(PlainCounter)))).failures).toEqual([]);
-  expect((await explained(nodeWith(startingSlowly(SharedWrites)))).failures).toMatchObject([
+  expect((await explained(nodeWith(startingSlowly(PlainCounter)))).wrongRuns).toEqual([]);
+  expect((await explained(nodeWith(startingSlowly(SharedWrites)))).wrongRuns).toMatchObject([
     { cause: { id: 'lost-update' }, played: { plan: { text: 'rest, add n0 + add n1' } } },
   ]);
 });
@@ -363,8 +366,8 @@ test.each([
   [AddsToSum, 'wrong-amount', 'For the add of 2, n0 changed counter-n0 in seq-kv from nothing to 4.'],
   [WritesText, 'reads-memory', 'The add is under counter-n0 in seq-kv, and n0 answered from memory.'],
 ])('a node that writes is not told that it did not: %o', async (kind, id, evidence) => {
-  const { failures } = await explained(nodeWith(kind));
-  expect(failures).toMatchObject([{ cause: { id, evidence } }]);
+  const { wrongRuns } = await explained(nodeWith(kind));
+  expect(wrongRuns).toMatchObject([{ cause: { id, evidence } }]);
 });
 
 /** Keeps its total in a store that may lose it. */
@@ -409,9 +412,9 @@ test.each([
   ],
   ['a store that forgets', LastWriteWins, 'loses-writes', /^n\d counts in lww-kv\. /],
 ])('a node that believes %s is told so', async (_, kind, id, evidence) => {
-  const [failure] = (await explained(nodeWith(kind))).failures;
-  expect(failure).toMatchObject({ demand: 'sum', cause: { id } });
-  expect(failure?.cause?.evidence).toMatch(evidence);
+  const [wrongRun] = (await explained(nodeWith(kind))).wrongRuns;
+  expect(wrongRun).toMatchObject({ demand: 'sum', cause: { id } });
+  expect(wrongRun?.cause?.evidence).toMatch(evidence);
 });
 
 /** Tells the others its total every 300 ms. */
@@ -451,8 +454,8 @@ class TellsAtIntervals implements MutantCounter {
 }
 
 test('a node that tells the others at intervals is not said to tell nobody', async () => {
-  const { failures } = await explained(nodeWith(TellsAtIntervals));
-  expect(failures[0]).toMatchObject({ demand: 'reads', cause: { id: 'acknowledged-early' } });
+  const { wrongRuns } = await explained(nodeWith(TellsAtIntervals));
+  expect(wrongRuns[0]).toMatchObject({ demand: 'reads', cause: { id: 'acknowledged-early' } });
 });
 
 /** Tells its total once, a while after an add. */
@@ -469,8 +472,8 @@ class TellsOnceLater extends OvertakingTotals {
 }
 
 test('a partition also loses what a timer tells', async () => {
-  const { failures } = await explained(nodeWith(TellsOnceLater));
-  expect(failures).toMatchObject([{ demand: 'sum', cause: { id: 'told-once' } }]);
+  const { wrongRuns } = await explained(nodeWith(TellsOnceLater));
+  expect(wrongRuns).toMatchObject([{ demand: 'sum', cause: { id: 'told-once' } }]);
 });
 
 /** Hosts a node whose timers nobody sees: time jumps over them. */
@@ -489,13 +492,13 @@ const unseenTimers =
 test('nobody is accused of what happens in steps only: a second opinion comes first', async () => {
   const node = nodeWith(TellsAtIntervals);
   const hostsOn = unseenTimers(node);
-  const { failures, undecided } = await judge({ challenge: counter, hostsOn, inRealTime: inMemory(node) }, [
+  const { wrongRuns, undecided } = await judge({ challenge: counter, hostsOn, inRealTime: inMemory(node) }, [
     'sum',
   ]);
-  expect(failures).toEqual([]);
+  expect(wrongRuns).toEqual([]);
   expect(undecided.length).toBeGreaterThan(0);
   // That is what protects it.
-  expect((await judge({ challenge: counter, hostsOn }, ['sum'])).failures).toMatchObject([
+  expect((await judge({ challenge: counter, hostsOn }, ['sum'])).wrongRuns).toMatchObject([
     { cause: { id: 'memory-only' } },
   ]);
 });
@@ -507,8 +510,8 @@ test.each([false, true])(
       throw new Error('played again');
     };
     const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeNamed('no-barrier'))(clock), hasTimers });
-    const { failures } = await judge({ challenge: counter, hostsOn, inRealTime });
-    expect(failures).toMatchObject([{ cause: { id: 'stale-read' } }]);
+    const { wrongRuns } = await judge({ challenge: counter, hostsOn, inRealTime });
+    expect(wrongRuns).toMatchObject([{ cause: { id: 'stale-read' } }]);
   },
 );
 
@@ -532,7 +535,7 @@ class Impatient extends PlainCounter {
 test('a time-out that goes off too early proves nothing', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(Impatient))(clock), wasHurried: true });
   const subject = { challenge: counter, hostsOn, inRealTime: inMemory(shippedNode) };
-  expect(await judge(subject, ['sum'])).toMatchObject({ failures: [], undecided: [] });
+  expect(await judge(subject, ['sum'])).toMatchObject({ wrongRuns: [], undecided: [] });
 });
 
 test('a search ends at the first plan without a verdict when its time is up', async () => {
@@ -540,8 +543,8 @@ test('a search ends at the first plan without a verdict when its time is up', as
   const subject = { challenge: counter, hostsOn: unseenTimers(node), inRealTime: inMemory(node) };
   let played = 0;
   const onPlayed = () => played++;
-  const { failures, undecided } = await judge({ ...subject, onPlayed, patience: AbortSignal.abort() });
-  expect([failures, undecided.length > 1, played]).toEqual([[], true, 1]);
+  const { wrongRuns, undecided } = await judge({ ...subject, onPlayed, patience: AbortSignal.abort() });
+  expect([wrongRuns, undecided.length > 1, played]).toEqual([[], true, 1]);
 });
 
 /** Keeps one total for all nodes: the largest that it has heard of. */
@@ -650,7 +653,7 @@ test('one real run clears a node whose timer is longer than the rest', async () 
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(TellsAtIntervals))(clock), pendingMs: 300 });
   const setting = { challenge: counter, hostsOn, inRealTime, restMs: 100 };
   const found = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
-  expect([found.failure, found.restMs, inRealTime.mock.calls.length]).toEqual([undefined, 500, 1]);
+  expect([found.wrongRun, found.restMs, inRealTime.mock.calls.length]).toEqual([undefined, 500, 1]);
 });
 
 test('a slow answer is not confirmed by a real run whose rest was only too short', async () => {
@@ -662,8 +665,8 @@ test('a slow answer is not confirmed by a real run whose rest was only too short
       send: (message) => void clock.after(message.body['type'] === 'add_ok' ? 3000 : 0, () => send(message)),
     });
   const setting = { challenge: counter, hostsOn: inMemory(slow), restMs: 1000 };
-  const { failure } = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
-  expect(failure?.problem).toBeUndefined();
+  const { wrongRun } = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
+  expect(wrongRun?.problem).toBeUndefined();
 });
 
 /** Reads whatever state it gets, and comes to the present after five seconds. */
@@ -685,7 +688,7 @@ test('a stale read that a long timer mends within Maelstrom’s rest is a remark
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(LateBarrier))(clock), intervalMs: 5000 });
   expect(await judgePlan(oneAdd, { challenge: counter, hostsOn })).toMatchObject({
     passed: [oneAdd],
-    failures: [{ demand: 'reads', cause: { id: 'stale-read' } }],
+    wrongRuns: [{ demand: 'reads', cause: { id: 'stale-read' } }],
   });
 });
 
@@ -706,8 +709,11 @@ class NeverLoads extends OvertakingTotals {
 
 test('a node that stores its total and does not load it after a kill is told so', async () => {
   const plan = planFrom('add n0, kill n0', counter) ?? oneAdd;
-  const { failures } = await judgePlan(plan, { challenge: counter, hostsOn: inMemory(nodeWith(NeverLoads)) });
-  expect(failures[0]?.cause?.evidence).toBe(
+  const { wrongRuns } = await judgePlan(plan, {
+    challenge: counter,
+    hostsOn: inMemory(nodeWith(NeverLoads)),
+  });
+  expect(wrongRuns[0]?.cause?.evidence).toBe(
     'n0 forgot the add of 2 when it was killed, and did not get it back from total in seq-kv.',
   );
 });
@@ -736,9 +742,9 @@ test.each([
   ['a poll of an old state', Polls, 'stale-read', /^n0 reads the key counter-n0 in seq-kv at intervals/],
   ['a lock that is kept', KeepsLock, 'lock-kept', /^n0 set lock in seq-kv to 1, and never set it back\./],
 ])('%s has words of its own', async (_, kind, id, evidence) => {
-  const [failure] = (await explained(nodeWith(kind))).failures;
-  expect(failure?.cause?.id).toBe(id);
-  expect(failure?.cause?.evidence).toMatch(evidence);
+  const [wrongRun] = (await explained(nodeWith(kind))).wrongRuns;
+  expect(wrongRun?.cause?.id).toBe(id);
+  expect(wrongRun?.cause?.evidence).toMatch(evidence);
 });
 
 test.each([
@@ -755,10 +761,10 @@ test.each([
     'n1 heard of the add of 4 from n0, then got an older message without it, and believed that.',
   ],
 ])('a total that a smaller one overtakes is lost: %s', async (_, kind, id, evidence) => {
-  const [failure] = (await explained(nodeWith(kind))).failures;
-  expect(failure).toMatchObject({ demand: 'clients', cause: { id, evidence } });
-  expect(failure?.played.plan.text).toMatch(/^delay \d+, add n0 \+ add n0$/);
-  expect(failure?.problem).toMatch(/ had been added, with two clients at n0 \(--concurrency 2n\)$/);
+  const [wrongRun] = (await explained(nodeWith(kind))).wrongRuns;
+  expect(wrongRun).toMatchObject({ demand: 'clients', cause: { id, evidence } });
+  expect(wrongRun?.played.plan.text).toMatch(/^delay \d+, add n0 \+ add n0$/);
+  expect(wrongRun?.problem).toMatch(/ had been added, with two clients at n0 \(--concurrency 2n\)$/);
 });
 
 test.each([
@@ -769,7 +775,7 @@ test.each([
   [{ msg_id: 'x' }, 'its msg_id must be a whole number'],
   [{ node: 'n0' }, 'read_ok has no field node'],
 ])('a reply that does not fit is told what is wrong: %o', async (changes, flaw) => {
-  const { failures } = await explained((ports) =>
+  const { wrongRuns } = await explained((ports) =>
     shippedNode({
       ...ports,
       send(message) {
@@ -778,7 +784,7 @@ test.each([
       },
     }),
   );
-  expect(failures).toMatchObject([{ problem: expect.stringMatching(`^n0 replied with .*; ${flaw}$`) }]);
+  expect(wrongRuns).toMatchObject([{ problem: expect.stringMatching(`^n0 replied with .*; ${flaw}$`) }]);
 });
 
 test('a program whose reply to init goes astray is asked for one challenge only, and told so', async () => {
@@ -789,7 +795,7 @@ test('a program whose reply to init goes astray is asked for one challenge only,
   );
   await stagesFor(hostsOn, new AbortController().signal);
   expect(hostsOn).toHaveBeenCalledOnce();
-  expect((await judge({ challenge: counter, hostsOn })).failures).toMatchObject([
+  expect((await judge({ challenge: counter, hostsOn })).wrongRuns).toMatchObject([
     {
       problem: 'the nodes send init_ok, but not as the reply to init',
       cause: { id: 'reply-without-in-reply-to' },
@@ -816,8 +822,8 @@ test.each([
   ['reads', 'read_ok', 0],
   ['adds after a while', 'add_ok', 500],
 ])('a program that answers %s twice passes, and is told', async (_, type, afterMs) => {
-  const { failures } = await explained(repeating(type, afterMs));
-  expect(failures).toMatchObject([{ demand: 'protocol', cause: { id: 'reply-to-wrong-request' } }]);
+  const { wrongRuns } = await explained(repeating(type, afterMs));
+  expect(wrongRuns).toMatchObject([{ demand: 'protocol', cause: { id: 'reply-to-wrong-request' } }]);
 });
 
 test('a wrong run whose mistake no small run shows ends with the command that looks for longer', async () => {
@@ -844,14 +850,14 @@ test('a wrong run is not explained by what a second opinion does not find', asyn
 
 test('a right node passes a plan with any number of adds', async () => {
   const plan = planFrom('add n0 *150', counter) ?? { text: '', steps: [] };
-  const { failures, passed } = await judgePlan(plan, { challenge: counter, hostsOn: inMemory(shippedNode) });
-  expect([failures, passed]).toEqual([[], [plan]]);
+  const { wrongRuns, passed } = await judgePlan(plan, { challenge: counter, hostsOn: inMemory(shippedNode) });
+  expect([wrongRuns, passed]).toEqual([[], [plan]]);
 });
 
 test('the story tells each step, what the node asked the store, and what came of it', async () => {
-  const { failures } = await explained(nodeNamed('add-again-on-timeout'));
-  const [failure] = failures;
-  expect(failure && smallestRun(failure, ['./my node', '--fast'])).toMatchInlineSnapshot(`
+  const { wrongRuns } = await explained(nodeNamed('add-again-on-timeout'));
+  const [wrongRun] = wrongRuns;
+  expect(wrongRun && smallestRun(wrongRun, ['./my node', '--fast'])).toMatchInlineSnapshot(`
     {
       "command": "g-counter-workbench explain --bin './my node' --plan 'lose 6, add n1' -- --fast",
       "diagnosis": "added-twice",
@@ -887,15 +893,17 @@ class NanosecondBarrier extends PlainCounter {
 }
 
 test('numbers with more digits than JavaScript keeps have names too', async () => {
-  const [failure] = (await explained(nodeWith(NanosecondBarrier))).failures;
-  expect(failure && smallestRun(failure, []).story).toContain('    n0 writes time = random-1 in seq-kv: ok');
+  const [wrongRun] = (await explained(nodeWith(NanosecondBarrier))).wrongRuns;
+  expect(wrongRun && smallestRun(wrongRun, []).story).toContain(
+    '    n0 writes time = random-1 in seq-kv: ok',
+  );
 });
 
 test('random values have the same names in every run', async () => {
   const stories = await Promise.all(
     [1, 2].map(async () => {
-      const { failures } = await explained(nodeNamed('add-again-on-timeout'));
-      return failures.map((failure) => smallestRun(failure, []));
+      const { wrongRuns } = await explained(nodeNamed('add-again-on-timeout'));
+      return wrongRuns.map((wrongRun) => smallestRun(wrongRun, []));
     }),
   );
   expect(stories[0]).toEqual(stories[1]);

@@ -28,7 +28,7 @@ const LEAST_LATENCY_MS = 5;
 /** Bounds the time of the comparison, which grows with the number of operations and of nodes. */
 const OPERATIONS_BY_NODES = 6000;
 
-/** Resolves with a finding if the node needs noticeably more. `options` must be those of the run. */
+/** Resolves with a cause if the node needs noticeably more. `options` must be those of the run. */
 export async function comparedWithBest(run: Judged, options: RunOptions): Promise<Found<CauseId>[]> {
   if (!isComparable(run, options)) return [];
   const deliveries: Delivery[] = [];

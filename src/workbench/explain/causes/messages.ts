@@ -1,5 +1,5 @@
 /**
- * Arranges a run's messages for diagnoses.
+ * Arranges a run's messages for the search for causes.
  *
  * Each message appears once, in the order of sending, with the time when it first arrived; requests come with their
  * replies.

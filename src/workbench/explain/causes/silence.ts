@@ -1,4 +1,4 @@
-/** Names the mistake behind an operation of a small run that did not succeed. */
+/** Names the cause behind an operation of a small run that did not succeed. */
 import { isEqual } from '../../run/services.ts';
 import { lastReason } from '../../run/process-host.ts';
 import { cut, shown } from '../../run/words.ts';
@@ -144,7 +144,7 @@ function stuck(
   );
 }
 
-/** How often a request repeats itself before that is its mistake. */
+/** How often a request repeats itself before that is the cause. */
 const MANY = 3;
 
 /** The store refused a swap, and all that followed could not help. */
