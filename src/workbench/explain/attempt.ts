@@ -6,7 +6,7 @@
 import type { Hosts, OnWait } from '../run/host.ts';
 import type { StoreModel } from '../run/services.ts';
 import { hasOverwritten } from './causes/calls.ts';
-import { contentOf } from './causes/sent.ts';
+import { contentOf, isTelling } from './causes/sent.ts';
 import type { Challenge, Demand, Operation } from './challenge.ts';
 import { isCalm, isInHaste, type Plan } from './plan.ts';
 import type { Trial } from './plans.ts';
@@ -44,6 +44,8 @@ export interface Attempt {
   readonly played: Played;
   /** The rest after which the sums were right. */
   readonly restMs: number;
+  /** Whether the nodes told each other something in the run that was right. */
+  readonly hasTold?: boolean;
   /** Whether it failed in steps and not in real time, and nobody knows why; or the machine was too slow for both. */
   readonly isUndecided?: boolean;
   /** What is wrong in a run, though its sums were right in the end. */
@@ -131,7 +133,7 @@ async function inSteps(
       return run !== undefined && isOfRest(run) && isProven(run) ? run.wrong : undefined;
     },
   });
-  return { played, wrongRun: wrongIn(played, demand), restMs: Math.min(restMs, restNeededIn(played)) };
+  return { played, wrongRun: wrongIn(played, demand), ...learnedFrom(played, restMs) };
 }
 
 /** Plays as Maelstrom does, and again while the machine is to blame for a wrong answer. */
@@ -153,7 +155,7 @@ async function inRealTime(
       patienceMs: hasTimers || !isCalm(plan) ? undefined : PATIENCE_MS,
     });
     const wrongRun = wrongIn(played, demand);
-    if (wrongRun === undefined) return { played, wrongRun, restMs: Math.min(restMs, restNeededIn(played)) };
+    if (wrongRun === undefined) return { played, wrongRun, ...learnedFrom(played, restMs) };
     if (!wasHeldUp(wrongRun, shortestTimerMs)) return { played, wrongRun, restMs };
     if (runs === MAX_RUNS) return { played, wrongRun: undefined, restMs, isUndecided: true };
   }
@@ -206,6 +208,11 @@ async function secondOpinion(first: WrongRun, demand: Demand, setting: Setting):
     setting.onWait?.(false);
   }
 }
+
+const learnedFrom = (played: Played, restMs: number): Pick<Attempt, 'restMs' | 'hasTold'> => ({
+  restMs: Math.min(restMs, restNeededIn(played)),
+  hasTold: played.events.some(isTelling),
+});
 
 /** Servers that say nothing new any more need no longer rest. Those without timers need none, which takes no time. */
 function restNeededIn({ events, operations, hasTimers }: Played): number {

@@ -60,7 +60,7 @@ export async function judge(subject: Subject, demands: readonly Demand[] = DEMAN
   // Until it has started, such a program refuses all that would show something wrong.
   const beforehand = isSlow ? 'rest, ' : '';
   await search.tryAll(
-    demands.flatMap((demand) => othersOf(challenge, demand, search.played, beforehand)),
+    demands.flatMap((demand) => othersOf(challenge, demand, search, beforehand)),
     atOnceAfter([...search.played.values()]),
   );
   // Alone, they may be quick enough.
@@ -88,6 +88,8 @@ class Search {
   readonly lucky: WrongRun[] = [];
   /** The first runs that passed, by plan. */
   readonly played = new Map<string, Played>();
+  /** The longest rest that the nodes needed to tell each other of a request. */
+  tellingMs = 0;
   readonly #subject: Subject;
   /** The kinds of operations that have succeeded. */
   readonly #succeeded = new Set<string>();
@@ -149,7 +151,7 @@ class Search {
     return this.#succeeded.has(f);
   }
 
-  #judge(trial: Trial, { played, wrongRun, restMs, isUndecided, remark }: Attempt): void {
+  #judge(trial: Trial, { played, wrongRun, restMs, hasTold, isUndecided, remark }: Attempt): void {
     const { demand, plan } = trial;
     if (remark !== undefined && !this.#ends.reads.signal.aborted) {
       this.wrongRuns.push(remark);
@@ -168,6 +170,7 @@ class Search {
       this.lucky.push(...luckyIn(played));
     this.played.set(plan.text, played);
     this.#restMs = this.played.size === 1 ? restMs : Math.max(this.#restMs, restMs);
+    if (hasTold) this.tellingMs = Math.max(this.tellingMs, restMs);
     this.#subject.onPlayed?.(this.passed.length + this.undecided.length);
   }
 }

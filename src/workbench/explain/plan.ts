@@ -29,6 +29,9 @@ type PlainStep = (typeof plainSteps)[number];
 const nodeSteps = ['partition', 'isolate-store', 'kill', 'wait'] as const;
 type NodeStep = (typeof nodeSteps)[number];
 
+/** A pause has four digits at most. */
+export const MAX_PAUSE_MS = 9999;
+
 export interface Plan {
   /** As people write it. */
   readonly text: string;

@@ -1,8 +1,8 @@
 /** Chooses the small runs that a program has to pass, the simplest first. */
 import type { Challenge, Course, Demand } from './challenge.ts';
 import { isTelling } from './causes/sent.ts';
-import { type Plan, planFrom, sharedNode } from './plan.ts';
-import type { Played } from './play.ts';
+import { MAX_PAUSE_MS, type Plan, planFrom, sharedNode } from './plan.ts';
+import { type Played, WAIT_MS } from './play.ts';
 
 /** A plan, and the smaller ones that show the same. */
 export interface Trial {
@@ -42,13 +42,19 @@ const variationsOf = (
       .slice(0, hits),
   );
 
+/** The partitions of a challenge, if it has any, heal before a slow timer has told anything. This one does not. */
+function longPartition({ first, plans }: Challenge, tellingMs: number): readonly string[] {
+  const isNeeded = tellingMs > WAIT_MS && plans.sum?.flat().some((plan) => plan.startsWith('partition'));
+  return isNeeded ? [`partition n0, ${first[0]}, pause ${Math.min(tellingMs, MAX_PAUSE_MS)}`] : [];
+}
+
 /**
  * What else a program has to pass, after what it did in the first plans. `beforehand` is what comes first in each plan.
  */
 export function othersOf(
   challenge: Challenge,
   demand: Demand,
-  played: ReadonlyMap<string, Played>,
+  { played, tellingMs }: { readonly played: ReadonlyMap<string, Played>; readonly tellingMs: number },
   beforehand: string,
 ): readonly Trial[] {
   const areApart = ![...played.values()].some(({ events }) => events.some(isTelling));
@@ -60,7 +66,12 @@ export function othersOf(
   return trialsOf(
     challenge,
     demand,
-    [...first, ...variationsOf(challenge, demand, played), ...planned],
+    [
+      ...first,
+      ...variationsOf(challenge, demand, played),
+      ...planned,
+      ...(demand === 'sum' ? longPartition(challenge, tellingMs) : []),
+    ],
     beforehand,
   );
 }

@@ -29,7 +29,7 @@ const LOOK_MS = 500;
 /** No log of a small run comes in more parts. */
 const MAX_PARTS = 20;
 /** How long to wait for nodes to tell each other something. */
-const WAIT_MS = 1000;
+export const WAIT_MS = 1000;
 /** Programs that choose a leader, or learn of each other at intervals, may need this to serve clients. */
 export const START_MS = 10_000;
 /** How long Maelstrom leaves nodes alone before the last reads. */

@@ -2,6 +2,7 @@
 import { wrap } from '../../common/runtime/fold.ts';
 import type { Cause, SmallestRun } from '../run/results.ts';
 import { commandLine } from '../run/words.ts';
+import { TEXT_LENGTH } from './causes/protocol.ts';
 import { counter } from './challenges/counter.ts';
 import { storyOf } from './story.ts';
 import type { WrongRun } from './wrong-run.ts';
@@ -58,8 +59,8 @@ export const smallestLines = (
   reach: Reach,
 ): string[] => [
   ...(story.length === 0 ? [] : [...story.map((line) => `  ${line}`), '']),
-  // A breach of the protocol is the problem itself.
-  ...(cause?.evidence.includes(problem) ? [] : problemLines(problem)),
+  // A breach of the protocol is the problem itself, and its cause quotes the beginning.
+  ...(cause?.evidence.includes(problem.slice(0, TEXT_LENGTH)) ? [] : problemLines(problem)),
   ...(cause === undefined
     ? []
     : [...wrap(`Why: ${cause.evidence}`), ...wrap(`Try: ${cause.remedy}`), ...moreLines(cause, reach)]),

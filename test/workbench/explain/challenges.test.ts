@@ -95,7 +95,8 @@ const ids =
 interface Telling {
   /** Whether a value is told again until it is confirmed. */
   readonly isStubborn?: boolean;
-  readonly tells?: (others: readonly string[], src: string) => readonly string[];
+  readonly delayMs?: number;
+  readonly tells?: (others: readonly string[], value: unknown) => readonly string[];
   readonly keeps?: (value: unknown, body: Body) => boolean;
   readonly returns?: (value: unknown) => unknown;
 }
@@ -103,21 +104,23 @@ interface Telling {
 const broadcast =
   ({
     isStubborn = true,
+    delayMs = 0,
     tells = (others) => others,
     keeps = () => true,
     returns = (value) => value,
   }: Telling = {}): Node =>
-  ({ others, ask }) => {
+  ({ others, ask, clock }) => {
     const values = new Set<unknown>();
     const tell = async (dest: string, value: unknown): Promise<void> => {
       const answer = await ask(dest, { type: 'tell', value });
       if (answer === undefined && isStubborn) await tell(dest, value);
     };
-    return (body, src) => {
+    return (body) => {
       const { type, message, value = message } = body;
       if (type === 'read') return { type: 'read_ok', messages: [...values].map(returns) };
       if (keeps(value, body)) values.add(value);
-      if (type === 'broadcast') for (const dest of tells(others, src)) void tell(dest, value);
+      if (type === 'broadcast')
+        for (const dest of tells(others, value)) clock.after(delayMs, () => void tell(dest, value));
       return { type: `${String(type)}_ok` };
     };
   };
@@ -310,6 +313,13 @@ const mistakes: Readonly<
     ['are told once', broadcast({ isStubborn: false }), 'sum', 'told-once'],
     ['are told to one node', broadcast({ tells: (others) => others.slice(0, 1) }), 'sum', 'not-passed-on'],
     ['are forgotten if they are 0', broadcast({ keeps: Boolean }), 'sum', 'forgets'],
+    [
+      'are neither kept nor told if they are 0',
+      broadcast({ keeps: Boolean, tells: (others, value) => (value ? others : []) }),
+      'sum',
+      'forgets',
+    ],
+    ['are told once, after 3 s', broadcast({ isStubborn: false, delayMs: 3000 }), 'sum', 'told-once'],
     ['become text', broadcast({ returns: String }), 'sum', 'changes-value'],
   ],
   5: [

@@ -5,7 +5,7 @@ import { stagesFor } from '../../../src/workbench/explain/explain.ts';
 import { counter } from '../../../src/workbench/explain/challenges/counter.ts';
 import { judge, judgePlan } from '../../../src/workbench/explain/judge.ts';
 import { planFrom } from '../../../src/workbench/explain/plan.ts';
-import { smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
+import { smallestLines, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import { withSmallestRun } from '../../../src/workbench/explain/whole-run.ts';
 import { ExactNumber } from '../../../src/workbench/run/node-lines.ts';
 import { formatResults } from '../../../src/workbench/commands/run-output.ts';
@@ -15,6 +15,7 @@ import { designNodes } from '../../mutants/designs.ts';
 import { RequestError } from '../../../src/node/maelstrom/errors.ts';
 import { KeyValueClient } from '../../../src/node/maelstrom/key-value-client.ts';
 import type { Body } from '../../../src/common/message.ts';
+import type { Clock } from '../../../src/common/runtime/clock.ts';
 import { replyWith } from '../../../src/node/maelstrom/node.ts';
 import { mutantNamed, nodeWith } from '../../mutants/node.ts';
 import {
@@ -26,6 +27,10 @@ import {
 import { combinedNode, shippedNode, standard } from '../../support/run-options.ts';
 
 const nodeNamed = (name: string): CreateNode => designNodes[name] ?? mutantNamed(name);
+const slowed = (clock: Clock, times: number): Clock => ({
+  nowMs: () => clock.nowMs() / times,
+  after: (ms, task) => clock.after(times * ms, task),
+});
 const explained = (node: CreateNode) => judge({ challenge: counter, hostsOn: inMemory(node) });
 
 test.each([
@@ -459,21 +464,33 @@ test('a node that tells the others at intervals is not said to tell nobody', asy
 });
 
 /** Tells its total once, a while after an add. */
-class TellsOnceLater extends OvertakingTotals {
-  constructor(options: MutantOptions) {
-    super({
-      ...options,
-      async call(node, body) {
-        options.clock.after(200, () => void options.call(node, body).catch(() => {}));
-        return { type: 'total_ok' };
-      },
-    });
-  }
-}
+const tellingOnceAfter = (delayMs: number) =>
+  class extends OvertakingTotals {
+    constructor(options: MutantOptions) {
+      super({
+        ...options,
+        async call(node, body) {
+          options.clock.after(delayMs, () => void options.call(node, body).catch(() => {}));
+          return { type: 'total_ok' };
+        },
+      });
+    }
+  };
 
-test('a partition also loses what a timer tells', async () => {
-  const { wrongRuns } = await explained(nodeWith(TellsOnceLater));
-  expect(wrongRuns).toMatchObject([{ demand: 'sum', cause: { id: 'told-once' } }]);
+test.each([200, 2000, 5000, 8000])(
+  'a partition also loses what a timer tells after %d ms',
+  async (delayMs) => {
+    const { wrongRuns } = await explained(nodeWith(tellingOnceAfter(delayMs)));
+    expect(wrongRuns).toMatchObject([{ demand: 'sum', cause: { id: 'told-once' } }]);
+  },
+);
+
+test('a node that tells the others every 3 s passes a partition that is longer', async () => {
+  const { wrongRuns, passed } = await explained((ports) =>
+    nodeWith(TellsAtIntervals)({ ...ports, clock: slowed(ports.clock, 10) }),
+  );
+  expect(wrongRuns.map(({ demand }) => demand)).not.toContain('sum');
+  expect(passed.map(({ text }) => text)).toContain('partition n0, add n0, pause 5300');
 });
 
 /** Hosts a node whose timers nobody sees: time jumps over them. */
@@ -661,7 +678,7 @@ test('a slow answer is not confirmed by a real run whose rest was only too short
   const slow: CreateNode = ({ clock, random, send }) =>
     nodeWith(TellsAtIntervals)({
       random,
-      clock: { nowMs: () => clock.nowMs() / 20, after: (ms, task) => clock.after(20 * ms, task) },
+      clock: slowed(clock, 20),
       send: (message) => void clock.after(message.body['type'] === 'add_ok' ? 3000 : 0, () => send(message)),
     });
   const setting = { challenge: counter, hostsOn: inMemory(slow), restMs: 1000 };
@@ -802,6 +819,21 @@ test('a program whose reply to init goes astray is asked for one challenge only,
     },
   ]);
 });
+
+test.each([10, 1000])(
+  'a breach of the protocol is told once, with a message of %d characters',
+  async (length) => {
+    const { wrongRuns } = await explained((ports) =>
+      shippedNode({
+        ...ports,
+        send: ({ src }) => ports.send({ src, dest: 'nobody', body: { type: 'x'.repeat(length) } }),
+      }),
+    );
+    const reach = { command: '', pageOf: () => undefined };
+    const lines = wrongRuns.flatMap((run) => smallestLines(smallestRun(run, ['node']), run.cause, reach));
+    expect(lines.filter((line) => line.includes('sent a message to nobody'))).toHaveLength(1);
+  },
+);
 
 /** Sends each reply of a type again, after some time. */
 const repeating =

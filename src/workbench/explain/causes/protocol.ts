@@ -17,7 +17,7 @@ export interface Sending {
 }
 
 /** Longer output is cut here; the problems have all of it. */
-const TEXT_LENGTH = 200;
+export const TEXT_LENGTH = 200;
 
 const byKind: Readonly<Record<ProtocolProblem['kind'], CauseId>> = {
   line: 'line-not-a-message',

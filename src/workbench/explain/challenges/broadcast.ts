@@ -35,11 +35,14 @@ const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
   afterStart: 'rest, broadcast n0',
   judge(played) {
     const given = played.operations.filter(({ f, outcome }) => f === 'broadcast' && outcome === 'ok');
-    for (const read of played.operations.filter(({ final, value }) => final && value !== undefined)) {
-      const missing = given.filter((each) => !listOf(read).includes(valueOf(each)));
-      if (missing.length > 0) return wrong(played, read, missing);
-    }
-    return undefined;
+    const reads = played.operations.filter(({ final, value }) => final && value !== undefined);
+    const missingIn = (read: Operation): Operation[] =>
+      given.filter((each) => !listOf(read).includes(valueOf(each)));
+    // A node that lacks what it was given itself is why others lack it too.
+    const read =
+      reads.find((each) => missingIn(each)[0]?.node === each.node) ??
+      reads.find((each) => missingIn(each).length > 0);
+    return read && wrong(played, read, missingIn(read));
   },
   remedies: {
     ...ending,
