@@ -40,7 +40,7 @@ export class TimeoutQueue<Item> {
   add(item: Item): number {
     if (this.#next - this.#oldest === this.#slots.length) this.#grow();
     const ticket = this.#next++;
-    const slot = ticket % this.#slots.length;
+    const slot = this.#slotOf(ticket);
     this.#slots[slot] = item;
     this.#expiryMs[slot] = this.#clock.nowMs() + this.#timeoutMs;
     this.#size++;
@@ -49,8 +49,8 @@ export class TimeoutQueue<Item> {
   }
 
   get(ticket: number): Item | undefined {
-    if (ticket < this.#oldest || ticket >= this.#next) return undefined;
-    return this.#slots[ticket % this.#slots.length];
+    if (!Number.isInteger(ticket) || ticket < this.#oldest || ticket >= this.#next) return undefined;
+    return this.#slots[this.#slotOf(ticket)];
   }
 
   has(ticket: number): boolean {
@@ -60,7 +60,7 @@ export class TimeoutQueue<Item> {
   /** Removes an item before it expires. Returns false if it was not in the queue. */
   delete(ticket: number): boolean {
     if (!this.has(ticket)) return false;
-    this.#slots[ticket % this.#slots.length] = undefined;
+    this.#slots[this.#slotOf(ticket)] = undefined;
     this.#size--;
     while (this.#oldest < this.#next && !this.has(this.#oldest)) this.#oldest++;
     return true;
@@ -78,13 +78,18 @@ export class TimeoutQueue<Item> {
     return items;
   }
 
+  /** The number of slots is a power of two. A ticket that comes from a message id is a double, whose remainder is slow. */
+  #slotOf(ticket: number): number {
+    return ticket & (this.#slots.length - 1);
+  }
+
   #grow(): void {
     const length = 2 * this.#slots.length;
     const slots: (Item | undefined)[] = Array.from({ length });
     const expiryMs: number[] = Array.from({ length }, () => 0);
     for (let ticket = this.#oldest; ticket < this.#next; ticket++) {
       slots[ticket % length] = this.get(ticket);
-      expiryMs[ticket % length] = this.#expiryMs[ticket % this.#slots.length] ?? 0;
+      expiryMs[ticket % length] = this.#expiryMs[this.#slotOf(ticket)] ?? 0;
     }
     this.#slots = slots;
     this.#expiryMs = expiryMs;
@@ -94,7 +99,7 @@ export class TimeoutQueue<Item> {
     const nowMs = this.#clock.nowMs();
     for (let item = this.get(this.#oldest); item !== undefined; item = this.get(this.#oldest)) {
       const ticket = this.#oldest;
-      const expiryMs = this.#expiryMs[ticket % this.#slots.length] ?? 0;
+      const expiryMs = this.#expiryMs[this.#slotOf(ticket)] ?? 0;
       if (expiryMs > nowMs) {
         this.#timer = this.#clock.after(expiryMs - nowMs, this.#expire);
         return;

@@ -131,8 +131,8 @@ export class Network {
     const { model, clock, latencyMs, copiesMs } = this.#options;
     const drawnMs = latencyMs();
     // Delays by faults pass before a message enters the inbox of Maelstrom's network, where it would hold up others.
-    const [inInboxMs, underWayMs] = model === 'maelstrom' ? [Math.trunc(drawnMs), 0] : [0, drawnMs];
-    const copies = copiesMs(underWayMs, message);
+    const inInboxMs = model === 'maelstrom' ? Math.trunc(drawnMs) : 0;
+    const copies = copiesMs(model === 'maelstrom' ? 0 : drawnMs, message);
     for (const delayMs of copies) {
       if (delayMs <= 0) this.#arrive(message, sentMs, inInboxMs);
       else clock.after(delayMs, () => this.#arrive(message, sentMs, inInboxMs));

@@ -244,3 +244,9 @@ test('an item added while another expires does not cost a second timer', async (
   await clock.advance(10 * TIMEOUT_MS + 1);
   expect([queue.size, clock.timersSet]).toEqual([1, 1]);
 });
+
+test.each([0.5, NaN, 2 ** 32, -4])('%d is no ticket, though its last bits are those of one', (ticket) => {
+  const queue = new TimeoutQueue<string>(new VirtualClock(), TIMEOUT_MS, () => {});
+  queue.add('first');
+  expect([queue.get(ticket), queue.delete(ticket), queue.size]).toEqual([undefined, false, 1]);
+});
