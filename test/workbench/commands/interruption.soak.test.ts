@@ -58,10 +58,11 @@ test('operations in flight when a run is cut short are not held against the node
 test('problems before a run is cut short still count', async () => {
   const flags = ['--check', 'strict', '--time-limit', '60', '--log-net-recv'];
   const args = [...short, '--bin', mutant, ...flags, '--', 'forget-node'];
-  const { status, stdout } = await directory.interrupt(
-    args,
-    (stderr) => stderr.split('"type":"read_ok"').length > 100,
-  );
+  const { status, stdout } = await directory.interrupt(args, (stderr) => {
+    // Reads are wrong only after the forgotten node has acknowledged more than 0.
+    const [, later = ''] = /"dest":"n2".*"delta":[1-9][^]*?"src":"n2".*"add_ok"([^]*)/.exec(stderr) ?? [];
+    return later.split('"type":"read_ok"').length > 100;
+  });
   expect(stdout).toMatch(/^- interrupted$/m);
   expect(stdout).toMatch(/^every read +INVALID/m);
   expect(status).toBe(1);
