@@ -6,10 +6,9 @@
  * process id proves nothing: another process can have it since.) Each process first listens and then looks for
  * others: of two that start together, at least one sees the other.
  */
-import { lstat, open, readdir, rm } from 'node:fs/promises';
+import { lstat, mkdtemp, open, readdir, realpath, rm, rmdir, symlink } from 'node:fs/promises';
 import { type Server, connect, createServer } from 'node:net';
 import { join } from 'node:path';
-import { orClose } from '../../../common/runtime/files.ts';
 
 interface DirectoryLock {
   release(): Promise<void>;
@@ -25,26 +24,21 @@ const MAX_ADDRESS_BYTES = 103;
  * containers. Removes only stale locks. Rejects with an Error if another process holds the lock.
  */
 export async function lockDirectory(directory: string, suffix: string): Promise<DirectoryLock> {
-  const handle = await open(directory, 'r');
-  const short = process.platform === 'linux' ? `/proc/self/fd/${handle.fd}` : directory;
-  const addressOf = (name: string): string => {
-    const path = join(directory, name);
-    return Buffer.byteLength(path) > MAX_ADDRESS_BYTES ? join(short, name) : path;
-  };
   const own = `lock-${process.pid}-${suffix}`;
-  const server = await orClose(handle, listen(addressOf(own))).catch((error: unknown) => {
+  const server = await atAddress(directory, own, listen).catch((error: unknown) => {
     throw new Error(`the data directory ${directory} cannot hold a lock, which is a Unix socket`, {
       cause: error,
     });
   });
   const release = async (): Promise<void> => {
     await new Promise<void>((resolve) => server.close(() => resolve()));
-    await handle.close();
+    // Closing removes the socket only if its address still leads there. One that stays is stale, and does no harm.
+    await rm(join(directory, own), { force: true }).catch(() => {});
   };
   for (const name of await readdir(directory)) {
     const [, pid] = OF_OURS.exec(name) ?? [];
     if (pid === undefined || name === own || !(await isSocket(join(directory, name)))) continue;
-    if (await isHeld(addressOf(name))) {
+    if (await atAddress(directory, name, isHeld)) {
       await release();
       throw new Error(
         `the data directory ${directory} is in use by process ${pid}: stop that first, or use another directory`,
@@ -53,6 +47,34 @@ export async function lockDirectory(directory: string, suffix: string): Promise<
     await rm(join(directory, name), { force: true });
   }
   return { release };
+}
+
+/** Calls `use` with an address of a socket in a directory. The system would cut a long path without a word. */
+async function atAddress<T>(
+  directory: string,
+  name: string,
+  use: (address: string) => Promise<T>,
+): Promise<T> {
+  const path = join(directory, name);
+  if (Buffer.byteLength(path) <= MAX_ADDRESS_BYTES) return use(path);
+  // Containers may have no writable temporary folder, and only Linux has /proc.
+  if (process.platform === 'linux') {
+    const handle = await open(directory, 'r');
+    try {
+      return await use(`/proc/self/fd/${handle.fd}/${name}`);
+    } finally {
+      await handle.close();
+    }
+  }
+  // Not TMPDIR, which can be long itself.
+  const folder = await mkdtemp('/tmp/g-counter-');
+  try {
+    await symlink(await realpath(directory), join(folder, 'data'));
+    return await use(join(folder, 'data', name));
+  } finally {
+    await rm(join(folder, 'data'), { force: true });
+    await rmdir(folder);
+  }
 }
 
 /** Whether a path is itself a socket, not a link to one. */

@@ -12,7 +12,7 @@ import {
 import { type Server, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { lockDirectory } from '../../../../src/server/store/disk/lock.ts';
 
 let directory: string;
@@ -86,6 +86,20 @@ test.each(['lock-notes', 'lock-1-Me', 'lock-x-1', 'lock-1-a.b', 'other.sock'])(
     expect(await leftAfterLocking()).toEqual([name]);
   },
 );
+
+test('outside Linux, a directory with a long path is locked, also after a process has left its socket there', async () => {
+  const { platform } = process;
+  Object.defineProperty(process, 'platform', { value: 'darwin' });
+  onTestFinished(() => void Object.defineProperty(process, 'platform', { value: platform }));
+  const long = join(directory, 'x'.repeat(100));
+  mkdirSync(long);
+  await leaveSocket(join('x'.repeat(100), 'lock-1-abc'));
+  const lock = await lockDirectory(long, 'own');
+  expect(readdirSync(long)).toEqual([`lock-${process.pid}-own`]);
+  await expect(lockDirectory(long, 'other')).rejects.toThrow('in use by process');
+  await lock.release();
+  expect(readdirSync(long)).toEqual([]);
+});
 
 test('a socket of ours that a process listens on is the lock of that process', async () => {
   await listenAt(join(directory, 'lock-17-abc'));
