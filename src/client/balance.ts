@@ -30,7 +30,7 @@ export class Balance {
     return counted - (await this.#client.increment(this.#undone, amount, options));
   }
 
-  async read(options: Omit<IncrementOptions, 'once'> = {}): Promise<number> {
+  async read(options: Omit<IncrementOptions, 'once' | 'idempotencyKey'> = {}): Promise<number> {
     const values = await this.#client.readMany([this.#key, this.#undone], options);
     return (values.get(this.#key) ?? 0) - (values.get(this.#undone) ?? 0);
   }

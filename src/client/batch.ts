@@ -10,6 +10,8 @@ import { CounterError } from './counter-error.ts';
 /** One call of `increment`. */
 export interface Call {
   readonly amount: number;
+  /** The caller's own key. Such a call has a batch to itself. */
+  readonly idempotencyKey: string | undefined;
   isSettled: boolean;
   /** The entry that includes its amount. */
   entry: Entry | undefined;
@@ -42,6 +44,7 @@ export class Batch {
   readonly number: number;
   readonly #clientId: string;
   readonly #done: number;
+  readonly #callersKey: string | undefined;
   /** The name of the only server that may count it. Empty if any behind an address may, undefined if the server has none. */
   #server: string | undefined;
   /** The deadline for the last attempt: after it, the server may have forgotten the first one. */
@@ -73,11 +76,13 @@ export class Batch {
     this.number = number;
     this.#clientId = clientId;
     this.#done = done;
-    const [{ key, amount, once } = entryOf('')] = entries;
+    const [{ key, amount, once, calls } = entryOf('')] = entries;
+    this.#callersKey = callersKeyOf(calls);
     this.isOnce = once !== undefined;
     // Node takes half as long for a request without a body. An amount needs one: older servers ignore it in a query.
-    const isShort =
-      entries.length === 1 && amount === 1 && !this.isOnce && !hasPreflights && PLAIN_KEY.test(key);
+    // A caller's key must come with the same request from every platform.
+    const isPlain = !this.isOnce && this.#callersKey === undefined && PLAIN_KEY.test(key);
+    const isShort = entries.length === 1 && amount === 1 && !hasPreflights && isPlain;
     this.path = isShort ? `/counter/incr/${encodeURIComponent(key)}` : '/counters/incr';
     this.body = isShort ? '' : JSON.stringify({ increments: entries.map(withoutCalls) });
   }
@@ -91,6 +96,7 @@ export class Batch {
   idAt(name: string | undefined): string | undefined {
     // Every attempt names the server of the first.
     if (!this.hasArrived) this.#server = name;
+    if (this.#callersKey !== undefined) return this.#callersKey;
     const at = this.#server ? `;at=${this.#server}` : '';
     return this.isOnce && at === ''
       ? undefined
@@ -160,6 +166,28 @@ export function withinLimit(entries: readonly Entry[], limit: number): [now: Ent
 export function keyFrom(key: unknown): string {
   if (typeof key === 'string' || Number.isSafeInteger(key)) return String(key);
   throw new CounterError('invalid_key', `the key must be a string, not ${String(key)}`);
+}
+
+/** The idempotency key that the caller has given for an entry with these calls. */
+export function callersKeyOf([first]: Iterable<Call>): string | undefined {
+  return first?.idempotencyKey;
+}
+
+/** Reads the option `idempotencyKey`. Throws a CounterError if it is invalid or misspelt: a retry would count twice. */
+export function idempotencyKeyFrom(options: { readonly idempotencyKey?: unknown }): string | undefined {
+  const { idempotencyKey: id } = options;
+  const text = Number.isSafeInteger(id) ? String(id) : id;
+  if (typeof text === 'string' && /^(?! )[ -~]{1,255}$/.test(text) && !text.endsWith(' ')) return text;
+  if (
+    id === undefined &&
+    !Object.keys(options).some((name) => name !== 'idempotencyKey' && /idempot/i.test(name))
+  ) {
+    return undefined;
+  }
+  throw new CounterError(
+    'invalid_idempotency_key',
+    'give idempotencyKey, of 1 to 255 printable ASCII characters',
+  );
 }
 
 /** Other keys can be invalid or impossible in a path, or proxies change them: some decode slashes. */

@@ -52,6 +52,11 @@ export interface IncrementOptions extends CallOptions {
    * server cannot do this.
    */
   readonly once?: string;
+  /**
+   * A text that no other increment has, of 1 to 255 printable ASCII characters. Calls with the same key count once while the
+   * server remembers it, also from other processes. The client needs none for its own retries.
+   */
+  readonly idempotencyKey?: string;
 }
 
 export class CounterClient {

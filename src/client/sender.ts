@@ -15,7 +15,9 @@ import {
   type Entry,
   MAX_ENTRIES,
   addTo,
+  callersKeyOf,
   entryOf,
+  idempotencyKeyFrom,
   keyFrom,
   removeFrom,
   withinLimit,
@@ -91,7 +93,11 @@ export class Sender {
   }
 
   /** Implements `CounterClient.increment`. */
-  increment(key: string, amount: number, limits: Limits & { readonly once?: string }): Promise<number> {
+  increment(
+    key: string,
+    amount: number,
+    limits: Limits & { readonly once?: string; readonly idempotencyKey?: string },
+  ): Promise<number> {
     return new Promise((resolve, reject) => {
       const { signal, once } = limits;
       const timeoutMs = this.#pool.timeoutOf(limits);
@@ -103,7 +109,16 @@ export class Sender {
       if (this.#waiting >= this.#maxWaiting) {
         throw new CounterError('too_many_waiting', `${this.#waiting} increments wait`);
       }
-      const call: Call = { amount, isSettled: false, entry: undefined, resolve, reject, forget: undefined };
+      const idempotencyKey = idempotencyKeyFrom(limits);
+      const call: Call = {
+        amount,
+        idempotencyKey,
+        isSettled: false,
+        entry: undefined,
+        resolve,
+        reject,
+        forget: undefined,
+      };
       this.#add(keyFrom(key), call, once);
       if (signal !== undefined || timeoutMs < Infinity) this.#limit(call, timeoutMs, signal);
       this.#pumpSoon();
@@ -131,15 +146,17 @@ export class Sender {
   }
 
   get #hasUnsent(): boolean {
-    return this.#unsent.size > 0 || this.#groups.flat().some(({ calls }) => calls.size > 0);
+    return this.#unsent.size > 0 || this.#groups.some((group) => group.some(({ calls }) => calls.size > 0));
   }
 
   #add(key: string, call: Call, once: string | undefined): void {
     this.#waiting++;
+    if (call.idempotencyKey !== undefined) return void this.#groups.push([entryOf(key, [call], once)]);
     if (once !== undefined) {
       // Older servers refuse requests with such entries, so these get batches of their own.
       const last = this.#groups.at(-1);
-      const group = last?.[0]?.once !== undefined && last.length < MAX_ENTRIES ? last : [];
+      const isOpen = last?.[0]?.once !== undefined && callersKeyOf(last[0].calls) === undefined;
+      const group = isOpen && last.length < MAX_ENTRIES ? last : [];
       if (group !== last) this.#groups.push(group);
       const same = group.find(
         (each) => each.key === key && each.once === once && each.amount === call.amount,
@@ -201,8 +218,9 @@ export class Sender {
 
   /** Sends as many calls as possible, or all of them if the page is being left. */
   #pump(isLast = false): void {
-    const unsent = this.#unsent.size + this.#groups.flat().length;
-    const most = isLast ? Math.ceil(unsent / LAST_BATCHES) : MAX_ENTRIES;
+    const most = isLast
+      ? Math.ceil((this.#unsent.size + this.#groups.flat().length) / LAST_BATCHES)
+      : MAX_ENTRIES;
     while (this.#hasUnsent && !this.#over.signal.aborted) {
       const endpoint = this.#pool.choose() ?? (isLast ? this.#pool.inTurn[0] : undefined);
       if (endpoint === undefined) return this.#lookForServer();

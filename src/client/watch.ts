@@ -105,7 +105,9 @@ async function* eventsFrom(
     const parts = (text + decoder.decode(value, { stream: true })).split(/\r?\n\r?\n/);
     text = parts.pop() ?? '';
     for (const part of parts) {
-      const field = (name: string): string | undefined => new RegExp(`^${name}: ?(.*)`, 'm').exec(part)?.[1];
+      // Not `.` and the flag `m`: for them, U+2028 in a key ends a line.
+      const field = (name: string): string | undefined =>
+        new RegExp(`(?:^|\\n)${name}: ?([^\\r\\n]*)`).exec(part)?.[1];
       // This server's events have one line of data. Blocks without data, such as comments, are not events.
       const data = field('data');
       if (data !== undefined) yield { type: field('event'), id: field('id') ?? '', data };

@@ -53,6 +53,29 @@ test('an increment leaves at once, and what comes meanwhile makes the next reque
   expect(server.value('a')).toBe(11);
 });
 
+describe('an increment with an idempotency key of the caller', () => {
+  test('counts once, however often it is called, and beside others', async () => {
+    const { clock, sender, server, add } = begin({ servers: [{ isNumbered: true }] });
+    const order = (idempotencyKey: string): Promise<number> => sender.increment('m', 5, { idempotencyKey });
+    await clock.run(Promise.all([order('order-17'), add('m'), order('order-18')]));
+    await clock.run(order('order-17'));
+    expect(server.value('m')).toBe(11);
+  });
+
+  test.each([
+    { idempotencyKey: '' },
+    { idempotencyKey: 'größe' },
+    { idempotencyKey: 'a\nb' },
+    { idempotency_key: 'order-17' },
+    { 'Idempotency-Key': 'order-17' },
+  ])('is refused with %j', async (options) => {
+    const { clock, sender, outcome } = begin();
+    expect(await clock.run(outcome(sender.increment('m', 5, Object(options))))).toBe(
+      'invalid_idempotency_key',
+    );
+  });
+});
+
 test('a server that keeps a record of every request gets one each 3 ms at most', async () => {
   const { clock, server, add } = begin();
   for (let n = 0; n < 5; n++) await clock.run(add('a'));
