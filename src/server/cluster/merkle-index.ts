@@ -5,6 +5,7 @@
  * none, and a start does not wait for it.
  */
 import { type CounterState, LOWER_BOUND, partsOf, zero } from '../../common/crdt/counter-state.ts';
+import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { replicaIdOf } from '../../common/crdt/replica-id.ts';
 import { ChangeRing } from '../../common/runtime/change-ring.ts';
 import type { Counter, Counters } from '../store/counters.ts';
@@ -104,7 +105,7 @@ export class MerkleIndex {
 
   #rehash(key: Hash, before: CounterState, after: CounterState): void {
     const leaf = leafOf(key);
-    if (before.suffix !== after.suffix || before.others !== after.others) {
+    if (before.suffix !== after.suffix || !areEqual(before.others, after.others)) {
       this.#toggleAll(key, leaf, before);
       this.#toggleAll(key, leaf, after);
       return;
@@ -140,4 +141,11 @@ export class MerkleIndex {
     }
     return hash;
   }
+}
+
+/** A packed counter builds a new Map each time, and comparing is quicker than hashing. */
+function areEqual(a: GCounter, b: GCounter): boolean {
+  if (a === b) return true;
+  for (const [name, total] of a) if (b.get(name) !== total) return false;
+  return a.size === b.size;
 }

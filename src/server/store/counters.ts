@@ -14,6 +14,7 @@ import {
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { type Identity, replicaIdOf } from '../../common/crdt/replica-id.ts';
 import { ChangeRing } from '../../common/runtime/change-ring.ts';
+import { packIntegers, unpackIntegers } from './packed-integers.ts';
 import { PastCounters } from './past-counters.ts';
 import { SortedByKey } from './sorted-by-key.ts';
 
@@ -30,13 +31,15 @@ type Observer = (counter: Counter, before: CounterState | undefined, after: Coun
 /** How many changes are kept for watchers that reconnect. */
 export const RECENT = 65_536;
 
+/** Counters with more totals keep them in a Map: to unpack them would slow each increment down. */
+const MAX_PACKED_TOTALS = 8;
+
 export class Counters {
   /** Only the counters that were looked up: most of a million are read from the disk or a peer once. */
   readonly #byKey = new Map<string, CompactCounter>();
   readonly #inOrder = new SortedByKey<CompactCounter>();
   readonly #changes = new ChangeRing<Counter>(RECENT);
-  /** The parts of all counters with a single total, by its holder. */
-  readonly #singles = new Map<string | undefined, PartList>();
+  readonly #layouts = new Layouts();
   /** The readers of counters as they were at some moment. */
   readonly #pasts = new Set<PastCounters>();
   #observer: Observer | undefined;
@@ -67,12 +70,35 @@ export class Counters {
     const { own, suffix, others, lowerBound, value } = state;
     const nodes = nodeCount(state);
     this.mostNodes = Math.max(this.mostNodes, nodes);
-    const isSingle = lowerBound === 0 && nodes <= 1;
-    const [holder] = others.keys();
+    // Nearly every increment at a server by itself comes here.
+    if (lowerBound === 0 && others.size === 0)
+      return this.#update(counter, value, this.#layouts.of(suffix, undefined), '');
+    if (lowerBound > 0 || nodes > MAX_PACKED_TOTALS) {
+      return this.#update(counter, value, { own, suffix, others, lowerBound }, '');
+    }
+    this.#pack(counter, value, suffix, others, undefined, own > 0);
+  }
+
+  /** Stores the totals of a counter. The own one is under `ownId` among them, or else only part of `value`. */
+  #pack(
+    counter: CompactCounter,
+    value: number,
+    suffix: number,
+    totals: GCounter,
+    ownId: string | undefined,
+    hasOwn: boolean,
+  ): void {
+    const pairs: number[] = [];
+    for (const [id, total] of totals) {
+      if (total > 0 && id !== ownId) pairs.push(this.#layouts.indexOf(id), total);
+    }
+    // The last total follows from the value. That is the own one if there is one, so an increment changes only the value.
+    const [index] = hasOwn ? [] : pairs.splice(-2);
     this.#update(
       counter,
       value,
-      isSingle ? this.#single(suffix, holder) : { own, suffix, others, lowerBound },
+      this.#layouts.of(suffix, index),
+      pairs.length === 0 ? '' : packIntegers(pairs),
     );
   }
 
@@ -99,7 +125,7 @@ export class Counters {
     if (single?.suffix !== suffix || parts.size !== 1) return false;
     for (const [id, total] of parts) {
       if ((id === ownId ? undefined : id) !== single.holder) return false;
-      this.#update(counter, Math.max(counter.value, total), single);
+      this.#update(counter, Math.max(counter.value, total), single, '');
     }
     return true;
   }
@@ -107,16 +133,10 @@ export class Counters {
   /** A start restores a million counters: a map for each would take most of its time, and half of the memory. */
   #restoreNew(key: string, parts: GCounter, ownId: string, suffix: number): void {
     let value = 0;
-    let list: PartList | undefined;
-    for (const [id, total] of parts) {
-      if (total === 0) continue;
-      const holder = id === ownId ? undefined : id;
-      list = list === undefined ? this.#single(suffix, holder) : { suffix, holder, total, next: list };
-      value += total;
-    }
+    for (const total of parts.values()) value += total;
     if (!Number.isSafeInteger(value)) tooLarge(key);
     this.mostNodes = Math.max(this.mostNodes, parts.size);
-    this.#update(this.#create(key), value, list ?? this.#single(suffix, undefined));
+    this.#pack(this.#create(key), value, suffix, parts, ownId, (parts.get(ownId) ?? 0) > 0);
   }
 
   #create(key: string): CompactCounter {
@@ -125,17 +145,9 @@ export class Counters {
     return counter;
   }
 
-  #single(suffix: number, holder: string | undefined): PartList {
-    const shared = this.#singles.get(holder);
-    if (shared?.suffix === suffix) return shared;
-    const single = { suffix, holder, total: 0, next: undefined };
-    this.#singles.set(holder, single);
-    return single;
-  }
-
-  #update(counter: CompactCounter, value: number, parts: Parts): void {
+  #update(counter: CompactCounter, value: number, parts: Parts, packed: string): void {
     this.#changes.push(counter);
-    counter.update(value, parts, this.#changes.position);
+    counter.update(value, parts, packed, this.#changes.position);
   }
 
   /** Reports each later change. */
@@ -190,32 +202,59 @@ function tooLarge(key: string): never {
   throw new RangeError(`the counter ${JSON.stringify(key)} passes 2^53 - 1`);
 }
 
-type Parts = PartList | Pick<CounterState, 'own' | 'suffix' | 'others' | 'lowerBound'>;
+type Parts = Layout | Pick<CounterState, 'own' | 'suffix' | 'others' | 'lowerBound'>;
 
-/**
- * The totals of a counter without a lower bound. The last total is the value less all others, not `total`, so all
- * counters with a single total share one of these.
- */
-interface PartList {
+/** What many counters without a lower bound have in common. A Map of totals for each would take twice the memory. */
+interface Layout {
   readonly suffix: number;
-  /** The replica id of this total; undefined for this server's own. */
+  /** The replica id whose total is the value less the packed totals; undefined for this server's own. */
   readonly holder: string | undefined;
-  readonly total: number;
-  readonly next: PartList | undefined;
+  /** The replica ids that packed totals refer to by index. */
+  readonly ids: readonly string[];
 }
 
+class Layouts {
+  readonly #ids: string[] = [];
+  readonly #indexes = new Map<string, number>();
+  /** The latest layout of each holder, by its index. */
+  readonly #latest = new Map<number | undefined, Layout>();
+
+  indexOf(id: string): number {
+    let index = this.#indexes.get(id);
+    if (index === undefined) this.#indexes.set(id, (index = this.#ids.push(id) - 1));
+    return index;
+  }
+
+  of(suffix: number, index: number | undefined): Layout {
+    const shared = this.#latest.get(index);
+    if (shared?.suffix === suffix) return shared;
+    const layout = { suffix, holder: index === undefined ? undefined : this.#ids[index], ids: this.#ids };
+    this.#latest.set(index, layout);
+    return layout;
+  }
+}
+
+/** It has no private methods: they would make each counter 8 bytes larger. */
 class CompactCounter implements Counter {
   changedAt = 0;
   readonly key: string;
   value = 0;
   #parts: Parts = zero;
+  /** With a Layout: the totals besides that of its holder, each after the index of its replica id. */
+  #packed = '';
 
   constructor(key: string) {
     this.key = key;
   }
 
   get own(): number {
-    return stateOf(this.value, this.#parts).own;
+    if (!('ids' in this.#parts)) return this.#parts.own;
+    if (this.#parts.holder !== undefined) return 0;
+    if (this.#packed === '') return this.value;
+    return unpackIntegers(this.#packed).reduce(
+      (own, total, at) => (at % 2 === 0 ? own : own - total),
+      this.value,
+    );
   }
 
   get suffix(): number {
@@ -223,36 +262,34 @@ class CompactCounter implements Counter {
   }
 
   get others(): GCounter {
-    return stateOf(this.value, this.#parts).others;
+    if (!('ids' in this.#parts)) return this.#parts.others;
+    const { holder, ids } = this.#parts;
+    if (holder === undefined && this.#packed === '') return zero.others;
+    const others = new Map<string, number>();
+    const pairs = unpackIntegers(this.#packed);
+    let rest = this.value;
+    for (let at = 0; at < pairs.length; at += 2) {
+      const total = pairs[at + 1] ?? 0;
+      others.set(ids[pairs[at] ?? 0] ?? '', total);
+      rest -= total;
+    }
+    return holder === undefined ? others : others.set(holder, rest);
   }
 
   get lowerBound(): number {
-    return stateOf(this.value, this.#parts).lowerBound;
+    return 'ids' in this.#parts ? 0 : this.#parts.lowerBound;
   }
 
-  /** Its only total; undefined if it has several, or a lower bound. */
-  get single(): PartList | undefined {
-    return 'next' in this.#parts && this.#parts.next === undefined ? this.#parts : undefined;
+  /** The layout of its only total; undefined if it has several, or a lower bound. */
+  get single(): Layout | undefined {
+    return 'ids' in this.#parts && this.#packed === '' ? this.#parts : undefined;
   }
 
-  update(value: number, parts: Parts, position: number): void {
+  update(value: number, parts: Parts, packed: string, position: number): void {
     this.value = value;
     this.#parts = parts;
+    // An equal string would only turn the old one into garbage that stays for long.
+    if (packed !== this.#packed) this.#packed = packed;
     this.changedAt = position;
   }
-}
-
-/** No private getter: that would make each counter 8 bytes larger. */
-function stateOf(value: number, parts: Parts): Pick<CounterState, 'own' | 'others' | 'lowerBound'> {
-  if ('others' in parts) return parts;
-  let own = 0;
-  let others: Map<string, number> | undefined;
-  let left = value;
-  for (let part: PartList | undefined = parts; part !== undefined; part = part.next) {
-    const total = part.next === undefined ? left : part.total;
-    left -= total;
-    if (part.holder === undefined) own = total;
-    else (others ??= new Map<string, number>()).set(part.holder, total);
-  }
-  return { own, others: others ?? zero.others, lowerBound: 0 };
 }

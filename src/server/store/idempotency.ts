@@ -90,11 +90,17 @@ function numberedFrom(id: string): Numbered | undefined {
   return done < number ? { client: id.slice(0, found.index), number, done } : undefined;
 }
 
-/** The records of a client that numbers its requests. */
+/** The records of a client that numbers its requests, as a queue in the order of their commits. */
 interface NumberingClient {
   done: number;
-  /** Its records, in the order of their commits. */
-  readonly kept: { readonly id: string; readonly number: number }[];
+  first: NumberedRecord | undefined;
+  last: NumberedRecord;
+}
+
+interface NumberedRecord {
+  readonly id: string;
+  readonly number: number;
+  next: NumberedRecord | undefined;
 }
 
 /**
@@ -108,6 +114,9 @@ export class IdempotencyRecords {
   readonly #byId = new Map<string, KeptRecord>();
   readonly #clients = new Map<string, NumberingClient>();
   readonly #limits: IdempotencyLimits;
+  /** The ends of a list by age. The Map has that order too, but to find its first entry, V8 passes all deleted ones. */
+  #oldest: KeptRecord | undefined;
+  #newest: KeptRecord | undefined;
   #bytes = 0;
 
   constructor(limits: IdempotencyLimits) {
@@ -141,10 +150,11 @@ export class IdempotencyRecords {
   }
 
   dropExpired(nowMs: number): void {
-    for (const [id, { record }] of this.#byId) {
-      if (this.#isFresh(record, nowMs)) break;
-      this.#delete(id, record);
-      this.#forget(id);
+    while (this.#oldest !== undefined && !this.#isFresh(this.#oldest.record, nowMs)) {
+      const { id } = this.#oldest;
+      this.#delete(this.#oldest);
+      const client = numberedFrom(id)?.client;
+      if (client !== undefined) this.#trim(client);
     }
   }
 
@@ -156,9 +166,8 @@ export class IdempotencyRecords {
     const numbered = numberedFrom(id);
     if (this.#isDone(numbered)) return;
     const before = this.#byId.get(id);
-    if (before !== undefined) this.#delete(id, before.record);
-    this.#byId.set(id, { record, segment });
-    this.#bytes += bytesOfRecord(id, record);
+    if (before !== undefined) this.#delete(before);
+    this.#append({ id, record, segment, older: undefined, newer: undefined });
     if (before === undefined && numbered !== undefined) this.#note(id, numbered);
   }
 
@@ -198,9 +207,11 @@ export class IdempotencyRecords {
 
   /** Sorts the records, oldest first, and drops expired ones. */
   sort(nowMs: number): void {
-    const sorted = [...this.#byId].toSorted(([, a], [, b]) => a.record.timeMs - b.record.timeMs);
+    const sorted = [...this.#byId.values()].toSorted((a, b) => a.record.timeMs - b.record.timeMs);
     this.#byId.clear();
-    for (const [id, kept] of sorted) this.#byId.set(id, kept);
+    this.#oldest = this.#newest = undefined;
+    this.#bytes = 0;
+    for (const kept of sorted) this.#append(kept);
     this.dropExpired(nowMs);
   }
 
@@ -213,33 +224,48 @@ export class IdempotencyRecords {
     return numbered !== undefined && numbered.number <= (this.#clients.get(numbered.client)?.done ?? -1);
   }
 
-  /** Drops the records that the client of a new one no longer needs. */
+  /** Adds a record to the queue of its client. */
   #note(id: string, { client: name, number, done }: Numbered): void {
-    let client = this.#clients.get(name);
-    if (client === undefined) this.#clients.set(name, (client = { done: 0, kept: [] }));
+    const last = { id, number, next: undefined };
+    const client = this.#clients.get(name);
+    if (client === undefined) return void this.#clients.set(name, { done, first: last, last });
     client.done = Math.max(client.done, done);
-    client.kept.push({ id, number });
-    // Commits are nearly in the order of the numbers. A record behind a later one waits for that.
-    while ((client.kept[0]?.number ?? Infinity) <= client.done) {
-      const first = client.kept.shift()?.id ?? '';
-      const kept = this.#byId.get(first);
-      if (kept !== undefined) this.#delete(first, kept.record);
-    }
+    client.last.next = last;
+    client.last = last;
+    this.#trim(name);
   }
 
-  /** Notes that the record of an id has expired. */
-  #forget(id: string): void {
-    const { client: name = '' } = numberedFrom(id) ?? {};
+  /** Drops a client's first records while they are done or have expired, and the client with its last. */
+  #trim(name: string): void {
     const client = this.#clients.get(name);
     if (client === undefined) return;
-    const at = client.kept.findIndex((kept) => kept.id === id);
-    client.kept.splice(at, 1);
-    if (client.kept.length === 0) this.#clients.delete(name);
+    // Commits are nearly in the order of the numbers. A record behind a later one waits for that.
+    for (; client.first !== undefined; client.first = client.first.next) {
+      const kept = this.#byId.get(client.first.id);
+      if (kept === undefined) continue;
+      if (client.first.number > client.done) return;
+      this.#delete(kept);
+    }
+    this.#clients.delete(name);
   }
 
-  #delete(id: string, record: IdempotencyRecord): void {
+  #append(kept: KeptRecord): void {
+    this.#byId.set(kept.id, kept);
+    this.#bytes += bytesOfRecord(kept.id, kept.record);
+    kept.older = this.#newest;
+    kept.newer = undefined;
+    if (this.#newest === undefined) this.#oldest = kept;
+    else this.#newest.newer = kept;
+    this.#newest = kept;
+  }
+
+  #delete({ id, record, older, newer }: KeptRecord): void {
     this.#byId.delete(id);
     this.#bytes -= bytesOfRecord(id, record);
+    if (older === undefined) this.#oldest = newer;
+    else older.newer = newer;
+    if (newer === undefined) this.#newest = older;
+    else newer.older = older;
   }
 
   #isFresh({ timeMs }: IdempotencyRecord, nowMs: number): boolean {
@@ -248,6 +274,9 @@ export class IdempotencyRecords {
 }
 
 interface KeptRecord {
+  readonly id: string;
+  older: KeptRecord | undefined;
+  newer: KeptRecord | undefined;
   record: IdempotencyRecord;
   /** The newest log segment that has it. */
   segment: number;

@@ -18,7 +18,8 @@ export function packIntegers(integers: readonly number[]): string {
       bytes.push((rest % 128) | (rest >= 128 ? MORE : 0));
     }
   }
-  return Buffer.from(bytes).toString('latin1');
+  // A Buffer takes longer for a few bytes, and a call cannot take very many arguments.
+  return bytes.length < 256 ? String.fromCharCode(...bytes) : Buffer.from(bytes).toString('latin1');
 }
 
 export function unpackIntegers(packed: string): number[] {
