@@ -70,6 +70,8 @@ spec:
             - { name: ADVERTISE, value: $(NODE_ID).g-counter-peers:8080 }
             - { name: PEERS, value: 'g-counter-peers:8080' }
             - { name: DISABLE_DISCOVERY, value: 'yes' }
+            # By itself, Node.js gives the heap only half of the container's memory.
+            - { name: NODE_OPTIONS, value: --max-old-space-size=1536 }
             - name: CLUSTER_KEY
               valueFrom: { secretKeyRef: { name: g-counter, key: cluster-key } }
             - name: TOKEN
@@ -91,7 +93,8 @@ spec:
             preStop: { exec: { command: [node, -e, 'setTimeout(() => {}, 5000)'] } }
           resources:
             requests: { cpu: 100m, memory: 128Mi }
-            limits: { memory: 1Gi }
+            # Enough for all default limits together, with three totals in each counter.
+            limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

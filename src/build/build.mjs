@@ -43,6 +43,7 @@ const TEST_PROGRAMS = {
   'test/bench/designs': 'test/bench/designs.ts',
   'test/bench/workbench': 'test/bench/workbench.ts',
   'test/bench/server': 'test/bench/server.ts',
+  'test/bench/limits': 'test/bench/limits.ts',
   'test/bench/cluster': 'test/bench/cluster.ts',
   'test/bench/etcd': 'test/bench/etcd.ts',
   'test/bench/client': 'test/bench/client.ts',

@@ -2,7 +2,7 @@
  * Runs a server with a disk from its start to its stop.
  *
  * Only this file decides when a server may count:
- *   joining: it has not compared its counters with those of a peer yet;
+ *   joining: it has not compared its counters with those of its peers yet;
  *   serving: it acknowledges increments;
  *   draining: all requests have ended, and its peers get what they lack;
  *   out: it has been removed from its cluster, or an older process has its node id.
@@ -35,6 +35,8 @@ interface LifeOptions extends Omit<ClusterOptions, 'remembered' | 'remember' | '
 
 /** How long a server waits for somebody to join. One in a split network must count. */
 const JOIN_MS = 2000;
+/** How many replica ids a disk may leave behind. Each adds a total to the counters that were incremented under it. */
+const MAX_EARLIER_IDS = 64;
 /** How long a stop may take until the store is closed. Docker kills a container after 10 s. */
 const STOP_MS = 8000;
 
@@ -46,6 +48,7 @@ export class Life {
   readonly #options: LifeOptions;
   readonly #clusterFile: ClusterFile;
   #state: LifeState = 'joining';
+  #hasServed = false;
   #onServing: () => void = () => {};
 
   /** Starts the cluster of a store, with the peers and removals of the last run. */
@@ -68,7 +71,9 @@ export class Life {
       ...options,
       remembered,
       remember: (latest) => clusterFile.write(latest),
-      onCompared: () => this.#joined(),
+      onCompared: () => {
+        if (!this.#mayBeRolledBack) this.#joined();
+      },
       onRemoval: (isOut) => this.#become(isOut ? 'out' : 'joining'),
       onDuplicate: (address) => {
         this.#become('out');
@@ -105,7 +110,10 @@ export class Life {
     if (this.#state === 'draining') return;
     this.#state = state;
     this.store.refusal = refusals[state];
-    if (state === 'serving') this.#onServing();
+    if (state === 'serving') {
+      this.#hasServed = true;
+      this.#onServing();
+    }
     if (state === 'joining') this.#joinLater();
     if (state === 'out') this.#options.clock.after(0, () => void this.#handOver());
   }
@@ -128,8 +136,35 @@ export class Life {
   #joinLater(): void {
     this.#options.clock.after(JOIN_MS, () => {
       if (this.#state !== 'joining') return;
-      if (this.cluster.isComparing) this.#joinLater();
-      else this.#joined();
+      if (this.cluster.isComparing) return this.#joinLater();
+      // A disk that fails is tried again.
+      this.#makeReplicaIdSafe().then(
+        () => this.#joined(),
+        () => this.#joinLater(),
+      );
     });
+  }
+
+  /**
+   * Whether a peer can hold larger totals under the replica id than this disk. Nothing on a volume shows that it was rolled
+   * back, and new increments would hide behind those totals.
+   */
+  get #mayBeRolledBack(): boolean {
+    return !this.#hasServed && this.store.hasInheritedReplicaId && !this.cluster.hasComparedWithAll;
+  }
+
+  async #makeReplicaIdSafe(): Promise<void> {
+    if (!this.#mayBeRolledBack) return;
+    const { log, warn } = this.#options;
+    const { identity, replicaId } = this.store;
+    if (identity.earlier.size >= MAX_EARLIER_IDS) {
+      return warn(
+        `not all peers answer, but this disk has had ${MAX_EARLIER_IDS} replica ids and keeps ${replicaId}: if it was rolled back, stop it and start it on a copy of its data directory`,
+      );
+    }
+    await this.store.renewReplicaId();
+    log(
+      `this disk counts as ${this.store.replicaId} instead of ${replicaId}: not all peers answer, so it cannot tell whether it was rolled back`,
+    );
   }
 }

@@ -61,7 +61,10 @@ test.each([
     ...[...text.matchAll(/^ *- (?:\{ )?name: ([A-Z_]+)/gm)].map(([, name = '']) => name),
     ...[...text.matchAll(/^Environment=([A-Z_]+)=/gm)].map(([, name = '']) => name),
     ...[...text.matchAll(/^ {2,}([A-Z_]+): /gm)].map(([, name = '']) => name),
-  ].filter((name) => name !== 'NODE_IMAGE' && !(file.includes('etcd') && name.startsWith('ETCD_')));
+  ].filter(
+    (name) =>
+      !['NODE_IMAGE', 'NODE_OPTIONS'].includes(name) && !(file.includes('etcd') && name.startsWith('ETCD_')),
+  );
   const { said } = run('bin/g-counter-server', ['--help']);
   const flags = [...said.matchAll(/--([a-z-]+)/g)].map(([, flag = '']) =>
     flag.toUpperCase().replaceAll('-', '_'),

@@ -176,6 +176,14 @@ describe.skipIf(!has('nginx'))(`nginx${skipped('nginx')}`, () => {
     expect((await server.read('likes')).value).toBe(increments);
   });
 
+  test('limits views too', async () => {
+    const server = await startServer({ args: ['--allow-host', HOST, '--count-views', 'v'], env: { TOKEN } });
+    const proxy = await ProxyProcess.start('nginx', server);
+    const view = async (): Promise<number> => (await proxy.read('GET', '/views/v.svg')).status;
+    await until(async () => (await Promise.all(Array.from({ length: 30 }, view))).includes(429));
+    expect((await server.read('v')).value).toBeGreaterThan(0);
+  });
+
   test('makes everybody local to a server without a token', async () => {
     const server = await startServer({ args: ['--allow-host', HOST] });
     const proxy = await ProxyProcess.start('nginx', server);

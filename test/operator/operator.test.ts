@@ -20,6 +20,7 @@ describe('the manual', () => {
     ['upgrading one server after the other', 'stop a, start a, stop b, start b, stop c, start c'],
     ['replacing a lost disk', 'kill a, wipe a'],
     ['restoring a backup', 'kill a, restore a'],
+    ['rolling a volume back', 'stop a, rollback a'],
     ['bringing a removed server back', 'remove a, stop a, start a, register a'],
   ])('keeps each increment exactly once while %s', async (_, steps) => {
     expect(await play(stepsFrom(steps))).toMatchObject({ problem: undefined });
@@ -66,6 +67,23 @@ const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreateP
     async (ports) => {
       const peer = await shippedPeer(ports);
       Object.defineProperty(peer.store, 'refusal', { get: () => undefined, set: () => {} });
+      return peer;
+    },
+  ],
+  'keeps its replica id when no peer answers': [
+    'rollback a',
+    async (ports) => {
+      const peer = await shippedPeer(ports);
+      peer.store.renewReplicaId = () => Promise.resolve();
+      return peer;
+    },
+  ],
+  'gives up at once on peers that seem dead': [
+    'stop-cut-off a',
+    async (ports) => {
+      const peer = await shippedPeer(ports);
+      const handOver = peer.cluster.handOver.bind(peer.cluster);
+      peer.cluster.handOver = () => handOver(ports.clock.nowMs() + 1000);
       return peer;
     },
   ],

@@ -5,7 +5,6 @@
  * increment must be there exactly once on every server of the cluster, and no other server may say that it serves. Not
  * demanded is what no disk of the cluster had when its own was lost, or left without reaching anybody.
  */
-import { replicaIdOf } from '../../src/common/crdt/replica-id.ts';
 import { pause } from '../../src/common/runtime/clock.ts';
 import { Network } from '../../src/common/sim/network.ts';
 import { streams } from '../../src/common/sim/random.ts';
@@ -20,6 +19,10 @@ const CLIENT_MS = 30;
 /** How long a client waits for an answer. */
 const PATIENCE_MS = 1000;
 const BETWEEN_MS = 150;
+/** Long enough for a server to take its peers for dead. */
+const SEEMS_DEAD_MS = 4000;
+/** Long enough for a server that starts or stops to get no answer at first. */
+const UNANSWERED_MS = 2500;
 const MAX_ATTEMPTS = 20;
 const MAX_START_MS = 10_000;
 const CHECK_MS = 100;
@@ -55,6 +58,9 @@ class World {
   readonly #hosts: Readonly<Record<Node, Host>>;
   readonly #ledgers = new Map<Disk, Ledger>();
   readonly #backups = new Map<Node, Buffer>();
+  readonly #snapshots = new Map<Node, Disk>();
+  /** The machine that reaches no other. */
+  #cutOff: string | undefined;
   readonly #story: string[] = [];
   readonly #failures: string[] = [];
   /** Servers whose disks have been given a fault, which they may report late. */
@@ -79,7 +85,7 @@ class World {
       clock,
       latencyMs: () => 1,
       copiesMs: (ms) => [ms],
-      isBlocked: () => false,
+      isBlocked: (src, dest) => src === this.#cutOff || dest === this.#cutOff,
       onSend: () => {},
       onDelivery: () => {},
     });
@@ -104,6 +110,7 @@ class World {
     const clients = NODES.map((node) => this.#count(node));
     await pause(this.#clock, BETWEEN_MS);
     for (const node of NODES) await this.#backUp(node);
+    for (const node of NODES) this.#snapshots.set(node, this.#hosts[node].disk.snapshot());
     for (const step of steps) {
       // So that some are under way.
       for (const node of [...NODES, ...NODES]) void this.#increment(node);
@@ -157,6 +164,12 @@ class World {
       case 'stop':
         await this.#leave(node, () => host.stop());
         return;
+      case 'stop-cut-off':
+        this.#cutOff = host.machine;
+        await pause(this.#clock, SEEMS_DEAD_MS);
+        this.#clock.after(UNANSWERED_MS, () => (this.#cutOff = undefined));
+        await Promise.all([this.#leave(node, () => host.stop()), pause(this.#clock, UNANSWERED_MS)]);
+        return;
       case 'move':
         await this.#leave(node, () => host.stop());
         host.machine += '2';
@@ -167,7 +180,8 @@ class World {
         if (!this.#standings[node].isRemoved) this.#killed.add(node);
         return;
       case 'wipe':
-      case 'restore': {
+      case 'restore':
+      case 'rollback': {
         this.#noteNames();
         const { disk } = host;
         host.wipe();
@@ -175,7 +189,7 @@ class World {
         if (kind === 'restore') await this.#restore(node);
         if (this.#standings[node].isRemoved && !NODES.some((each) => each !== node && this.#isThere(each)))
           this.#untold.add(node);
-        return this.#start(node);
+        return kind === 'rollback' ? this.#rollBack(node) : this.#start(node);
       }
       case 'remove':
         this.#killed.delete(node);
@@ -277,6 +291,7 @@ class World {
     const ledger = this.#ledgers.get(host.disk);
     if (ledger === undefined || host.peer === undefined) return;
     ledger.requested++;
+    this.#noteNames();
     try {
       await host.request(({ store }) => store.increment([{ key: KEY, amount: 1 }]));
       ledger.acknowledged++;
@@ -299,12 +314,12 @@ class World {
     const isCalm = (): boolean =>
       others.every((each, index) => this.#isWell(each) && this.#hosts[each].disk === disks[index]) &&
       NODES.every((each) => !this.#faulty.has(each) && this.#hosts[each].machine === each);
-    const canTell = others.length > 0 && isCalm();
+    const canTell = others.length > 0 && isCalm() && this.#cutOff === undefined;
     const least = Math.min(...others.map((each) => valueOf(this.#hosts[each].disk)));
     this.#starting.add(node);
     await this.#until(() => host.peer !== peer && this.#isServing(node), MAX_START_MS, 1);
     this.#starting.delete(node);
-    const isSame = host.disk === disk && isCalm() && start === this.#starts;
+    const isSame = host.disk === disk && isCalm() && start === this.#starts && this.#cutOff === undefined;
     const value = valueOf(disk);
     if (canTell && isSame && this.#isServing(node) && value < least) {
       this.#failures.push(`${node} serves with ${value}, but the others had ${least} when it started`);
@@ -325,12 +340,23 @@ class World {
     await restoreBackup(pieces(), this.#hosts[node].disk.mount(this.#clock));
   }
 
+  /** Starts a server on its snapshot. What it counts from then on has a ledger of its own, whatever its replica id is. */
+  async #rollBack(node: Node): Promise<void> {
+    const host = this.#hosts[node];
+    host.disk = this.#snapshots.get(node)?.snapshot() ?? host.disk;
+    this.#cutOff = host.machine;
+    this.#start(node);
+    await pause(this.#clock, UNANSWERED_MS);
+    this.#cutOff = undefined;
+  }
+
   /** Notes the replica ids that the disks count under. */
   #noteNames(): void {
     for (const { disk } of Object.values(this.#hosts)) {
-      const identity = disk.store?.identity;
-      if (identity !== undefined)
-        this.#ledgers.get(disk)?.names.add(replicaIdOf(identity.nodeId, identity.suffix));
+      const name = disk.replicaId;
+      // A disk that was rolled back begins with an id of its earlier self.
+      if (name !== undefined && ![...this.#ledgers.values()].some(({ names }) => names.has(name)))
+        this.#ledgers.get(disk)?.names.add(name);
     }
   }
 
@@ -367,7 +393,7 @@ class World {
       const fault = disk.fault === undefined ? '' : `, disk ${disk.fault}`;
       return `${node} ${peer === undefined ? 'is down' : `${peer.state} with ${valueOf(disk)}${fault}`}`;
     });
-    this.#story.push(`${step.padEnd(12)}${states.join('; ')}`);
+    this.#story.push(`${step.padEnd(16)}${states.join('; ')}`);
   }
 }
 

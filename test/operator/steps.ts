@@ -36,6 +36,10 @@ export const kinds = {
   wipe: () => ({ isUp: true, hasFault: false }),
   /** Starts a server on a backup that was made before the first step. */
   restore: () => ({ isUp: true, hasFault: false }),
+  /** Starts a server on its volume as it was before the first step, while no other server answers. */
+  rollback: () => ({ isUp: true, hasFault: false }),
+  /** Ends a server with SIGTERM when it takes all others for dead. They answer again while it stops. */
+  'stop-cut-off': (each) => (each.isUp ? { isUp: false } : undefined),
   /** Removes a server at another one. */
   remove: (each, hasHelper) => (hasHelper && !each.isRemoved ? { isRemoved: true } : undefined),
   /** Registers a removed server at another one. */

@@ -1,5 +1,5 @@
 /** When a server may count, from its start to its stop, in virtual time. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { pause } from '../../src/common/runtime/clock.ts';
 import { Network } from '../../src/common/sim/network.ts';
 import { streams } from '../../src/common/sim/random.ts';
@@ -81,6 +81,67 @@ test('a server that reaches nobody counts after two seconds', async () => {
   expect(await count(a)).toBe(1);
 });
 
+describe('a volume that was rolled back loses nothing that it acknowledges afterwards', () => {
+  /** a has counted 1 before its snapshot and 5 after it, which c has. b has them too, unless it was down. */
+  async function rolledBack(isBDown: boolean) {
+    const world = begin(['a', 'b', 'c']);
+    const { machine, started, pass, count } = world;
+    const [a, b, c] = [await started(machine('a')), await started(machine('b')), await started(machine('c'))];
+    await count(a);
+    await pass(1000);
+    const snapshot = a.disk.snapshot();
+    if (isBDown) b.kill();
+    for (let n = 0; n < 5; n++) await count(a);
+    await pass(1000);
+    a.kill();
+    a.disk = snapshot;
+    return { ...world, a, b, c };
+  }
+
+  test('if no peer answers', async () => {
+    const { a, b, c, cut, started, count, pass, valueAt } = await rolledBack(false);
+    cut.add('a');
+    await count(await started(a));
+    cut.clear();
+    await pass(60_000);
+    expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
+  });
+
+  test('if the only peer that answers lacks the later counts too', async () => {
+    const { a, b, c, cut, started, count, pass, valueAt } = await rolledBack(true);
+    cut.add('c');
+    await started(b);
+    await count(await started(a));
+    cut.clear();
+    await pass(60_000);
+    expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
+  });
+});
+
+test('a restart beside all peers keeps the replica id', async () => {
+  const { machine, started, count } = begin(['a', 'b', 'c']);
+  const [a] = [await started(machine('a')), await started(machine('b')), await started(machine('c'))];
+  for (let n = 0; n < 3; n++) {
+    await count(a);
+    a.kill();
+    await started(a);
+  }
+  expect(a.disk.parts('k').size).toBe(1);
+});
+
+test('starts without peers leave a bounded number of replica ids, and none that nothing was counted under', async () => {
+  const { machine, started, count, valueAt } = begin(['a', 'b']);
+  const a = machine('a');
+  for (let n = 0; n < 10; n++) (await started(a)).kill();
+  expect(a.disk.store?.identity.earlier.size).toBeLessThanOrEqual(1);
+  for (let n = 0; n < 80; n++) {
+    await count(await started(a));
+    a.kill();
+  }
+  expect(valueAt(a)).toBe(80);
+  expect(a.disk.parts('k').size).toBeLessThanOrEqual(65);
+});
+
 test('a removed server refuses increments, also after a restart, until it is registered again', async () => {
   const { machine, started, pass, count, run } = begin(['a', 'b']);
   const [a, b] = [await started(machine('a')), await started(machine('b'))];
@@ -116,6 +177,22 @@ test('if it has counted while it reached nobody, it hands that over before it st
   await run(twin.stop());
   expect(valueAt(a)).toBe(2);
 });
+
+test.each([0, 3000, 6500])(
+  'a stop reaches a peer that seemed dead and answers again after %i ms',
+  async (ms) => {
+    const { machine, started, pass, count, valueAt, run, cut } = begin(['a', 'b']);
+    const [a, b] = [await started(machine('a')), await started(machine('b'))];
+    cut.add('b');
+    await pass(20_000);
+    await count(a);
+    const stopped = a.stop();
+    await pass(ms);
+    cut.clear();
+    await run(stopped);
+    expect(valueAt(b)).toBe(1);
+  },
+);
 
 test('a disk that hangs while the peers are written to it does not keep a server from stopping', async () => {
   const failures: string[] = [];

@@ -61,7 +61,7 @@ export async function openHttpServer(
       isInsecure: false,
       allowedOrigins: [],
       allowedHosts: [],
-      viewsPrefix: 'l',
+      viewsPrefixes: ['l'],
       host: '127.0.0.1',
     },
     page: '<!doctype html>',

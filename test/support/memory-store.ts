@@ -23,7 +23,7 @@ export function memoryStore(limits: StoreLimits, nowMs: () => number): Store {
   return {
     nodeId,
     memory: { scope: 'server', windowMs: limits.windowMs, onceWindowMs: 86_400_000 },
-    async increment(increments, idempotency) {
+    async increment(increments, idempotency, permit) {
       const timeMs = nowMs();
       const record = idempotency && records.get(idempotency.id, timeMs);
       check(
@@ -39,6 +39,7 @@ export function memoryStore(limits: StoreLimits, nowMs: () => number): Store {
         visits.add(`${key} ${once}`);
         const after = state.incremented(identity, states.get(key) ?? stateOf(key), amount);
         check(after !== undefined, 'overflow');
+        permit?.(key, after.value - stateOf(key).value);
         states.set(key, after);
         return after.value;
       });

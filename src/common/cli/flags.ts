@@ -118,10 +118,16 @@ export const text = <Value, Usual extends Default | undefined = undefined>(
   usual?: Usual,
 ): Flag<Value | Absent<Usual>> => custom<Value, Usual>(usage, help, filled(read), usual);
 
-/** Declares a flag for a comma-separated list. */
+/** Declares a flag for a comma-separated list. If it is repeated, the lists add up. */
 export function list<Value>(usage: string, help: string, read: Read<Value>): Flag<readonly Value[]> {
   const all = custom(usage, help, (texts, name) => listFrom(texts).map((each) => read(each, name)), '');
-  return { ...all, read: filled(all.read) };
+  return { ...all, read: filled(all.read), isRepeatable: true };
+}
+
+/** Declares a flag that is repeated for each of its values, which can contain commas. */
+export function repeated<Value>(usage: string, help: string, read: Read<Value>): Flag<readonly Value[]> {
+  const readOne = filled((given, name): readonly Value[] => [read(given, name)]);
+  return { ...custom(usage, help, readOne), read: readOne, absent: [], isRepeatable: true };
 }
 
 /** A directory that is made where there is none. */

@@ -32,17 +32,29 @@ export type Given = Readonly<Record<string, string | boolean | (string | boolean
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Parses arguments with Node's own parser. Throws a UsageError. */
+/** Parses arguments with Node's own parser. `overruled` are repeated flags whose last value counts. Throws a UsageError. */
 export function parseOptions(
   args: string[],
   groups: readonly Flags[],
   allowPositionals = false,
-): { readonly values: Given; readonly positionals: string[] } {
+): { readonly values: Given; readonly positionals: string[]; readonly overruled: string[] } {
   const options = Object.fromEntries(
     groups.flatMap((flags) => Object.values(flags).map((flag) => [keyOf(flag), specOf(flag)])),
   );
   try {
-    return parseArgs({ args, options, allowPositionals, strict: true });
+    const { values, positionals, tokens } = parseArgs({
+      args,
+      options,
+      allowPositionals,
+      strict: true,
+      tokens: true,
+    });
+    const overruled = tokens.flatMap((each) => {
+      if (each.kind !== 'option') return [];
+      const last = values[each.name];
+      return typeof last === 'string' && last !== each.value ? [`--${each.name}`] : [];
+    });
+    return { values, positionals, overruled: [...new Set(overruled)] };
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && String(error.code).startsWith('ERR_PARSE_ARGS_')))
       throw error;

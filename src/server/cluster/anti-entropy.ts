@@ -4,9 +4,9 @@
  * An exchange descends the Merkle tree to the leaves that differ, compares the digests of their counters, then exchanges the
  * counters, always in bounded messages. An interrupted exchange loses nothing: the next one finds the remaining differences.
  */
-import { ownPartsOf, partsOf } from '../../common/crdt/counter-state.ts';
+import { LOWER_BOUND, partsOf } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
-import { hasRandomSuffix } from '../../common/crdt/replica-id.ts';
+import { hasRandomSuffix, isRandom, replicaIdOf } from '../../common/crdt/replica-id.ts';
 import type { Counter, Counters } from '../store/counters.ts';
 import type { MerkleIndex } from './merkle-index.ts';
 import { FAN_OUT, LEAVES, LEVELS } from './merkle-tree.ts';
@@ -152,15 +152,18 @@ export class AntiEntropy {
   }
 
   /**
-   * Sends what this disk has counted under its random replica id. Of two servers with one node id, only that is certain to have been
+   * Sends what this disk has counted under its random replica ids. Of two servers with one node id, only that is certain to have been
    * counted by one of them. Resolves with whether the peer has everything then.
    */
   async sendOwn(ask: AskPeer): Promise<boolean> {
     const { counters, identity } = this.#replica;
     const own = function* (): Generator<readonly [string, GCounter]> {
       if (!hasRandomSuffix(identity.suffix)) return;
+      const ids = [...identity.earlier.keys(), replicaIdOf(identity.nodeId, identity.suffix)];
+      const names = new Set([LOWER_BOUND, ...ids.filter(isRandom)]);
       for (const counter of counters.list('')) {
-        if (counter.suffix === identity.suffix) yield [counter.key, ownPartsOf(identity, counter)];
+        const parts = [...partsOf(identity, counter)].filter(([name]) => names.has(name));
+        if (parts.length > 0) yield [counter.key, new Map(parts)];
       }
     };
     await send(own(), ask);

@@ -9,7 +9,7 @@ import type { Random } from '../../common/runtime/random.ts';
 import { type Address, addressOf } from './address.ts';
 import { type Beacon, decodeBeacon, decodeUntrusted, encodeBeacon } from './beacon.ts';
 import type { Keyring } from './hmac.ts';
-import { isPeer, isWorthRemembering, type Member } from './member.ts';
+import { isFixed, isPeer, isWorthRemembering, type Member } from './member.ts';
 import { Membership } from './membership.ts';
 import type { Request, ResponseBody, Sender } from './messages.ts';
 import { PeerRpc, type Transport } from './peer-rpc.ts';
@@ -166,6 +166,23 @@ export class Cluster {
     return this.#replication.isComparing;
   }
 
+  /** Whether it has compared its counters with those of all servers that belong to the cluster, and there are some. */
+  get hasComparedWithAll(): boolean {
+    const expected = this.#expected();
+    return expected.length > 0 && expected.every((member) => this.#replication.hasComparedWith(member));
+  }
+
+  /** The peers, and the servers that would be peers if they answered: earlier ones, and those that an operator has named. */
+  #expected(): Member[] {
+    const { nodeId } = this.#options.replica.identity;
+    return [...this.members].filter((member) => {
+      const { state, process, source } = member;
+      if (state !== 'candidate' && state !== 'unreachable') return isPeer(member);
+      if (process === undefined) return isFixed(member) || source === 'remembered';
+      return process.id !== nodeId && !this.#membership.hasMoved(member);
+    });
+  }
+
   lagMs(member: Member): number {
     return this.#replication.lagMs(member);
   }
@@ -217,49 +234,64 @@ export class Cluster {
   }
 
   /**
-   * Gives everything to the servers that this one reaches, also to those that refuse it as a peer. Resolves when that is done, at
-   * `untilMs` at the latest.
+   * Gives everything to all other servers, also to those that seem dead or refuse this one as a peer. Resolves when none lacks
+   * anything that it can take, at `untilMs` at the latest.
    */
   async handOver(untilMs: number): Promise<HandedOver> {
     const { clock } = this.#options;
-    const lacking = new Set<Member>();
-    const giving = this.#giveAll(lacking, untilMs);
-    const isComplete = await within(clock, Math.max(0, untilMs - clock.nowMs()), giving, () => false);
-    const addresses = [...lacking].filter((member) => this.lagMs(member) > 0).map(({ address }) => address);
-    return { isComplete, lacking: addresses };
+    const served = new Set<Member>();
+    let isSettled = false;
+    const giveAll = async (): Promise<void> => {
+      isSettled = await this.#settled();
+      // A server that has just started may not have been noticed, so every address gets one attempt.
+      const addresses = [...this.members].filter(
+        ({ state }) => state === 'candidate' || state === 'unreachable',
+      );
+      const giving = [...new Set([...this.#receivers(), ...addresses])].map(async (member) => {
+        if (await this.#give(member, untilMs)) served.add(member);
+      });
+      await Promise.all(giving);
+    };
+    await within(clock, Math.max(0, untilMs - clock.nowMs()), giveAll(), () => {});
+    const lacking = this.#receivers().filter(
+      (member) => !served.has(member) && this.#replication.mayLack(member),
+    );
+    return { isComplete: isSettled && served.size > 0, lacking: lacking.map(({ address }) => address) };
   }
 
-  async #giveAll(lacking: Set<Member>, untilMs: number): Promise<boolean> {
-    const { clock, replica } = this.#options;
-    const isSettled = await this.#settled();
-    // A server that has just started may not have been noticed.
-    const away = [...this.members].filter(({ state }) => state === 'candidate' || state === 'unreachable');
-    await Promise.all(away.map((member) => this.#membership.isStillPeer(member)));
+  /** The servers that must get what this one has. */
+  #receivers(): Member[] {
+    const { nodeId } = this.#options.replica.identity;
     const isTwin = ({ process, state }: Member): boolean =>
-      this.#hasTwin && process?.id === replica.identity.nodeId && state !== 'self';
-    for (const member of this.members) {
-      if (isPeer(member) || member.state === 'excluded' || isTwin(member)) lacking.add(member);
-    }
-    const give = async (member: Member): Promise<void> => {
-      while (clock.nowMs() < untilMs) {
+      this.#hasTwin && process?.id === nodeId && process.bootId !== this.#options.bootId && state !== 'self';
+    return [
+      ...this.#expected(),
+      ...[...this.members].filter((each) => each.state === 'excluded' || isTwin(each)),
+    ];
+  }
+
+  /** Tries until a server has all that it can take, or `untilMs` has passed. Resolves with whether it has everything. */
+  async #give(member: Member, untilMs: number): Promise<boolean> {
+    const { clock } = this.#options;
+    for (let isFirst = true; clock.nowMs() < untilMs; isFirst = false) {
+      const isAway = (): boolean => member.state === 'candidate' || member.state === 'unreachable';
+      if (isAway() || (!isFirst && isPeer(member))) await this.#membership.isStillPeer(member);
+      if (!this.#receivers().includes(member)) return false;
+      const isNeeded = this.#replication.mayLack(member);
+      // An exchange waits longer for its answers than a ping does, so it can reach a server that is only slow.
+      if (!isAway() || (isFirst && isNeeded && member.process !== undefined)) {
         try {
-          const hasAll = this.#hasTwin
+          return this.#hasTwin
             ? await this.#replication.sendOwn(member)
             : (await this.#replication.exchange(member)).isAllTaken;
-          if (hasAll) lacking.delete(member);
-          return;
         } catch {
-          const isThere = isPeer(member)
-            ? await this.#membership.isStillPeer(member)
-            : await this.#membership.isReachable(member.address);
-          if (!isThere) return;
-          await pause(clock, HAND_OVER_RETRY_MS);
+          // The next attempt first asks who is there.
         }
       }
-    };
-    const receivers = [...lacking];
-    await Promise.all(receivers.map(give));
-    return isSettled && lacking.size < receivers.length;
+      if (!isNeeded) return false;
+      await pause(clock, HAND_OVER_RETRY_MS);
+    }
+    return false;
   }
 
   /** Waits until the disk has what is being counted, and it will be acknowledged. Resolves with false if the disk hangs. */

@@ -3,7 +3,7 @@
  *
  * In a cluster, a disk counts under a random replica id, because it can be the replacement of a lost disk.
  */
-import { hasRandomSuffix, type Identity, replicaIdOf } from '../../common/crdt/replica-id.ts';
+import { hasRandomSuffix, type Identity, isRandom, replicaIdOf } from '../../common/crdt/replica-id.ts';
 import type { Log } from '../../common/runtime/log.ts';
 import type { Totals } from '../../common/crdt/counter-state.ts';
 import type { Counters } from '../store/counters.ts';
@@ -29,7 +29,7 @@ export interface Replica {
  * whose total a peer has.
  */
 export const mayShareReplicaId = ({ identity, counters }: Pick<Replica, 'identity' | 'counters'>): boolean =>
-  counters.size > 0 && (!hasRandomSuffix(identity.suffix) || identity.earlier.size > 0);
+  counters.size > 0 && (!hasRandomSuffix(identity.suffix) || ![...identity.earlier.keys()].every(isRandom));
 
 /** Changes to a random replica id as `useRandomReplicaId` does, and logs a change with its reason. */
 export async function enterCluster(

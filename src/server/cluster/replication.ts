@@ -41,6 +41,10 @@ interface Link {
   isPeer: boolean;
   /** Whether it has had everything since it became a peer, and has merged all that the last comparison sent. */
   isComplete: boolean;
+  /** Whether this process has compared all counters with it, and so knows its totals under this disk's replica id. */
+  hasCompared: boolean;
+  /** The position of all counters when it ceased to be a peer. */
+  leftAt: number | undefined;
   /** The peer has accepted all changes up to this position. */
   position: number;
   isPushing: boolean;
@@ -89,6 +93,22 @@ export class Replication {
     return behindMs === undefined ? 0 : this.#options.clock.nowMs() - behindMs;
   }
 
+  /** Whether a server can lack something that this one has, also of what others have counted while it was away. */
+  mayLack(member: Member): boolean {
+    const { counters } = this.#options.replica;
+    const link = this.#links.get(member);
+    if (counters.size === 0) return false;
+    return (
+      link === undefined ||
+      link.behindMs !== undefined ||
+      (link.leftAt ?? counters.position) < counters.position
+    );
+  }
+
+  hasComparedWith(member: Member): boolean {
+    return this.#links.get(member)?.hasCompared ?? false;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -106,6 +126,8 @@ export class Replication {
       member,
       isPeer: true,
       isComplete: false,
+      hasCompared: false,
+      leftAt: undefined,
       position: this.#index.changes.position,
       isPushing: false,
       isComparing: false,
@@ -120,8 +142,9 @@ export class Replication {
   /** Stops replicating with a server that is no peer any more. It lacks all further changes, unless it is out for good. */
   leave(member: Member, isForGood: boolean): void {
     const link = this.#links.get(member);
-    if (isForGood || link === undefined) this.#links.delete(member);
-    else link.isPeer = false;
+    if (isForGood || link === undefined) return void this.#links.delete(member);
+    link.isPeer = false;
+    link.leftAt = this.#options.replica.counters.position;
   }
 
   /** Compares with a peer if the digest that it has reported differs, unless the last comparison is too recent. */
@@ -172,14 +195,17 @@ export class Replication {
 
   /** Notes that a peer has had everything that there was at a time. */
   #completed(link: Link, atMs: number): void {
+    link.hasCompared = true;
     if (!link.isComplete) this.#options.onCompared();
     link.isComplete = true;
+    link.leftAt = link.isPeer ? undefined : this.#options.replica.counters.position;
     link.behindMs =
       link.position === this.#index.changes.position ? undefined : Math.max(link.behindMs ?? 0, atMs);
   }
 
   /** Notes that a peer cannot merge something that there was at a time. */
   #refused(link: Link, atMs: number): void {
+    link.hasCompared = true;
     if (!link.isComplete) this.#options.onCompared();
     link.isComplete = false;
     link.behindMs ??= atMs;

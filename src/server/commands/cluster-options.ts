@@ -7,7 +7,7 @@ import { BlockList, isIP } from 'node:net';
 import { type Address, isLoopback, normalAddress } from '../cluster/address.ts';
 import { Keyring } from '../cluster/hmac.ts';
 import { nameFault } from '../../common/crdt/names.ts';
-import { linesOf, listFrom, notOf, UsageError } from '../../common/cli/arguments.ts';
+import { linesOf, notOf, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import type { Settings, ValuesOf } from '../../common/cli/settings.ts';
 
@@ -41,10 +41,10 @@ export const clusterFlags = {
     'where peers reach this server, if not at the address that its messages come from',
     addressFrom,
   ),
-  peerRanges: flag.text(
+  peerRanges: flag.list(
     '--peer-ranges LIST',
     'connect only to peers in these ranges, e.g. 10.0.0.0/8,192.168.1.7',
-    rangesFrom,
+    rangeFrom,
   ),
   maxPeers: flag.count('--max-peers N', 'how many peers there can be', { default: 100, max: 1000 }),
   discoveryPort: flag.count('--discovery-port N', 'send and receive beacons on this UDP port', {
@@ -55,7 +55,12 @@ export const clusterFlags = {
   isHidden: flag.toggle('--disable-discovery', 'neither send nor receive beacons'),
 };
 
-export interface ClusterCliOptions extends Omit<ValuesOf<typeof clusterFlags>, 'discoveryPort' | 'keys'> {
+export interface ClusterCliOptions extends Omit<
+  ValuesOf<typeof clusterFlags>,
+  'discoveryPort' | 'keys' | 'peerRanges'
+> {
+  /** Undefined if peers can be anywhere. */
+  readonly peerRanges: BlockList | undefined;
   readonly name: string;
   readonly keyring: Keyring;
   /**
@@ -92,6 +97,7 @@ export function clusterOptionsFrom(
     ...given,
     name: given.name ?? DEFAULT_NAME,
     keyring: new Keyring(keys),
+    peerRanges: blockListOf(given.peerRanges),
     isJoining: isRecognizable || given.peers.length > 0,
     isFinding: isRecognizable,
     discoveryPort: given.isHidden ? undefined : given.discoveryPort,
@@ -115,17 +121,22 @@ function groupFrom(group: string, name: string): string {
   throw notOf('an IPv4 multicast address', group, name);
 }
 
-function rangesFrom(list: string, name: string): BlockList {
-  const ranges = new BlockList();
-  for (const range of listFrom(list)) {
-    const [, ip = '', bits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(range) ?? [];
-    const isV6 = isIP(ip) === 6;
-    const width = isV6 ? 128 : 32;
-    const prefix = Number(bits ?? width);
-    if (isIP(ip) === 0 || prefix > width) throw notOf('ranges such as 10.0.0.0/8', range, name);
-    ranges.addSubnet(ip, prefix, isV6 ? 'ipv6' : 'ipv4');
-  }
-  return ranges;
+type Range = [ip: string, prefix: number, family: 'ipv4' | 'ipv6'];
+
+function rangeFrom(range: string, name: string): Range {
+  const [, ip = '', bits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(range) ?? [];
+  const isV6 = isIP(ip) === 6;
+  const width = isV6 ? 128 : 32;
+  const prefix = Number(bits ?? width);
+  if (isIP(ip) === 0 || prefix > width) throw notOf('ranges such as 10.0.0.0/8', range, name);
+  return [ip, prefix, isV6 ? 'ipv6' : 'ipv4'];
+}
+
+function blockListOf(ranges: readonly Range[]): BlockList | undefined {
+  if (ranges.length === 0) return undefined;
+  const list = new BlockList();
+  for (const range of ranges) list.addSubnet(...range);
+  return list;
 }
 
 function keysFrom(lines: string, name: string): readonly string[] {

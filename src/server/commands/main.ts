@@ -4,6 +4,7 @@
  * It exits with 0 after a clean stop, with 1 if the store has failed or the server cannot run, and with 2 if the command line is
  * wrong.
  */
+import { setFlagsFromString } from 'node:v8';
 import { asError } from '../../common/runtime/error.ts';
 import { uniqueIntegers } from '../../common/runtime/random.ts';
 import {
@@ -77,6 +78,8 @@ async function doOrExplain(command: Command, args: string[]): Promise<void> {
 }
 
 async function run(options: ServerCliOptions): Promise<void> {
+  // By itself, V8 lets the heap grow to four times what is in use before it collects, and nobody could size a server.
+  setFlagsFromString('--heap-growing-percent=30');
   for (const warning of options.warnings) note('warning', warning);
   const readTls = (): TlsMaterial | undefined => tlsFrom(options);
   const tls = readTls();
@@ -193,7 +196,7 @@ function startEngine(
     maxNodes: options.maxNodes,
     windowMs: options.idempotencyWindowMs,
     maxIdempotencyRecords: options.maxIdempotencyKeys,
-    viewsPrefix: options.viewsPrefix,
+    viewsPrefixes: options.viewsPrefixes,
   };
   return engine.store === 'disk'
     ? startDiskEngine(engine, nodeId, limits, wiring)

@@ -85,9 +85,9 @@ export const serverFlags = {
       'other names than localhost are refused (421); elsewhere all are taken unless this is given',
     hostNameFrom,
   ),
-  viewsPrefix: flag.text(
+  viewsPrefixes: flag.repeated(
     '--count-views PREFIX',
-    'let anybody increment the counters whose keys begin with this, by loading the picture /views/KEY.svg',
+    'let anybody increment the counters whose keys begin with this, by loading the picture /views/KEY.svg; repeat it for several prefixes',
     prefixFrom,
   ),
   maxCounters: flag.count('--max-counters N', 'how many counters there can be', {
@@ -205,7 +205,13 @@ Try it:
 /** Parses the command line without reading any values. Throws a UsageError. */
 export function serverSettingsFrom(args: string[], environment: Environment): Settings {
   const groups = [serverFlags, clusterFlags, { storeFlag }, etcdFlags, tlsFlags, programFlags];
-  return new Settings(parseOptions(args, groups).values, environment);
+  const { values, overruled } = parseOptions(args, groups);
+  const settings = new Settings(values, environment);
+  // Not refused: a container's command line often overrules that of its image.
+  settings.warnings.push(
+    ...overruled.map((name) => `${name} is given more than once: only the last one counts`),
+  );
+  return settings;
 }
 
 /** Reads the command line and the environment. Throws a UsageError. */
@@ -233,6 +239,9 @@ export function serverOptionsFrom(args: string[], environment: Environment): Ser
   const warnings = wildcards.map(
     (each) => `${each} allows nothing: name each origin and each host, without a wildcard`,
   );
+  for (const prefix of options.viewsPrefixes.filter((each) => each.includes('*'))) {
+    warnings.push(`--count-views ${prefix} takes the * literally: it is a prefix, so leave the * out`);
+  }
   return {
     ...options,
     engine,

@@ -14,8 +14,8 @@ import {
   parseAuthority,
 } from '../../common/runtime/authority.ts';
 import { ApiError } from '../store/api-error.ts';
-import type { Increment } from '../store/store.ts';
-import type { Grant, Permission, Tokens } from './tokens.ts';
+import type { Permit } from '../store/store.ts';
+import type { Grant, Permission, RestrictedGrant, Tokens } from './tokens.ts';
 
 export interface Access {
   /** Writers must present one of these; undefined if anybody may write. */
@@ -31,8 +31,8 @@ export interface Access {
    * there are none, a server that other machines reach accepts any name: it cannot know its own.
    */
   readonly allowedHosts: readonly string[];
-  /** Whoever loads the badge of a view may increment counters whose keys begin with this; undefined for none. */
-  readonly viewsPrefix?: string | undefined;
+  /** Whoever loads the badge of a view may increment counters whose keys begin with one of these. */
+  readonly viewsPrefixes?: readonly string[];
   /** How many counters there can be. Views add counters only until there are half as many. */
   readonly maxCounters?: number;
   /** The host that the server listens on, in lower case. Requests may use it if it is a name. */
@@ -62,8 +62,21 @@ export function checkHost(
  */
 export type Needed = 'read' | 'increment' | 'token' | 'local';
 
-/** Checks a request's origin, token and address, in this order. Returns its permissions, or throws an ApiError. */
-export function admit(
+/**
+ * Checks a request's origin, token and address, in this order, or throws an ApiError. A token can be revoked while a request
+ * arrives or its response goes on, so this returns a function for its present permissions, which throws likewise.
+ */
+export function admit(...request: Parameters<typeof check>): () => Grant {
+  const [{ tokens }] = request;
+  let grant = check(...request);
+  let version = tokens?.version;
+  return () => {
+    if (version !== tokens?.version) [grant, version] = [check(...request), tokens?.version];
+    return grant;
+  };
+}
+
+function check(
   access: Access,
   needed: Needed | undefined,
   request: IncomingMessage,
@@ -113,7 +126,7 @@ function readGrantOf(access: Access, request: IncomingMessage, query: string): G
   return isAnonymous ? NOTHING : grantOf(access, request, query);
 }
 
-const NOTHING: Grant = [];
+const NOTHING: Grant = { owner: '', permissions: [] };
 
 /** Throws an ApiError if a request may not read a counter. Call this before you look for the counter. */
 export function checkRead(access: Access, grant: Grant, key: string): void {
@@ -121,8 +134,9 @@ export function checkRead(access: Access, grant: Grant, key: string): void {
   checkReader(grant, (permission) => permits(permission, key), `reading ${JSON.stringify(key)}`);
 }
 
-const isViewed = ({ viewsPrefix }: Access, key: string): boolean =>
-  viewsPrefix !== undefined && key.startsWith(viewsPrefix);
+/** Whether anybody may count views on a counter. */
+export const isViewed = ({ viewsPrefixes = [] }: Access, key: string): boolean =>
+  viewsPrefixes.some((prefix) => key.startsWith(prefix));
 
 /**
  * Returns what the URL of a badge needs at its end to show it to a browser that has sent a form with this query. Undefined
@@ -132,7 +146,7 @@ export function badgeQuery(access: Access, grant: Grant, query: string, key: str
   if (!access.isPrivate || isViewed(access, key)) return '';
   const token = tokenIn(query);
   const canRead =
-    grant !== 'everything' && grant.some((each) => each.action === 'read' && permits(each, key));
+    grant !== 'everything' && grant.permissions.some((each) => each.action === 'read' && permits(each, key));
   return token !== '' && canRead ? `?${new URLSearchParams({ token }).toString()}` : undefined;
 }
 
@@ -143,7 +157,8 @@ export function checkReadAll(grant: Grant, prefix: string): void {
 }
 
 function checkReader(grant: Grant, isFor: (permission: Permission) => boolean, what: string): void {
-  if (grant === 'everything' || grant.some((each) => each.action === 'read' && isFor(each))) return;
+  if (grant === 'everything' || grant.permissions.some((each) => each.action === 'read' && isFor(each)))
+    return;
   if (grant === NOTHING) throw tokenIsMissing();
   throw new ApiError('forbidden', `this token does not permit ${what}`);
 }
@@ -162,29 +177,20 @@ export function maxAmountOf({ tokens }: Access, { headers }: IncomingMessage): n
 const bearerOf = ({ authorization = '' }: IncomingMessage['headers']): string =>
   /^bearer +(.*)$/i.exec(authorization)?.[1] ?? '';
 
-/** Throws an ApiError if a token does not permit all of the increments of a request. */
-export function checkIncrements(grant: Grant, increments: readonly Increment[]): void {
-  if (grant === 'everything') return;
-  const sums = new Map<string, number>();
-  const visits = new Set<string>();
-  for (const { key, amount, once } of increments) {
-    const visit = `${key}\0${once}`;
-    // A visitor counts once, however often a batch says so.
-    if (once === undefined || !visits.has(visit)) sums.set(key, (sums.get(key) ?? 0) + amount);
-    visits.add(visit);
-  }
-  for (const [key, sum] of sums) {
-    const limits = incrementsOf(grant)
-      .filter((each) => permits(each, key))
-      .map(({ maxAmount }) => maxAmount);
-    if (limits.some((limit) => sum <= limit)) continue;
+/** Returns the check of what a token adds to a counter; undefined if it permits everything. */
+export function permitOf(grant: Grant): Permit | undefined {
+  if (grant === 'everything') return undefined;
+  const permissions = incrementsOf(grant);
+  return (key, amount) => {
+    const limits = permissions.filter((each) => permits(each, key)).map(({ maxAmount }) => maxAmount);
+    if (limits.some((limit) => amount <= limit)) return;
     const by = limits.length === 0 ? '' : ` by more than ${Math.max(...limits)} at a time`;
     throw new ApiError('forbidden', `this token does not permit incrementing ${JSON.stringify(key)}${by}`);
-  }
+  };
 }
 
-const incrementsOf = (grant: readonly Permission[]): readonly Permission[] =>
-  grant.filter(({ action }) => action === 'increment');
+const incrementsOf = ({ permissions }: RestrictedGrant): readonly Permission[] =>
+  permissions.filter(({ action }) => action === 'increment');
 
 const permits = ({ keyOrPrefix, isPrefix }: Permission, key: string): boolean =>
   isPrefix ? key.startsWith(keyOrPrefix) : key === keyOrPrefix;
@@ -263,6 +269,7 @@ export function corsHeaders(access: Access, { headers }: IncomingMessage): Recor
 /** Headers for the response to a browser's preflight request. */
 export const preflightHeaders = (method: string): Record<string, string> => ({
   'access-control-allow-methods': method,
-  'access-control-allow-headers': 'authorization, content-type, idempotency-key, last-event-id',
+  'access-control-allow-headers':
+    'authorization, content-type, idempotency-key, x-idempotency-key, last-event-id',
   'access-control-max-age': '600',
 });

@@ -6,9 +6,12 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { ApiError } from '../store/api-error.ts';
-import { checkRead } from './access.ts';
+import { checkRead, isViewed } from './access.ts';
 import { badgeSvg } from './badge-svg.ts';
 import { storeErrors } from './errors.ts';
+import { idempotencyKeyInQuery, idempotencyKeyOf } from './idempotency-key.ts';
+import { checkOnce, onceInQuery } from './increment-routes.ts';
+import type { Parameter } from './query.ts';
 import { type HeaderWords, key as counterKey, type ResponseWords, route } from './route.ts';
 import { nameOf, optional } from './shape.ts';
 
@@ -103,10 +106,31 @@ export const badge = route('GET /badge/{key}.svg', {
 /** Some image proxies of code hosts keep a picture unless all of these forbid it. */
 const NOT_KEPT = { ...BADGE_HEADERS, 'cache-control': 'no-store, no-cache, max-age=0' };
 
+const onlyOne: Parameter<undefined> = {
+  schema: { type: 'integer' },
+  errors: ['invalid_amount'],
+  description: 'A view adds 1.',
+  example: 1,
+  isUnlisted: true,
+  decode(amount = 1) {
+    if (amount === 1) return undefined;
+    throw new ApiError('invalid_amount', 'a view adds 1: for another amount, use POST /counter/incr/KEY');
+  },
+};
+
 export const countView = route('GET /views/{key}.svg', {
   name: 'count_view',
   needs: 'store',
-  query,
+  isWrite: true,
+  query: {
+    ...query,
+    amount: onlyOne,
+    once: {
+      ...onceInQuery,
+      description: 'A text that stands for a visitor, whose further views do not count.',
+    },
+    idempotency_key: idempotencyKeyInQuery,
+  },
   words: {
     tag: 'Counters',
     summary: 'Count a view and show the badge',
@@ -114,15 +138,20 @@ export const countView = route('GET /views/{key}.svg', {
       'For pages without scripts. The operator allows it for the counters below a prefix (`--count-views`). `HEAD` and ' +
       'prefetches do not count.',
     responses: { 200: picture },
-    errors: ['forbidden', 'overflow', ...storeErrors.raiseTo],
+    errors: ['forbidden', 'overflow', 'not_supported', ...storeErrors.raiseTo],
   },
-  async handle({ store, access: { viewsPrefix, maxCounters = Infinity } }, { request, key, query: asked }) {
-    if (viewsPrefix === undefined || !key.startsWith(viewsPrefix)) {
+  async handle({ store, access }, { request, key, query: asked }) {
+    const { maxCounters = Infinity } = access;
+    if (!isViewed(access, key)) {
       throw new ApiError(
         'forbidden',
         `views of ${JSON.stringify(key)} are not counted here; see --count-views`,
       );
     }
+    // An idempotency key counts as a visitor. Anybody can make up both, and too many keys would lock others out.
+    const id = idempotencyKeyOf(request, asked.idempotency_key);
+    const once = asked.once ?? id;
+    if (once !== undefined) checkOnce(store);
     const isView = request.method === 'GET' && !isPrefetch(request);
     // Anybody can make up keys, and must leave room for the counters of others.
     const isNearlyFull = isView && (await store.health()).counters >= maxCounters / 2;
@@ -130,7 +159,7 @@ export const countView = route('GET /views/{key}.svg', {
       throw new ApiError('too_many_counters', 'there are too many counters for views to add one');
     }
     const value = isView
-      ? (await store.increment([{ key, amount: 1 }])).values[0]
+      ? (await store.increment([{ key, amount: 1, ...(once !== undefined && { once }) }])).values[0]
       : (await store.read(key)).value;
     return { status: 200, type: TYPE, headers: NOT_KEPT, body: badgeSvg(asked.label ?? key, value ?? 0) };
   },

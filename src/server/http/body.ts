@@ -10,7 +10,7 @@ import { DecodeError } from '../../common/runtime/decode.ts';
 import { parseJson } from '../../common/runtime/json.ts';
 import { utf8Text } from '../../common/runtime/utf8.ts';
 import { ApiError } from '../store/api-error.ts';
-import type { Schema, Shape } from './shape.ts';
+import type { Schema } from './shape.ts';
 
 const MAX_BODY_BYTES = 65_536;
 /** An escaped name of 256 bytes takes up to 768, and its total 16 digits, with quotes, a colon and a comma. */
@@ -22,21 +22,18 @@ const MAX_DROPPED_BYTES = 2 ** 20;
 export const maxMergeBytesOf = (maxNodes: number): number => MAX_BODY_BYTES + maxNodes * MAX_TOTAL_BYTES;
 
 /**
- * Resolves with the JSON body of a request, or `{}` without a body. Rejects with an ApiError, for example if it is
- * longer than `maxBytes`.
+ * Resolves with a body that is JSON or, if `canBeForm`, an HTML form: pages can send one without a script, or while being
+ * left. Rejects with an ApiError, for example if it is longer than `maxBytes`.
  */
-export async function readJson(request: IncomingMessage, maxBytes = MAX_BODY_BYTES): Promise<unknown> {
-  return jsonFrom(await readBytes(request, maxBytes, checkJson));
-}
+export const readBody = (
+  request: IncomingMessage,
+  canBeForm = false,
+  maxBytes = MAX_BODY_BYTES,
+): Promise<Buffer> => readBytes(request, maxBytes, canBeForm ? checkFields : checkJson);
 
-/**
- * Also accepts the body of an HTML form, whose fields become the members: pages can send one without a script, or
- * while being left.
- */
-export async function readFields(request: IncomingMessage, { schema }: Shape<unknown>): Promise<unknown> {
-  const bytes = await readBytes(request, MAX_BODY_BYTES, checkFields);
-  return isOfType(FORM_TYPE, request) ? fieldsOfForm(bytes.toString(), schema) : jsonFrom(bytes);
-}
+/** Decodes what `readBody` has read. The fields of a form become members, and no body is `{}`. Throws an ApiError. */
+export const decodeBody = (request: IncomingMessage, bytes: Buffer, schema: Schema): unknown =>
+  isOfType(FORM_TYPE, request) ? fieldsOfForm(bytes.toString(), schema) : jsonFrom(bytes);
 
 function jsonFrom(bytes: Buffer): unknown {
   if (bytes.length === 0) return {};

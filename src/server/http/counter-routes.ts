@@ -6,9 +6,11 @@ import { ApiError } from '../store/api-error.ts';
 import { checkRead } from './access.ts';
 import { storeErrors } from './errors.ts';
 import { valueReply } from './negotiation.ts';
+import type { Parameter } from './query.ts';
 import { counterJson, jsonReply, partsJson } from './reply.ts';
-import { json, key, type Parameter, route } from './route.ts';
+import { json, key, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, TOTAL, wholeNumber } from './shape.ts';
+import { noPeriod } from './wishes.ts';
 
 /** An example for the documentation. */
 export const counter = { key: 'likes', value: 8, nodes: { 'node-1': 5, 'node-2': 3 } };
@@ -17,6 +19,7 @@ export const read = route('GET /counter/{key}', {
   name: 'read',
   needs: 'store',
   access: 'read',
+  query: noPeriod,
   words: {
     tag: 'Counters',
     summary: 'Read a counter',
@@ -50,7 +53,7 @@ export const readMany = route('GET /counters/values', {
   name: 'read_many',
   needs: 'store',
   access: 'read',
-  query: { key: keys },
+  query: { key: keys, ...noPeriod },
   words: {
     tag: 'Counters',
     summary: 'Read the values of several counters',
@@ -111,6 +114,7 @@ export const merge = route('POST /counter/merge/{key}', {
   name: 'merge',
   needs: 'store',
   access: 'token',
+  isWrite: true,
   body: {
     name: 'MergeRequest',
     shape: objectOf('the body', { nodes, floor: optional(floor), key: optional(key) }),
@@ -170,6 +174,7 @@ export const count = route('GET /count', {
   name: 'count',
   needs: 'store',
   access: 'read',
+  query: noPeriod,
   words: {
     tag: 'Shared counter',
     summary: 'Read the shared counter',
@@ -195,6 +200,7 @@ export const syncShared = route('POST /sync', {
   name: 'sync_shared',
   needs: 'store',
   access: 'token',
+  isWrite: true,
   body: {
     name: 'RaiseRequest',
     shape: objectOf('the body', { count: lowerBound }),

@@ -31,7 +31,7 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     invalid_cursor: [400, '`cursor` is not that of a page, or comes with another `order`'],
     invalid_floor: [400, '`floor` is not a whole number from 0 to 2^53 − 1'],
     invalid_id: [400, '`id` is not an address'],
-    invalid_idempotency_key: [400, 'the `Idempotency-Key` is empty, too long, not ASCII, or doubled'],
+    invalid_idempotency_key: [400, 'the idempotency key is empty, too long, not ASCII, or doubled'],
     invalid_increments: [400, '`increments` is not a list with at least one element'],
     invalid_json: [400, 'the body is not JSON in UTF-8'],
     invalid_key: [400, 'a key is empty, too long, has control characters, or differs from the path'],
@@ -40,6 +40,7 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     invalid_nodes: [400, '`nodes` is not an object of totals, or has an impossible name'],
     invalid_order: [400, '`order` is not `key`, `value` or `balance`'],
     invalid_prefix: [400, 'a prefix is too long, or has control characters'],
+    invalid_query: [400, 'the query asks for a reset or a period, which a counter does not have'],
     method_not_allowed: [405, 'the path takes another method; see `Allow`'],
     no_peer: [403, 'a message to `/peer` is not from a peer'],
     no_space: [

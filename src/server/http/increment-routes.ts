@@ -1,11 +1,17 @@
 /** Declares the routes that increment counters. */
 import { ApiError } from '../store/api-error.ts';
 import type { Counted, Increment, Store } from '../store/store.ts';
-import { badgeQuery, checkIncrements, returnUrl } from './access.ts';
+import { badgeQuery, permitOf, returnUrl } from './access.ts';
 import { SHARED_KEY, countJson, shared } from './counter-routes.ts';
 import { storeErrors } from './errors.ts';
-import { idempotencyFrom, idempotencyKey } from './idempotency-key.ts';
+import {
+  idempotencyKeyHeader,
+  idempotencyKeyInQuery,
+  idempotencyKeyOf,
+  idempotencyOf,
+} from './idempotency-key.ts';
 import { countedReply } from './negotiation.ts';
+import type { Parameter } from './query.ts';
 import { jsonReply, type Reply } from './reply.ts';
 import {
   type Context,
@@ -13,11 +19,12 @@ import {
   type HeaderWords,
   json,
   key,
-  type Parameter,
   type RequestBody,
   route,
 } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, wholeNumber } from './shape.ts';
+import type { Grant } from './tokens.ts';
+import { noReset } from './wishes.ts';
 
 const howMany = wholeNumber(
   'the amount',
@@ -56,7 +63,7 @@ const once: Shape<string | undefined> = optional(
   ),
 );
 
-const onceInQuery: Parameter<string | undefined> = {
+export const onceInQuery: Parameter<string | undefined> = {
   ...once,
   description: 'The same as `once` in the body. If both are there, they must be equal.',
   example: 'visitor-1',
@@ -116,15 +123,27 @@ function incrementOf(name: string, body: Asked, inQuery: Partial<Asked> = {}): I
   return visitor === undefined ? one : { ...one, once: visitor };
 }
 
-const retryKey = {
-  'Idempotency-Key': {
-    ...idempotencyKey,
-    description:
-      'A text that no other increment has, such as a UUID. A request that is repeated with the same key is counted once, ' +
-      'and gets the response of the first.',
-    example: 'order-17',
-  },
+const retryKey = { 'Idempotency-Key': idempotencyKeyHeader };
+
+/** The query of a route that increments one counter. */
+const queryOfOne = {
+  amount: amountInQuery,
+  once: onceInQuery,
+  idempotency_key: idempotencyKeyInQuery,
+  ...noReset,
 };
+
+/** A request to increment. */
+interface Asking extends Exchange {
+  readonly grant: Grant;
+  readonly query: { readonly idempotency_key: string | undefined };
+}
+
+/** Throws an ApiError if the store does not know visitors. */
+export function checkOnce({ memory }: Store): void {
+  if (memory.onceWindowMs !== undefined) return;
+  throw new ApiError('not_supported', 'the store of this server cannot count once for each visitor');
+}
 
 const scope: HeaderWords = {
   'Idempotency-Scope': {
@@ -154,15 +173,17 @@ const FORMS =
  */
 function countIncrements(
   store: Store,
-  { request, grant }: Exchange,
+  { request, grant, query }: Asking,
   kind: 'one' | 'many',
   increments: readonly Increment[],
 ): Promise<Counted> {
-  checkIncrements(grant, increments);
-  if (store.memory.onceWindowMs === undefined && increments.some((each) => each.once !== undefined)) {
-    throw new ApiError('not_supported', 'the store of this server cannot count once for each visitor');
-  }
-  return store.increment(increments, idempotencyFrom(request, kind, increments, store));
+  const permit = permitOf(grant);
+  // The response shows a value also where nothing is added.
+  if (permit !== undefined) for (const each of increments) permit(each.key, 0);
+  if (increments.some((each) => each.once !== undefined)) checkOnce(store);
+  const id = idempotencyKeyOf(request, query.idempotency_key);
+  const idempotency = id === undefined ? undefined : idempotencyOf(id, grant, kind, increments, store);
+  return store.increment(increments, idempotency, permit);
 }
 
 /** The responses of a route that increments one counter. */
@@ -181,7 +202,7 @@ const responsesOf = (answer: typeof counted) => ({
  */
 async function countOne(
   { store, access }: Context,
-  exchange: Exchange & {
+  exchange: Asking & {
     readonly query: Asked;
     readonly body: IncrementRequest;
   },
@@ -211,7 +232,8 @@ export const increment = route('POST /counter/incr/{key}', {
   name: 'increment',
   needs: 'store',
   access: 'increment',
-  query: { amount: amountInQuery, once: onceInQuery },
+  isWrite: true,
+  query: queryOfOne,
   body: incrementBody,
   words: {
     tag: 'Counters',
@@ -237,9 +259,15 @@ const increments: Shape<readonly Increment[]> = {
     if (!Array.isArray(value) || value.length === 0) {
       throw new ApiError('invalid_increments', '"increments" must be a list of {"key", "amount"}');
     }
-    return value.map((each: unknown) => {
-      const one = oneOfMany.decode(each);
-      return incrementOf(one.key, one);
+    return value.map((each: unknown, index) => {
+      try {
+        const one = oneOfMany.decode(each);
+        return incrementOf(one.key, one);
+      } catch (error) {
+        throw error instanceof ApiError
+          ? new ApiError(error.code, `increments[${index}]: ${error.message}`)
+          : error;
+      }
     });
   },
 };
@@ -248,7 +276,9 @@ export const incrementMany = route('POST /counters/incr', {
   name: 'increment_many',
   needs: 'store',
   access: 'increment',
+  isWrite: true,
   query: {
+    ...queryOfOne,
     amount: notInQuery(amountInQuery, 'the amounts of several increments go into the body, not the query'),
     once: notInQuery(onceInQuery, 'for several increments, once goes into the body, not the query'),
   },
@@ -287,7 +317,8 @@ export const incrementShared = route('POST /increment', {
   name: 'increment_shared',
   needs: 'store',
   access: 'increment',
-  query: { amount: amountInQuery, once: onceInQuery },
+  isWrite: true,
+  query: queryOfOne,
   body: incrementBody,
   words: {
     tag: 'Shared counter',

@@ -6,9 +6,11 @@ import { checkReadAll, corsHeaders } from './access.ts';
 import { counter } from './counter-routes.ts';
 import { type Balance, largestBalances } from './balances.ts';
 import { errorStatusOf, storeErrors } from './errors.ts';
+import type { Parameter } from './query.ts';
 import { counterJson, jsonReply, type Reply } from './reply.ts';
-import { json, type Parameter, route } from './route.ts';
+import { json, route } from './route.ts';
 import { NAME, nameOf } from './shape.ts';
+import { noPeriod } from './wishes.ts';
 
 const somePrefix = nameOf('the prefix', 'invalid_prefix', 'What keys begin with.');
 
@@ -73,7 +75,7 @@ export const list = route('GET /counters', {
   needs: 'store',
   access: 'read',
   isCostly: true,
-  query: { prefix, order, limit, cursor },
+  query: { prefix, order, limit, cursor, ...noPeriod },
   words: {
     tag: 'Counters',
     summary: 'List counters',
@@ -168,8 +170,9 @@ export const watch = route('GET /counters/watch', {
     },
     errors: ['starting', 'too_many_watchers', ...storeErrors.changesAfter],
   },
-  async handle(context, { request, response, query, grant }) {
-    checkReadAll(grant, query.prefix);
+  async handle(context, { request, response, query, grantNow }) {
+    const checkPermission = (): void => checkReadAll(grantNow(), query.prefix);
+    checkPermission();
     const { access, watchers } = context;
     const headers = { ...EVENT_STREAM, ...corsHeaders(access, request) };
     if (request.method === 'HEAD') {
@@ -179,7 +182,12 @@ export const watch = route('GET /counters/watch', {
     const { 'last-event-id': id } = request.headers;
     const lastEventId = typeof id === 'string' ? id : undefined;
     try {
-      await watchers.add(response, context.store, { prefix: query.prefix, lastEventId, headers });
+      await watchers.add(response, context.store, {
+        prefix: query.prefix,
+        lastEventId,
+        headers,
+        checkPermission,
+      });
       return undefined;
     } catch (error) {
       const retryAfter = error instanceof ApiError ? errorStatusOf(error).headers['retry-after'] : undefined;

@@ -6,14 +6,8 @@
 import { ApiError, type ErrorCode } from '../store/api-error.ts';
 import { errors, errorStatusOf } from './errors.ts';
 import { schemas } from './response-schemas.ts';
-import {
-  key,
-  type Parameter,
-  type RequestBody,
-  type ResponseWords,
-  type Route,
-  type Words,
-} from './route.ts';
+import type { Parameter } from './query.ts';
+import { key, type RequestBody, type ResponseWords, type Route, type Words } from './route.ts';
 import { routes } from './routes.ts';
 import type { Described, Schema } from './shape.ts';
 
@@ -207,8 +201,9 @@ const bodyErrors: readonly ErrorCode[] = [
 
 /** The error codes of a route, which follow from its declaration, without the general ones. */
 function codesOf(route: Route, words: Words): Set<ErrorCode> {
-  const { access, method, needs, body } = route;
-  const codes = [...parametersOf(route, words).flatMap(({ errors: each }) => each), ...(words.errors ?? [])];
+  const { access, method, needs, body, query = {} } = route;
+  const parameters = [...parametersOf(route, words), ...Object.values(query)];
+  const codes = [...parameters.flatMap(({ errors: each }) => each), ...(words.errors ?? [])];
   if (body !== undefined) codes.push(...bodyErrors, ...body.shape.errors);
   if (access !== undefined) codes.push('unauthorized', 'forbidden');
   if (access === 'local') codes.push('not_local');

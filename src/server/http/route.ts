@@ -6,17 +6,18 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
-import { didYouMean } from '../../common/runtime/near-miss.ts';
 import { ApiError, type ErrorCode } from '../store/api-error.ts';
 import type { Store } from '../store/store.ts';
 import type { LifeState } from '../life.ts';
 import type { Access, Needed } from './access.ts';
-import { fieldFrom, readFields, readJson } from './body.ts';
+import { decodeBody, readBody } from './body.ts';
 import type { Metrics } from './metrics.ts';
+import { type Parameter, type Parameters, queryFrom } from './query.ts';
 import type { Reply } from './reply.ts';
 import type { SchemaName } from './response-schemas.ts';
 import { type Described, nameOf, type Schema, type Shape, type ValuesOf } from './shape.ts';
 import type { Grant } from './tokens.ts';
+import type { Turns } from './turns.ts';
 import type { Watchers } from './watchers.ts';
 
 /** The server's state and settings for all handlers. */
@@ -31,6 +32,7 @@ export interface Context {
   readonly access: Access;
   readonly metrics: Metrics;
   readonly watchers: Watchers;
+  readonly turns: Turns;
   /** The longest body of a merge. */
   readonly maxMergeBytes: number;
   /** The document at `/`. */
@@ -47,12 +49,14 @@ export interface Exchange {
   readonly segment: string;
   /** What follows the question mark. */
   readonly search: string;
-  /** The permissions of its token. */
-  readonly grant: Grant;
+  /** Returns the present permissions of its token. Throws an ApiError if that has been revoked. */
+  readonly grantNow: () => Grant;
 }
 
 /** The same with decoded values, for handlers. */
 interface Decoded<Query, Body> extends Exchange {
+  /** The permissions of its token when the handler is called. */
+  readonly grant: Grant;
   readonly key: string;
   readonly query: ValuesOf<Query>;
   readonly body: Body;
@@ -69,6 +73,8 @@ interface Declaration<Query, Body> {
   readonly access?: Needed;
   /** Whether a request can take milliseconds. Such requests take turns. */
   readonly isCostly?: boolean;
+  /** Whether it waits for the store to write. An overloaded server refuses such requests. */
+  readonly isWrite?: boolean;
   readonly query?: Query;
   readonly body?: RequestBody<Body>;
   /** Undefined for routes between servers. */
@@ -84,19 +90,6 @@ export interface Route extends Omit<Declaration<Parameters, unknown>, 'handle'> 
   /** Decodes a request and handles it. */
   readonly answer: (context: Context, exchange: Exchange) => Promise<Answer>;
 }
-
-/** A parameter of the query, or a header. */
-export interface Parameter<T = unknown> extends Shape<T> {
-  readonly description: string;
-  readonly example: string | number | readonly string[];
-  /** Whether the query can have it several times. Then `decode` gets a list. */
-  readonly isList?: boolean;
-  /** Likely wrong names, in lower case. Each is refused with a hint to the right one. */
-  readonly alsoCalled?: readonly string[];
-  /** Whether the document omits it, because it exists only to be refused. */
-  readonly isUnlisted?: boolean;
-}
-type Parameters = Readonly<Record<string, Parameter>>;
 
 export interface RequestBody<T> {
   /** The schema's name in the document. */
@@ -163,12 +156,29 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
     ...(body && { body }),
     method,
     path,
-    async answer(context, { request, response, segment, search, grant }) {
+    async answer(context, { request, response, segment, search, grantNow }) {
       const key = hasKey ? keyFrom(segment) : '';
       const asked = search === '' ? (withoutQuery ??= queryFrom('', query)) : queryFrom(search, query);
-      const sent = await bodyFrom(request, context, body);
-      // With all members in one literal: to copy the exchange would take V8 microseconds.
-      return handle(context, { request, response, segment, search, grant, key, query: asked, body: sent });
+      const bytes = body && (await readBody(request, body.canBeForm, body.maxBytes?.(context)));
+      const work = (): Answer | Promise<Answer> => {
+        const grant = grantNow();
+        const sent = bodyFrom(request, bytes, body);
+        // With all members in one literal: to copy the exchange would take V8 microseconds.
+        return handle(context, {
+          request,
+          response,
+          segment,
+          search,
+          grantNow,
+          grant,
+          key,
+          query: asked,
+          body: sent,
+        });
+      };
+      if (rest.isWrite) return context.turns.write(bytes?.length ?? 0, work);
+      // Liveness and peers never wait for a turn.
+      return rest.needs === 'store' && !rest.isCostly ? context.turns.run(work) : work();
     },
   };
 }
@@ -189,52 +199,7 @@ function keyFrom(segment: string): string {
   }
 }
 
-/**
- * Decodes the declared parameters. A name that resembles one of them is refused, because ignoring a typo would change
- * the request's meaning. Other names are ignored: callers add some to bypass caches.
- */
-function queryFrom<Query extends Parameters>(search: string, declared?: Query): ValuesOf<Query>;
-function queryFrom(search: string, declared: Parameters = {}): object {
-  const known = Object.entries(declared);
-  const given = new URLSearchParams(search);
-  for (const name of given.keys()) if (!Object.hasOwn(declared, name)) checkUnknown(name, known);
-  const values: Record<string, unknown> = {};
-  for (const [name, { schema, errors, decode, isList = false }] of known) {
-    const all = given.getAll(name);
-    if (isList) {
-      values[name] = decode(all);
-      continue;
-    }
-    const [text, another] = all;
-    if (another !== undefined) {
-      throw new ApiError(errors[0] ?? 'bad_request', `the query has more than one ${name}`);
-    }
-    values[name] = decode(text === undefined ? undefined : fieldFrom(text, schema));
-  }
-  return values;
-}
-
-function checkUnknown(name: string, known: readonly [name: string, parameter: Parameter][]): void {
-  const word = name.toLowerCase();
-  for (const [meant, { errors, alsoCalled = [] }] of known) {
-    if (!alsoCalled.includes(word) && didYouMean(word, [meant]) === '') continue;
-    throw new ApiError(errors[0] ?? 'bad_request', `the query has '${name}', which is called ${meant} here`);
-  }
-}
-
-function bodyFrom<Body>(
-  request: IncomingMessage,
-  context: Context,
-  declared?: RequestBody<Body>,
-): Promise<Body>;
-async function bodyFrom(
-  request: IncomingMessage,
-  context: Context,
-  declared?: RequestBody<unknown>,
-): Promise<unknown> {
-  if (declared === undefined) return undefined;
-  const { shape, canBeForm, maxBytes } = declared;
-  return shape.decode(
-    await (canBeForm ? readFields(request, shape) : readJson(request, maxBytes?.(context))),
-  );
+function bodyFrom<Body>(request: IncomingMessage, bytes?: Buffer, declared?: RequestBody<Body>): Body;
+function bodyFrom(request: IncomingMessage, bytes?: Buffer, declared?: RequestBody<unknown>): unknown {
+  return bytes && declared?.shape.decode(decodeBody(request, bytes, declared.shape.schema));
 }

@@ -173,7 +173,7 @@ export const backup = route('GET /backup', {
     },
     errors: ['not_supported'],
   },
-  async handle({ store }, { request, response }) {
+  async handle({ store }, { request, response, grantNow }) {
     if (store.backup === undefined) {
       throw new ApiError('not_supported', 'the counters of this server are in etcd: back up etcd instead');
     }
@@ -182,8 +182,14 @@ export const backup = route('GET /backup', {
       response.end();
       return undefined;
     }
-    // If the client has gone, nobody is left to tell: an incomplete backup lacks its end.
-    await pipeline(Readable.from(store.backup()), response).catch(() => {});
+    const whilePermitted = async function* (pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+      for await (const piece of pieces) {
+        grantNow();
+        yield piece;
+      }
+    };
+    // If the client has gone or its token is revoked, nobody is left to tell: an incomplete backup lacks its end.
+    await pipeline(Readable.from(whilePermitted(store.backup())), response).catch(() => {});
     return undefined;
   },
 });

@@ -27,6 +27,7 @@ import { routeOf } from './routes.ts';
 import { authorityOf, type Target, targetFrom } from './target.ts';
 import { Turns } from './turns.ts';
 import { Watchers } from './watchers.ts';
+import { wishOf } from './wishes.ts';
 
 export interface ServerOptions {
   readonly access: Access;
@@ -106,7 +107,7 @@ export class HttpServer {
     this.#options = options;
     const { timeouts } = options;
     this.#connections = new Connections(options.afterThisTurn);
-    this.#turns = new Turns(options.afterThisTurn);
+    this.#turns = new Turns(options.clock, options.afterThisTurn);
     const settings = {
       maxHeaderSize: MAX_HEAD_BYTES,
       headersTimeout: timeouts.headMs,
@@ -131,6 +132,7 @@ export class HttpServer {
     this.#server.timeout = timeouts.stallMs;
     this.#server.on('connection', (socket: Socket) => {
       options.metrics.connection(socket);
+      this.#turns.accepted();
       if (tls === undefined) this.#connections.add(socket);
       else this.#connections.addHandshake(socket);
     });
@@ -165,6 +167,7 @@ export class HttpServer {
       page,
       openApi,
       watchers: new Watchers({ clock, maxWatchers, bootId }),
+      turns: this.#turns,
       maxMergeBytes: maxMergeBytesOf(maxNodes),
     };
   }
@@ -173,7 +176,8 @@ export class HttpServer {
   listen(host: string, port: number): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject);
-      this.#server.listen(port, host, () => {
+      // With Node's backlog of 511, the system drops connections in a burst, and a liveness check with them.
+      this.#server.listen({ port, host, backlog: Math.max(511, this.#options.maxConnections) }, () => {
         const address = this.#server.address();
         if (typeof address !== 'object' || address === null) return resolve(port);
         this.#isReachable = !isLoopback(address.address);
@@ -241,28 +245,32 @@ export class HttpServer {
     const { path, query } = target;
     const authority = authorityOf(request, target);
     checkHost(access, authority, this.#isReachable);
+    const { method = '' } = request;
     if (found === undefined) {
       const hint = /^\/(?:counter|badge|views)\/.*\//.test(path) ? ': a slash in a key is written %2F' : '';
-      throw new ApiError('not_found', `there is nothing at ${path}${hint}`);
+      throw new ApiError('not_found', wishOf(method, path) ?? `there is nothing at ${path}${hint}`);
     }
     const { route, segment } = found;
-    const { method = '' } = request;
     if (method === 'OPTIONS' && access.allowedOrigins.length > 0) {
       checkOrigin(access, request, authority);
       return jsonReply('', 204, preflightHeaders(route.method));
     }
     if (method !== route.method && !(method === 'HEAD' && route.method === 'GET')) {
       const allow = route.method === 'GET' ? 'GET, HEAD' : route.method;
-      throw new ApiError('method_not_allowed', `${path} takes ${allow}`, { allow });
+      throw new ApiError(
+        'method_not_allowed',
+        (route.isWrite && method === 'GET' ? undefined : wishOf(method, path)) ?? `${path} takes ${allow}`,
+        { allow },
+      );
     }
-    const grant = admit(access, route.access, request, authority, query);
+    const grantNow = admit(access, route.access, request, authority, query);
     if (route.isCostly) {
       await this.#turns.next();
       if (request.socket.destroyed) return undefined;
     }
     // Reading the property throws if that part has not started.
     if (route.needs !== undefined) void this.#context[route.needs];
-    const exchange = { request, response, segment, search: query, grant };
+    const exchange = { request, response, segment, search: query, grantNow };
     return route.answer(this.#context, exchange);
   }
 

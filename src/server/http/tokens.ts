@@ -4,7 +4,7 @@
  * The server's own tokens permit everything. Restricted tokens permit incrementing some counters, by some amount, or reading
  * some.
  */
-import { createHmac } from 'node:crypto';
+import { createHmac, hash } from 'node:crypto';
 
 /** Permits incrementing or reading a counter, or those whose keys begin with a prefix. */
 export interface Permission {
@@ -19,8 +19,18 @@ export interface RestrictedToken extends Permission {
   readonly token: string;
 }
 
-/** The permissions of a token: everything, or what any of these permits. */
-export type Grant = 'everything' | readonly Permission[];
+/** What a token permits. */
+export type Grant = 'everything' | RestrictedGrant;
+
+export interface RestrictedGrant {
+  /** Stands for the token in what is stored: the same on every server, and after its permissions change. */
+  readonly owner: string;
+  /** It permits what any of these does. */
+  readonly permissions: readonly Permission[];
+}
+
+/** 96 bits. */
+const OWNER_CHARS = 16;
 
 export interface TokenList {
   /** These permit everything. */
@@ -30,6 +40,8 @@ export interface TokenList {
 }
 
 export class Tokens {
+  /** Grows whenever the tokens are replaced. */
+  version = 0;
   #secret = '';
   #grants: ReadonlyMap<string, Grant> = new Map();
 
@@ -40,14 +52,17 @@ export class Tokens {
   /** Replaces all tokens. */
   use({ full, restricted = [] }: TokenList): void {
     this.#secret = full.join();
-    const permissions = new Map<string, Grant>();
+    const grants = new Map<string, RestrictedGrant>();
     for (const { token, ...permission } of restricted) {
       const digest = this.#digest(token);
-      const others = permissions.get(digest) ?? [];
-      permissions.set(digest, others === 'everything' ? others : [...others, permission]);
+      const owner = hash('sha256', token, 'base64url').slice(0, OWNER_CHARS);
+      grants.set(digest, { owner, permissions: [...(grants.get(digest)?.permissions ?? []), permission] });
     }
-    for (const token of full) permissions.set(this.#digest(token), 'everything');
-    this.#grants = permissions;
+    this.#grants = new Map<string, Grant>([
+      ...grants,
+      ...full.map((token) => [this.#digest(token), 'everything'] as const),
+    ]);
+    this.version++;
   }
 
   /** The permissions of a token; undefined if it is unknown. */

@@ -48,6 +48,8 @@ interface Watch {
   readonly lastEventId: string | undefined;
   /** The headers of the response. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Throws if the client may not watch any more. */
+  readonly checkPermission?: () => void;
 }
 
 type WatchedStore = Pick<Store, 'changesAfter'>;
@@ -65,6 +67,7 @@ type Texts = Map<number, string>;
 interface Watcher {
   readonly response: ServerResponse;
   readonly prefix: string;
+  readonly checkPermission: (() => void) | undefined;
   /** The position up to which the client knows everything; undefined if it must list the counters first. */
   position: number | undefined;
   /** Whether the response has begun. */
@@ -102,11 +105,12 @@ export class Watchers {
     }
     this.#store = store;
     const nowMs = clock.nowMs();
-    const { prefix } = watch;
+    const { prefix, checkPermission } = watch;
     const position = this.#positionFrom(watch.lastEventId);
     const watcher: Watcher = {
       response,
       prefix,
+      checkPermission,
       position,
       hasBegun: false,
       drainedMs: nowMs,
@@ -205,6 +209,13 @@ export class Watchers {
   }
 
   #send(watcher: Watcher, { bytes, position }: Events): void {
+    try {
+      watcher.checkPermission?.();
+    } catch {
+      // The client learns why when it connects again.
+      this.#watchers.delete(watcher);
+      return endStream(watcher.response);
+    }
     const nowMs = this.#options.clock.nowMs();
     watcher.position = position;
     watcher.servedMs = nowMs;
@@ -230,7 +241,7 @@ export class Watchers {
     for (const counter of changes.counters) {
       let event = texts.get(counter.changedAt);
       if (event === undefined) {
-        event = `id: ${bootId}-${counter.changedAt}\ndata: ${counterJson(counter)}\n\n`;
+        event = `id: ${bootId}-${counter.changedAt}\ndata: ${oneLine(counterJson(counter))}\n\n`;
         texts.set(counter.changedAt, event);
       }
       text += event;
@@ -247,6 +258,10 @@ export class Watchers {
     return bootId === this.#options.bootId && /^\d{1,16}$/.test(position) ? Number(position) : undefined;
   }
 }
+
+/** JSON leaves Unicode's line and paragraph separators as they are, but some clients end a line there. */
+const oneLine = (json: string): string =>
+  json.replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
 
 const endStream = (response: ServerResponse): void => {
   response.end(() => response.req.socket.destroy());

@@ -80,6 +80,7 @@ type RequestErrorCode =
   | 'invalid_limit'
   | 'invalid_order'
   | 'invalid_prefix'
+  | 'invalid_query'
   | 'method_not_allowed'
   | 'not_found'
   | 'not_json'

@@ -26,9 +26,9 @@ export interface Store {
    * Adds to all of the counters or to none. A retry (same idempotency key and fingerprint) at any server in the scope
    * of `memory` resolves with the same result and adds nothing. Rejects with `overflow`, `too_many_counters`,
    * `too_many_idempotency_keys`, `idempotency_key_reused`, `read_only` or `unknown_outcome`. Increments with `once` need
-   * an engine with a `memory.onceWindowMs`.
+   * an engine with a `memory.onceWindowMs`. Also rejects with what `permit` throws.
    */
-  increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted>;
+  increment(increments: readonly Increment[], idempotency?: Idempotency, permit?: Permit): Promise<Counted>;
   /**
    * Merges totals by replica id into a counter by taking the larger of each; LOWER_BOUND names a lower bound.
    * Resolves with the merged counter. Rejects with `invalid_nodes`, `overflow`, `too_many_counters`,
@@ -85,6 +85,12 @@ export interface Increment {
   readonly once?: string;
 }
 
+/**
+ * Throws an ApiError if a request may not add so much to a counter in all. The store calls it, because only the store knows
+ * which increments count.
+ */
+export type Permit = (key: string, amount: number) => void;
+
 /** The result of increments. */
 export interface Counted {
   /** The node id that counted them. */
@@ -98,6 +104,8 @@ export interface Counted {
 /** Tells a retry from a new request. */
 export interface Idempotency {
   readonly id: string;
+  /** The id that earlier versions store this request under, if it is another. Their record of it answers a retry. */
+  readonly formerId?: string | undefined;
   /** Of the request's content, which a retry repeats. */
   readonly fingerprint: string;
 }

@@ -12,8 +12,8 @@ export interface VisitorLimits {
   readonly onceWindowMs?: number;
   /** How many visitors are remembered, over all counters. Without a limit if it is missing. */
   readonly maxVisitors?: number;
-  /** Counters whose keys begin with this count views, which are forgotten first. */
-  readonly viewsPrefix?: string | undefined;
+  /** Counters whose keys begin with one of these count views, which are forgotten first. */
+  readonly viewsPrefixes?: readonly string[];
 }
 
 /** 12 bits tell counters apart. Those that share them also share their part of the memory. */
@@ -59,13 +59,14 @@ const hourOf = (entries: string, at: number): number =>
 
 export class Visitors {
   readonly #byCounter = new Map<string, VisitorsOfCounter>();
+  readonly #bySize = new SizeHeap();
   readonly #limits: Required<VisitorLimits>;
   #size = 0;
   /** Visits before this hour are forgotten. */
   #fromHour = -Infinity;
 
-  constructor({ onceWindowMs = Infinity, maxVisitors = Infinity, viewsPrefix }: VisitorLimits) {
-    this.#limits = { onceWindowMs, maxVisitors, viewsPrefix };
+  constructor({ onceWindowMs = Infinity, maxVisitors = Infinity, viewsPrefixes = [] }: VisitorLimits) {
+    this.#limits = { onceWindowMs, maxVisitors, viewsPrefixes };
   }
 
   get size(): number {
@@ -82,8 +83,7 @@ export class Visitors {
 
   /** The entry of a visitor of a counter. */
   entryOf(key: string, hash: string, timeMs: number): string {
-    const { viewsPrefix } = this.#limits;
-    const isView = viewsPrefix !== undefined && key.startsWith(viewsPrefix);
+    const isView = this.#limits.viewsPrefixes.some((prefix) => key.startsWith(prefix));
     return visitEntry(isView ? VIEWS + hash.slice(COUNTER_CHARS) : hash, timeMs);
   }
 
@@ -92,9 +92,11 @@ export class Visitors {
     for (let at = 0; at < entries.length; at += ENTRY_CHARS) {
       const counter = entries.slice(at, at + COUNTER_CHARS);
       let visitors = this.#byCounter.get(counter);
-      if (visitors === undefined) this.#byCounter.set(counter, (visitors = new VisitorsOfCounter()));
+      if (visitors === undefined)
+        this.#byCounter.set(counter, (visitors = new VisitorsOfCounter(this.#byCounter.size)));
       const hash = entries.slice(at + COUNTER_CHARS, at + COUNTER_CHARS + HASH_CHARS);
       this.#size += visitors.add(hash, hourOf(entries, at));
+      this.#bySize.update(visitors);
     }
   }
 
@@ -138,21 +140,47 @@ export class Visitors {
   /** The views if there are any, otherwise the counter with the most visitors. */
   #firstToForget(): VisitorsOfCounter | undefined {
     const views = this.#byCounter.get(VIEWS);
-    if (views !== undefined && views.hours.size > 0) return views;
-    let largest: VisitorsOfCounter | undefined;
-    for (const each of this.#byCounter.values()) {
-      if (each.hours.size > (largest?.hours.size ?? 0)) largest = each;
-    }
-    return largest;
+    return views !== undefined && views.hours.size > 0 ? views : this.#bySize.largest;
   }
 
   #forgetEarliestOf(visitors: VisitorsOfCounter): void {
     visitors.forgetEarliest();
     this.#size--;
+    this.#bySize.update(visitors);
   }
 }
 
+/** A binary heap of the counters by their numbers of visitors: a full server needs the largest for each newcomer. */
+class SizeHeap {
+  readonly #heap: VisitorsOfCounter[] = [];
+
+  get largest(): VisitorsOfCounter | undefined {
+    return this.#heap[0];
+  }
+
+  /** Moves a counter that is new, or has another size, to its place. */
+  update(visitors: VisitorsOfCounter): void {
+    const heap = this.#heap;
+    heap[visitors.place] = visitors;
+    for (;;) {
+      const { place } = visitors;
+      const parent = place === 0 ? undefined : heap[(place - 1) >> 1];
+      const [left, right] = [heap[2 * place + 1], heap[2 * place + 2]];
+      const child = isLarger(right, left) ? right : left;
+      const other = isLarger(visitors, parent) ? parent : isLarger(child, visitors) ? child : undefined;
+      if (other === undefined) return;
+      heap[(visitors.place = other.place)] = visitors;
+      heap[(other.place = place)] = other;
+    }
+  }
+}
+
+const isLarger = (a: VisitorsOfCounter | undefined, b: VisitorsOfCounter | undefined): boolean =>
+  a !== undefined && b !== undefined && a.hours.size > b.hours.size;
+
 class VisitorsOfCounter {
+  /** Its index in the SizeHeap. */
+  place: number;
   /** The hours of the visits by hash, earliest first. */
   hours = new Map<string, number>();
   /** Goes on where it stopped: to begin anew would pass all deleted entries each time. */
@@ -160,6 +188,10 @@ class VisitorsOfCounter {
   #next: [hash: string, hour: number] | undefined;
   #latestHour = 0;
   #isSorted = true;
+
+  constructor(place: number) {
+    this.place = place;
+  }
 
   /** Infinity if there are none. */
   get earliestHour(): number {

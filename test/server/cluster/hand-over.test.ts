@@ -109,6 +109,49 @@ test.each(SEEDS)('a peer that takes everything lags little under any load (seed 
   expect(await sim.run(handingOver)).toEqual({ isComplete: true, lacking: [] });
 });
 
+describe('a server that reaches nobody', () => {
+  test('names a peer that was unreachable before, after trying for as long as it may', async () => {
+    const { sim, a, b } = await pairOf(1);
+    b.die();
+    await sim.pass(20_000);
+    count(a, 1);
+    const startMs = sim.clock.nowMs();
+    expect(await handOver(sim, a)).toEqual({ isComplete: false, lacking: [b.address] });
+    expect(sim.clock.nowMs() - startMs).toBe(HAND_OVER_MS);
+  });
+
+  test('names a configured peer that has never answered', async () => {
+    const sim = new SimCluster(1);
+    const a = sim.start({ nodeId: 'node-1' });
+    a.cluster.addConfiguredPeer('10.0.0.9:7000');
+    count(a, 1);
+    await sim.pass(20_000);
+    expect((await handOver(sim, a)).lacking).toEqual(['10.0.0.9:7000']);
+  });
+
+  test('names a peer that lacks what a third has counted', async () => {
+    const sim = new SimCluster(1);
+    const [a, b, c] = await sim.startAll(3);
+    if (a === undefined || b === undefined || c === undefined) throw new Error('there are three');
+    b.die();
+    await sim.pass(20_000);
+    count(c, 1);
+    await sim.pass(10_000);
+    expect((await handOver(sim, a)).lacking).toEqual([b.address]);
+  });
+
+  test('does not wait for a peer that has everything', async () => {
+    const { sim, a, b } = await pairOf(1);
+    count(a, 1);
+    await sim.pass(10_000);
+    b.die();
+    await sim.pass(20_000);
+    const startMs = sim.clock.nowMs();
+    expect((await handOver(sim, a)).lacking).toEqual([]);
+    expect(sim.clock.nowMs() - startMs).toBeLessThanOrEqual(1000);
+  });
+});
+
 const MAY_BE_ONLY_HERE =
   "what this server counted before it joined the cluster may be only on this disk, because another server has the node id 'node-1': keep its data directory";
 

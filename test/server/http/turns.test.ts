@@ -1,6 +1,8 @@
 /** Requests that take long, and those that come while they wait. */
 import { connect } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
+import { systemClock } from '../../../src/common/runtime/system.ts';
+import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { Turns } from '../../../src/server/http/turns.ts';
 import { Connection, requestText } from '../../support/connection.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -14,7 +16,7 @@ afterEach(async () => {
 test('one has each turn, in the order in which they asked', async () => {
   const turns: (() => void)[] = [];
   const granted: number[] = [];
-  const shared = new Turns((task) => turns.push(task));
+  const shared = new Turns(new VirtualClock(), (task) => turns.push(task));
   for (const n of [1, 2, 3]) void shared.next().then(() => granted.push(n));
   await Promise.resolve();
   expect(granted).toEqual([1]);
@@ -45,6 +47,8 @@ test.each([
         {},
         {
           maxConnections: 6,
+          // Work takes no time, so no slice ends.
+          clock: { ...systemClock, nowMs: () => 0 },
           afterThisTurn: (task) => turns.push(task),
           onRequest: (_method, asked) => answered.push(asked),
         },
@@ -84,3 +88,36 @@ test.each([
     expect(made()).toBe(4);
   },
 );
+
+test('writes beyond the bound get 429 and count nothing, while reads and liveness are answered', async () => {
+  const [{ server, port }, store] = await Promise.all([
+    openHttpServer({}, { maxConnections: 300 }),
+    openStore(),
+  ]);
+  // A disk that takes as long as the test wants.
+  let release = (): void => {};
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const increment = store.increment.bind(store);
+  store.increment = (...asked) => released.then(() => increment(...asked));
+  server.serve({ store, cluster: undefined, state: 'serving' });
+  const all = await Promise.all(Array.from({ length: 200 }, () => Connection.open(port)));
+  const other = await Connection.open(port);
+  closing.push(
+    () => [other, ...all].map((each) => each.close()),
+    () => server.close(),
+    () => store.close(),
+  );
+  const batch = requestText('POST', '/counters/incr', {}, '{"increments":[{"key":"k"}]}'.padEnd(65_000));
+  const answers = all.map((each) => each.ask(batch));
+  expect(await Promise.race(answers)).toMatchObject({ status: 429 });
+  for (const path of ['/', '/health', '/counter/k']) {
+    expect((await other.ask(requestText('GET', path))).status).toBe(200);
+  }
+  release();
+  const statuses = (await Promise.all(answers)).map(({ status }) => status);
+  const acknowledged = statuses.filter((status) => status === 200).length;
+  expect(new Set(statuses)).toEqual(new Set([200, 429]));
+  expect(acknowledged).toBeGreaterThanOrEqual(128);
+  expect((await store.read('k')).value).toBe(acknowledged);
+  expect((await other.ask(batch)).status).toBe(200);
+});

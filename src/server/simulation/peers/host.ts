@@ -270,6 +270,13 @@ export class Disk {
     });
   }
 
+  /** The disk as it is now, as a snapshot of its volume would keep it: a server cannot tell it from the original. */
+  snapshot(): Disk {
+    const copy = new Disk(this.#random);
+    copy.#directory = this.#directory.clone();
+    return copy;
+  }
+
   /** Takes the disk from its process. Every other time, the machine loses its power as well. */
   unmount(): void {
     const isPowerLost = this.#random.next() < 0.5;

@@ -8,6 +8,7 @@
  * `identity`, `mergeAll` and `useRandomReplicaId`.
  */
 import { hash as digest } from 'node:crypto';
+import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
 import {
   changedParts,
   type CounterState,
@@ -52,6 +53,7 @@ import type {
   Idempotency,
   Increment,
   NamedCounter,
+  Permit,
   Store,
   StoreLimits,
 } from '../store.ts';
@@ -103,10 +105,14 @@ export class DiskStore implements Store {
   readonly #visitors: Visitors;
   /** How far the clock of the log is ahead of that of the process. */
   readonly #logAheadMs: number;
+  /** When this run began, by the clock of the log. */
+  readonly #startMs: number;
   readonly #log: WriteAheadLog;
   readonly #snapshotter: Snapshotter;
   readonly #groupCommit: GroupCommit;
   #identity: Identity;
+  /** The suffix of the replica id that an earlier run has left. */
+  readonly #inheritedSuffix: number | undefined;
   #identityCommitted: Promise<void> = Promise.resolve();
   #disk: string | undefined;
   /** Set from a failure of the log until it is repaired. */
@@ -152,6 +158,8 @@ export class DiskStore implements Store {
     this.#idempotencyRecords = found.idempotencyRecords;
     this.#visitors = found.visitors;
     this.#logAheadMs = logAheadMs;
+    this.#startMs = found.nowMs;
+    this.#inheritedSuffix = found.isCopy ? undefined : log.identity.suffix;
     this.#log = log;
     const { counters, idempotencyRecords, visitors } = found;
     const shared = { counters, idempotencyRecords, visitors, log, clock, nowMs: () => this.#nowMs() };
@@ -181,9 +189,13 @@ export class DiskStore implements Store {
     return this.#identity.nodeId;
   }
 
+  get replicaId(): string {
+    return replicaIdOf(this.#identity.nodeId, this.#identity.suffix);
+  }
+
   /** Drawn from the replica id when it is first needed. It stays as it is for this run, also if the id changes. */
   get disk(): string {
-    return (this.#disk ??= shortHash(replicaIdOf(this.#identity.nodeId, this.#identity.suffix)));
+    return (this.#disk ??= shortHash(this.replicaId));
   }
 
   isFor(disk: string, id: string): boolean {
@@ -223,12 +235,16 @@ export class DiskStore implements Store {
     };
   }
 
-  async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
+  async increment(
+    increments: readonly Increment[],
+    idempotency?: Idempotency,
+    permit?: Permit,
+  ): Promise<Counted> {
     const { nodeId } = this;
     const earlier = idempotency === undefined ? undefined : this.#earlierResult(idempotency, increments);
     if (earlier !== undefined) return { nodeId, ...(await earlier) };
     if (this.refusal !== undefined) throw this.refusal;
-    const { byKey, visitors, values, hasCounted } = this.#incremented(increments);
+    const { byKey, added, visitors, values, hasCounted } = this.#incremented(increments, permit);
     const counted = hasCounted.filter(Boolean).length;
     if (counted === 0 && idempotency === undefined) {
       await this.#groupCommit.newestBatch?.committed;
@@ -238,6 +254,7 @@ export class DiskStore implements Store {
     for (const [key, state] of byKey) batch.set(key, state);
     for (const [hash, entry] of visitors) batch.addVisitor(hash, entry);
     batch.increments += counted;
+    batch.newCounters += added;
     if (idempotency !== undefined) {
       const { id, fingerprint } = idempotency;
       const kept = valuesToKeep(increments, values, hasCounted);
@@ -307,9 +324,17 @@ export class DiskStore implements Store {
    * disk; rejects with an ApiError.
    */
   async useRandomReplicaId(): Promise<void> {
-    if (!hasRandomSuffix(this.#identity.suffix)) {
-      this.#changeIdentity(this.#nextIdentity(), this.#groupCommit.openBatch());
-    }
+    await (hasRandomSuffix(this.#identity.suffix) ? this.#identityCommitted : this.renewReplicaId());
+  }
+
+  /** Whether an earlier run has chosen the replica id. If the disk was rolled back, peers can hold larger totals under it. */
+  get hasInheritedReplicaId(): boolean {
+    return this.#identity.suffix === this.#inheritedSuffix;
+  }
+
+  /** Changes to a new random replica id. Resolves when that is on the disk; rejects with an ApiError. */
+  async renewReplicaId(): Promise<void> {
+    this.#changeIdentity(this.#nextIdentity(), this.#groupCommit.openBatch());
     await this.#identityCommitted;
   }
 
@@ -365,6 +390,7 @@ export class DiskStore implements Store {
       this.#changeIdentity(identity, batch);
     }
     batch.set(key, after, changes);
+    if (known === undefined) batch.newCounters++;
     batch.outgrown.push(...outgrow(identity, key, changes.keys()));
     return after;
   }
@@ -379,8 +405,13 @@ export class DiskStore implements Store {
    * The changed counters after all increments, the visitors who count for the first time, and the value after each
    * increment. Throws an ApiError if one is impossible.
    */
-  #incremented(increments: readonly Increment[]): {
+  #incremented(
+    increments: readonly Increment[],
+    permit: Permit | undefined,
+  ): {
     byKey: Map<string, CounterState>;
+    /** How many of these counters are new. */
+    added: number;
     /** Their entries by hash. */
     visitors: Map<string, string>;
     values: number[];
@@ -404,6 +435,7 @@ export class DiskStore implements Store {
         visitors.set(hash, this.#visitors.entryOf(key, hash, this.#nowMs()));
       }
       hasCounted.push(true);
+      permit?.(key, (before?.value ?? 0) - (this.#groupCommit.stateOf(key)?.value ?? 0) + amount);
       if (before === undefined) added++;
       const after = incremented(this.#identity, before ?? zero, amount);
       if (after === undefined) throw overflow(key);
@@ -411,15 +443,16 @@ export class DiskStore implements Store {
       values.push(after.value);
     }
     if (added > 0) this.#checkRoomFor(added);
-    return { byKey, visitors, values, hasCounted };
+    return { byKey, added, visitors, values, hasCounted };
   }
 
   /** The result of an earlier request with this idempotency key, once it is on the disk. Throws an ApiError. */
   #earlierResult(
-    { id, fingerprint }: Idempotency,
+    idempotency: Idempotency,
     increments: readonly Increment[],
   ): Promise<Omit<Counted, 'nodeId'>> | undefined {
-    const earlier = this.#groupCommit.idempotencyRecordOf(id);
+    const { id, fingerprint } = idempotency;
+    const earlier = this.#groupCommit.idempotencyRecordOf(id) ?? this.#formerRecordOf(idempotency);
     if (earlier === undefined) {
       if (this.#idempotencyRecords.isDone(id)) throw outcomeIsKnown();
       if (this.#groupCommit.hasRoomForIdempotencyRecord()) return undefined;
@@ -434,6 +467,14 @@ export class DiskStore implements Store {
     }));
   }
 
+  /** The record of the same request that an earlier version may have stored. One of this run belongs to another token. */
+  #formerRecordOf({ formerId, fingerprint }: Idempotency): ReturnType<GroupCommit['idempotencyRecordOf']> {
+    const found = formerId === undefined ? undefined : this.#groupCommit.idempotencyRecordOf(formerId);
+    return found?.record.fingerprint === fingerprint && found.record.timeMs <= this.#startMs
+      ? found
+      : undefined;
+  }
+
   /** Throws an ApiError if `added` more counters would be too many. */
   #checkRoomFor(added: number): void {
     const { maxCounters } = this.#options.limits;
@@ -446,7 +487,7 @@ export class DiskStore implements Store {
   #nextIdentity(): Identity {
     const suffix = randomSuffix(this.#options.random.next());
     // An import into etcd may have used the first random id, which `carriedOverAs` must find again.
-    const isKept = hasRandomSuffix(this.#identity.suffix) || this.#hasCounted();
+    const isKept = carriedOverAs(this.#identity) === this.replicaId || this.#hasCounted();
     return isKept ? withSuffix(this.#identity, suffix) : { ...this.#identity, suffix };
   }
 

@@ -7,6 +7,7 @@
  *
  * An operation builds on all before it, so each look-up here covers the pending batches and what is committed.
  */
+import assert from 'node:assert';
 import { type CounterState, ownPartsOf, type Totals } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import type { Identity, Outgrown } from '../../../common/crdt/replica-id.ts';
@@ -56,11 +57,7 @@ export class GroupCommit {
 
   /** Whether there would be at most `max` counters with `added` new ones. */
   hasRoomForCounters(added: number, max: number): boolean {
-    const { counters } = this.#options;
-    const room = max - counters.size - added;
-    // This counts pending changes of known counters too: a fast bound, and usually enough.
-    if (this.#sum(({ states }) => states.size) <= room) return true;
-    return new Set(this.pendingKeys().filter((key) => counters.get(key) === undefined)).size <= room;
+    return this.#options.counters.size + this.#sum(({ newCounters }) => newCounters) + added <= max;
   }
 
   hasRoomForIdempotencyRecord(): boolean {
@@ -162,12 +159,16 @@ export class GroupCommit {
   async #commit(): Promise<void> {
     const { log, clock, afterThisTurn, onCommit, onFailure, onStall, onResponse } = this.#options;
     for (let batch = this.#waiting.shift(); batch !== undefined; batch = this.#waiting.shift()) {
+      assert(this.#committing === undefined, 'only one batch commits at a time');
+      assert(this.#failure === undefined, 'no batch commits after a failure');
       this.#committing = batch;
       const startMs = clock.nowMs();
       // If the whole process has been paused, the disk may have responded meanwhile.
       const stall = clock.after(PATIENCE_MS, () =>
         afterThisTurn(() => {
-          if (this.#committing === batch && this.#failure === undefined) onStall();
+          if (this.#committing !== batch || this.#failure !== undefined) return;
+          onStall();
+          assert(this.#failure !== undefined, 'onStall calls fail');
         }),
       );
       // The append can start a new segment; treating a record as older than it is does no harm.
@@ -176,6 +177,7 @@ export class GroupCommit {
         await log.append(batch);
       } catch (error) {
         onFailure(error);
+        assert(this.#failure !== undefined, 'onFailure calls fail');
         return;
       } finally {
         stall.cancel();
@@ -184,6 +186,7 @@ export class GroupCommit {
       this.#committing = undefined;
       batch.resolve();
       if (this.#failure !== undefined) onResponse();
+      assert(this.#failure === undefined, 'onResponse calls resume');
       onCommit(batch, clock.nowMs() - startMs);
     }
   }
@@ -217,6 +220,8 @@ export class Batch implements LogRecord {
   /** Totals under earlier replica ids that others outgrow with this batch. */
   readonly outgrown: Outgrown[number][] = [];
   increments = 0;
+  /** How many of its counters no earlier batch has. */
+  newCounters = 0;
   /** Resolves when the batch is on the disk. Rejects with an ApiError if it is not, or might not be. */
   readonly committed: Promise<void>;
   #bytes = 0;

@@ -32,6 +32,8 @@ export interface Recovered extends Committed {
   readonly snapshotBytes: number | undefined;
   /** Whether the log may contain changes that the snapshot lacks. */
   readonly isSnapshotBehind: boolean;
+  /** Whether the directory is a copy, and has therefore got a new replica id. */
+  readonly isCopy: boolean;
 }
 
 interface RecoveryOptions {
@@ -77,7 +79,13 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
   let identity = convertIdentity(stored, counters);
   const newest = replayed.segments.at(-1);
   if (newest === undefined)
-    return { ...found, log: emptyLog(identity), snapshotBytes: undefined, isSnapshotBehind: false };
+    return {
+      ...found,
+      log: emptyLog(identity),
+      snapshotBytes: undefined,
+      isSnapshotBehind: false,
+      isCopy: false,
+    };
 
   const name = segmentName(newest.head.number);
   if (newest.end < newest.bytes) {
@@ -113,6 +121,7 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
     },
     snapshotBytes: placed?.bytes,
     isSnapshotBehind: replayed.hasTotals,
+    isCopy,
   };
 }
 

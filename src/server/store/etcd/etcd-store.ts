@@ -20,6 +20,7 @@ import type {
   IdempotencyMemory,
   Increment,
   NamedCounter,
+  Permit,
   Slot,
   Store,
   StoreLimits,
@@ -30,6 +31,7 @@ import { Commits } from './commits.ts';
 import { Endpoints } from './endpoints.ts';
 import { EtcdHealth } from './etcd-health.ts';
 import { type Endpoint, type Etcd, EtcdError, isIndefinite } from './etcd.ts';
+import { fingerprintOf } from './idempotency-record.ts';
 import { Keyspace } from './keys.ts';
 import { checkMerge, MergeQueue } from './merge.ts';
 import { Reads } from './reads.ts';
@@ -77,6 +79,8 @@ export interface EtcdStatistics {
 export class EtcdStore implements Store {
   readonly largest: Store['largest'];
   readonly #options: EtcdStoreOptions;
+  readonly #endpoints: Endpoints;
+  readonly #keys: Keyspace;
   readonly #slots: Slots;
   readonly #commits: Commits;
   readonly #merges: MergeQueue;
@@ -104,6 +108,8 @@ export class EtcdStore implements Store {
     this.#nodeId = nodeId ?? '';
     const endpoints = new Endpoints({ etcd, endpoints: options.endpoints, timeoutMs, clock, random });
     const keys = new Keyspace(prefix);
+    this.#endpoints = endpoints;
+    this.#keys = keys;
     this.#slots = new Slots({
       endpoints,
       keys,
@@ -187,9 +193,31 @@ export class EtcdStore implements Store {
     };
   }
 
-  increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
-    const ask = (): Promise<Counted> => this.#commits.increment(increments, idempotency);
-    return idempotency === undefined ? ask() : this.#pendingRequests.share(idempotency, ask);
+  async increment(
+    increments: readonly Increment[],
+    idempotency?: Idempotency,
+    permit?: Permit,
+  ): Promise<Counted> {
+    if (permit !== undefined) {
+      // Without visitors, every increment counts.
+      const sums = new Map<string, number>();
+      for (const { key, amount } of increments) sums.set(key, (sums.get(key) ?? 0) + amount);
+      for (const [key, sum] of sums) permit(key, sum);
+    }
+    if (idempotency === undefined) return this.#commits.increment(increments, undefined);
+    return this.#pendingRequests.share(idempotency, () => this.#incrementOnce(increments, idempotency));
+  }
+
+  /** Goes on under the former id if an earlier version has a record of this request there. */
+  async #incrementOnce(increments: readonly Increment[], idempotency: Idempotency): Promise<Counted> {
+    const { formerId, fingerprint } = idempotency;
+    if (formerId === undefined) return this.#commits.increment(increments, idempotency);
+    const range = this.#keys.idempotencyRecord(formerId);
+    const [record] = await this.#endpoints
+      .range({ range }, this.#options.clock.nowMs() + PATIENCE_MS)
+      .catch(refused);
+    const isFormer = record !== undefined && fingerprintOf(record) === fingerprint;
+    return this.#commits.increment(increments, isFormer ? { id: formerId, fingerprint } : idempotency);
   }
 
   async merge(key: string, parts: GCounter): Promise<NamedCounter> {

@@ -70,6 +70,9 @@ export function corrected(
   return values.map((value, index) => value + (gainOfOthers.get(increments[index]?.key ?? '') ?? 0));
 }
 
+/** The fingerprint of the request that a record belongs to. */
+export const fingerprintOf = ({ value }: KeyValue): string => Forecast(decodeJson(value)).fingerprint;
+
 interface RecordContext {
   readonly endpoints: Endpoints;
   readonly keys: Keyspace;

@@ -70,7 +70,7 @@ async function responseIn(situation: Situation, example: Request, isOfCluster: b
   return documentedAs(method, path, answer);
 }
 
-/** What any request can get is shown with this one. */
+/** What any request can get is shown with this one, unless it has responses of its own with that status. */
 const ANY = 'GET /count';
 
 const codeSituations = new Map(Object.entries(situations));
@@ -81,7 +81,7 @@ describe('the server gives each response of the document', () => {
   const names = documentedResponses.filter((name) => !isStream(name));
   test.each(names)('%s', async (name) => {
     const { request, code } = /^(?:any|other) /.test(name)
-      ? { request: ANY, code: name.split(' ')[2] }
+      ? { request: name.endsWith('bad_request') ? 'GET /health' : ANY, code: name.split(' ')[2] }
       : { request: name.split(' ').slice(0, 2).join(' '), code: name.split(' ')[3] };
     const operation = documentedOperations.find(({ method, path }) => `${method} ${path}` === request);
     if (operation === undefined) throw new Error(`no operation: ${request}`);

@@ -178,12 +178,9 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   internal: () => ({
     store: { ...usualStore(), read: () => Promise.reject(new TypeError('a mistake')) },
   }),
-  invalid_amount: () =>
-    usual((request) => ({
-      ...request,
-      body: request.path === '/counters/incr' ? '{"increments":[{"key":"k","amount":0}]}' : '{"amount":0}',
-    })),
-  invalid_body: () => usual(withBody('[]')),
+  invalid_amount: () => usual(withQuery('amount=0')),
+  invalid_body: () =>
+    usual((request) => (request.method === 'GET' ? withQuery('once=') : withBody('[]'))(request)),
   invalid_count: () => usual(withBody('{"count":-1}')),
   invalid_cursor: () => usual(withQuery('cursor=%21')),
   invalid_floor: () => usual(withBody('{"nodes":{},"floor":-1}')),
@@ -204,6 +201,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   invalid_nodes: () => usual(withBody('{"nodes":5}')),
   invalid_order: () => usual(withQuery('order=size')),
   invalid_prefix: () => usual(withQuery('prefix=%00&counters=%00')),
+  invalid_query: () => usual(withQuery('key=k&reset=true')),
   method_not_allowed: () => usual((request) => ({ ...request, method: 'DELETE' })),
   no_peer: undefined,
   no_space: refusing('no_space'),

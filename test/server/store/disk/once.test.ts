@@ -141,7 +141,7 @@ test.each([
 });
 
 test('views of many counters do not push out likes, also after a restart and in a backup', async () => {
-  const options = { limits: { maxVisitors: 100, viewsPrefix: 'views/' }, minLogBytes: 1000 };
+  const options = { limits: { maxVisitors: 100, viewsPrefixes: ['views/'] }, minLogBytes: 1000 };
   let sim = await begin(options);
   const likeAgain = async (): Promise<void> => {
     for (let n = 0; n < 50; n++) await like(sim, `visitor ${n}`);
@@ -168,9 +168,9 @@ test('views of many counters do not push out likes, also after a restart and in 
 
 test('visitors are remembered when the prefix of views changes', async () => {
   let sim = await begin();
-  for (const [index, viewsPrefix] of ['views/', undefined, 'v', 'likes/'].entries()) {
+  for (const [index, viewsPrefixes] of [['views/'], [], ['v'], ['likes/']].entries()) {
     await like(sim, `visitor ${index}`, 'views/1');
-    sim = await restarted(sim, { limits: { viewsPrefix } });
+    sim = await restarted(sim, { limits: { viewsPrefixes } });
     for (let n = 0; n <= index; n++) {
       expect(await like(sim, `visitor ${n}`, 'views/1')).toEqual([index + 1]);
     }

@@ -1,0 +1,62 @@
+/**
+ * Decodes the parameters of a query.
+ *
+ * A parameter that would change a count is honoured or refused, never ignored. Other names are ignored: callers add some to
+ * bypass caches, or for their logs.
+ */
+import { didYouMean } from '../../common/runtime/near-miss.ts';
+import { ApiError } from '../store/api-error.ts';
+import { fieldFrom } from './body.ts';
+import type { Shape, ValuesOf } from './shape.ts';
+
+/** A parameter of the query, or a header. */
+export interface Parameter<T = unknown> extends Shape<T> {
+  readonly description: string;
+  readonly example: string | number | readonly string[];
+  /** Whether the query can have it several times. Then `decode` gets a list. */
+  readonly isList?: boolean;
+  /** Matches all names that stand for it. */
+  readonly spellings?: RegExp;
+  /** Likely wrong names, in lower case. Each is refused with a hint to the right one. */
+  readonly alsoCalled?: readonly string[];
+  /** Whether the document omits it: it exists only to be refused, or repeats a header. */
+  readonly isUnlisted?: boolean;
+}
+
+export type Parameters = Readonly<Record<string, Parameter>>;
+
+/** Decodes the declared parameters, and refuses names that are mistakes for them. Throws an ApiError. */
+export function queryFrom<Query extends Parameters>(search: string, declared?: Query): ValuesOf<Query>;
+export function queryFrom(search: string, declared: Parameters = {}): object {
+  const given = [...new URLSearchParams(search)];
+  const values: Record<string, unknown> = {};
+  for (const [name, parameter] of Object.entries(declared)) {
+    const { schema, errors, decode, spellings, isList = false } = parameter;
+    const [code = 'bad_request'] = errors;
+    const texts: string[] = [];
+    for (const [word, text] of given) {
+      if (word === name || spellings?.test(word)) texts.push(text);
+      else if (!Object.hasOwn(declared, word) && isMistakeFor(name, parameter, word.toLowerCase(), text)) {
+        throw new ApiError(code, `the query has '${word}', which is called ${name} here`);
+      }
+    }
+    const [text, another] = texts;
+    if (another !== undefined && !isList) throw new ApiError(code, `the query has more than one ${name}`);
+    values[name] = decode(isList ? texts : text === undefined ? undefined : fieldFrom(text, schema));
+  }
+  return values;
+}
+
+function isMistakeFor(
+  name: string,
+  { schema, spellings, alsoCalled }: Parameter,
+  word: string,
+  text: string,
+): boolean {
+  if (spellings !== undefined) return false;
+  // `by=ann` and `n=0.731` are no amounts.
+  if (alsoCalled?.includes(word)) return schema['type'] !== 'integer' || /^[-+ ]?\d+(?:\.0*)?$/.test(text);
+  // Words of their own differ at the start: `nonce`, `ounce`, `account`.
+  const start = name.slice(0, word.length > name.length ? 2 : 1);
+  return word.startsWith(start) && didYouMean(word, [name]) !== '';
+}

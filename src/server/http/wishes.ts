@@ -1,0 +1,48 @@
+/**
+ * Recognizes requests for what a grow-only counter cannot do, and names the recipe for each.
+ *
+ * An answer that ignored such a wish would look as if it had been granted.
+ */
+import { ApiError } from '../store/api-error.ts';
+import type { Parameter } from './query.ts';
+
+const recipe = (title: string): string => `see '${title}' in docs/recipes.md`;
+
+const RESET = `counters only grow, and none can be reset or deleted: use a new key; ${recipe('Start again from 0')}`;
+const DECREMENT = `counters only grow: count what is taken back in a second one; ${recipe('Count down')}`;
+const PERIOD = `a counter has only its total of all time: put the period into the key; ${recipe('Count by day or week')}`;
+
+/** The message for a request that no route takes, if it asks for such a thing. */
+export function wishOf(method: string, path: string): string | undefined {
+  if (/\/(?:decr?|decrement|subtract)(?:\/|$)/i.test(path)) return DECREMENT;
+  const isOverwrite = /^(?:DELETE|PUT|PATCH)$/.test(method) && /^\/count(?:ers?)?(?:\/|$)/.test(path);
+  return isOverwrite || /\/(?:reset|delete|del|clear|set)(?:\/|$)/i.test(path) ? RESET : undefined;
+}
+
+/** A parameter that is refused if one of its values is such a wish. */
+const refused = (spellings: RegExp, wish: RegExp, message: string): Parameter<undefined> => ({
+  schema: { type: 'string' },
+  errors: ['invalid_query'],
+  description: message,
+  example: '',
+  isUnlisted: true,
+  isList: true,
+  spellings,
+  decode(texts) {
+    if (Array.isArray(texts) && texts.some((text) => wish.test(String(text))))
+      throw new ApiError('invalid_query', message);
+    return undefined;
+  },
+});
+
+export const noReset = { reset: refused(/^reset$/i, /^(?:|1|true|yes|on)$/i, RESET) };
+
+/** For routes that read. Only values that name a period are refused: `from=feed` and a time stamp against caches are not. */
+export const noPeriod = {
+  ...noReset,
+  period: refused(
+    /^(?:period|range|interval|window|timeframe|days|since|until|from|to|start|end)$/i,
+    /^(?:\d{4}-\d\d(?:-\d\d)?$|\d{1,3} ?(?:[hdwmy]|mo)?$)|hour|day|daily|week|month|year/i,
+    PERIOD,
+  ),
+};

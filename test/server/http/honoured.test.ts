@@ -1,0 +1,133 @@
+/** What changes a count is honoured or refused, never ignored. What changes nothing is never refused. */
+import { describe, expect, test } from 'vitest';
+import { errorOf } from '../../support/api-error.ts';
+import { textOf } from '../../support/documents.ts';
+import { startServer } from '../../support/server-process.ts';
+
+const server = await startServer({
+  args: ['--count-views', 'views/', '--count-views', 'readme/', '--allow-origin', 'https://a.example'].concat(
+    ['--allow-origin', 'https://b.example', '--allow-host', 'a.example', '--allow-host', 'b.example'],
+    ['--max-nodes', '7', '--max-nodes', '8', '--count-views', 'pages/*'],
+  ),
+});
+const value = async (key: string): Promise<number> => (await server.read(key)).value;
+
+test.each([
+  'nonce=123',
+  'ounce=1',
+  'account=17',
+  'mount=2',
+  'by=ann',
+  'step=checkout',
+  'n=0.731',
+  'from=feed',
+])('an increment with ?%s counts 1', async (query) => {
+  const before = await value('plain');
+  expect((await server.post(`/counter/incr/plain?${query}`)).status).toBe(200);
+  expect(await value('plain')).toBe(before + 1);
+});
+
+test.each(['onec=a', 'Once=a', 'ammount=5', 'anount=5'])(
+  'an increment with ?%s is refused',
+  async (query) => {
+    expect((await server.post(`/counter/incr/typo?${query}`)).status).toBe(400);
+  },
+);
+
+describe('a view', () => {
+  test.each([
+    ['once', '?once=v1', {}],
+    ['an idempotency key in the query', '?idempotency_key=k', {}],
+    ['an idempotency key in a header', '', { 'idempotency-key': 'k' }],
+  ])('with %s counts once', async (name, query, headers) => {
+    const path = `/views/${encodeURIComponent(`views/${name}`)}.svg${query}`;
+    for (let n = 0; n < 3; n++) expect((await server.get(path, headers)).status).toBe(200);
+    expect(await value(`views/${name}`)).toBe(1);
+  });
+
+  test('cannot add more than 1, and says so', async () => {
+    expect(errorOf(await server.get('/views/views%2Fmany.svg?amount=5'))).toBe('400 invalid_amount');
+    expect((await server.get('/views/views%2Fmany.svg?amount=1&n=5&nonce=7')).status).toBe(200);
+    expect(await value('views/many')).toBe(1);
+  });
+});
+
+describe('an idempotency key', () => {
+  const spellings = [
+    ...[
+      'X-Idempotency-Key',
+      'Idempotency_Key',
+      'IdempotencyKey',
+      'Idempotence-Key',
+      'X-Idempotency-Token',
+    ].map((name) => [`the header ${name}`, '', { [name]: name }, name] as const),
+    ...['idempotency_key', 'idempotencyKey', 'Idempotency-Key'].map(
+      (name) => [`?${name}`, `?${name}=q-${name}`, {}, `q-${name}`] as const,
+    ),
+  ];
+
+  test.each(spellings)('in %s is the same as in Idempotency-Key', async (name, query, headers, id) => {
+    const path = `/counter/incr/${encodeURIComponent(name)}`;
+    for (let n = 0; n < 2; n++)
+      expect((await server.post(path + query, undefined, headers)).status).toBe(200);
+    await server.post(path, undefined, { 'idempotency-key': id });
+    expect(await value(name)).toBe(1);
+  });
+
+  test('is refused if two places differ', async () => {
+    const answer = await server.post('/increment?idempotency_key=a', undefined, { 'idempotency-key': 'b' });
+    expect(errorOf(answer)).toBe('400 invalid_idempotency_key');
+  });
+});
+
+describe('a flag that is repeated', () => {
+  test.each(['a.example', 'b.example'])('allows the host and the origin %s', async (host) => {
+    const { status } = await server.post('/increment', {}, { host, origin: `https://${host}` });
+    const { headers } = await server.get('/count', { origin: `https://${host}` });
+    expect([status, headers['access-control-allow-origin']]).toEqual([200, `https://${host}`]);
+  });
+
+  test.each(['views', 'readme'])('counts the views below %s/', async (prefix) => {
+    expect((await server.get(`/views/${prefix}%2Fa.svg`)).status).toBe(200);
+  });
+
+  test('is named in the log if only its last value counts, as is a prefix with a star', () => {
+    const warnings = server.notes.filter(({ level }) => level === 'warning').map(({ message }) => message);
+    expect(warnings).toEqual([expect.stringContaining('--max-nodes'), expect.stringContaining('pages/*')]);
+  });
+});
+
+test.each([
+  ['POST', '/counter/reset/x', 'Start again from 0'],
+  ['POST', '/counter/x/reset', 'Start again from 0'],
+  ['POST', '/reset', 'Start again from 0'],
+  ['POST', '/counter/delete/x', 'Start again from 0'],
+  ['DELETE', '/counter/x', 'Start again from 0'],
+  ['DELETE', '/counters', 'Start again from 0'],
+  ['PUT', '/counter/x', 'Start again from 0'],
+  ['POST', '/counter/incr/x?reset=true', 'Start again from 0'],
+  ['POST', '/counter/decr/x', 'Count down'],
+  ['GET', '/counter/x?period=week', 'Count by day or week'],
+  ['GET', '/counters?since=2026-01-01', 'Count by day or week'],
+  ['GET', '/count?from=2026-01-01&to=2026-02-01', 'Count by day or week'],
+  ['GET', '/counters/values?key=x&range=7d', 'Count by day or week'],
+])('%s %s is refused with the recipe "%s"', async (method, path, recipe) => {
+  const { status, body } = await server.ask(method, path);
+  expect([400, 404, 405]).toContain(status);
+  expect(body).toContain(recipe);
+  expect(textOf('docs/recipes.md').match(/(?<=^## ).*/gm)).toContain(recipe);
+});
+
+test.each(['/counter/reset', '/counter/reset%2Fx', '/counter/x?from=feed', '/counter/x?since=1798230000000'])(
+  'GET %s reads a counter',
+  async (path) => {
+    expect((await server.get(path)).status).toBe(200);
+  },
+);
+
+test('a batch names the increment that is wrong', async () => {
+  const increments = [{ key: 'a' }, { key: 'b' }, { key: 'c', amount: 0 }];
+  const answer = await server.post('/counters/incr', { increments });
+  expect(errorOf(answer)).toBe('400 invalid_amount');
+  expect(answer.body).toContain('increments[2]');
+});
