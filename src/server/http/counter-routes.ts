@@ -3,10 +3,11 @@ import { LOWER_BOUND } from '../../common/crdt/counter-state.ts';
 import { type GCounter, isTotal } from '../../common/crdt/g-counter.ts';
 import { isObject } from '../../common/runtime/json.ts';
 import { ApiError } from '../store/api-error.ts';
+import type { NamedCounter } from '../store/store.ts';
 import { checkRead } from './access.ts';
 import { storeErrors } from './errors.ts';
 import { valueReply } from './negotiation.ts';
-import { counterJson, jsonReply, partsJson } from './reply.ts';
+import { counterJson, jsonReply, partsJson, type Reply } from './reply.ts';
 import { json, key, type Parameter, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, TOTAL, wholeNumber } from './shape.ts';
 
@@ -67,12 +68,12 @@ export const readMany = route('GET /counters/values', {
   },
   async handle({ store, access }, { query, grant }) {
     for (const each of query.key) checkRead(access, grant, each);
-    const counters = await Promise.all(query.key.map((each) => store.read(each)));
-    return jsonReply(
-      JSON.stringify({ counters: counters.map(({ key: name, value }) => ({ key: name, value })) }),
-    );
+    return valuesReply(await Promise.all(query.key.map((each) => store.read(each))));
   },
 });
+
+const valuesReply = (counters: readonly NamedCounter[]): Reply =>
+  jsonReply(JSON.stringify({ counters: counters.map(({ key: name, value }) => ({ key: name, value })) }));
 
 const nodeName = nameOf('the name of a node', 'invalid_nodes', 'The replica id of a server.');
 
@@ -133,6 +134,51 @@ export const merge = route('POST /counter/merge/{key}', {
     }
     const parts = body.floor === undefined ? body.nodes : new Map(body.nodes).set(LOWER_BOUND, body.floor);
     return jsonReply(counterJson(await store.merge(exchange.key, parts)));
+  },
+});
+
+/** Bounds the work of a request. As many merges can wait for etcd. */
+export const MAX_MERGES = 1000;
+
+const oneMerge = objectOf('a counter', { key, nodes });
+
+const merges: Shape<readonly ReturnType<typeof oneMerge.decode>[]> = {
+  schema: { type: 'array', maxItems: MAX_MERGES, items: oneMerge.schema },
+  errors: oneMerge.errors,
+  decode(value) {
+    if (Array.isArray(value) && value.length <= MAX_MERGES) return value.map(oneMerge.decode);
+    throw new ApiError('invalid_body', `"counters" must be a list of up to ${MAX_MERGES} {"key", "nodes"}`);
+  },
+};
+
+export const mergeMany = route('POST /counters/merge', {
+  name: 'merge_many',
+  needs: 'store',
+  access: 'token',
+  isCostly: true,
+  body: {
+    name: 'MergeManyRequest',
+    shape: objectOf('the body', { counters: merges }),
+    example: { counters: [{ key: 'likes', nodes: { 'node-2': 3 } }] },
+  },
+  words: {
+    tag: 'Counters',
+    summary: 'Merge totals into several counters',
+    description:
+      'Merges each counter as `/counter/merge/{key}` does. After an error, some of them may have been merged; repeating ' +
+      'the request does no harm.',
+    responses: {
+      200: json('The values after the merges, in the order of the request.', 'Values', {
+        counters: [{ key: 'likes', value: 8 }],
+      }),
+    },
+    errors: storeErrors.merge,
+  },
+  async handle({ store }, { body }) {
+    const merged = body.counters.map((each) => store.merge(each.key, each.nodes));
+    // An early refusal would let a client send the batch again while the store still works on it.
+    await Promise.allSettled(merged);
+    return valuesReply(await Promise.all(merged));
   },
 });
 

@@ -1,14 +1,15 @@
 /** Lists all routes, and finds the one for a path. */
 import { badge, countView } from './badge.ts';
 import { discovery, peer, peers, register, removePeer } from './cluster-routes.ts';
-import { count, merge, read, readMany, sync, syncShared } from './counter-routes.ts';
+import { count, merge, mergeMany, read, readMany, sync, syncShared } from './counter-routes.ts';
 import { increment, incrementMany, incrementShared } from './increment-routes.ts';
 import { list, watch } from './list-routes.ts';
 import type { Route } from './route.ts';
-import { backup, health, metrics, openApi, page, slots } from './server-routes.ts';
+import { backup, health, metrics, openApi, page, robots, slots } from './server-routes.ts';
 
 export const routes: readonly Route[] = [
   page,
+  robots,
   openApi,
   health,
   metrics,
@@ -16,6 +17,7 @@ export const routes: readonly Route[] = [
   watch,
   readMany,
   incrementMany,
+  mergeMany,
   backup,
   slots,
   count,

@@ -1,7 +1,7 @@
 /**
  * Declares the routes about the server itself.
  *
- * They are the page, the OpenAPI document, health, metrics, slots and backups.
+ * They are the page, robots.txt, the OpenAPI document, health, metrics, slots and backups.
  */
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -45,6 +45,26 @@ export const page = route('GET /', {
     body: context.page,
     headers: PAGE_HEADERS,
   }),
+});
+
+const ROBOTS = 'User-agent: *\nDisallow: /views/\n';
+
+export const robots = route('GET /robots.txt', {
+  name: 'robots',
+  words: {
+    tag: 'Server',
+    summary: 'Read the rules for crawlers',
+    description: 'Asks crawlers not to load the pictures that count views.',
+    responses: {
+      200: {
+        description: 'The rules.',
+        type: 'text/plain; charset=utf-8',
+        schema: { type: 'string' },
+        example: ROBOTS,
+      },
+    },
+  },
+  handle: () => ({ status: 200, type: 'text/plain; charset=utf-8', body: ROBOTS }),
 });
 
 export const openApi = route('GET /openapi.json', {

@@ -201,3 +201,11 @@ test('made-up views leave room for other counters, and known views go on', async
   for (const key of ['likes/a', 'likes/b', 'likes/c']) expect(await small.increment(key)).toBe(1);
   expect([await view('0'), await view('new')]).toEqual([200, '409 too_many_counters']);
 });
+
+test('crawlers are asked not to count views, also by a private server', async () => {
+  const guarded = await startServer({ args: ['--private'], env: { TOKEN: 'secret' } });
+  expect(await guarded.get('/robots.txt')).toMatchObject({
+    status: 200,
+    body: 'User-agent: *\nDisallow: /views/\n',
+  });
+});

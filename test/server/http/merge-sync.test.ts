@@ -118,3 +118,18 @@ describe('a key in the body', () => {
     expect(jsonOf(await server.get('/counter/k'))).toMatchObject({ value: 0 });
   });
 });
+
+test('a batch of merges takes the larger totals, and merges nothing if an element is invalid', async () => {
+  const own = await startServer();
+  const merge = (...counters: readonly object[]) => own.post('/counters/merge', { counters });
+  await merge({ key: '..', nodes: { 'a~old': 5 } }, { key: 'b', nodes: { 'a~old': 5 } });
+  const answer = await merge(
+    { key: 'b', nodes: { 'a~old': 7, 'b~old': 1 } },
+    { key: '..', nodes: { 'a~old': 2 } },
+  );
+  expect(answer.body).toBe('{"counters":[{"key":"b","value":8},{"key":"..","value":5}]}');
+  const valid = { key: 'c', nodes: { a: 1 } };
+  expect(errorOf(await merge(valid, { key: 'd', nodes: { a: -1 } }))).toBe('400 invalid_nodes');
+  expect(errorOf(await merge(...Array.from({ length: 1001 }, () => valid)))).toBe('400 invalid_body');
+  expect((await own.read('c')).value).toBe(0);
+});

@@ -197,11 +197,17 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
         ? { ...request, path: '/counters/values?key=' }
         : request.path === '/counters/incr'
           ? { ...request, body: '{"increments":[{"key":""}]}' }
-          : { ...request, path: request.path.replace(/[^/]*?(\.svg.*)?$/, '$1') },
+          : request.path === '/counters/merge'
+            ? { ...request, body: '{"counters":[{"key":"","nodes":{}}]}' }
+            : { ...request, path: request.path.replace(/[^/]*?(\.svg.*)?$/, '$1') },
     ),
   invalid_label: () => usual(withQuery('label=%00')),
   invalid_limit: () => usual(withQuery('limit=0')),
-  invalid_nodes: () => usual(withBody('{"nodes":5}')),
+  invalid_nodes: () =>
+    usual((request) => ({
+      ...request,
+      body: request.path === '/counters/merge' ? '{"counters":[{"key":"k","nodes":5}]}' : '{"nodes":5}',
+    })),
   invalid_order: () => usual(withQuery('order=size')),
   invalid_prefix: () => usual(withQuery('prefix=%00&counters=%00')),
   method_not_allowed: () => usual((request) => ({ ...request, method: 'DELETE' })),
