@@ -10,6 +10,9 @@ import * as local from '../src/server/local/options.ts';
 import * as node from '../src/node/options.ts';
 import { clusterFlags } from '../src/server/commands/cluster-options.ts';
 import { etcdFlags, storeFlag } from '../src/server/commands/etcd-options.ts';
+import { exportFlags } from '../src/server/commands/export.ts';
+import { fileFlags } from '../src/server/commands/import-file.ts';
+import { urlFlags } from '../src/server/commands/url-command.ts';
 import { programFlags, serverFlags } from '../src/server/commands/server-options.ts';
 import { tlsFlags } from '../src/server/commands/tls-files.ts';
 import type { Flags } from '../src/common/cli/settings.ts';
@@ -178,6 +181,8 @@ const flagTables: Readonly<Record<string, Flags>> = {
   'g-counter-server': { ...serverFlags, ...programFlags },
   'g-counter-server in a cluster': clusterFlags,
   'g-counter-server on etcd': { store: storeFlag, ...etcdFlags },
+  'g-counter-server import': { ...urlFlags, ...fileFlags },
+  'g-counter-server export': exportFlags,
   'g-counter-server over TLS': tlsFlags,
   'g-counter-workbench explain': explainFlags,
   'g-counter-workbench test': allTestFlags,
@@ -198,7 +203,8 @@ function flagTable(name: string, head: string): string {
   for (const { usage, variables, help } of Object.values(flagTables[name] ?? {})) {
     const [variable, content] = variables;
     rows.push({ flag: code(usage), environment: code(variable), meaning: help });
-    if (content !== undefined) rows.push({ environment: code(content), meaning: 'the content of that file' });
+    if (content !== undefined && head.includes('environment'))
+      rows.push({ environment: code(content), meaning: 'the content of that file' });
   }
   const columns = (head.match(/\w+/g) ?? []).map((column) => {
     const cells = [column, ...rows.map((row) => row[column] ?? '')];

@@ -50,8 +50,8 @@ const programs = {
     pages: ['docs/workbench.md'],
   },
   'g-counter-server': {
-    help: helpOf('g-counter-server'),
-    pages: ['docs/operations.md', 'docs/cluster.md', 'docs/etcd.md'],
+    help: helpOf('g-counter-server', ['import', 'export']),
+    pages: ['docs/operations.md', 'docs/cluster.md', 'docs/etcd.md', 'docs/moving.md'],
   },
   'g-counter-etcd': { help: helpOf('g-counter-etcd'), pages: ['docs/cluster.md', 'docs/etcd.md'] },
   'g-counter-cluster': { help: helpOf('g-counter-cluster'), pages: ['docs/cluster.md'] },
@@ -90,7 +90,6 @@ const foreignFlags = [
   '--name',
   '--no-file-parallelism',
   '--now',
-  '--prefix',
   '--project-name',
   '--publish',
   '--quota-backend-bytes',

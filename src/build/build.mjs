@@ -48,6 +48,7 @@ const TEST_PROGRAMS = {
   'test/bench/client': 'test/bench/client.ts',
   'test/bench/hostile': 'test/bench/hostile.ts',
   'test/bench/backup': 'test/bench/backup.ts',
+  'test/bench/import': 'test/bench/import.ts',
   'test/bench/moved': 'test/bench/moved.ts',
   'test/bench/log': 'test/bench/long-log.ts',
   'test/bench/growth': 'test/bench/growth/main.ts',

@@ -1,5 +1,11 @@
 /** Sends an HTTP request, and reads the whole response. */
-import { type Agent, type ClientRequest, request as plainRequest, type RequestOptions } from 'node:http';
+import {
+  type Agent,
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  request as plainRequest,
+  type RequestOptions,
+} from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import type { Readable } from 'node:stream';
 import { asError } from './error.ts';
@@ -14,6 +20,12 @@ interface Limits {
   readonly maxBytes: number;
 }
 
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly text: string;
+}
+
 /** The response has not ended in time. */
 export class LateError extends Error {}
 
@@ -25,7 +37,7 @@ export function exchange(
   request: HttpRequest,
   body: string,
   { timeoutMs, maxBytes }: Limits,
-): Promise<{ readonly status: number; readonly text: string }> {
+): Promise<HttpResponse> {
   const signal = AbortSignal.timeout(timeoutMs);
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void =>
@@ -38,7 +50,7 @@ export function exchange(
     asked.on('response', (response) => {
       asked.off('close', onClose);
       boundedText(response, maxBytes).then(
-        (text) => resolve({ status: response.statusCode ?? 0, text }),
+        (text) => resolve({ status: response.statusCode ?? 0, headers: response.headers, text }),
         (error: unknown) => fail(new Error(asError(error).message, { cause: error })),
       );
     });

@@ -7,7 +7,7 @@ import { Gateway } from '../store/etcd/gateway.ts';
 import { Keyspace } from '../store/etcd/keys.ts';
 import { apiErrorOf } from '../store/etcd/task.ts';
 import { UsageError } from '../../common/cli/arguments.ts';
-import { helpFlag, type Settings } from '../../common/cli/settings.ts';
+import type { Settings } from '../../common/cli/settings.ts';
 import { checkEtcdAtStart } from './etcd-engine.ts';
 import { type EtcdCliOptions, etcdFlags, etcdOptionsFrom, storeFlag } from './etcd-options.ts';
 
@@ -18,7 +18,6 @@ export const etcdCommandFlags = (where: 'from' | 'to') => ({
     help: `where ${where}: etcd://HOST:PORT,HOST:PORT,.../PREFIX; etcds:// for TLS`,
   },
   ...etcdFlags,
-  help: helpFlag,
 });
 
 /** The time for which a command waits for an unavailable etcd. */
@@ -28,7 +27,7 @@ export const PATIENCE_MS = 60_000;
 export function etcdCommandFrom(command: string, settings: Settings): EtcdCliOptions {
   const options = etcdOptionsFrom(settings);
   if (options !== undefined) return options;
-  throw new UsageError(`${command} takes --store etcd://HOST:PORT,.../PREFIX`);
+  throw new UsageError(`${command} takes --store etcd://HOST:PORT,.../PREFIX or --url http://HOST:PORT`);
 }
 
 export interface ConnectedEtcd {

@@ -1,46 +1,100 @@
-/**
- * Runs `g-counter-server export`, which prints all counters in etcd.
- *
- * The output is a consistent snapshot in the format of `counters.json`.
- */
+/** Runs `g-counter-server export`, which prints the counters of a server or of etcd. */
 import { stdout } from 'node:process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import * as flag from '../../common/cli/flags.ts';
+import { type Environment, helpFlag, helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
+import { LOWER_BOUND } from '../../common/crdt/counter-state.ts';
 import { asError } from '../../common/runtime/error.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import { snapshotText } from '../store/disk/snapshot.ts';
 import { allCounters } from '../store/etcd/all-counters.ts';
 import { EtcdError } from '../store/etcd/etcd.ts';
-import { type Environment, helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
+import type { NamedCounter } from '../store/store.ts';
+import { csvCell, EXPORT_HEADER } from './counts/csv.ts';
 import { PATIENCE_MS, connectEtcd, etcdCommandFlags, etcdCommandFrom, inOurWords } from './etcd-command.ts';
 import { HELP_COLUMN } from './server-options.ts';
+import { prefixFlag, remoteServerFrom, urlFlags, withoutVariable } from './url-command.ts';
 
-const flags = etcdCommandFlags('from');
+type Format = 'csv' | 'json';
+type Pages = AsyncIterable<readonly NamedCounter[]>;
 
-const exportHelp = `Usage: g-counter-server export --store etcd://HOST:PORT,.../PREFIX [options] > FILE
+export const exportFlags = {
+  format: withoutVariable(flag.choice<Format>('--format FORMAT', 'csv or json', ['csv', 'json'], 'json')),
+  prefix: prefixFlag('only the counters whose keys begin with this'),
+  help: helpFlag,
+};
+const forEtcd = etcdCommandFlags('from');
 
-Prints all counters in etcd as JSON, sorted by key, as they are at one moment: {"KEY": {"NAME": TOTAL, ...}, ...}. The
-value of a counter is the sum of its totals. Servers can count meanwhile. If it fails it says so, ends with status 1, and
-what it has printed is no JSON.
+const exportHelp = `Usage: g-counter-server export --url URL [options] > FILE
+       g-counter-server export --store etcd://HOST:PORT,.../PREFIX [options] > FILE
 
-${helpOf(flags, HELP_COLUMN)}
+Prints counters, sorted by key, while servers count on. CSV has the columns key and value. JSON has the totals, whose sum
+is the value: {"KEY": {"NAME": TOTAL, ...}, ...}. Import reads both. If it fails it says so, ends with status 1, and has
+printed no CSV and no valid JSON.
+
+${helpOf(exportFlags, HELP_COLUMN)}
+
+From a server, page by page:
+${helpOf(urlFlags, HELP_COLUMN)}
+
+From etcd itself, as they are at one moment:
+${helpOf(forEtcd, HELP_COLUMN)}
 
 Try it:
+  g-counter-server export --url http://localhost:8080 --format csv > counters.csv
   g-counter-server export --store etcd://localhost:2379/g-counter > counters.json`;
 
 /** Throws a UsageError, or an Error that says why the output is incomplete. */
 export async function exportCounters(args: string[], environment: Environment): Promise<void> {
-  const { values } = parseOptions(args, [flags]);
+  const { values } = parseOptions(args, [exportFlags, urlFlags, forEtcd]);
   if (values['help']) return void stdout.write(`${exportHelp}\n`);
-  const options = etcdCommandFrom('export', new Settings(values, environment));
+  const settings = new Settings(values, environment);
+  const { format, prefix } = settings.valuesOf(exportFlags);
+  const server = remoteServerFrom(settings);
+  if (server !== undefined) {
+    settings.refuse([forEtcd], 'is for etcd itself, not for --url');
+    return print(server.list(prefix), format);
+  }
+  settings.refuse([urlFlags], 'is given with --url http://HOST:PORT');
+  const options = etcdCommandFrom('export', settings);
   const etcd = await connectEtcd({ ...options, timeoutMs: Math.max(options.timeoutMs, PAGE_TIMEOUT_MS) });
-  const pages = allCounters(etcd.endpoints, etcd.keys, () => systemClock.nowMs() + PATIENCE_MS);
+  const untilMs = (): number => systemClock.nowMs() + PATIENCE_MS;
+  await print(allCounters(etcd.endpoints, etcd.keys, untilMs, { prefix }), format).finally(() =>
+    etcd.close(),
+  );
+}
+
+async function print(pages: Pages, format: Format): Promise<void> {
   try {
-    await pipeline(Readable.from(snapshotText(pages)), stdout, { end: false });
+    await pipeline(Readable.from(exportText(pages, format)), stdout, { end: false });
   } catch (error) {
-    throw new Error(`${reasonOf(error)}; the output is incomplete and not valid JSON`, { cause: error });
-  } finally {
-    etcd.close();
+    const state = format === 'json' ? 'incomplete and not valid JSON' : 'incomplete';
+    throw new Error(`${reasonOf(error)}; the output is ${state}`, { cause: error });
+  }
+}
+
+export const exportText = (pages: Pages, format: Format): AsyncIterable<string> =>
+  format === 'csv' ? csvText(pages) : snapshotText(withLowerBounds(pages));
+
+/** Yields nothing before the last page has come: nobody could tell that a part of a CSV file is missing. */
+async function* csvText(pages: Pages): AsyncGenerator<string, void, void> {
+  const texts = [`${EXPORT_HEADER}\n`];
+  for await (const page of pages)
+    texts.push(page.map(({ key, value }) => `${csvCell(key)},${value}\n`).join(''));
+  // Excel reads UTF-8 only after a byte-order mark. Scripts trip over the mark, so ASCII goes without.
+  if (texts.some((text) => /\P{ASCII}/u.test(text))) yield '\ufeff';
+  yield* texts;
+}
+
+/** Puts the lower bound among the totals, as `counters.json` does. */
+async function* withLowerBounds(pages: Pages): Pages {
+  for await (const page of pages) {
+    yield page.map((each) =>
+      each.lowerBound === 0
+        ? each
+        : { ...each, nodes: new Map([[LOWER_BOUND, each.lowerBound], ...each.nodes]) },
+    );
   }
 }
 

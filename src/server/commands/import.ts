@@ -1,203 +1,65 @@
-/**
- * Runs `g-counter-server import`, which copies a data directory to etcd.
- *
- * It is safe to repeat, also after an interruption: nothing counts twice.
- */
-import { readdir } from 'node:fs/promises';
-import { stderr, stdout } from 'node:process';
-import { carriedOver, carriedOverAs } from '../../common/crdt/carried-over.ts';
-import type { GCounter } from '../../common/crdt/g-counter.ts';
-import type { Timer } from '../../common/runtime/clock.ts';
-import { asError } from '../../common/runtime/error.ts';
-import type { Files } from '../../common/runtime/files.ts';
-import { uniqueIntegers } from '../../common/runtime/random.ts';
-import { type Screen, StatusLine } from '../../common/runtime/status-line.ts';
-import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../common/runtime/system.ts';
-import { type Directory, readDirectory } from '../store/disk/directory.ts';
-import { DiskStore } from '../store/disk/disk-store.ts';
-import { lockDirectory } from '../store/disk/lock.ts';
-import { openDirectory } from '../store/disk/system-files.ts';
-import { Merge, piecesOf } from '../store/etcd/merge.ts';
+/** Runs `g-counter-server import`: a file into a server, or a directory into etcd. */
+import { stdout } from 'node:process';
 import { UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
-import { type Environment, helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
-import { dataDirError } from './data-dir-error.ts';
-import {
-  type ConnectedEtcd,
-  connectEtcd,
-  etcdCommandFlags,
-  etcdCommandFrom,
-  inOurWords,
-  PATIENCE_MS,
-  say,
-} from './etcd-command.ts';
-import { wasAloneAtFirst } from './import-origin.ts';
+import { type Environment, helpFlag, helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
+import { MAX_FILE_MIB } from './counts/text.ts';
+import { etcdCommandFlags, etcdCommandFrom } from './etcd-command.ts';
+import { importDirectory } from './import-directory.ts';
+import { fileFlags, importFile } from './import-file.ts';
 import { HELP_COLUMN } from './server-options.ts';
+import { remoteServerFrom, urlFlags, withoutVariable } from './url-command.ts';
 
-const source = { from: { ...flag.custom('--from DIR', 'the data directory', String), variables: [] } };
-const flags = { ...source, ...etcdCommandFlags('to') };
+const common = {
+  from: withoutVariable(flag.custom('--from PATH', 'the file, or the data directory', String)),
+  help: helpFlag,
+};
+const forFile = { ...urlFlags, ...fileFlags };
+const forDirectory = etcdCommandFlags('to');
 
-const importHelp = `Usage: g-counter-server import --from DIR --store etcd://HOST:PORT,.../PREFIX [options]
+const importHelp = `Usage: g-counter-server import --from FILE --url URL [options]
+       g-counter-server import --from DIR --store etcd://HOST:PORT,.../PREFIX [options]
 
-Carries the counters of a data directory over to etcd. The server on DIR must be stopped; servers on etcd can count
-meanwhile. Cut off at any point, it can be repeated, and so it can when DIR has been counted on: everything counts once.
+${helpOf(common, HELP_COLUMN)}
+
+With --url, adds the counts in a CSV or JSON file of up to ${MAX_FILE_MIB} MiB to a running server. It finds the columns of keys and
+counts, or says which flags choose them, and sums rows with one key. It stops at a bad row before it writes anything.
+Counters only grow, so an import cannot be undone; repeating it counts nothing twice.
+
+${helpOf(forFile, HELP_COLUMN)}
+
+With --store, carries the counters of a data directory over to etcd. The server on DIR must be stopped; servers on etcd
+can count meanwhile. Cut off at any point, it can be repeated, and so it can when DIR has been counted on: everything
+counts once.
 
 In etcd, DIR counts as NODE-ID~RANDOM, the replica id that DIR has or is given now. Totals of other nodes keep their
 names, but node-2 becomes node-2~1, since a server on etcd may count as node-2. A lower bound that is ahead of the sum
 becomes part of DIR's own total. Idempotency keys are not carried over: a request that DIR has answered must not be
 retried on etcd.
 
-${helpOf(flags, HELP_COLUMN)}
+${helpOf(forDirectory, HELP_COLUMN)}
 
 Of a directory and its copies or backups from before the first import, import one. Of the servers of a cluster one is
 enough once they agree: if there is one, that which was imported before it had peers.
 
 Try it:
-  g-counter-server import --from data --store etcd://localhost:2379/g-counter
-  g-counter-server --store etcd://localhost:2379/g-counter`;
+  g-counter-server import --from views.csv --url http://localhost:8080 --dry-run
+  g-counter-server import --from data --store etcd://localhost:2379/g-counter`;
 
 /** Throws a UsageError, or an Error that says why the import is incomplete. */
-export async function importDirectory(args: string[], environment: Environment): Promise<void> {
-  const { values } = parseOptions(args, [flags]);
+export async function importCounters(args: string[], environment: Environment): Promise<void> {
+  const { values } = parseOptions(args, [common, forFile, forDirectory]);
   if (values['help']) return void stdout.write(`${importHelp}\n`);
   const settings = new Settings(values, environment);
-  const { from } = settings.valuesOf(source);
-  if (from === undefined || from === '') throw new UsageError('import takes --from DIR, a data directory');
-  const options = etcdCommandFrom('import', settings);
-  await checkIsThere(from);
-  const explain = (error: unknown): never => {
-    throw dataDirError(error, from);
-  };
-  const lock = await lockDirectory(from, uniqueIntegers(systemRandom)().toString(36)).catch(explain);
-  try {
-    const files = await openDirectory(from);
-    const found = await readDirectory(files, pause).catch(explain);
-    if (found === undefined) throw new Error(`${from} is not a data directory: no server has counted in it`);
-    const etcd = await connectEtcd(options);
-    const directory = await withOwnReplicaId(files, found).catch(explain);
-    const name = carriedOverAs(directory.identity) ?? '';
-    const total = directory.counters.size;
-    const created = await carryOver(directory, name, etcd).catch((error: unknown) => {
-      const { message } = asError(inOurWords(error));
-      throw new Error(`${message}; it is safe to repeat the import: everything counts once`, {
-        cause: error,
-      });
-    });
-    etcd.close();
-    stdout.write(
-      `${from}: ${total} counters are in etcd, ${total - created} were there already; this directory counts there as ${name}\n`,
-    );
-  } finally {
-    await lock.release();
+  const { from } = settings.valuesOf(common);
+  if (from === undefined || from === '') {
+    throw new UsageError('import takes --from DIR, a data directory, or --from FILE, counts in CSV or JSON');
   }
-}
-
-async function checkIsThere(directory: string): Promise<void> {
-  await readdir(directory).catch((error: unknown) => {
-    throw new UsageError(`--from ${directory} cannot be read: ${asError(error).message}`);
-  });
-}
-
-const pause = (): Promise<void> => new Promise(afterThisTurn);
-
-const nowMs = (): number => systemClock.nowMs();
-const untilMs = (): number => nowMs() + PATIENCE_MS;
-
-/**
- * Returns the directory under a random replica id. Only that is unique across machines: their directories can have the same node
- * id, and even files with the same fingerprints. A directory without one, or a copy, gets a new one as it would in a cluster. The
- * id is on the disk before etcd has any totals under it.
- */
-async function withOwnReplicaId(files: Files, found: Directory): Promise<Directory> {
-  if (found.isUnique) return found;
-  const store = await DiskStore.open({
-    files,
-    nodeId: undefined,
-    limits: {
-      maxCounters: Infinity,
-      maxNodes: Infinity,
-      windowMs: Infinity,
-      maxIdempotencyRecords: Infinity,
-    },
-    clock: systemClock,
-    random: systemRandom,
-    wallClockMs,
-    afterThisTurn,
-    warn: say,
-    onFailure: (error) => say(`the disk has failed: ${asError(error).message}`),
-    onCommit: () => {},
-  });
-  await store.useRandomReplicaId();
-  await store.close();
-  const after = await readDirectory(files, pause);
-  if (after?.isUnique !== true) throw new Error('cannot give the directory a unique replica id');
-  return after;
-}
-
-/** Copies the counters. Resolves with the number of those that were not in etcd yet. */
-async function carryOver(directory: Directory, name: string, etcd: ConnectedEtcd): Promise<number> {
-  const { counters, identity } = directory;
-  const origin = { identity, wasAlone: await wasAloneAtFirst(directory, name, etcd, untilMs) };
-  const merge = await Merge.open({ ...etcd, creator: name, nowMs, untilMs });
-  const [startMs, createdBefore] = [nowMs(), merge.created];
-  let done = 0;
-  const progress = new Progress(stderr, () => {
-    const perSecond = Math.round((done * 1000) / (nowMs() - startMs));
-    return `import: ${done} of ${counters.size} counters, ${perSecond}/s`;
-  });
-  try {
-    let batch = new Map<string, GCounter>();
-    let from = 0;
-    for (const counter of counters.list('')) {
-      for (const totals of piecesOf(carriedOver(origin, counter))) {
-        if (batch.size === BATCH_COUNTERS || batch.has(counter.key)) {
-          await merge.merge(batch);
-          done += from;
-          from = 0;
-          batch = new Map();
-        }
-        batch.set(counter.key, totals);
-      }
-      from++;
-    }
-    await merge.merge(batch);
-  } finally {
-    progress.end();
+  const server = remoteServerFrom(settings);
+  if (server !== undefined) {
+    settings.refuse([forDirectory], 'is for a data directory, not for --url');
+    return importFile(from, server, settings.valuesOf(fileFlags));
   }
-  return merge.created - createdBefore;
-}
-
-/** The number of counters that one transaction can create. */
-const BATCH_COUNTERS = 119;
-
-const REDRAW_MS = 200;
-const LINE_MS = 5000;
-
-/** Shows the progress of a command: in a status line on a terminal, otherwise in a new line every few seconds. */
-class Progress {
-  readonly #screen: Screen;
-  readonly #text: () => string;
-  readonly #statusLine: StatusLine | undefined;
-  #timer: Timer;
-
-  /** `text` returns the current progress. */
-  constructor(screen: Screen, text: () => string) {
-    this.#screen = screen;
-    this.#text = text;
-    this.#statusLine = screen.isTTY ? new StatusLine(screen) : undefined;
-    this.#timer = this.#next();
-  }
-
-  end(): void {
-    this.#timer.cancel();
-    this.#statusLine?.erase();
-  }
-
-  #next(): Timer {
-    return systemClock.after(this.#statusLine === undefined ? LINE_MS : REDRAW_MS, () => {
-      if (this.#statusLine === undefined) this.#screen.write(`${this.#text()}\n`);
-      else this.#statusLine.show(this.#text());
-      this.#timer = this.#next();
-    });
-  }
+  settings.refuse([forFile], 'is given with --url http://HOST:PORT');
+  return importDirectory(from, etcdCommandFrom('import', settings));
 }

@@ -19,7 +19,7 @@ import { openApiText } from '../http/openapi.ts';
 import { HttpServer } from '../http/server.ts';
 import { Tokens } from '../http/tokens.ts';
 import page from '../page/page.html';
-import { reportsUsage, UsageError } from '../../common/cli/arguments.ts';
+import { printable, reportsUsage, UsageError } from '../../common/cli/arguments.ts';
 import type { Environment } from '../../common/cli/settings.ts';
 import { listenErrorText } from '../../common/cli/listen-error.ts';
 import { onStopSignal } from '../../common/cli/stop-signals.ts';
@@ -30,7 +30,7 @@ import { startEtcdEngine } from './etcd-engine.ts';
 import { exportCounters } from './export.ts';
 import { connectionsWithin } from './file-limit.ts';
 import { showHealth } from './health.ts';
-import { importDirectory } from './import.ts';
+import { importCounters } from './import.ts';
 import { processFigures } from './process-figures.ts';
 import { restore } from './restore.ts';
 import { limitsOf, type ServerCliOptions, serverHelp, serverOptionsFrom } from './server-options.ts';
@@ -60,7 +60,7 @@ type Command = (args: string[], environment: Environment) => Promise<void>;
 
 const COMMANDS: ReadonlyMap<string, Command> = new Map([
   ['restore', restore],
-  ['import', importDirectory],
+  ['import', importCounters],
   ['export', exportCounters],
   ['health', showHealth],
 ]);
@@ -71,7 +71,7 @@ async function doOrExplain(command: Command, args: string[]): Promise<void> {
     await command(args, process.env);
   } catch (error) {
     if (error instanceof UsageError) throw error;
-    process.stderr.write(`g-counter-server: ${asError(error).message}\n`);
+    process.stderr.write(`g-counter-server: ${printable(asError(error).message)}\n`);
     process.exitCode = 1;
   }
 }

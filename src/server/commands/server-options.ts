@@ -170,14 +170,16 @@ export const HELP_COLUMN = 30;
 
 export const serverHelp = `Usage: g-counter-server [options]
        g-counter-server restore DIR < FILE
+       g-counter-server import --from FILE --url URL
        g-counter-server import --from DIR --store etcd://HOST:PORT,.../PREFIX
+       g-counter-server export --url URL
        g-counter-server export --store etcd://HOST:PORT,.../PREFIX
        g-counter-server health [options]
 
 Named counters over HTTP. An increment is answered when it is stored; none is lost, none counted twice.
-With restore, makes a data directory of a backup, which GET /backup gives. With import, carries a data directory over to
-etcd; with export, prints all counters in etcd. With health, says whether the server with these options accepts
-increments. Each of the four has a --help of its own.
+With restore, makes a data directory of a backup, which GET /backup gives. With import, brings counts from CSV or JSON
+into a server, or a data directory into etcd; with export, prints counters. With health, says whether the server with
+these options accepts increments. Each of the four has a --help of its own.
 
 ${helpOf(serverFlags, HELP_COLUMN)}
 

@@ -12,7 +12,7 @@ import { utf8Text } from '../../common/runtime/utf8.ts';
 import { ApiError } from '../store/api-error.ts';
 import type { Schema, Shape } from './shape.ts';
 
-const MAX_BODY_BYTES = 65_536;
+export const MAX_BODY_BYTES = 65_536;
 /** An escaped name of 256 bytes takes up to 768, and its total 16 digits, with quotes, a colon and a comma. */
 const MAX_TOTAL_BYTES = 800;
 /** How much of a body beyond the limit is read and dropped, which gives the client a chance to read the error. */

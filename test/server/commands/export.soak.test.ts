@@ -88,6 +88,6 @@ test('export without a store is refused with one line and status 2', async () =>
   const { status, stderr } = await run(SERVER, ['export']);
   expect([status, stderr]).toEqual([
     2,
-    'g-counter-server: export takes --store etcd://HOST:PORT,.../PREFIX; see --help\n',
+    'g-counter-server: export takes --store etcd://HOST:PORT,.../PREFIX or --url http://HOST:PORT; see --help\n',
   ]);
 });

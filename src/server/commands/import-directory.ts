@@ -1,0 +1,137 @@
+/**
+ * Copies a data directory to etcd.
+ *
+ * It is safe to repeat, also after an interruption: nothing counts twice.
+ */
+import { readdir } from 'node:fs/promises';
+import { stderr, stdout } from 'node:process';
+import { carriedOver, carriedOverAs } from '../../common/crdt/carried-over.ts';
+import type { GCounter } from '../../common/crdt/g-counter.ts';
+import { asError } from '../../common/runtime/error.ts';
+import type { Files } from '../../common/runtime/files.ts';
+import { uniqueIntegers } from '../../common/runtime/random.ts';
+import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../common/runtime/system.ts';
+import { type Directory, readDirectory } from '../store/disk/directory.ts';
+import { DiskStore } from '../store/disk/disk-store.ts';
+import { lockDirectory } from '../store/disk/lock.ts';
+import { openDirectory } from '../store/disk/system-files.ts';
+import { Merge, piecesOf } from '../store/etcd/merge.ts';
+import { UsageError } from '../../common/cli/arguments.ts';
+import { dataDirError } from './data-dir-error.ts';
+import { type ConnectedEtcd, connectEtcd, inOurWords, PATIENCE_MS, say } from './etcd-command.ts';
+import type { EtcdCliOptions } from './etcd-options.ts';
+import { wasAloneAtFirst } from './import-origin.ts';
+import { Progress } from './progress.ts';
+
+/** Throws a UsageError, or an Error that says why the import is incomplete. */
+export async function importDirectory(from: string, options: EtcdCliOptions): Promise<void> {
+  await checkIsThere(from);
+  const explain = (error: unknown): never => {
+    throw dataDirError(error, from);
+  };
+  const lock = await lockDirectory(from, uniqueIntegers(systemRandom)().toString(36)).catch(explain);
+  try {
+    const files = await openDirectory(from);
+    const found = await readDirectory(files, pause).catch(explain);
+    if (found === undefined) throw new Error(`${from} is not a data directory: no server has counted in it`);
+    const etcd = await connectEtcd(options);
+    const directory = await withOwnReplicaId(files, found).catch(explain);
+    const name = carriedOverAs(directory.identity) ?? '';
+    const total = directory.counters.size;
+    const created = await carryOver(directory, name, etcd).catch((error: unknown) => {
+      const { message } = asError(inOurWords(error));
+      throw new Error(`${message}; it is safe to repeat the import: everything counts once`, {
+        cause: error,
+      });
+    });
+    etcd.close();
+    stdout.write(
+      `${from}: ${total} counters are in etcd, ${total - created} were there already; this directory counts there as ${name}\n`,
+    );
+  } finally {
+    await lock.release();
+  }
+}
+
+async function checkIsThere(directory: string): Promise<void> {
+  await readdir(directory).catch((error: unknown) => {
+    if (error instanceof Error && 'code' in error && error.code === 'ENOTDIR') {
+      throw new UsageError(
+        `--from ${directory} is not a directory: a file is imported with --url, not --store`,
+      );
+    }
+    throw new UsageError(`--from ${directory} cannot be read: ${asError(error).message}`);
+  });
+}
+
+const pause = (): Promise<void> => new Promise(afterThisTurn);
+
+const nowMs = (): number => systemClock.nowMs();
+const untilMs = (): number => nowMs() + PATIENCE_MS;
+
+/**
+ * Returns the directory under a random replica id. Only that is unique across machines: their directories can have the same node
+ * id, and even files with the same fingerprints. A directory without one, or a copy, gets a new one as it would in a cluster. The
+ * id is on the disk before etcd has any totals under it.
+ */
+async function withOwnReplicaId(files: Files, found: Directory): Promise<Directory> {
+  if (found.isUnique) return found;
+  const store = await DiskStore.open({
+    files,
+    nodeId: undefined,
+    limits: {
+      maxCounters: Infinity,
+      maxNodes: Infinity,
+      windowMs: Infinity,
+      maxIdempotencyRecords: Infinity,
+    },
+    clock: systemClock,
+    random: systemRandom,
+    wallClockMs,
+    afterThisTurn,
+    warn: say,
+    onFailure: (error) => say(`the disk has failed: ${asError(error).message}`),
+    onCommit: () => {},
+  });
+  await store.useRandomReplicaId();
+  await store.close();
+  const after = await readDirectory(files, pause);
+  if (after?.isUnique !== true) throw new Error('cannot give the directory a unique replica id');
+  return after;
+}
+
+/** Copies the counters. Resolves with the number of those that were not in etcd yet. */
+async function carryOver(directory: Directory, name: string, etcd: ConnectedEtcd): Promise<number> {
+  const { counters, identity } = directory;
+  const origin = { identity, wasAlone: await wasAloneAtFirst(directory, name, etcd, untilMs) };
+  const merge = await Merge.open({ ...etcd, creator: name, nowMs, untilMs });
+  const [startMs, createdBefore] = [nowMs(), merge.created];
+  let done = 0;
+  const progress = new Progress(stderr, () => {
+    const perSecond = Math.round((done * 1000) / (nowMs() - startMs));
+    return `import: ${done} of ${counters.size} counters, ${perSecond}/s`;
+  });
+  try {
+    let batch = new Map<string, GCounter>();
+    let from = 0;
+    for (const counter of counters.list('')) {
+      for (const totals of piecesOf(carriedOver(origin, counter))) {
+        if (batch.size === BATCH_COUNTERS || batch.has(counter.key)) {
+          await merge.merge(batch);
+          done += from;
+          from = 0;
+          batch = new Map();
+        }
+        batch.set(counter.key, totals);
+      }
+      from++;
+    }
+    await merge.merge(batch);
+  } finally {
+    progress.end();
+  }
+  return merge.created - createdBefore;
+}
+
+/** The number of counters that one transaction can create. */
+const BATCH_COUNTERS = 119;

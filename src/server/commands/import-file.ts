@@ -1,0 +1,150 @@
+/**
+ * Imports a file of counts into a running server.
+ *
+ * Counters only grow, so it checks the whole file, and compares it with the server, before it writes anything.
+ */
+import { stderr, stdout } from 'node:process';
+import { choiceFrom, notOf, printable, UsageError } from '../../common/cli/arguments.ts';
+import * as flag from '../../common/cli/flags.ts';
+import type { ValuesOf } from '../../common/cli/settings.ts';
+import type { GCounter } from '../../common/crdt/g-counter.ts';
+import { asError } from '../../common/runtime/error.ts';
+import { wrap } from '../../common/runtime/fold.ts';
+import type { RemoteServer } from '../http/remote-server.ts';
+import { type Counts, countsOf } from './counts/counts.ts';
+import { MARKS } from './counts/numbers.ts';
+import { BadFile, shown } from './counts/table.ts';
+import { readBytes, textOf } from './counts/text.ts';
+import { type Plan, planImport } from './import-plan.ts';
+import { Progress } from './progress.ts';
+import { prefixFlag, withoutVariable } from './url-command.ts';
+
+const text = <Value>(usage: string, help: string, read: (given: string, name: string) => Value) =>
+  withoutVariable(flag.text(usage, help, read));
+const toggle = (usage: string, help: string) => withoutVariable(flag.toggle(usage, help));
+
+export const fileFlags = {
+  dryRun: toggle('--dry-run', 'show what would happen, and write nothing'),
+  prefix: prefixFlag('put this before each key'),
+  source: text(
+    '--source NAME',
+    'a name for where the counts come from; those of different sources add up',
+    sourceFrom,
+  ),
+  update: toggle('--update', 'the file is a later state of --source: raise its counts'),
+  keyColumn: text('--key-column COLUMN', 'the column with the keys: its name, or its number from 1', String),
+  countColumn: text('--count-column COLUMN', 'the column with the counts', String),
+  countRows: toggle('--count-rows', 'each row is one visit, and counts 1'),
+  skipEmpty: toggle('--skip-empty', 'leave out rows whose key or count is empty'),
+  thousands: text('--thousands MARK', 'comma if 1,352 means 1352, point if 1.352 does', (word, name) =>
+    choiceFrom(word, name, MARKS),
+  ),
+  encoding: text(
+    '--encoding NAME',
+    'for a file that is neither UTF-8 nor UTF-16, such as windows-1252',
+    encodingFrom,
+  ),
+  table: text('--table PATH', 'the part of a JSON file that has the counts, such as data.Counter', String),
+  sumTotals: toggle('--sum-totals', 'each key of a JSON object has several totals: add them up'),
+};
+
+type FileOptions = ValuesOf<typeof fileFlags>;
+
+/** Throws a UsageError, or an Error that says why the import is incomplete. */
+export async function importFile(path: string, server: RemoteServer, options: FileOptions): Promise<void> {
+  if (options.update && options.source === undefined)
+    throw new UsageError('--update is given with --source NAME');
+  if (options.countRows && options.countColumn !== undefined) {
+    throw new UsageError('give either --count-rows or --count-column');
+  }
+  const refuse = (error: unknown): never => {
+    const line = error instanceof BadFile && error.line !== undefined ? `, line ${error.line}` : '';
+    const place = error instanceof BadFile ? `${path}${line}: ` : '';
+    throw new Error(`${place}${asError(error).message}. Nothing was imported`, { cause: error });
+  };
+  const counts = await readBytes(path)
+    .then((bytes) => countsOf(textOf(bytes, options.encoding), options))
+    .catch(refuse);
+  const [format, ...columns] = counts.reading;
+  for (const line of [`${printable(path)}: ${format}`, ...columns]) say(line);
+  const plan = await planned(counts, server, options).catch(refuse);
+  if (!options.dryRun) await write(plan, server);
+  report(counts, plan, options.dryRun);
+}
+
+async function planned(counts: Counts, server: RemoteServer, options: FileOptions): Promise<Plan> {
+  const progress = new Progress(stderr, () => `import: ${server.waitsFor || 'comparing with the server'}`);
+  try {
+    // A dry run finds a wrong token too.
+    await server.merge([]).next();
+    return await planImport(counts.byKey, (prefix) => server.list(prefix), options);
+  } finally {
+    progress.end();
+  }
+}
+
+async function write({ changes, totalName }: Plan, server: RemoteServer): Promise<void> {
+  function* totals(): Generator<[string, GCounter], void, void> {
+    for (const { key, total } of changes) yield [key, new Map([[totalName, total]])];
+  }
+  let done = 0;
+  const state = (): string => `${done} of ${changes.length} counters`;
+  const progress = new Progress(
+    stderr,
+    () => `import: ${state()}${server.waitsFor && `; waiting: ${server.waitsFor}`}`,
+  );
+  try {
+    for await (const merged of server.merge(totals())) done += merged;
+  } catch (error) {
+    const remedy = 'it is safe to repeat the import: everything counts once';
+    throw new Error(`${asError(error).message}, after ${state()}; ${remedy}`, { cause: error });
+  } finally {
+    progress.end();
+  }
+}
+
+/** How many counters a dry run shows. */
+const EXAMPLES = 10;
+
+function report(
+  { byKey, rows, skipped }: Counts,
+  { source, changes, same, larger }: Plan,
+  isDryRun: boolean,
+): void {
+  const zeros = byKey.size - changes.length - same - larger;
+  const added = changes.reduce((sum, { before, after }) => sum + BigInt(after - before), 0n);
+  const notes: readonly (readonly [count: number, what: string])[] = [
+    [same, 'imported before'],
+    [larger, 'with a larger count from this source, which stays'],
+    [zeros, 'with a count of 0'],
+  ];
+  say(
+    `${some(rows, 'row')}, ${some(byKey.size, 'key')}${skipped > 0 ? `; ${some(skipped, 'row')} left out` : ''}`,
+  );
+  for (const [count, what] of notes) if (count > 0) say(`unchanged: ${some(count, 'key')} ${what}`);
+  if (isDryRun) {
+    for (const { key, before, after } of changes.slice(0, EXAMPLES))
+      say(`  ${shown(key)}: ${before} -> ${after}`);
+    if (changes.length > EXAMPLES) say(`  and ${changes.length - EXAMPLES} more`);
+  }
+  say(
+    `${isDryRun ? 'would add' : 'added'} ${added} to ${some(changes.length, 'counter')}, as the source ${source}`,
+  );
+}
+
+const some = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
+const say = (line: string): void => void stdout.write(`${wrap(line).join('\n')}\n`);
+
+function sourceFrom(source: string, name: string): string {
+  if (/^[\p{L}\p{N}][\p{L}\p{N}._ -]{0,49}$/u.test(source)) return source;
+  throw notOf('up to 50 letters, digits, dots and dashes', source, name);
+}
+
+function encodingFrom(label: string, name: string): string {
+  try {
+    return new TextDecoder(label).encoding;
+  } catch {
+    throw notOf('an encoding such as windows-1252, macintosh or shift_jis', label, name);
+  }
+}

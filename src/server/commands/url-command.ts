@@ -1,0 +1,43 @@
+/** Shares the flags that lead to a running server between `import` and `export`. */
+import { notOf, UsageError } from '../../common/cli/arguments.ts';
+import * as flag from '../../common/cli/flags.ts';
+import type { Flag } from '../../common/cli/flags.ts';
+import type { Settings } from '../../common/cli/settings.ts';
+import { nameFault } from '../../common/crdt/names.ts';
+import { systemClock, systemRandom } from '../../common/runtime/system.ts';
+import { RemoteServer } from '../http/remote-server.ts';
+import { serverFlags } from './server-options.ts';
+
+/** Other programs set variables such as URL and PREFIX, and an import cannot be undone. */
+export const withoutVariable = <Value>(declared: Flag<Value>): Flag<Value> => ({
+  ...declared,
+  variables: [],
+});
+
+export const urlFlags = {
+  url: withoutVariable(flag.text('--url URL', 'a running server, with any store: http://HOST:PORT', urlFrom)),
+  tokens: { ...serverFlags.tokens, help: "a file with the server's token, if it needs one; or set TOKEN" },
+};
+
+export const prefixFlag = (help: string): Flag<string> =>
+  withoutVariable(flag.custom('--prefix PREFIX', help, prefixFrom, ''));
+
+/** Returns the server that `--url` names, if it is given. Throws a UsageError. */
+export function remoteServerFrom(settings: Settings): RemoteServer | undefined {
+  const { url } = settings.valuesOf({ url: urlFlags.url });
+  if (url === undefined) return undefined;
+  const { tokens } = settings.valuesOf(urlFlags);
+  return new RemoteServer({ url, token: tokens?.[0], clock: systemClock, random: systemRandom });
+}
+
+function urlFrom(text: string, name: string): URL {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url !== undefined && /^https?:$/.test(url.protocol) && url.search === '') return url;
+  throw notOf('an address such as http://localhost:8080', text, name);
+}
+
+function prefixFrom(prefix: string, name: string): string {
+  const fault = prefix === '' ? undefined : nameFault(prefix);
+  if (fault !== undefined) throw new UsageError(`${name} ${fault}`);
+  return prefix;
+}

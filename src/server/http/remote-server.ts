@@ -1,0 +1,170 @@
+/**
+ * Lists and merges the counters of a running server, for commands.
+ *
+ * Both are safe to repeat, so it retries while the server is busy or out of reach.
+ */
+import { Agent } from 'node:http';
+import { Agent as TlsAgent } from 'node:https';
+import { urlToHttpOptions } from 'node:url';
+import { encodeParts } from '../../common/crdt/encode.ts';
+import type { GCounter } from '../../common/crdt/g-counter.ts';
+import { backoffMs } from '../../common/runtime/backoff.ts';
+import { type Clock, pause } from '../../common/runtime/clock.ts';
+import { as, listOf, nullable, object } from '../../common/runtime/codec.ts';
+import { DecodeError, decodeJson, entries, integer, text } from '../../common/runtime/decode.ts';
+import { asError } from '../../common/runtime/error.ts';
+import { exchange, type HttpResponse } from '../../common/runtime/http-exchange.ts';
+import type { Random } from '../../common/runtime/random.ts';
+import type { NamedCounter } from '../store/store.ts';
+import { MAX_BODY_BYTES } from './body.ts';
+import { MAX_MERGES } from './counter-routes.ts';
+
+interface RemoteOptions {
+  /** Can have a path, if a proxy serves the server below one. */
+  readonly url: URL;
+  readonly token: string | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+const LIMITS = { timeoutMs: 30_000, maxBytes: 2 ** 27 };
+const BACKOFF = { firstMs: 100, longestMs: 2000 };
+/** How long a request is repeated if the server fails, and if it asks to wait. */
+const PATIENCE_MS = { failing: 60_000, busy: 600_000 };
+
+/** Batches start small and double while they take less than this: etcd merges far more slowly than a disk. */
+const QUICK_MS = 1000;
+const FIRST_BATCH = 50;
+
+const CounterPage = object({
+  counters: listOf(
+    object({
+      key: text,
+      value: integer,
+      nodes: (json): GCounter => new Map(entries(json).map(([name, total]) => [name, integer(total)])),
+      lowerBound: as('floor', (json) => (json === undefined ? 0 : integer(json))),
+    }),
+  ),
+  cursor: as('next_cursor', nullable(text)),
+});
+const Merged = object({ counters: listOf(object({ value: integer })) });
+const Refusal = object({ error: object({ message: text }) });
+
+/** Every method rejects with an Error that says what to do. */
+export class RemoteServer {
+  /** Why the present request is being repeated; empty if it is not. */
+  waitsFor = '';
+  readonly #options: RemoteOptions;
+  readonly #agent: Agent;
+  #hasResponded = false;
+
+  constructor(options: RemoteOptions) {
+    this.#options = options;
+    this.#agent = new (options.url.protocol === 'https:' ? TlsAgent : Agent)({ keepAlive: true });
+  }
+
+  /** Yields the counters with a prefix, page by page, in the order of their keys. */
+  async *list(prefix: string): AsyncGenerator<readonly NamedCounter[], void, void> {
+    const query = new URLSearchParams({ prefix, limit: '1000' });
+    for (;;) {
+      const { counters, cursor } = await this.#ask(`/counters?${query.toString()}`, '', CounterPage);
+      yield counters;
+      if (cursor === null) return;
+      query.set('cursor', cursor);
+    }
+  }
+
+  /** Merges totals in batches, and yields the size of each. Without totals, it checks that merging is permitted. */
+  async *merge(
+    totals: Iterable<readonly [key: string, nodes: GCounter]>,
+  ): AsyncGenerator<number, void, void> {
+    const { clock } = this.#options;
+    const bodyOf = (counters: readonly string[]): string => `{"counters":[${counters.join(',')}]}`;
+    let batch: string[] = [];
+    let bytes = 0;
+    let most = FIRST_BATCH;
+    const send = async (): Promise<number> => {
+      const startMs = clock.nowMs();
+      const { counters } = await this.#ask('/counters/merge', bodyOf(batch), Merged);
+      most =
+        clock.nowMs() - startMs < QUICK_MS
+          ? Math.min(2 * most, MAX_MERGES)
+          : Math.max(most >> 1, FIRST_BATCH);
+      [batch, bytes] = [[], 0];
+      return counters.length;
+    };
+    const room = MAX_BODY_BYTES - bodyOf([]).length;
+    for (const [key, nodes] of totals) {
+      const counter = `{"key":${JSON.stringify(key)},"nodes":${encodeParts(nodes)}}`;
+      const length = Buffer.byteLength(counter) + 1;
+      if (batch.length === most || bytes + length > room) yield await send();
+      batch.push(counter);
+      bytes += length;
+    }
+    yield await send();
+  }
+
+  /** Sends a GET, or a POST if there is a body, until the answer is final. */
+  async #ask<T>(path: string, body: string, decode: (json: unknown) => T): Promise<T> {
+    const { url, clock, random } = this.#options;
+    const startMs = clock.nowMs();
+    for (let failures = 0; ; failures++) {
+      const response = await this.#send(path, body).catch(asError);
+      let [patienceMs, waitMs] = [PATIENCE_MS.failing, backoffMs(random, failures, BACKOFF)];
+      if (response instanceof Error) {
+        // Node leaves the message empty if a name has several addresses, as localhost has.
+        const reason = response.message || ('code' in response ? String(response.code) : '');
+        this.waitsFor = `${url.host} does not respond (${reason.trim()})`;
+        if (!this.#hasResponded) throw new Error(`${this.waitsFor}: check --url, and that the server runs`);
+      } else {
+        this.#hasResponded = true;
+        this.waitsFor = '';
+        const { status, headers } = response;
+        const answer = status === 200 ? decoded(response, decode) : undefined;
+        if (answer !== undefined) return answer;
+        this.waitsFor = `${url.host} ${explained(response)}`;
+        if (![408, 429, 502, 503, 504].includes(status)) throw new Error(this.waitsFor);
+        if (status === 429) patienceMs = PATIENCE_MS.busy;
+        waitMs = Math.max(waitMs, 1000 * (Number(headers['retry-after']) || 0));
+      }
+      if (clock.nowMs() + waitMs - startMs > patienceMs) throw new Error(this.waitsFor);
+      await pause(clock, waitMs);
+    }
+  }
+
+  #send(path: string, body: string): Promise<HttpResponse> {
+    const { url, token } = this.#options;
+    const request = {
+      ...urlToHttpOptions(url),
+      path: url.pathname.replace(/\/$/, '') + path,
+      method: body === '' ? 'GET' : 'POST',
+      headers: {
+        ...(body !== '' && { 'content-type': 'application/json' }),
+        ...(token !== undefined && { authorization: `Bearer ${token}` }),
+      },
+      agent: this.#agent,
+    };
+    return exchange(request, body, LIMITS);
+  }
+}
+
+/** Undefined for a body in another form, such as the page of a proxy. */
+function decoded<T>(response: HttpResponse, decode: (json: unknown) => T): T | undefined {
+  try {
+    return decode(decodeJson(response.text));
+  } catch (error) {
+    if (error instanceof DecodeError) return undefined;
+    throw error;
+  }
+}
+
+/** Says what an unwanted response means, as the end of a sentence. */
+function explained(response: HttpResponse): string {
+  const { status, headers } = response;
+  const message = decoded(response, Refusal)?.error.message;
+  const answer = `answers ${status}${message === undefined ? '' : ` (${message})`}`;
+  if (status === 401 || status === 403) return `${answer}: give the server's own token with --token-file`;
+  if (status === 404) return `${answer}: check --url, and that the server is of this version`;
+  if (status === 200) return 'is not a g-counter-server: check --url';
+  return headers.location === undefined ? answer : `redirects to ${headers.location}: correct --url`;
+}
