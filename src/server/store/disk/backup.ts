@@ -215,6 +215,10 @@ function checkAnswer(piece: Buffer): void {
   const text = piece.toString();
   if (/^\s*</.test(text)) throw new RestoreError('this is a web page, not a backup');
   const [, message] = /^\s*\{"error":.*"message":("(?:[^"\\]|\\.)*")/.exec(text) ?? [];
+  // A first line of CSV or JSON, without the checksums of a record.
+  if (message === undefined && /^(?!.*[\da-f]{8} )[^\0\n]*[,;\t{]/.test(text)) {
+    throw new RestoreError('this is not a backup; for counts in CSV or JSON, use g-counter-server import');
+  }
   if (message === undefined) return;
   throw new RestoreError(`this is an error of the server, not a backup: ${String(decodeJson(message))}`);
 }

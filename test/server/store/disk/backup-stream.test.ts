@@ -234,6 +234,8 @@ describe('what a backup goes through on its way into a file', async () => {
       'the token is wrong',
     ],
     ['a page of a proxy', '<html>502</html>', 'a web page'],
+    ['a file of counts', 'key,value\n/,5\n', 'use g-counter-server import'],
+    ['an export', '{\n  "/": {"node-1": 5}\n}\n', 'use g-counter-server import'],
     ['nothing', '', 'empty'],
     ['a part of a gzip file', gzipSync(backup).subarray(0, 60), 'cannot be unpacked'],
   ])('%s is named', async (_, content, message) => {
