@@ -30,6 +30,27 @@ const blog = likesPage.replace(
   ).join(''),
 );
 
+const SCRIPT = '<script src="/likes.js"></script>';
+const formOf = (post: string): string => form.replaceAll('counting', post);
+const pathRecipe = blocksOf(textOf('docs/recipes.md')).find(({ info }) => info === 'js');
+
+/** Sites that we did not write. */
+const foreignPages = {
+  '/twice': `${SCRIPT}${formOf('bees')}${SCRIPT}<main></main>`,
+  '/own-names': `<script>const forms = 1, memory = 2; function remember() {}</script>
+    <div onclick="event.stopPropagation()">${formOf('bread').replace('<button>', '<input type="hidden" name="action"><button>')}</div>
+    ${SCRIPT}<script>const withQuery = 3, showMost = 4; document.title = String(remember).length;</script>`,
+  '/own-visitor': `<script>localStorage.visitor ??= 'returning'</script>${formOf('chess')}${SCRIPT}`,
+  '/two-buttons': `${formOf('fog')}${formOf('ink')}${formOf('fog')}${SCRIPT}`,
+  '/unknown-post': `${formOf('unknown')}${SCRIPT}`,
+  ...Object.fromEntries(
+    [`/${encodeURI('茶'.repeat(30))}`, `/${encodeURI('茶'.repeat(30))}/`].map((path) => [
+      path,
+      `<script>${pathRecipe?.lines.join('\n').replace('https:', 'http:')}</script>`,
+    ]),
+  ),
+};
+
 describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () => {
   let server: ServerProcess;
   let browser: Browser;
@@ -38,6 +59,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     const site = await servePages({
       '/counting': likesPage,
       '/blog': blog,
+      ...foreignPages,
       '/framed':
         '<iframe sandbox="allow-scripts allow-forms" src="/counting" width="380" height="700"></iframe>',
       '/framed-without-forms': '<iframe sandbox="allow-scripts" src="/counting"></iframe>',
@@ -188,6 +210,107 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     expect(await Promise.all(POSTS.map(async (post) => (await server.read(`views/${post}`)).value))).toEqual(
       POSTS.map(() => ways.length),
     );
+  });
+
+  /** Visits a page, and notes the likes that it sends and its errors. */
+  async function watchedVisit(path: string): Promise<{ page: Page; sent: string[]; errors: Error[] }> {
+    const [page, sent, errors]: [Page, string[], Error[]] = [await visitor(), [], []];
+    page.on('request', (request) => void (request.method() === 'POST' && sent.push(request.url())));
+    page.on('pageerror', (error) => void errors.push(error));
+    await page.goto(ORIGIN + path);
+    return { page, sent, errors };
+  }
+
+  test('on a foreign site that loads it again and navigates by script, each like counts once', async () => {
+    const posts = ['bees', 'kites', 'moss', 'rain'];
+    const before = await Promise.all(posts.map(likesOf));
+    const { page, sent, errors } = await watchedVisit('/twice');
+    const like = async (index: number): Promise<void> => {
+      await page.locator('button').dblclick();
+      await shown(page, `♥ ${(before[index] ?? 0) + 1}`);
+      await eventually(async () => expect(await likesOf(posts[index] ?? '')).toBe((before[index] ?? 0) + 1));
+    };
+    const navigate = (post: string): Promise<unknown> =>
+      page.evaluate(`document.body.innerHTML = ${JSON.stringify(formOf(post))}`);
+    await like(0);
+    await navigate('kites');
+    await like(1);
+    await navigate('moss');
+    await page.addScriptTag({ url: '/likes.js' });
+    await like(2);
+    await page.evaluate(`document.forms[0].action = document.forms[0].action.replace('moss', 'rain')`);
+    await page.locator('button[aria-pressed=false]').waitFor();
+    await like(3);
+    await navigate('bees');
+    await page.locator('button[aria-pressed=true]').waitFor();
+    await like(0);
+    expect([sent.length, errors, page.url()]).toEqual([4, [], `${ORIGIN}/twice`]);
+    await page.close();
+  });
+
+  test('on a foreign site with the same names, the like counts once and the names stay its own', async () => {
+    const before = await likesOf('bread');
+    const { page, sent, errors } = await watchedVisit('/own-names');
+    await page.locator('button').dblclick();
+    await shown(page, `♥ ${before + 1}`);
+    expect([sent.length, errors, await likesOf('bread')]).toEqual([1, [], before + 1]);
+    expect(await page.title()).toBe(String('function remember() {}'.length));
+    await page.close();
+  });
+
+  test('on a foreign site with its own localStorage.visitor, each visitor counts once', async () => {
+    const before = await likesOf('chess');
+    for (const visitors of [1, 2, 3]) {
+      const page = await visit('/own-visitor');
+      await page.locator('button').click();
+      await shown(page, `♥ ${before + visitors}`);
+      expect(await page.evaluate('localStorage.visitor')).toBe('returning');
+      await page.close();
+    }
+    expect(await likesOf('chess')).toBe(before + 3);
+  });
+
+  test('on a foreign site with two buttons for a post, both follow and the like counts once', async () => {
+    const [fog, ink] = [await likesOf('fog'), await likesOf('ink')];
+    const { page, sent } = await watchedVisit('/two-buttons');
+    await page.locator('button').first().click();
+    await page.locator('button').last().click();
+    await eventually(async () =>
+      expect(await page.locator('output').allTextContents()).toEqual([fog + 1, ink, fog + 1].map(String)),
+    );
+    const pressed = await page.locator('button[aria-pressed=true]').count();
+    expect([pressed, sent.length, await likesOf('fog')]).toEqual([2, 1, fog + 1]);
+    await page.close();
+  });
+
+  test('a visitor whom an earlier version has stored stays known', async () => {
+    const authorization = 'Bearer 8c3f6a0d9b';
+    await server.post('/counter/incr/likes%2Fcounting?once=1-22-333-4444', {}, { authorization });
+    const before = await likesOf('counting');
+    const page = await visitor();
+    await page.addInitScript(`localStorage.visitor = '1-22-333-4444'`);
+    await page.goto(`${ORIGIN}/counting`);
+    const answer = page.waitForResponse((response) => response.request().method() === 'POST');
+    await page.locator('button').click();
+    expect(await (await answer).json()).toMatchObject({ counted: false, new_value: before });
+    await page.close();
+  });
+
+  test('a refusal goes to the console, not into the button', async () => {
+    const page = await visit('/unknown-post');
+    await shown(page, '♥ 0');
+    const logged = page.waitForEvent('console', (message) => message.text().startsWith('likes.js'));
+    await page.locator('button').click();
+    expect((await logged).text()).toContain('does not permit');
+    expect(await page.locator('button[aria-pressed=false]').textContent()).toBe('♥ 0');
+    await page.close();
+  });
+
+  test('by the recipe, a long path in Chinese has one counter, with or without a slash', async () => {
+    const path = `/${'茶'.repeat(30)}`;
+    const pages = [await visit(path), await visit(`${path}/`)];
+    await eventually(async () => expect((await server.read(`views${path}`)).value).toBe(2));
+    await Promise.all(pages.map((page) => page.close()));
   });
 
   test('has a token that permits nothing else', async () => {
