@@ -10,7 +10,7 @@ import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
-import { textOf } from '../support/documents.ts';
+import { allText, filesBelow, textOf } from '../support/documents.ts';
 import { listFrom, objectFrom, textFrom } from '../support/json.ts';
 import { temporaryDirectory } from '../support/program.ts';
 
@@ -40,7 +40,7 @@ beforeAll(async () => {
   await run('npm', ['install', ...offline, packageFile], project);
 });
 
-test('it has the programs, the entry points with their types, the manual, and nothing else', () => {
+test('it has the programs, the entry points with their types, the manual with its files, and nothing else', () => {
   const programs = ['g-counter', 'g-counter-server', 'g-counter-workbench'];
   const types = [
     'balance',
@@ -58,7 +58,9 @@ test('it has the programs, the entry points with their types, the manual, and no
     'LICENSE',
     'README.md',
     'package.json',
-    ...readdirSync('docs').flatMap((name) => (name.endsWith('.md') ? [`docs/${name}`] : [])),
+    ...[...filesBelow('docs'), ...filesBelow('deploy')].filter(
+      (path) => !/^(?:deploy\/secrets|docs\/images$)/.test(path),
+    ),
     'bin/launch.js',
     'bin/package.json',
     ...programs.flatMap((name) => [`bin/${name}`, `dist/${name}.cjs`, `dist/${name}.cjs.map`]),
@@ -66,6 +68,22 @@ test('it has the programs, the entry points with their types, the manual, and no
     ...types.flatMap((name) => [`dist/package/${name}.d.ts`, `dist/package/${name}.d.cts`]),
   ];
   expect(files.toSorted()).toEqual(expected.toSorted());
+});
+
+test('it has every file of docs/ and deploy/ that the manual names', () => {
+  const named = [...allText.matchAll(/(?<![\w./-])(?:docs|deploy)\/[\w./-]*\.\w+/g)].map(String);
+  expect(named).toContain('docs/likes.js');
+  expect(named.filter((path) => !files.includes(path))).toEqual([]);
+});
+
+test('it leaves out the secrets that the manual puts into deploy/', async () => {
+  const clone = temporaryDirectory();
+  cpSync('package.json', join(clone, 'package.json'));
+  mkdirSync(join(clone, 'deploy/secrets'), { recursive: true });
+  for (const name of ['compose.yaml', 'secrets/token', '.env', 'server.key'])
+    writeFileSync(join(clone, 'deploy', name), '');
+  const packed = await run('npm', ['pack', '--json', '--ignore-scripts', '--dry-run'], clone);
+  expect(packed.match(/deploy\/[^"]*/g)).toEqual(['deploy/compose.yaml']);
 });
 
 test('it depends on nothing', () => {
