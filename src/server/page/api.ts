@@ -38,14 +38,18 @@ interface RequestOptions {
   readonly signal?: AbortSignal;
 }
 
+/** By key, or the largest values first. */
+export type Order = 'key' | 'value';
+
 /** Lists at most `limit` counters whose keys begin with `prefix`, from `cursor` or from the start. */
 export async function listCounters(
   prefix: string,
+  order: Order,
   limit: number,
   cursor: string | null,
   signal: AbortSignal,
 ): Promise<CounterPage> {
-  const query = new URLSearchParams({ prefix, limit: `${limit}`, ...(cursor !== null && { cursor }) });
+  const query = new URLSearchParams({ prefix, order, limit: `${limit}`, ...(cursor !== null && { cursor }) });
   return CounterPage(await request(`counters?${query}`, { signal }));
 }
 

@@ -1,20 +1,29 @@
 /**
  * Shows the table of counters and keeps it up to date.
  *
- * It has the first counters with a prefix, sorted by key. Values only grow, so the larger of two is the later, in
+ * It has the first counters with a prefix, sorted by key or by value. Values only grow, so the larger of two is the later, in
  * whichever order they arrive. Changes that arrive while the list is loading wait for its reply, because they may be
  * newer.
  */
 import type { AddForm } from './add.ts';
-import { isUnauthorized, listCounters, messageOf } from './api.ts';
+import { isUnauthorized, listCounters, messageOf, type Order } from './api.ts';
 import { byId, setLine } from './dom.ts';
-import type { Counter, CounterPage } from './replies.ts';
+import type { Counter } from './replies.ts';
 import { CounterRow } from './row.ts';
 import { askForToken } from './token.ts';
 
 const PAGE_SIZE = 100;
 /** How many rows events can add before the list is loaded again, which cuts it. */
 const SLACK = 400;
+/** The server lists the largest values in one page, of at most this many. */
+const MAX_LARGEST = 1000;
+
+interface Loaded {
+  readonly counters: readonly Counter[];
+  readonly hasMore: boolean;
+}
+
+type Place = Pick<Counter, 'key' | 'value'>;
 
 const table = byId('counters', HTMLTableElement);
 const emptyHint = byId('empty', HTMLElement);
@@ -28,11 +37,10 @@ export class CounterList {
   /** Rows to paint in the next frame. */
   readonly #dirty = new Set<CounterRow>();
   #prefix = '';
+  #order: Order = 'key';
   #wanted = PAGE_SIZE;
-  /** The cursor of the next page: null if there is none, undefined until the list has been loaded. */
-  #cursor: string | null | undefined;
-  /** The last key before that cursor. */
-  #lastKey = '';
+  /** The last loaded counter if more follow it: null if none does, undefined until the list has been loaded. */
+  #end: Place | null | undefined;
   /** Aborts the pending request for the list. */
   #request: AbortController | undefined;
   /** The changes that wait for its reply, by key. */
@@ -53,13 +61,14 @@ export class CounterList {
     return problem.textContent !== '';
   }
 
-  /** Selects other keys. The old rows stay until `load` has replaced them. */
-  setPrefix(prefix: string): void {
+  /** Selects other keys, or another order. The old rows stay until `load` has replaced them. */
+  select(prefix: string, order: Order): void {
     this.#request?.abort();
     this.#held = undefined;
-    this.#cursor = undefined;
+    this.#end = undefined;
     this.#wanted = PAGE_SIZE;
     this.#prefix = prefix;
+    this.#order = order;
   }
 
   showMore(): void {
@@ -94,10 +103,10 @@ export class CounterList {
     }
     let row = this.#rows.get(counter.key);
     if (row === undefined) {
-      const isBeyondList = typeof this.#cursor === 'string' && counter.key > this.#lastKey;
-      if (isBeyondList) return;
-      // A counter that was missing in the loaded list has started at 0 since.
-      row = this.#insert(counter, this.#cursor === undefined ? counter.value : 0);
+      if (this.#end && this.#compare(counter, this.#end) > 0) return;
+      // A counter that was missing in the loaded list has started at 0 since, unless it has risen into the list.
+      const isNew = this.#end === null || (this.#end !== undefined && this.#order === 'key');
+      row = this.#insert(counter, isNew ? 0 : counter.value);
       row.light();
     } else {
       if (counter.value < row.value) return;
@@ -111,20 +120,28 @@ export class CounterList {
   /** Samples the values for the trends. `seconds` have passed since the last samples. */
   tick(seconds: number): void {
     for (const row of this.#rows.values()) row.tick(seconds);
+    // A row must not slip away under a pointer that is about to add to it.
+    const isAimedAt = matchMedia('(hover: hover)').matches && table.querySelector('form:hover') !== null;
+    if (this.#order === 'value' && !isAimedAt) this.#sort();
   }
 
-  async #fetch(signal: AbortSignal): Promise<CounterPage> {
+  async #fetch(signal: AbortSignal): Promise<Loaded> {
+    if (this.#order === 'value') {
+      const limit = Math.min(this.#wanted, MAX_LARGEST);
+      const { counters } = await listCounters(this.#prefix, 'value', limit, null, signal);
+      return { counters, hasMore: counters.length === limit };
+    }
     const counters: Counter[] = [];
     let cursor: string | null = null;
     do {
-      const page = await listCounters(this.#prefix, PAGE_SIZE, cursor, signal);
+      const page = await listCounters(this.#prefix, 'key', PAGE_SIZE, cursor, signal);
       counters.push(...page.counters);
       ({ cursor } = page);
     } while (cursor !== null && counters.length < this.#wanted);
-    return { counters, cursor };
+    return { counters, hasMore: cursor !== null };
   }
 
-  #replace({ counters, cursor }: CounterPage): void {
+  #replace({ counters, hasMore }: Loaded): void {
     const keys = new Set(counters.map(({ key }) => key));
     for (const [key, row] of this.#rows) {
       if (keys.has(key)) continue;
@@ -134,15 +151,31 @@ export class CounterList {
     for (const counter of counters) {
       this.#update(this.#rows.get(counter.key) ?? this.#insert(counter, counter.value), counter);
     }
-    this.#cursor = cursor;
-    this.#lastKey = counters.at(-1)?.key ?? '';
+    this.#end = hasMore ? counters.at(-1) : null;
+    this.#sort();
+  }
+
+  #compare(a: Place, b: Place): number {
+    return (this.#order === 'value' ? b.value - a.value : 0) || (a.key < b.key ? -1 : Number(a.key > b.key));
+  }
+
+  /** Moves the rows that are out of order, around the one with the focus: moving that would take the focus away. */
+  #sort(): void {
+    const bodies = [...this.#rows.values()].toSorted((a, b) => this.#compare(a, b)).map(({ body }) => body);
+    let previous: Element | null = table.tHead;
+    for (const body of bodies) {
+      if (previous?.nextElementSibling !== body && !body.contains(document.activeElement))
+        previous?.after(body);
+      previous = body;
+    }
   }
 
   #insert(counter: Counter, start: number): CounterRow {
     const row = new CounterRow(counter, start, this.#onAdd);
     let next: CounterRow | undefined;
     for (const other of this.#rows.values()) {
-      if (other.key > row.key && (next === undefined || other.key < next.key)) next = other;
+      if (this.#compare(other, row) > 0 && (next === undefined || this.#compare(other, next) < 0))
+        next = other;
     }
     table.insertBefore(row.body, next?.body ?? null);
     this.#rows.set(row.key, row);
@@ -172,8 +205,8 @@ export class CounterList {
     const { size } = this.#rows;
     const isFiltered = this.#prefix !== '';
     table.hidden = size === 0;
-    emptyHint.hidden = size > 0 || isFiltered || this.#cursor === undefined;
+    emptyHint.hidden = size > 0 || isFiltered || this.#end === undefined;
     extent.textContent = size > 0 ? `${size} shown` : isFiltered ? 'No key begins with this.' : '';
-    more.hidden = typeof this.#cursor !== 'string';
+    more.hidden = !this.#end || (this.#order === 'value' && this.#wanted >= MAX_LARGEST);
   }
 }

@@ -20,6 +20,7 @@ const REPAIR_MS = 5000;
 const TYPING_MS = 200;
 
 const prefix = byId('prefix', HTMLInputElement);
+const order = byId('order', HTMLSelectElement);
 const newCounter = byId('new', HTMLFormElement);
 const newDone = byId('new-done', HTMLElement);
 
@@ -37,8 +38,9 @@ byId('more', HTMLButtonElement).addEventListener('click', () => list.showMore())
 newCounter.addEventListener('submit', () => void addToNewKey());
 prefix.addEventListener('input', () => {
   clearTimeout(typing);
-  typing = setTimeout(usePrefix, TYPING_MS);
+  typing = setTimeout(select, TYPING_MS);
 });
+order.addEventListener('change', select);
 onToken(repair);
 document.addEventListener('submit', (event) => event.preventDefault());
 document.addEventListener('visibilitychange', followVisibility);
@@ -76,8 +78,8 @@ async function updateHealth(): Promise<void> {
   showState(watch.isOpen);
 }
 
-function usePrefix(): void {
-  list.setPrefix(prefix.value);
+function select(): void {
+  list.select(prefix.value, order.value === 'value' ? 'value' : 'key');
   watch.open(list.prefix);
 }
 

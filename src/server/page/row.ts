@@ -5,7 +5,7 @@
  */
 import type { AddForm } from './add.ts';
 import { byId, find } from './dom.ts';
-import { formatCount, formatRate } from './format.ts';
+import { formatCount, formatRate, splitKey } from './format.ts';
 import { paintParts } from './parts.ts';
 import type { Counter } from './replies.ts';
 import { Trend } from './trend.ts';
@@ -84,7 +84,8 @@ export class CounterRow {
   #setUpForm(onAdd: (key: string, form: AddForm) => void): void {
     const { key, body } = this;
     const name = find(body, 'bdi', HTMLElement);
-    name.textContent = key;
+    const [start, end] = splitKey(key);
+    name.append(Object.assign(document.createElement('span'), { textContent: start }), end);
     if (name.parentElement !== null) name.parentElement.title = key;
     const amount = find(body, 'input', HTMLInputElement);
     const button = find(body, 'button', HTMLButtonElement);

@@ -76,7 +76,8 @@ export class CounterWatch {
       const events = (text + decoder.decode(value, { stream: true })).split('\n\n');
       text = events.pop() ?? '';
       for (const event of events) {
-        const [, data] = /^data: (.*)/m.exec(event) ?? [];
+        // For `.` and `^`, U+2028 in a key would end the line too.
+        const [, data] = /(?:^|\n)data: ([^\n]*)/.exec(event) ?? [];
         if (event.startsWith('event: reset')) this.#events.onStale();
         else if (data !== undefined) this.#events.onChange(Counter(parseJson(data)));
       }

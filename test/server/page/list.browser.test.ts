@@ -1,0 +1,57 @@
+/** The list of counters on the server's page: its order, and long keys. */
+import type { Browser, Page } from 'playwright-core';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { chromiumSuffix, hasChromium, launchChromium } from '../../support/chromium.ts';
+import { eventually } from '../../support/eventually.ts';
+import { startServer } from '../../support/server-process.ts';
+
+describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await launchChromium();
+  });
+
+  const expectFirst = (page: Page, ...keys: string[]): Promise<void> =>
+    eventually(async () =>
+      expect((await page.locator('.key').allTextContents()).slice(0, keys.length)).toEqual(keys),
+    );
+
+  test('can have the largest first, follows their changes, and keeps the focus', async () => {
+    const server = await startServer();
+    const increments = Array.from({ length: 150 }, (_, n) => ({ key: `k${100 + n}`, amount: n + 1 }));
+    await server.post('/counters/incr', { increments });
+    const page = await browser.newPage();
+    await page.goto(`http://127.0.0.1:${server.port}`);
+    await expectFirst(page, 'k100', 'k101');
+    await page.locator('#order').selectOption('value');
+    await expectFirst(page, 'k249', 'k248');
+    await page.getByLabel('Amount to add to k240').focus();
+    await server.increment('k240', 1000);
+    // From beyond the list, and with what JavaScript takes for the end of a line.
+    await server.increment('k100', 500);
+    await server.increment('a\u2028b', 400);
+    await expectFirst(page, 'k240', 'k100', 'a\u2028b', 'k249');
+    expect(await page.evaluate('document.activeElement.ariaLabel')).toBe('Amount to add to k240');
+    await page.locator('#more').click();
+    await page.getByText('151 shown').waitFor();
+    await page.locator('#order').selectOption('key');
+    await expectFirst(page, 'a\u2028b', 'k100', 'k101');
+    await page.close();
+  });
+
+  test.each([390, 1280])('shows the end of a long key at a width of %d', async (width) => {
+    const server = await startServer();
+    const key = `${'views/blog/a-long-way-down/'.repeat(8)}part-17`;
+    await server.increment(key);
+    const page = await browser.newPage({ viewport: { width, height: 800 } });
+    await page.goto(`http://127.0.0.1:${server.port}`);
+    await expectFirst(page, key);
+    const [cell, text] = [
+      await page.locator('.key').boundingBox(),
+      await page.locator('.key bdi').boundingBox(),
+    ];
+    expect(text?.width).toBeLessThanOrEqual(cell?.width ?? 0);
+    expect(await page.locator('.key').innerText()).toBe(key);
+    await page.close();
+  });
+});
