@@ -168,7 +168,7 @@ async function overload(): Promise<void> {
   for (; elapsed() < seconds; await pass(5)) {
     const due = 10 * capacity.perSecond * elapsed();
     // If this process falls behind, it must not open connections without end.
-    while (offers.length < due && pending < 2000) offers.push(offer());
+    for (let more = Math.min(due - offers.length, 2000 - pending); more > 0; more--) offers.push(offer());
   }
   await Promise.all(offers);
   const acknowledged = statuses.get(200) ?? 0;
