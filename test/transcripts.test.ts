@@ -2,7 +2,6 @@
  * The documents are true, as far as programs can tell: flags and variables are those of the help texts, metrics those of
  * a server, and the transcripts run and print what they say.
  */
-import { execFile } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -17,7 +16,7 @@ import { rareMetrics } from './support/rare-metrics.ts';
 import { startServer } from './support/server-process.ts';
 import { bySuite } from './support/suite.ts';
 import { normalized, outputPattern, type Transcript, transcriptFrom } from './support/transcript.ts';
-import { temporaryDirectory } from './support/program.ts';
+import { Program, temporaryDirectory } from './support/program.ts';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 
@@ -27,10 +26,8 @@ const commandsIn = (text: string): string[] =>
     info.startsWith('console') ? lines.filter((line) => line.startsWith('$ ')) : info === 'sh' ? lines : [],
   );
 
-const run = (command: string, args: readonly string[], cwd = '.'): Promise<string> =>
-  new Promise((done) => {
-    execFile(command, args, { cwd: resolve(cwd), encoding: 'utf8' }, (_, stdout) => done(stdout));
-  });
+const run = async (command: string, args: readonly string[]): Promise<string> =>
+  (await new Program(command, args).exit).stdout;
 
 const helpOf = async (program: string, commands: readonly string[] = []): Promise<string> => {
   const texts = [[], ...commands.map((command) => [command])].map((words) =>
@@ -162,7 +159,8 @@ test('the metrics in the documents are those that the server has', async () => {
 
 /** What takes seconds is left to the soak tests, but for the README's. */
 const isLong = (path: string, { steps }: Transcript): boolean =>
-  path !== 'README.md' && steps.some(({ command }) => /\b(?:explain|replay|compare)\b/.test(command));
+  path !== 'README.md' &&
+  steps.some(({ command }) => /\b(?:explain|replay|compare|simulate)\b/.test(command));
 
 const transcripts = [...documents].flatMap(([path, text]) =>
   blocksOf(text).flatMap((block) => {
@@ -186,12 +184,12 @@ describe('transcripts', () => {
   test.concurrent.each(transcripts)('$name runs and prints what it says', async ({ transcript }) => {
     const port = transcript.needsServer ? (await startServer()).port : 8080;
     for (const { command, output } of transcript.steps) {
-      const printed = await run(
-        'sh',
-        ['-c', command.replaceAll('localhost:8080', `127.0.0.1:${port}`)],
-        directory,
-      );
-      expect(`$ ${command}\n${normalized(printed)}`).toMatch(
+      const line = command.replaceAll('localhost:8080', `127.0.0.1:${port}`);
+      const { status, stdout, stderr } = await new Program('sh', ['-c', line], {
+        cwd: directory,
+        env: process.env,
+      }).exit;
+      expect(`$ ${command}\n${normalized(stdout)}`, `status ${status}, stderr: ${stderr}`).toMatch(
         outputPattern(`$ ${command}\n${output}`, transcript.hasAnyNumbers),
       );
     }

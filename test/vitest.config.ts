@@ -1,54 +1,72 @@
 /**
- * Six suites: all tests but the soak tests (`npm test`), those of them that need virtual time alone
- * (`npm run test:unit`), the soak tests, which take long or need many processes (`npm run test:soak`), those of
- * the HTTP API once more, with servers on etcd (`npm run test:api`), those that need Docker
- * (`npm run test:containers`), and those that need Chromium (`npm run test:browser`).
+ * Divides the tests into suites, which `--mode` chooses. `npm test` is `quick`, and `npm run test:full` is `slow`, `soak`,
+ * `api`, `browser` and `containers`. Without a mode, Vitest finds the files of `quick` and `slow`.
  */
 import { spawnSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { delimiter, dirname } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import type { InlineConfig } from 'vitest/node';
 import { inlineDocument } from '../src/build/inline-document.mjs';
 
-const SOAK = '**/*.soak.test.ts';
-const BROWSER = '**/*.browser.test.ts';
-const CONTAINERS = '**/containers/**';
+const SOAK = /\.soak\.test/;
+const BROWSER = /\.browser\.test/;
+const CONTAINERS = /^containers\//;
+
 /** Real processes, sockets and time. */
 const REAL = [
-  '**/{common/cli,deploy,server/commands,server/http,server/local,cluster/net,cluster/processes}/**',
-  '**/workbench/commands/**',
-  '**/node/*.test.ts',
-  '**/etcd-{store,gateway,model}.test.ts',
-  '**/client/{client,package,releases}.test.ts',
-  '**/{docs,transcripts}.test.ts',
+  /^(?:common\/cli|deploy|server\/(?:commands|http|local|cluster\/(?:net|processes))|workbench\/commands)\//,
+  /^node\/[^/]+$/,
+  /\/etcd-(?:store|gateway|model)\.test/,
+  /^client\/(?:client|package|releases)\.test/,
+  /^(?:docs|smoke|transcripts)\.test/,
+];
+
+/** Virtual time, but seconds of the processor each. */
+const HEAVY = [
+  /planted-bugs\.test/,
+  /^operator\//,
+  /^common\/sim\/faults\/new-fault\.test/,
+  /^server\/simulation\/peers\/disk\.test/,
+  /^server\/store\/disk\/(?:backup-stream|corruption|failure|segments)\.test/,
+  /^server\/cluster\/(?:anti-entropy|hand-over|merkle-index|messages)\.test/,
+  /^workbench\/run\/designs\.test/,
+];
+
+/** What `npm test` runs of REAL: each thing that people start, the server's main routes, and the manual's links. */
+const QUICK_REAL = [
+  /^(?:smoke|docs)\.test/,
+  /^server\/http\/(?:api|batch|idempotency|tokens|watchers)\.test/,
+  /^server\/commands\/(?:server-options\.test|counts\/)/,
 ];
 
 /** What the API promises with every store. */
 const API =
-  '**/server/http/{access,api,batch,errors,fuzz,idempotency,limits,merge-laws,merge-sync,paging,tokens,watch}.test.ts';
+  /^server\/http\/(?:access|api|batch|errors|fuzz|idempotency|limits|merge-laws|merge-sync|paging|restricted|tokens|watch)\.test/;
+
+const matches = (file: string, patterns: readonly RegExp[]): boolean =>
+  patterns.some((each) => each.test(file));
+const isOrdinary = (file: string): boolean => !matches(file, [SOAK, BROWSER, CONTAINERS]);
+const isQuick = (file: string): boolean => matches(file, QUICK_REAL) || !matches(file, [...REAL, ...HEAVY]);
+
+const suites: Readonly<Record<string, (file: string) => boolean>> = {
+  quick: (file) => isOrdinary(file) && isQuick(file),
+  slow: (file) => isOrdinary(file) && !isQuick(file),
+  soak: (file) => SOAK.test(file),
+  api: (file) => API.test(file),
+  browser: (file) => BROWSER.test(file),
+  containers: (file) => CONTAINERS.test(file),
+  unit: (file) => isOrdinary(file) && !matches(file, REAL),
+};
+
+const files = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter((file) =>
+  file.endsWith('.test.ts'),
+);
 
 /** Where Python itself is. The script that pyenv has in its place takes longer than most programs of the tests. */
 function pythonFolder(): readonly string[] {
   const { stdout } = spawnSync('python3', ['-c', 'import sys; print(sys.executable)'], { encoding: 'utf8' });
   return stdout ? [dirname(stdout.trim())] : [];
-}
-
-/** The files of a suite, and what they need. */
-function filesOf(mode: string): InlineConfig {
-  if (mode === 'soak') return { include: [SOAK], exclude: [] };
-  if (mode === 'browser') return { include: [BROWSER], exclude: [] };
-  if (mode === 'containers') return { include: [`${CONTAINERS}/*.test.ts`], exclude: [] };
-  if (mode === 'api') {
-    return {
-      include: [API],
-      globalSetup: './test/support/on-etcd.ts',
-    };
-  }
-  return {
-    include: ['**/*.test.ts'],
-    exclude: [SOAK, BROWSER, CONTAINERS, ...(mode === 'unit' ? REAL : [])],
-  };
 }
 
 export default defineConfig(({ mode }) => ({
@@ -64,35 +82,25 @@ export default defineConfig(({ mode }) => ({
     // A failure under load may not come again, so its message says all.
     chaiConfig: { truncateThreshold: 1000 },
     dir: 'test',
+    include: files.filter(suites[mode] ?? isOrdinary),
     setupFiles: './test/support/setup.ts',
-    ...filesOf(mode),
+    ...(mode === 'api' && { globalSetup: './test/support/on-etcd.ts' }),
     // Ends only what hangs. It is far more than a test needs, since no test is to fail on a machine that is busy.
     testTimeout: mode === 'soak' ? 900_000 : 300_000,
     hookTimeout: 300_000,
     env: {
       // Read by support/suite.ts.
       SUITE: mode,
-      PATH: [...pythonFolder(), process.env['PATH']].join(delimiter),
+      PATH: [...(mode === 'quick' ? [] : pythonFolder()), process.env['PATH']].join(delimiter),
     },
-    // Many tests wait for processes and timers, so that two workers for each core keep it busy.
-    maxWorkers: 2 * availableParallelism(),
+    // Outside the quick suite, many tests wait for processes and timers, so two workers keep a core busy.
+    maxWorkers: (mode === 'quick' ? 1 : 2) * availableParallelism(),
     // No module keeps state from one test to the next, so that files can share a process and what it has imported: to
     // begin anew would cost a third of a second for each.
     isolate: false,
     // They share images.
     fileParallelism: mode !== 'containers',
     // The reports are where .ci/run finds the count of tests.
-    reporters:
-      mode === 'unit'
-        ? ['default']
-        : [
-            'default',
-            [
-              'json',
-              {
-                outputFile: `dist/test/${mode === 'test' ? '' : `${mode}-`}report.json`,
-              },
-            ],
-          ],
+    reporters: ['default', ['json', { outputFile: `dist/test/${mode}-report.json` }]],
   },
 }));

@@ -10,13 +10,47 @@ permissions:
   contents: read
 
 jobs:
-  check:
-    runs-on: ubuntu-latest
-    timeout-minutes: 45
+  quick:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 15
     strategy:
       fail-fast: false
       matrix:
+        os: [ubuntu-latest]
         node: [20, 22, 24, 26]
+        include: [{ os: macos-latest, node: 24 }]
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+      - run: npm cit
+      - name: explain passes a right program
+        run: bin/g-counter-workbench explain bin/g-counter
+
+  checks:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm ci && npm run build
+      - run: npm run format:check && npm run lint && npm run typecheck
+      - run: bin/g-counter-workbench simulate --seeds 200
+      - run: bin/g-counter-workbench simulate -w peers --seeds 100
+
+  # Together, these are `npm run test:full`.
+  suite:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [slow, soak, api, browser, containers]
     steps:
       - uses: actions/checkout@v7
         with:
@@ -24,11 +58,10 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v7
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 24
           cache: npm
-      # .ci/run installs them only as root.
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server etcd-client haproxy prometheus
-      - run: .ci/run
+      - run: npm ci && npm run test:${{ matrix.suite }}
 
   maelstrom:
     runs-on: ubuntu-latest

@@ -67,7 +67,7 @@ class Story {
   }
 }
 
-const length = bySuite({ test: 2, soak: 8 });
+const length = bySuite({ test: 1, soak: 8 });
 const seeds = Array.from({ length }, (_, index) => index + Number(process.env['STORY_SEED'] ?? 1));
 
 test.each(

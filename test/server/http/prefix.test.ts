@@ -55,6 +55,7 @@ class AnyElement {
 interface PageApi {
   listCounters(
     prefix: string,
+    order: 'key',
     limit: number,
     cursor: null,
     signal: AbortSignal,
@@ -90,7 +91,7 @@ describe.each([`${PREFIX}/`, PREFIX])('found at %s', (pathname) => {
     const page = await load<PageApi>('api', pathname);
     const key = `of ${pathname}`;
     expect(await page.increment(key, 3)).toBe(3);
-    expect(await page.listCounters(key, 1, null, AbortSignal.timeout(60_000))).toMatchObject({
+    expect(await page.listCounters(key, 'key', 1, null, AbortSignal.timeout(60_000))).toMatchObject({
       counters: [{ key, value: 3 }],
     });
     expect(await page.checkHealth()).toMatchObject({ status: 'ok' });
@@ -102,7 +103,7 @@ describe.each([`${PREFIX}/`, PREFIX])('found at %s', (pathname) => {
   test.each(['a/b', '.', '..', '%2F', '\\'])('it adds to the key %j', async (key) => {
     const page = await load<PageApi>('api', pathname);
     await page.increment(key, 1);
-    const { counters } = await page.listCounters(key, 1, null, AbortSignal.timeout(60_000));
+    const { counters } = await page.listCounters(key, 'key', 1, null, AbortSignal.timeout(60_000));
     expect(counters).toMatchObject([{ key }]);
   });
 

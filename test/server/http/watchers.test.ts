@@ -161,7 +161,8 @@ test('a change is put into words once, whoever it is for', async () => {
     }
   }
   const all = await Promise.all(['', 'k', 'ke'].map((prefix) => watch(prefix)));
-  counters.set('key', { own: 1, suffix: 1, others: new Totals([['other', 1]]), lowerBound: 0, value: 2 });
+  // A counter with a lower bound keeps its Map.
+  counters.set('key', { own: 1, suffix: 1, others: new Totals([['other', 1]]), lowerBound: 1, value: 2 });
   encoded = 0;
   await pass(150);
   for (const response of all) expect(drain(response)).toContain('"value":2');

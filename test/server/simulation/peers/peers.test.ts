@@ -8,7 +8,7 @@ import type { ServerRunResults } from '../../../../src/server/simulation/server-
 import { bySuite } from '../../../support/suite.ts';
 
 /** The program simulates a hundred in `.ci/run`. */
-const SEEDS = 5;
+const SEEDS = bySuite({ test: 1, soak: 5 });
 const HARD_SEEDS = bySuite({ test: 1, soak: 10 });
 
 const simulated = (seed: number): Promise<ServerRunResults> =>
