@@ -15,7 +15,8 @@ import { restoreBackup } from '../../src/server/store/disk/backup.ts';
 import { after, atFirst, helperOf, type Node, NODES, type Standings, type Step, textOf } from './steps.ts';
 
 const KEY = 'k';
-const CLIENT_MS = 30;
+/** The pause of a client: short just after a step has begun or ended, long while a step waits for seconds. */
+const CLIENT_MS = { busy: 30, calm: 300 };
 /** How long a client waits for an answer. */
 const PATIENCE_MS = 1000;
 const BETWEEN_MS = 150;
@@ -75,6 +76,8 @@ class World {
   /** Servers that have started, but have not been seen to serve yet. */
   readonly #starting = new Set<Node>();
   #starts = 0;
+  /** When a step last began or ended. */
+  #stepMs = 0;
   #isCounting = true;
 
   constructor(clock: VirtualClock, createPeer: CreatePeer) {
@@ -107,6 +110,7 @@ class World {
   async play(steps: readonly Step[]): Promise<Awaited<ReturnType<typeof play>>> {
     for (const node of NODES) this.#start(node);
     await this.#until(() => NODES.every((node) => this.#isServing(node)), MAX_START_MS);
+    this.#stepMs = this.#clock.nowMs();
     const clients = NODES.map((node) => this.#count(node));
     await pause(this.#clock, BETWEEN_MS);
     for (const node of NODES) await this.#backUp(node);
@@ -114,7 +118,9 @@ class World {
     for (const step of steps) {
       // So that some are under way.
       for (const node of [...NODES, ...NODES]) void this.#increment(node);
+      this.#stepMs = this.#clock.nowMs();
       await this.#take(step);
+      this.#stepMs = this.#clock.nowMs();
       const next = after(this.#standings, step);
       if (next === undefined) throw new Error(`'${textOf(step)}' makes no sense there`);
       this.#standings = next;
@@ -282,7 +288,10 @@ class World {
   async #count(node: Node): Promise<void> {
     while (this.#isCounting) {
       await Promise.race([this.#increment(node), pause(this.#clock, PATIENCE_MS)]);
-      await pause(this.#clock, CLIENT_MS);
+      await pause(
+        this.#clock,
+        this.#clock.nowMs() - this.#stepMs < 2 * BETWEEN_MS ? CLIENT_MS.busy : CLIENT_MS.calm,
+      );
     }
   }
 
@@ -348,6 +357,8 @@ class World {
     this.#start(node);
     await pause(this.#clock, UNANSWERED_MS);
     this.#cutOff = undefined;
+    // A removed server has forgotten that, and has counted. It must find out and hand over while it still runs.
+    if (this.#standings[node].isRemoved) await pause(this.#clock, MAX_START_MS);
   }
 
   /** Notes the replica ids that the disks count under. */
