@@ -37,12 +37,17 @@ const refused = (spellings: RegExp, wish: RegExp, message: string): Parameter<un
 
 export const noReset = { reset: refused(/^reset$/i, /^(?:|1|true|yes|on)$/i, RESET) };
 
-/** For routes that read. Only values that name a period are refused: `from=feed` and a time stamp against caches are not. */
+/** A date, `7d`, `week`, `last_30_days` or `today`. */
+const A_PERIOD =
+  /^(?:\d{4}-\d\d(?:-\d\d)?|\d+(?:[hdwy]|mo)|(?:last|this|past)?[-_ \d]*(?:hour|day|week|month|year)(?:s|ly)?|daily|today|yesterday)$/i;
+
+/** For routes that read. Other values are not refused: `from=feed`, the `start=0` of a table, a time stamp against caches. */
 export const noPeriod = {
   ...noReset,
   period: refused(
-    /^(?:period|range|interval|window|timeframe|days|since|until|from|to|start|end)$/i,
-    /^(?:\d{4}-\d\d(?:-\d\d)?$|\d{1,3} ?(?:[hdwmy]|mo)?$)|hour|day|daily|week|month|year/i,
+    /^(?:period|range|interval|window|timeframe|since|until|from|to|start|end)$/i,
+    A_PERIOD,
     PERIOD,
   ),
+  days: refused(/^days$/i, /^\d+$/, PERIOD),
 };

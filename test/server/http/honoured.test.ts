@@ -108,6 +108,7 @@ test.each([
   ['POST', '/counter/incr/x?reset=true', 'Start again from 0'],
   ['POST', '/counter/decr/x', 'Count down'],
   ['GET', '/counter/x?period=week', 'Count by day or week'],
+  ['GET', '/counter/x?days=7', 'Count by day or week'],
   ['GET', '/counters?since=2026-01-01', 'Count by day or week'],
   ['GET', '/count?from=2026-01-01&to=2026-02-01', 'Count by day or week'],
   ['GET', '/counters/values?key=x&range=7d', 'Count by day or week'],
@@ -118,12 +119,15 @@ test.each([
   expect(textOf('docs/recipes.md').match(/(?<=^## ).*/gm)).toContain(recipe);
 });
 
-test.each(['/counter/reset', '/counter/reset%2Fx', '/counter/x?from=feed', '/counter/x?since=1798230000000'])(
-  'GET %s reads a counter',
-  async (path) => {
-    expect((await server.get(path)).status).toBe(200);
-  },
-);
+test.each([
+  '/counter/reset',
+  '/counter/reset%2Fx',
+  '/counter/x?from=weekly-letter',
+  '/counters?start=0&end=20',
+  '/counter/x?since=1798230000000',
+])('GET %s reads a counter', async (path) => {
+  expect((await server.get(path)).status).toBe(200);
+});
 
 test('a batch names the increment that is wrong', async () => {
   const increments = [{ key: 'a' }, { key: 'b' }, { key: 'c', amount: 0 }];
