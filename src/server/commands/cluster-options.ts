@@ -30,12 +30,12 @@ export const clusterFlags = {
   ),
   keys: flag.secret(
     '--cluster-key-file PATH',
-    'a file with a secret that all servers of the cluster share, of 16 characters or more; of several, one a line, ' +
+    'a file with a secret that all servers of the cluster share, of 16 characters or more; with several keys, one per line, ' +
       'the first signs and all are accepted (default: the tokens that permit everything). SIGHUP reads it again',
     KEY_VARIABLE,
     keysFrom,
   ),
-  isInsecure: flag.toggle('--insecure', 'allow a --host that other machines can reach without such a key'),
+  isInsecure: flag.toggle('--insecure', 'allow a --host that other machines can reach without a cluster key'),
   advertise: flag.text(
     '--advertise HOST:PORT',
     'where peers reach this server, if not at the address that its messages come from',
@@ -46,7 +46,7 @@ export const clusterFlags = {
     'connect only to peers in these ranges, e.g. 10.0.0.0/8,192.168.1.7',
     rangeFrom,
   ),
-  maxPeers: flag.count('--max-peers N', 'how many peers there can be', { default: 100, max: 1000 }),
+  maxPeers: flag.count('--max-peers N', 'the maximum number of peers', { default: 100, max: 1000 }),
   discoveryPort: flag.count('--discovery-port N', 'send and receive beacons on this UDP port', {
     default: 7000,
     max: 65_535,

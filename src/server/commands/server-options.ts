@@ -58,20 +58,20 @@ export const serverFlags = {
   tokens: flag.secret(
     '--token-file PATH',
     'a file with a token that requests to increment, merge, sync, register and remove must present as ' +
-      'Authorization: Bearer TOKEN; of several, one a line, all are accepted. SIGHUP reads it again',
+      'Authorization: Bearer TOKEN; with several tokens, one per line, all are accepted. SIGHUP reads it again',
     'TOKEN',
     tokensFrom,
   ),
   tokensFile: flag.file(
     '--tokens-file PATH',
-    'a file with further tokens, for pages and others that only count. SIGHUP reads it again. A line ' +
+    'a file with restricted tokens, for pages and other clients that only count. SIGHUP reads it again. A line ' +
       "'TOKEN increment PREFIX' permits to increment the counters whose keys begin with the prefix, 'TOKEN " +
       "increment-key:1 KEY' one counter by at most 1 at a time",
   ),
   isPrivate: flag.toggle(
     '--private',
-    'require a token to read as well. Lines of --tokens-file can permit it: TOKEN read PREFIX, TOKEN read-key KEY. What ' +
-      '--count-views opens stays open',
+    'require a token to read as well. Lines of --tokens-file can permit it: TOKEN read PREFIX, TOKEN read-key KEY. Counters below ' +
+      '--count-views stay readable',
   ),
   allowedOrigins: flag.list(
     '--allow-origin ORIGIN',
@@ -82,7 +82,7 @@ export const serverFlags = {
   allowedHosts: flag.list(
     '--allow-host NAME',
     'accept requests for this name too, e.g. count.example.org; separate several with commas. On a loopback address, ' +
-      'other names than localhost are refused (421); elsewhere all are taken unless this is given',
+      'names other than localhost are refused (421); on other addresses, all names are accepted unless this is given',
     hostNameFrom,
   ),
   viewsPrefixes: flag.repeated(
@@ -90,20 +90,22 @@ export const serverFlags = {
     'let anybody increment the counters whose keys begin with this, by loading the picture /views/KEY.svg; repeat it for several prefixes',
     prefixFrom,
   ),
-  maxCounters: flag.count('--max-counters N', 'how many counters there can be', {
+  maxCounters: flag.count('--max-counters N', 'the maximum number of counters', {
     default: 2_000_000,
     max: 10_000_000,
   }),
-  maxNodes: flag.count('--max-nodes N', 'how many totals, of different nodes, a counter can have', {
+  maxNodes: flag.count('--max-nodes N', 'the maximum number of totals in one counter', {
     default: 1000,
     max: 100_000,
   }),
-  maxConnections: flag.count('--max-connections N', 'how many connections can be open', { default: 10_000 }),
-  idleMs: flag.count('--idle-timeout-s N', 'close connections without a request for so many seconds', {
+  maxConnections: flag.count('--max-connections N', 'the maximum number of open connections', {
+    default: 10_000,
+  }),
+  idleMs: flag.count('--idle-timeout-s N', 'close connections that are idle for this many seconds', {
     default: 65,
     unit: 1000,
   }),
-  maxWatchers: flag.count('--max-watchers N', 'how many of them can watch for changes', { default: 1000 }),
+  maxWatchers: flag.count('--max-watchers N', 'the maximum number of open event streams', { default: 1000 }),
   idempotencyWindowMs: flag.count(
     '--idempotency-window-s N',
     'how long idempotency keys are remembered, in seconds',
@@ -111,7 +113,7 @@ export const serverFlags = {
   ),
   maxIdempotencyKeys: flag.count(
     '--max-idempotency-keys N',
-    'how many are remembered; further ones are refused',
+    'the maximum number of idempotency keys; requests with further ones are refused',
     { default: 1_000_000, max: 10_000_000 },
   ),
   onceWindowMs: flag.count('--once-days N', "how long visitors are remembered, for increments with 'once'", {
@@ -121,7 +123,7 @@ export const serverFlags = {
   }),
   maxVisitors: flag.count(
     '--max-visitors N',
-    'how many are remembered; of too many, the earliest below --count-views are forgotten first, then the earliest of the counter with the most',
+    'the maximum number of visitors; beyond it, the oldest are forgotten: first those below --count-views, then those of the counter with the most',
     {
       default: 1_000_000,
       max: 10_000_000,
@@ -176,10 +178,13 @@ export const serverHelp = `Usage: g-counter-server [options]
        g-counter-server export --store etcd://HOST:PORT,.../PREFIX
        g-counter-server health [options]
 
-Named counters over HTTP. An increment is answered when it is stored; none is lost, none counted twice.
-With restore, makes a data directory of a backup, which GET /backup gives. With import, brings counts from CSV or JSON
-into a server, or a data directory into etcd; with export, prints counters. With health, says whether the server with
-these options accepts increments. Each of the four has a --help of its own.
+Named counters over HTTP. An increment is acknowledged when it is stored; none is lost or counted twice.
+
+Commands, each with its own --help:
+  restore   makes a data directory from a backup (GET /backup)
+  import    loads CSV or JSON into a server, or a data directory into etcd
+  export    prints counters
+  health    says whether the server with these options accepts increments
 
 ${helpOf(serverFlags, HELP_COLUMN)}
 
@@ -187,10 +192,10 @@ Servers that find each other count together. Each must have a --node-id of its o
 ${helpOf(clusterFlags, HELP_COLUMN)}
 
 Servers on etcd keep nothing themselves: any number of them count together, and clients may ask any of them. They have
-no peers, and are refused the options of the cluster above and --data-dir.
+no peers, and refuse --data-dir and the cluster options above.
 ${helpOf({ store: storeFlag, ...etcdFlags }, HELP_COLUMN)}
 
-With a certificate, clients and peers are served over TLS, and peers asked over TLS. SIGHUP reads the files again.
+With a certificate, all traffic with clients and peers uses TLS. SIGHUP reads the files again.
 ${helpOf(tlsFlags, HELP_COLUMN)}
 
 ${helpOf(programFlags, HELP_COLUMN)}

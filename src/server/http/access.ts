@@ -106,7 +106,7 @@ function grantOf({ tokens }: Access, { headers }: IncomingMessage, query = ''): 
   if (grant === 'everything' && inHeader === '') {
     throw new ApiError(
       'unauthorized',
-      'this token belongs into the header Authorization: Bearer TOKEN, because logs have queries',
+      'send this token in the header Authorization: Bearer TOKEN, because queries end up in logs',
     );
   }
   if (grant !== undefined) return grant;
@@ -152,7 +152,7 @@ export function badgeQuery(access: Access, grant: Grant, query: string, key: str
 
 /** Throws an ApiError if a request may not read all counters whose keys begin with a prefix. */
 export function checkReadAll(grant: Grant, prefix: string): void {
-  const name = prefix === '' ? 'everything' : `all that begins with ${JSON.stringify(prefix)}`;
+  const name = prefix === '' ? 'everything' : `all keys that begin with ${JSON.stringify(prefix)}`;
   checkReader(grant, (permission) => permission.isPrefix && permits(permission, prefix), `reading ${name}`);
 }
 

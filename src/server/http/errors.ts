@@ -19,7 +19,7 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     expectation_failed: [417, 'the request expects something other than 100-continue'],
     forbidden: [403, 'the token is restricted, and does not permit this'],
     foreign_origin: [403, 'a page of another origin may not do this'],
-    head_too_large: [431, 'the head of the request is longer than 16 KiB'],
+    head_too_large: [431, 'the request line and headers are longer than 16 KiB'],
     idempotency_key_reused: [422, 'this key came with another request, or its client knows the outcome'],
     internal: [500, 'a bug in the server; the log has the stack'],
     invalid_amount: [
@@ -43,14 +43,10 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     invalid_query: [400, 'the query asks for a reset or a period, which a counter does not have'],
     method_not_allowed: [405, 'the path takes another method; see `Allow`'],
     no_peer: [403, 'a message to `/peer` is not from a peer'],
-    no_space: [
-      503,
-      'what keeps the counters has no space left: reads work, nothing is stored',
-      { 'retry-after': '10' },
-    ],
+    no_space: [503, 'the disk or etcd is full: reads work, nothing is stored', { 'retry-after': '10' }],
     not_a_peer: [409, 'the server at this address cannot be a peer; the message says why'],
     not_found: [404, 'there is no such path'],
-    not_json: [415, 'the content type is not `application/json`, nor that of a form where one is taken'],
+    not_json: [415, 'the content type is not `application/json`, nor a form where forms are accepted'],
     not_local: [403, 'without a token, this is accepted from the same machine only'],
     not_supported: [501, 'the store of this server cannot do this'],
     // The next connection may lead to the other server.
@@ -84,15 +80,11 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     ],
     too_many_watchers: [503, 'see `--max-watchers`', { 'retry-after': '10' }],
     unauthorized: [401, 'the token is missing or wrong', { 'www-authenticate': 'Bearer' }],
-    unavailable: [
-      503,
-      'what keeps the counters does not answer, or the server is stopping',
-      { 'retry-after': '1' },
-    ],
+    unavailable: [503, 'etcd does not answer, or the server is stopping', { 'retry-after': '1' }],
     unknown_host: [421, "the request is for a name that is not known to be the server's; see `--allow-host`"],
     unknown_outcome: [
       503,
-      'this may count or not: the disk failed meanwhile, or etcd did not answer in time',
+      'this may or may not count: the disk failed meanwhile, or etcd did not answer in time',
     ],
     unknown_peer: [404, 'no server is known by this address'],
     unsupported_encoding: [415, 'the body has a `Content-Encoding`', { 'accept-encoding': 'identity' }],
