@@ -27,6 +27,35 @@ export type MemberState =
   | 'self'
   | 'stranger';
 
+/**
+ * The transitions: for each state, the states from which a member can enter it. Any process can turn up at an address, so the
+ * states that follow from identifying it can be entered from all.
+ */
+const ENTERED_FROM: Readonly<Record<MemberState, readonly MemberState[] | 'any'>> = {
+  // Only a new member is one.
+  candidate: [],
+  // A peer has missed a ping.
+  suspect: ['alive', 'suspect'],
+  // It has refused a ping, and only these are pinged.
+  excluded: ['alive', 'suspect', 'excluded'],
+  // It has identified itself, or answered a ping.
+  alive: 'any',
+  // Nothing has answered, or there is no room for another peer.
+  unreachable: 'any',
+  // Its node id has a removal.
+  removed: 'any',
+  // It, or another member with its node id, has identified itself.
+  duplicate: 'any',
+  alias: 'any',
+  self: 'any',
+  stranger: 'any',
+};
+
+export function canBecome(from: MemberState, to: MemberState): boolean {
+  const states = ENTERED_FROM[to];
+  return states === 'any' || states.includes(from);
+}
+
 export interface Member {
   readonly address: Address;
   source: Source;

@@ -3,15 +3,24 @@
  *
  * An address from an operator, a beacon or a peer is a candidate. This server asks the process there to identify itself; it
  * becomes a peer if it belongs to the cluster and has not been removed. Gossip spreads addresses and removals, never states: each
- * server's failure detector judges for itself.
+ * server's failure detector judges for itself. member.ts lists the states and their transitions; `#settle` makes every one.
  */
+import assert from 'node:assert';
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Log } from '../../common/runtime/log.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import type { Address } from './address.ts';
 import { type Ask, FailureDetector, MIN_BACKOFF_MS, PING_TIMEOUT_MS } from './failure-detector.ts';
 import { MemberTable } from './member-table.ts';
-import { isFixed, isPeer, isYounger, type Member, type MemberState, type Source } from './member.ts';
+import {
+  canBecome,
+  isFixed,
+  isPeer,
+  isYounger,
+  type Member,
+  type MemberState,
+  type Source,
+} from './member.ts';
 import { encodeDigest, hashText } from './merkle-tree.ts';
 import type { Gossip, Response, ResponseBody, Sender, Summary } from './messages.ts';
 import { UntrustedPeerError } from './peer-rpc.ts';
@@ -250,34 +259,33 @@ export class Membership {
     const before = member.process;
     member.process = { id, bootId };
     if (before !== undefined && before.id !== id) this.#checkOtherAddresses({ ...member, process: before });
-    if (cluster !== self.cluster) {
-      this.#settle(member, 'stranger', `it belongs to the cluster '${cluster}'`, RECHECK_MS);
-    } else if (bootId === self.bootId) {
-      this.#settle(member, 'self', 'it is this server', RECHECK_MS);
-    } else if (id === self.id) {
+    if (cluster !== self.cluster)
+      return this.#settle(member, 'stranger', `it belongs to the cluster '${cluster}'`, RECHECK_MS);
+    if (bootId === self.bootId) return this.#settle(member, 'self', 'it is this server', RECHECK_MS);
+    if (id === self.id) {
       this.#settle(member, 'duplicate', `its node id is ours, '${id}'`, RECHECK_MS);
       if (isYounger(self, { upMs, bootId })) this.#options.onDuplicate(member.address);
-    } else {
-      // The state can change while another address with the same node id is being asked.
-      for (;;) {
-        this.#applyRegistration(member, id);
-        if (this.isRemoved(id)) {
-          this.#settle(member, 'removed', 'it has been removed', RECHECK_MS);
-          return;
-        }
-        const other = this.peers().find((peer) => peer !== member && peer.process?.id === id);
-        if (other === undefined) break;
-        if (!(await this.#takesOver(member, other, { upMs, bootId }))) return;
-      }
-      if (this.peers().length >= this.#options.maxPeers && !isPeer(member)) {
-        this.#settle(member, 'unreachable', 'there are too many peers', RECHECK_MS);
+      return;
+    }
+    // The state can change while another address with the same node id is being asked.
+    for (;;) {
+      this.#applyRegistration(member, id);
+      if (this.isRemoved(id)) {
+        this.#settle(member, 'removed', 'it has been removed', RECHECK_MS);
         return;
       }
-      // Several processes can take turns behind one address; the delay keeps this from becoming a busy loop.
-      const isNew = !isPeer(member) || before?.bootId !== bootId;
-      this.#settle(member, 'alive', '', isPeer(member) ? MIN_BACKOFF_MS : 0);
-      if (isNew) this.#announce(member, { upMs, bootId });
+      const other = this.peers().find((peer) => peer !== member && peer.process?.id === id);
+      if (other === undefined) break;
+      if (!(await this.#takesOver(member, other, { upMs, bootId }))) return;
     }
+    if (this.peers().length >= this.#options.maxPeers && !isPeer(member)) {
+      this.#settle(member, 'unreachable', 'there are too many peers', RECHECK_MS);
+      return;
+    }
+    // Several processes can take turns behind one address; the delay keeps this from becoming a busy loop.
+    const isNew = !isPeer(member) || before?.bootId !== bootId;
+    this.#settle(member, 'alive', '', isPeer(member) ? MIN_BACKOFF_MS : 0);
+    if (isNew) this.#announce(member, { upMs, bootId });
   }
 
   /** Whether the server that answered at an address is a peer at another one. */
@@ -431,6 +439,11 @@ export class Membership {
   }
 
   #settle(member: Member, state: MemberState, reason: string, delayMs: number): void {
+    assert(canBecome(member.state, state), `a member cannot go from ${member.state} to ${state}`);
+    assert(
+      member.process !== undefined || state === 'unreachable',
+      `a member is ${state} only after it has identified itself`,
+    );
     const wasPeer = isPeer(member);
     member.state = state;
     member.reason = reason;
