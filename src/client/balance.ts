@@ -4,14 +4,21 @@
  * Counters on servers only grow, so what is taken back has a counter of its own. The value is the difference.
  */
 import { UNDONE } from '../common/crdt/undone.ts';
-import type { CounterClient, IncrementOptions } from './client.ts';
+import type { CallOptions, IncrementOptions } from './call-options.ts';
+
+/** What a balance needs of a `CounterClient`. */
+interface Client {
+  increment(key: string, amount?: number, options?: IncrementOptions): Promise<number>;
+  read(key: string, options?: CallOptions): Promise<number>;
+  readMany(keys: readonly string[], options?: CallOptions): Promise<Map<string, number>>;
+}
 
 export class Balance {
-  readonly #client: Pick<CounterClient, 'increment' | 'read' | 'readMany'>;
+  readonly #client: Client;
   readonly #key: string;
   readonly #undone: string;
 
-  constructor(client: Pick<CounterClient, 'increment' | 'read' | 'readMany'>, key: string) {
+  constructor(client: Client, key: string) {
     this.#client = client;
     this.#key = key;
     this.#undone = key + UNDONE;

@@ -6,6 +6,7 @@
  */
 import { Balance } from './balance.ts';
 import { keyFrom, PLAIN_KEY } from './batch.ts';
+import type { CallOptions, IncrementOptions } from './call-options.ts';
 import { CounterError } from './counter-error.ts';
 import { type Counter, counterFrom } from './json.ts';
 import { type HttpResponse, systemPlatform } from './platform.ts';
@@ -14,7 +15,7 @@ import { pages, readJson, readValues } from './reader.ts';
 import { Sender } from './sender.ts';
 import { watchCounters } from './watch.ts';
 
-export { type Balance, type Counter, CounterError };
+export { type Balance, type CallOptions, type Counter, type IncrementOptions, CounterError };
 
 export interface ClientOptions {
   /**
@@ -37,21 +38,6 @@ export interface ClientOptions {
   readonly timeoutMs?: number;
   /** Replaces the global `fetch`, for example by `nodeFetch` of `g-counter/node`. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<HttpResponse>;
-}
-
-export interface CallOptions {
-  readonly signal?: AbortSignal;
-  /** Replaces the client's `timeoutMs`. */
-  readonly timeoutMs?: number;
-}
-
-export interface IncrementOptions extends CallOptions {
-  /**
-   * A text for a visitor, of 1 to 256 bytes. The increment counts unless an earlier one of the counter had the same text
-   * within the last days; either way the call resolves with the counter's value. Rejects with `not_supported` if the
-   * server cannot do this.
-   */
-  readonly once?: string;
 }
 
 export class CounterClient {

@@ -44,6 +44,7 @@ test('it has the programs, the entry points with their types, the manual, and no
   const programs = ['g-counter', 'g-counter-server', 'g-counter-workbench'];
   const types = [
     'balance',
+    'call-options',
     'client',
     'counter-error',
     'g-counter',

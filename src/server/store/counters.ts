@@ -14,15 +14,10 @@ import {
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { type Identity, replicaIdOf } from '../../common/crdt/replica-id.ts';
 import { ChangeRing } from '../../common/runtime/change-ring.ts';
-import { PastCounters } from './past-counters.ts';
+import { type Counter, PastCounters } from './past-counters.ts';
 import { SortedByKey } from './sorted-by-key.ts';
 
-/** A counter that is on the disk, so readers can see it. */
-export interface Counter extends CounterState {
-  readonly key: string;
-  /** The position of its latest change among all changes since the process started, counted from 1. */
-  readonly changedAt: number;
-}
+export type { Counter };
 
 /** Called just before each change takes effect; `before` is undefined for a new counter. */
 type Observer = (counter: Counter, before: CounterState | undefined, after: CounterState) => void;

@@ -6,7 +6,7 @@
  * another.
  */
 import { packIntegers, unpackIntegers } from './packed-integers.ts';
-import type { Increment } from './store.ts';
+import type { IdempotencyLimits, Increment } from './store.ts';
 
 export interface IdempotencyRecord {
   /** Of the request's content. The same key with other content is another request, and an error. */
@@ -15,13 +15,6 @@ export interface IdempotencyRecord {
   readonly values: string;
   /** When the first request arrived, in milliseconds. */
   readonly timeMs: number;
-}
-
-export interface IdempotencyLimits {
-  /** How long a record is kept. */
-  readonly windowMs: number;
-  /** How many records are kept. Their bytes are bounded in proportion. */
-  readonly maxIdempotencyRecords: number;
 }
 
 /** The average size of a record with its key and values. */

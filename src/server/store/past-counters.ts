@@ -4,8 +4,14 @@
  * Yields the counters with a prefix in the order of their keys. A counter that changes before it was read is kept as
  * it was, so a reader needs memory only for such changes.
  */
-import { zero } from '../../common/crdt/counter-state.ts';
-import type { Counter } from './counters.ts';
+import { type CounterState, zero } from '../../common/crdt/counter-state.ts';
+
+/** A counter that is on the disk, so readers can see it. */
+export interface Counter extends CounterState {
+  readonly key: string;
+  /** The position of its latest change among all changes since the process started, counted from 1. */
+  readonly changedAt: number;
+}
 
 /** The default number of counters in a chunk. */
 const CHUNK_COUNTERS = 256;

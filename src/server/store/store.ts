@@ -7,7 +7,6 @@
  * never fall. Every method can reject with an ApiError.
  */
 import type { GCounter } from '../../common/crdt/g-counter.ts';
-import type { IdempotencyLimits } from './idempotency.ts';
 import type { VisitorLimits } from './visitors.ts';
 
 export interface Store {
@@ -128,6 +127,13 @@ export interface Changes {
 export interface ChangedCounter extends NamedCounter {
   /** The position of its latest change. */
   readonly changedAt: number;
+}
+
+export interface IdempotencyLimits {
+  /** How long a record is kept. */
+  readonly windowMs: number;
+  /** How many records are kept. Their bytes are bounded in proportion. */
+  readonly maxIdempotencyRecords: number;
 }
 
 /** The limits that every engine enforces. */

@@ -4,7 +4,8 @@
  * It changes nothing. Anything that no crash explains is corruption.
  */
 import type { Log as Warn } from '../../../common/runtime/log.ts';
-import type { IdempotencyLimits, IdempotencyRecords } from '../idempotency.ts';
+import type { IdempotencyRecords } from '../idempotency.ts';
+import type { IdempotencyLimits } from '../store.ts';
 import type { Counters } from '../counters.ts';
 import type { VisitorLimits, Visitors } from '../visitors.ts';
 import { carriedOverAs } from '../../../common/crdt/carried-over.ts';

@@ -7,7 +7,8 @@ import { type Identity, noteOutgrown } from '../../../common/crdt/replica-id.ts'
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import { Counters } from '../counters.ts';
-import { type IdempotencyLimits, IdempotencyRecords } from '../idempotency.ts';
+import { IdempotencyRecords } from '../idempotency.ts';
+import type { IdempotencyLimits } from '../store.ts';
 import { fromEarlier, latestVisitMs, type VisitorLimits, Visitors } from '../visitors.ts';
 import { ADVICE, CorruptFile, scanFrames } from './frame.ts';
 import { decodeRecord, FORMAT, type LogRecord, type Snapshot, type StoredIdentity } from './record.ts';

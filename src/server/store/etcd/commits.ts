@@ -14,18 +14,10 @@ import { Claim, CLAIM_RESULTS, type Outcome } from './claim.ts';
 import type { Endpoints } from './endpoints.ts';
 import { HEALTH_PATIENCE_MS } from './etcd-health.ts';
 import { EtcdError, isIndefinite, type OperationResult, type Txn } from './etcd.ts';
-import {
-  groupOf,
-  type Known,
-  MAX_COUNTERS_AT_ONCE,
-  type Plan,
-  plan,
-  tooManyAtOnce,
-  txnOf,
-} from './groups.ts';
+import { groupOf, MAX_COUNTERS_AT_ONCE, type Plan, plan, tooManyAtOnce, txnOf } from './groups.ts';
 import { corrected } from './idempotency-record.ts';
 import type { Keyspace } from './keys.ts';
-import { CreatedCounters, KnownCounters, SoleWriter } from './knowledge.ts';
+import { CreatedCounters, type Known, KnownCounters, SoleWriter } from './knowledge.ts';
 import { RecordLeases } from './record-leases.ts';
 import type { Slots } from './slots.ts';
 import { hasIdempotencyKey, PATIENCE_MS, rejectWith, Task, unavailable, unknownOutcome } from './task.ts';

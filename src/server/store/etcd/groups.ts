@@ -7,11 +7,10 @@
  */
 import { plus } from '../../../common/crdt/g-counter.ts';
 import { ApiError, overflow } from '../api-error.ts';
-import type { Entries } from './entries.ts';
 import { type Compare, MAX_OPERATIONS, type Operation, type Txn } from './etcd.ts';
 import { recordOf } from './idempotency-record.ts';
 import type { Keyspace } from './keys.ts';
-import type { SoleWriter } from './knowledge.ts';
+import type { Known, SoleWriter } from './knowledge.ts';
 import type { Task } from './task.ts';
 
 /** The most counters in one request: the limit of a transaction. */
@@ -28,28 +27,6 @@ const LARGE_AMOUNT = 2 ** 40;
 
 export const isLarge = (value: number, amount: number): boolean =>
   value > LARGE_VALUE || amount > LARGE_AMOUNT;
-
-/** The known state of a counter. The total of this server's slot is exact; the sum of the others can have grown. */
-export interface Known {
-  readonly own: number;
-  readonly others: number;
-  readonly isNew: boolean;
-  readonly isLarge: boolean;
-  /** The revision at which the sum of the others was read. */
-  readonly revision: number;
-  /** Why the counter cannot be incremented: its entries in etcd are not a counter's. */
-  readonly fault?: ApiError;
-}
-
-/** The known state of a counter from its entries at a revision. */
-export function knownFrom(
-  { nodes, value, isLarge: isMarked }: Entries,
-  slot: string,
-  revision: number,
-): Known {
-  const own = nodes.get(slot) ?? 0;
-  return { own, others: value - own, isNew: nodes.size === 0, isLarge: isMarked, revision };
-}
 
 /**
  * The other operations of a transaction: four, one of them a nested transaction with two comparisons, which also

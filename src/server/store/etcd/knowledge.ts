@@ -1,14 +1,32 @@
 /** Remembers a server's knowledge of etcd: counters, their number, other writers. */
 import { DecodeError } from '../../../common/runtime/decode.ts';
+import type { ApiError } from '../api-error.ts';
 import type { Endpoints } from './endpoints.ts';
-import { entriesFrom, totalFrom } from './entries.ts';
+import { type Entries, entriesFrom, totalFrom } from './entries.ts';
 import { type Compare, EtcdError, type KeyValue, MAX_OPERATIONS } from './etcd.ts';
-import { type Known, knownFrom } from './groups.ts';
 import type { Keyspace } from './keys.ts';
 import { apiErrorOf } from './task.ts';
 
 /** About 100 bytes each. */
 const MAX_KNOWN = 200_000;
+
+/** The known state of a counter. The total of this server's slot is exact; the sum of the others can have grown. */
+export interface Known {
+  readonly own: number;
+  readonly others: number;
+  readonly isNew: boolean;
+  readonly isLarge: boolean;
+  /** The revision at which the sum of the others was read. */
+  readonly revision: number;
+  /** Why the counter cannot be incremented: its entries in etcd are not a counter's. */
+  readonly fault?: ApiError;
+}
+
+/** The known state of a counter from its entries at a revision. */
+function knownFrom({ nodes, value, isLarge: isMarked }: Entries, slot: string, revision: number): Known {
+  const own = nodes.get(slot) ?? 0;
+  return { own, others: value - own, isNew: nodes.size === 0, isLarge: isMarked, revision };
+}
 
 export class KnownCounters {
   readonly #endpoints: Endpoints;

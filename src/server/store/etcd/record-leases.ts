@@ -5,7 +5,7 @@
  * gets a margin. A record can therefore outlive its window by the sum of both.
  */
 import type { Clock } from '../../../common/runtime/clock.ts';
-import type { IdempotencyLimits } from '../idempotency.ts';
+import type { IdempotencyLimits } from '../store.ts';
 import type { Endpoints } from './endpoints.ts';
 
 /** How long a lease takes new records. */
