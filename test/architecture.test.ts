@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import {
   type Rule,
   type SourceFile,
+  filesInCircles,
   filesInFewPlaces,
   filesImportedBy,
   headers,
@@ -46,6 +47,16 @@ test('every module is imported, or is where a program or a page begins', () => {
   expect(sources.filter(({ path }) => !path.endsWith('.d.ts') && !isUsed(path))).toEqual([]);
 });
 
+test('no files import each other in a circle, not even for types', () => {
+  expect(filesInCircles(sources)).toEqual([]);
+  const importing = (name: string, other: string): SourceFile => ({
+    path: `src/${name}.ts`,
+    text: `import type { T } from './${other}.ts';`,
+  });
+  const files = [importing('a', 'b'), importing('b', 'c'), importing('c', 'b')];
+  expect(filesInCircles(files)).toEqual(['src/b.ts', 'src/c.ts']);
+});
+
 /** What a rule finds in each text, and what it finds nothing in. */
 const examples: readonly (readonly [rule: Rule, path: string, text: string, offences: readonly string[]])[] =
   [
@@ -78,6 +89,13 @@ const examples: readonly (readonly [rule: Rule, path: string, text: string, offe
     [layers, 'workbench/commands/x', "import '../../server/simulation/etcd/run.ts';", []],
     [layers, 'workbench/commands/x', "import '../../server/http/server.ts';", ['imports server/http']],
     [layers, 'common/sim/faults/x', "import '../random.ts';\nimport '../../runtime/clock.ts';", []],
+    [
+      layers,
+      'workbench/run/x',
+      "import '../hosts/host.ts';\nimport '../causes/calls.ts';",
+      ['imports workbench/causes'],
+    ],
+    [layers, 'workbench/x', '', ['is in src/workbench, for which there is no rule']],
     [layers, 'misc/x', '', ['is in src/misc, for which there is no rule']],
     [socketsInFewPlaces, 'server/store/x', "import { isIP, connect } from 'node:net';", ['imports node:net']],
     [socketsInFewPlaces, 'server/store/x', "const a = await fetch('http://localhost');", ['mentions fetch']],

@@ -14,8 +14,8 @@ import { programFlags, serverFlags } from '../src/server/commands/server-options
 import { tlsFlags } from '../src/server/commands/tls-files.ts';
 import type { Flags } from '../src/common/cli/settings.ts';
 import { explainFlags } from '../src/workbench/commands/explain-command.ts';
-import { remedies } from '../src/workbench/explain/causes/causes.ts';
-import { ownCauses } from '../src/workbench/explain/challenges.ts';
+import { remedies } from '../src/workbench/causes/causes.ts';
+import { ownCauses } from '../src/workbench/challenges/course.ts';
 import { serveFlags } from '../src/workbench/commands/serve-command.ts';
 import { etcdOnlyFlags, peersOnlyFlags } from '../src/workbench/commands/server-run-options.ts';
 import { searchFlags } from '../src/workbench/commands/simulate-command.ts';

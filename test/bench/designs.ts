@@ -5,11 +5,11 @@
  *     on both networks;
  *   - the same with partitions, pauses and kills, in runs as `simulate --seeds` draws them, and how many operations fail.
  */
-import type { Operation } from '../../src/workbench/run/history.ts';
-import type { CreateNode } from '../../src/workbench/run/host.ts';
+import type { Operation } from '../../src/workbench/run/trace.ts';
+import type { CreateNode } from '../../src/workbench/hosts/host.ts';
 import { drawOptions, type RunOptions } from '../../src/workbench/run/options.ts';
-import { functionStats } from '../../src/workbench/run/results.ts';
-import { simulate } from '../../src/workbench/run/simulation.ts';
+import { functionStats } from '../../src/workbench/challenges/results.ts';
+import { simulate } from '../../src/workbench/explain/simulation.ts';
 import { type NetworkModel, networkModels } from '../../src/common/sim/network.ts';
 import { challenge, combinedNode, shippedNode } from '../support/run-options.ts';
 
@@ -43,10 +43,10 @@ async function measure(runs: readonly RunOptions[], createNode: CreateNode) {
   const operations: Operation[] = [];
   let messages = 0;
   for (const options of runs) {
-    const { run, results } = await simulate(options, createNode);
+    const { trace, results } = await simulate(options, createNode);
     if (results.valid !== true) throw new Error(`seed ${options.seed} is invalid`);
-    for (const operation of run.operations) operations.push(operation);
-    messages += results.messages.serversPerOperation * run.operations.length;
+    for (const operation of trace.operations) operations.push(operation);
+    messages += results.messages.serversPerOperation * trace.operations.length;
   }
   const latency = (f: Operation['f']): string => {
     const { latencyMs } = functionStats(operations.filter((operation) => operation.f === f));

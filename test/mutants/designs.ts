@@ -1,9 +1,9 @@
 /**
  * Eight programs to judge by both checks: what people write for the challenge, right or wrong, and the shipped node.
  */
-import type { CreateNode } from '../../src/workbench/run/host.ts';
+import type { CreateNode } from '../../src/workbench/hosts/host.ts';
 import type { RunOptions } from '../../src/workbench/run/options.ts';
-import { simulate } from '../../src/workbench/run/simulation.ts';
+import { simulate } from '../../src/workbench/explain/simulation.ts';
 import { challenge, shippedNode } from '../support/run-options.ts';
 import { AskNodes, BroadcastAdds, GossipTotals } from './gossip.ts';
 import { mutantNamed, nodeWith } from './node.ts';

@@ -13,9 +13,9 @@ import type { Workload } from '../../src/node/maelstrom/counter-node.ts';
 import { type CreateFrontEnd, shippedFrontEnd } from '../../src/server/simulation/etcd/host.ts';
 import { drawEtcdOptions } from '../../src/server/simulation/etcd/options.ts';
 import { simulateEtcd } from '../../src/server/simulation/etcd/run.ts';
-import type { CreateNode } from '../../src/workbench/run/host.ts';
+import type { CreateNode } from '../../src/workbench/hosts/host.ts';
 import { drawOptions, nodesFaults, type RunOptions } from '../../src/workbench/run/options.ts';
-import { simulate } from '../../src/workbench/run/simulation.ts';
+import { simulate } from '../../src/workbench/explain/simulation.ts';
 import { drawPeersOptions } from '../../src/server/simulation/peers/options.ts';
 import { shippedPeer } from '../../src/server/simulation/peers/peer.ts';
 import { simulatePeers } from '../../src/server/simulation/peers/run.ts';
@@ -65,9 +65,9 @@ async function failingSeeds({ createNode, workload }: Candidate, flags: object) 
   const shares: number[] = [];
   for (let seed = 1; seed <= SEEDS; seed++) {
     const options: RunOptions = maelstromOptions(seed, { workload, ...flags });
-    const { run, results } = await simulate(options, createNode);
+    const { trace, results } = await simulate(options, createNode);
     if (results.valid !== true) failing++;
-    const succeeded = run.operations.filter(({ final, outcome }) => !final && outcome === 'ok').length;
+    const succeeded = trace.operations.filter(({ final, outcome }) => !final && outcome === 'ok').length;
     shares.push((1000 * succeeded) / (options.rate * options.timeLimitMs));
   }
   const mean = shares.reduce((sum, share) => sum + share, 0) / shares.length;

@@ -6,7 +6,7 @@ import { KeyValueClient } from '../../src/node/maelstrom/key-value-client.ts';
 import type { Message } from '../../src/common/message.ts';
 import { MaelstromNode, type NodeOptions } from '../../src/node/maelstrom/node.ts';
 import { silent } from '../../src/common/runtime/log.ts';
-import type { CreateNode } from '../../src/workbench/run/host.ts';
+import type { CreateNode } from '../../src/workbench/hosts/host.ts';
 import { withoutPromises } from '../support/promised-counter.ts';
 import { askingMutants } from './asking.ts';
 import { combinedMutants } from './combined.ts';

@@ -14,6 +14,9 @@ export type Rule = (file: SourceFile) => string[];
 const values = ['common/runtime', 'common/crdt'];
 const simulated = [...values, 'common', 'common/sim'];
 
+/** The rooms of src/workbench, from the bottom up. Each imports only from those below it, and no file lies outside of them. */
+const rooms = ['hosts', 'run', 'causes', 'challenges', 'explain', 'replay', 'report', 'commands'];
+
 /**
  * What each folder of src/ may import besides itself and Node's own modules. A file belongs to the longest of these
  * names that its path begins with. A slash at the end of an import stands for all folders within.
@@ -39,10 +42,14 @@ const imports: ReadonlyMap<string, readonly string[]> = new Map([
   ['server/store', values],
   ['server/store/disk', ['server/store', ...values]],
   ['server/store/etcd', ['server/store', ...values]],
-  ['workbench', ['workbench/', 'node/', ...simulated]],
-  ['workbench/commands', ['workbench/', 'node/', 'server/simulation', 'common/']],
-  ['workbench/report', ['workbench/run', ...simulated]],
-  ['workbench/run', ['node/', ...simulated]],
+  ...rooms.map((room, floor): [string, readonly string[]] => [
+    `workbench/${room}`,
+    [
+      ...rooms.slice(0, floor).map((lower) => `workbench/${lower}`),
+      'node/',
+      ...(room === 'commands' ? ['server/simulation', 'common/'] : simulated),
+    ],
+  ]),
 ]);
 
 /** The folder with rules that a file is in. */
@@ -82,6 +89,16 @@ export const filesImportedBy = (file: SourceFile): string[] =>
   importsOf(file)
     .filter(isRelative)
     .map((specifier) => posix.join(posix.dirname(file.path), specifier));
+
+/** Returns the files that import themselves by way of others, also for types only. */
+export function filesInCircles(files: readonly SourceFile[]): string[] {
+  const imported = new Map(files.map((file) => [file.path, filesImportedBy(file)]));
+  return [...imported.keys()].filter((path) => {
+    const reached = new Set(imported.get(path));
+    for (const each of reached) for (const next of imported.get(each) ?? []) reached.add(next);
+    return reached.has(path);
+  });
+}
 
 const mentions = ({ text }: SourceFile, words: RegExp): string[] =>
   [...withoutComments(text).matchAll(words)].map(([word]) => `mentions ${word}`);
@@ -139,7 +156,7 @@ export const socketsInFewPlaces: Rule = (file) =>
     'server/store/disk/lock',
     'server/store/etcd/gateway',
     'server/local',
-    'workbench/serve',
+    'workbench/report/serve',
   ])
     ? []
     : importsOfWorld(file, NETWORK, ADDRESSES).concat(
@@ -155,20 +172,17 @@ export const filesInFewPlaces: Rule = (file) =>
     'server/local',
     'server/store/disk',
     'workbench/commands',
-    'workbench/explain',
-    'workbench/run',
-    'workbench/replay',
+    'workbench/hosts',
     'workbench/report',
-    'workbench/serve',
   ])
     ? []
     : importsOfWorld(file, /^node:fs(?:\/promises)?$/, /^$/);
 
 export const processesInFewPlaces: Rule = (file) => [
-  ...(isIn(file, ['server/local', 'workbench/run/process-host'])
+  ...(isIn(file, ['server/local', 'workbench/hosts/process-host'])
     ? []
     : importsOfWorld(file, /^node:(?:child_process|cluster)$/, /^$/)),
-  ...(isIn(file, ['workbench/search'])
+  ...(isIn(file, ['workbench/commands/seed-search'])
     ? []
     : importsOfWorld(file, /^node:worker_threads$/, /^(?:isMainThread|workerData)$/)),
 ];
@@ -184,7 +198,7 @@ export const statusesInHttp: Rule = (file) =>
     'server/cluster/net',
     'server/store/etcd/gateway',
     'server/local/make',
-    'workbench/serve',
+    'workbench/report/serve',
   ])
     ? []
     : mentions(

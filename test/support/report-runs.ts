@@ -1,17 +1,8 @@
 /** Histories to report on, and the input for reports on them. */
-import { judge } from '../../src/workbench/run/checker.ts';
-import type {
-  AddOperation,
-  Moment,
-  Operation,
-  Outcome,
-  ReadOperation,
-} from '../../src/workbench/run/history.ts';
-import type { Interrupted, NodeFailure } from '../../src/workbench/run/host.ts';
-import type { ProtocolProblem } from '../../src/workbench/run/nodes.ts';
-import type { RunOptions } from '../../src/workbench/run/options.ts';
-import { type Check, summarise } from '../../src/workbench/run/results.ts';
+import { type Check, checkRun } from '../../src/workbench/challenges/results.ts';
 import { diagramWindow, type ReportInput } from '../../src/workbench/report/view.ts';
+import type { RunOptions } from '../../src/workbench/run/options.ts';
+import type { Moment, Operation, Outcome, ProtocolProblem, Stop } from '../../src/workbench/run/trace.ts';
 import type { Delivery } from '../../src/common/sim/network.ts';
 import { standard } from './run-options.ts';
 
@@ -22,8 +13,8 @@ export const add = (
   invoked: number,
   completed: number,
   delta: number,
-  of: Partial<AddOperation> = {},
-): AddOperation => ({
+  of: Partial<Operation> = {},
+): Operation => ({
   f: 'add',
   process: 0,
   node: 'n0',
@@ -31,7 +22,7 @@ export const add = (
   completed: moment(completed),
   outcome: 'ok',
   final: false,
-  delta,
+  fields: { delta },
   ...of,
 });
 
@@ -39,9 +30,10 @@ export const read = (
   invoked: number,
   completed: number,
   value: number,
-  of: Partial<ReadOperation> = {},
-): ReadOperation => ({
+  of: Partial<Operation> = {},
+): Operation => ({
   f: 'read',
+  fields: {},
   process: 1,
   node: 'n1',
   invoked: moment(invoked),
@@ -53,11 +45,7 @@ export const read = (
 });
 
 /** A read that failed. */
-export const unanswered = (
-  invoked: number,
-  completed: number,
-  of: Partial<ReadOperation> = {},
-): ReadOperation => {
+export const unanswered = (invoked: number, completed: number, of: Partial<Operation> = {}): Operation => {
   const { value: _, ...base } = read(invoked, completed, 0, { outcome: 'fail', error: 'timeout', ...of });
   return base;
 };
@@ -78,7 +66,7 @@ export const delivery = (
 
 /** What happened beside the operations, and who judged them. */
 interface Circumstances {
-  readonly stopped?: NodeFailure | Interrupted;
+  readonly stopped?: Stop;
   readonly protocolProblems?: readonly ProtocolProblem[];
   readonly check?: Check;
   readonly program?: readonly string[];
@@ -91,19 +79,13 @@ export function inputOf(
   options: Partial<RunOptions> = {},
   { stopped, protocolProblems = [], check = 'strict', program = ['bin/g-counter'] }: Circumstances = {},
 ): ReportInput {
-  const problems = judge(operations);
+  const described = { options: { ...standard, ...options }, program, check };
+  const { nodeIds } = described.options;
+  const trace = { nodeIds, operations, events: [], protocolProblems, outputs: [], isEndless: false, stopped };
+  const { problems, results } = checkRun(trace, { all: 10, clients: 4, servers: 6 }, described);
   return {
     title: 'g-counter, 20261122T102838.041Z',
-    results: summarise(
-      { options: { ...standard, ...options }, program, check },
-      {
-        operations,
-        protocolProblems,
-        messageCounts: { all: 10, clients: 4, servers: 6 },
-        problems,
-        stopped,
-      },
-    ),
+    results,
     problems,
     operations,
     deliveries: [],

@@ -5,7 +5,7 @@ import {
   type Workload,
 } from '../../src/node/maelstrom/counter-node.ts';
 import { silent } from '../../src/common/runtime/log.ts';
-import type { CreateNode } from '../../src/workbench/run/host.ts';
+import type { CreateNode } from '../../src/workbench/hosts/host.ts';
 import type { RunOptions } from '../../src/workbench/run/options.ts';
 import { nodeNames } from '../../src/common/sim/network.ts';
 

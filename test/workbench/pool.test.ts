@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import type { Clock } from '../../src/common/runtime/clock.ts';
-import { type SeedSearch, simulateSeeds } from '../../src/workbench/search.ts';
+import { type SeedSearch, simulateSeeds } from '../../src/workbench/commands/seed-search.ts';
 import { eventually } from '../support/eventually.ts';
 import { TestScreen } from '../support/screen.ts';
 import { temporaryDirectory } from '../support/program.ts';

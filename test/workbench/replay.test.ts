@@ -4,10 +4,10 @@ import { expect, test } from 'vitest';
 import { counterNodeDefaults, createCounterNode } from '../../src/node/maelstrom/counter-node.ts';
 import { decodeMessage } from '../../src/common/message.ts';
 import { silent } from '../../src/common/runtime/log.ts';
-import type { StartHost } from '../../src/workbench/run/host.ts';
-import { memoryHosts } from '../../src/workbench/run/host.ts';
-import { record } from '../../src/workbench/record.ts';
-import { FixtureError, expectsNothing, parseFixture, replay } from '../../src/workbench/replay.ts';
+import type { StartHost } from '../../src/workbench/hosts/host.ts';
+import { memoryHosts } from '../../src/workbench/hosts/host.ts';
+import { record } from '../../src/workbench/replay/record.ts';
+import { FixtureError, expectsNothing, parseFixture, replay } from '../../src/workbench/replay/replay.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 
 const init = '{"src":"c1","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}';
@@ -62,7 +62,9 @@ async function replayTo(lines: readonly string[], ...nodes: readonly Behaviour[]
       freeMs = Math.max(freeMs, clock.nowMs()) + (node?.stepMs ?? 1);
       const message = decodeMessage(step);
       clock.after(freeMs - clock.nowMs(), () =>
-        message === undefined ? onEnd(step, step === 'exits with status 0') : onMessage(message),
+        message === undefined
+          ? onEnd(step, { status: step === 'exits with status 0' ? 0 : 1, stderr: [] })
+          : onMessage(message),
       );
     };
     return {

@@ -1,6 +1,6 @@
 /** Runs `g-counter-workbench compare`: two programs on the same seed. */
 import { sideBySide } from './run-output.ts';
-import type { Results } from '../run/results.ts';
+import type { Results } from '../challenges/results.ts';
 import { UsageError } from '../../common/cli/arguments.ts';
 import { parseOptions, Settings } from '../../common/cli/settings.ts';
 import {

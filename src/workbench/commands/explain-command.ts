@@ -3,23 +3,23 @@
  */
 import { appendFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
-import { StatusLine } from '../../common/runtime/status-line.ts';
-import { systemClock } from '../../common/runtime/system.ts';
-import type { Challenge } from '../explain/challenge.ts';
-import { challengeNamed, challengeNames, challengesOf } from '../explain/challenges.ts';
-import { counter } from '../explain/challenges/counter.ts';
-import { explain, type Explained } from '../explain/explain.ts';
-import { stepsHelp } from '../explain/plan.ts';
-import { programHosts } from '../explain/program-hosts.ts';
-import { ELSEWHERE_MS, ON_TERMINAL_MS } from '../run/progress.ts';
-import { counted } from '../run/words.ts';
 import { notOf, splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
-import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
-import { asJson, asJUnit, EXIT, inShort, told } from './explain-output.ts';
-import { isExecutable, isFile, StartError, programFrom } from './program.ts';
+import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
+import { systemClock } from '../../common/runtime/system.ts';
+import type { Challenge } from '../challenges/challenge.ts';
+import { counter } from '../challenges/counter/counter.ts';
+import { challengeNamed, challengeNames, challengesOf } from '../challenges/course.ts';
+import { explain, type Explained } from '../explain/explain.ts';
+import { isFile } from '../hosts/process-host.ts';
+import { programHosts } from '../hosts/program-hosts.ts';
+import { stepsHelp } from '../run/plan.ts';
+import { counted } from '../run/words.ts';
+import { asJson, asJUnit, EXIT, inShort, render } from './explain-output.ts';
+import { isExecutable, programFrom, StartError } from './program.ts';
+import { showProgress } from './progress.ts';
 import { checkFlag, helpFlag } from './run-options.ts';
+import * as flag from '../../common/cli/flags.ts';
 
 export const explainFlags = {
   bin: flag.custom(
@@ -79,9 +79,9 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
     json,
     junit,
   } = new Settings(values).valuesOf(explainFlags);
-  const [bin, ...more] = [...(named === undefined ? [] : [named]), ...positionals];
+  const [bin, ...others] = [...(named === undefined ? [] : [named]), ...positionals];
   if (bin === undefined) throw new UsageError('which program? For example, explain ./my-node');
-  if (more.length > 0) throw new UsageError('explain takes one program, whose arguments follow --');
+  if (others.length > 0) throw new UsageError('explain takes one program, whose arguments follow --');
   const challenge = plan === undefined ? demanded : challengeOf(plan, demanded);
   const programs = programsIn(bin);
   // A file that cannot be written is told before the work, not after it.
@@ -90,12 +90,15 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   for (const program of programs) {
     const words = [program, ...forNode];
     const hosts = programHosts(words, process.env);
-    const progress = new Progress(program);
-    const task = { ...hosts, check, challenge, plan, stop, onPlayed: progress.onPlayed };
+    let passed = 0;
+    const more = process.stderr.isTTY ? '' : ', and there is more to try';
+    const status = (): string => `${program} has passed ${counted(passed, 'small run')}${more}`;
+    const progress = showProgress(process.stderr, systemClock, status);
+    const task = { ...hosts, check, challenge, plan, stop, onPlayed: (count: number) => (passed = count) };
     const explained = await explain(words, task).finally(() => progress.end());
     all.push(explained);
     if (json) continue;
-    const lines = programs.length === 1 ? told(explained) : [`${program}: ${inShort(explained)}`];
+    const lines = programs.length === 1 ? render(explained) : [`${program}: ${inShort(explained)}`];
     console.log(lines.join('\n'));
   }
   if (json) console.log(JSON.stringify(all.map(asJson), undefined, 2));
@@ -109,36 +112,6 @@ function challengeOf(plan: string, demanded: Challenge | undefined): Challenge {
   const challenge = demanded === undefined ? possible[0] : possible.find((each) => each === demanded);
   if (challenge === undefined) throw notOf(stepsHelp(demanded ?? counter), plan, '--plan');
   return challenge;
-}
-
-/** Says now and then how far a program has come. */
-class Progress {
-  readonly #line = process.stderr.isTTY ? new StatusLine(process.stderr) : undefined;
-  readonly #program: string;
-  #played = 0;
-  #timer = this.#showLater();
-
-  constructor(program: string) {
-    this.#program = program;
-  }
-
-  readonly onPlayed = (count: number): void => void (this.#played = count);
-
-  end(): void {
-    this.#timer.cancel();
-    this.#line?.erase();
-  }
-
-  #showLater() {
-    return systemClock.after(this.#line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS, () => this.#show());
-  }
-
-  #show(): void {
-    const text = `${this.#program} has passed ${counted(this.#played, 'small run')}`;
-    if (this.#line === undefined) process.stderr.write(`${text}, and there is more to try\n`);
-    else this.#line.show(text);
-    this.#timer = this.#showLater();
-  }
 }
 
 /** The program, or all executable files of a folder. */

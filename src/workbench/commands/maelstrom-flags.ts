@@ -3,14 +3,15 @@
  *
  * Some name the nodes. The others have no meaning here, but are accepted: command lines for Maelstrom work unchanged.
  */
-import { wrap } from '../../common/runtime/fold.ts';
-import type { RunOptions } from '../run/options.ts';
-import { isClient } from '../../common/sim/network.ts';
 import { choiceFrom, NamedFile, numberFrom, UsageError } from '../../common/cli/arguments.ts';
-import * as flag from '../../common/cli/flags.ts';
 import { type Given, Settings } from '../../common/cli/settings.ts';
+import { wrap } from '../../common/runtime/fold.ts';
+import { isClient } from '../../common/sim/network.ts';
+import { isService } from '../hosts/addresses.ts';
+import type { RunOptions } from '../run/options.ts';
 import { StartError } from './program.ts';
 import { checkFlag, maelstromDefaults, optionsOfOneRun, runFlags } from './run-options.ts';
+import * as flag from '../../common/cli/flags.ts';
 
 /** Splits a list. Ignores separators at its end. */
 const split = (list: string, separator: RegExp): string[] => list.replace(/[\s,]+$/, '').split(separator);
@@ -65,7 +66,7 @@ function nodeIdsFrom(values: Given): readonly string[] {
 function nameFault(name: string): string | undefined {
   if (!/^[\w.:-]{1,100}$/.test(name) || /^\.+$/.test(name)) return 'cannot be the name of a node';
   if (isClient(name)) return 'is the name of a client, not of a node';
-  if (/^(?:seq|lin|lww)-kv$|^lin-tso$/.test(name)) return 'is the name of a service, not of a node';
+  if (isService(name)) return 'is the name of a service, not of a node';
   return undefined;
 }
 

@@ -6,10 +6,10 @@
 import { isMainThread, workerData } from 'node:worker_threads';
 import { eraseLine } from '../../common/runtime/status-line.ts';
 import { stderrLog } from '../../common/runtime/system.ts';
-import { Interrupted } from '../run/host.ts';
+import { Interrupted } from '../hosts/host.ts';
 import { RecordingError } from '../report/run-directory.ts';
 import { listed } from '../run/words.ts';
-import { serveSeeds } from '../search.ts';
+import { serveSeeds } from './seed-search.ts';
 import { EXIT_USAGE, UsageError } from '../../common/cli/arguments.ts';
 import { didYouMean } from '../../common/runtime/near-miss.ts';
 import { onStopSignal } from '../../common/cli/stop-signals.ts';

@@ -1,6 +1,7 @@
 /** Finds the program under test, or explains why it cannot be started. */
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
+import { isFile } from '../hosts/process-host.ts';
 import { commandLine } from '../run/words.ts';
 
 /** No run can start, though the command line is well-formed. The message is one line for the user. */
@@ -60,15 +61,6 @@ const search = (name: string): string | undefined =>
         .split(delimiter)
         .map((directory) => join(directory, name))
         .find((candidate) => isFile(candidate) && isExecutable(candidate));
-
-/** A link can lead nowhere, or to itself. */
-export function isFile(path: string): boolean {
-  try {
-    return statSync(path).isFile();
-  } catch {
-    return false;
-  }
-}
 
 const isDirectory = (path: string): boolean =>
   statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;

@@ -6,9 +6,9 @@ import { DecodeError } from '../../common/runtime/decode.ts';
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import { stderrLog, systemClock } from '../../common/runtime/system.ts';
 import { utf8Text } from '../../common/runtime/utf8.ts';
-import type { ConversationOptions } from '../conversation.ts';
-import { processHosts } from '../run/process-host.ts';
-import { record } from '../record.ts';
+import type { ConversationOptions } from '../replay/conversation.ts';
+import { processHosts } from '../hosts/process-host.ts';
+import { record } from '../replay/record.ts';
 import {
   type Difference,
   expectsNothing,
@@ -16,7 +16,7 @@ import {
   FixtureError,
   parseFixture,
   replay,
-} from '../replay.ts';
+} from '../replay/replay.ts';
 import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';

@@ -2,7 +2,7 @@
 import { workloads } from '../../node/maelstrom/counter-node.ts';
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import { nodesFaults, type RunOptions } from '../run/options.ts';
-import { checks } from '../run/results.ts';
+import { checks } from '../challenges/results.ts';
 import { storeModels } from '../run/services.ts';
 import { namesOf } from '../../common/sim/faults/fault.ts';
 import { latencyDistributions, networkModels, nodeNames } from '../../common/sim/network.ts';

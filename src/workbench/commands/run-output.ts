@@ -3,17 +3,17 @@
  */
 import { COLUMNS, fold, wrap } from '../../common/runtime/fold.ts';
 import { formatRanges } from '../../common/sim/ranges.ts';
+import type { Cause } from '../causes/causes.ts';
+import type { Problem } from '../challenges/counter/every-read.ts';
+import type { Checked, FunctionStats, Results, Verdict } from '../challenges/results.ts';
 import { commandToExplain, moreLines, type Reach, reached, smallestLines } from '../explain/smallest-run.ts';
-import type { Cause, FunctionStats, Results, Verdict } from '../run/results.ts';
 import { counted, cut } from '../run/words.ts';
 
 const LABEL = 12;
 const PROBLEMS_SHOWN = 10;
-const WRONG_READ = /^the (?:final )?read of /;
-const STALE_READ = /^the (?:final )?read of .* (?:misses|goes back)/;
 
 /** Returns the smallest run that fails, the figures, unless the run never started, the verdicts and the causes. */
-export function formatResults(results: Results, reach: Reach): string {
+export function formatResults({ results, problems }: Omit<Checked, 'trace'>, reach: Reach): string {
   const { stats, smallest, diagnoses: causes, valid, program } = results;
   const isShown = ({ id }: Cause): boolean => id === smallest?.diagnosis;
   return [
@@ -27,7 +27,7 @@ export function formatResults(results: Results, reach: Reach): string {
         ]),
     ...(stats.all.count === 0 ? [] : figures(results)),
     '',
-    ...verdictLines(results),
+    ...verdictLines(results, problems),
     ...causeLines(
       causes.filter((cause) => !isShown(cause)),
       reach,
@@ -68,31 +68,36 @@ function figures({ stats, messages, acceptable, finalReads }: Results): string[]
   ];
 }
 
-function verdictLines({ check, verdicts, stats, finalReads, smallest }: Results): string[] {
+function verdictLines(
+  { check, verdicts, stats, finalReads, smallest }: Results,
+  problems: readonly Problem[],
+): string[] {
   const { maelstrom, strict } = verdicts;
   // Of wrong reads, the smallest run tells more than ten of hundreds.
-  const told = strict.problems.filter((problem) => !smallest || !WRONG_READ.test(problem));
-  const more = told.length - PROBLEMS_SHOWN;
-  const isEventual = maelstrom.valid === true && strict.problems.every((problem) => STALE_READ.test(problem));
+  const wrongReads = new Set(problems.filter(({ kind }) => kind !== 'unanswered').map(({ text }) => text));
+  const listed = strict.problems.filter((problem) => !smallest || !wrongReads.has(problem));
+  const more = listed.length - PROBLEMS_SHOWN;
+  const isEventual =
+    maelstrom.valid === true && strict.problems.length === problems.filter(({ isStale }) => isStale).length;
   if (check === 'maelstrom' && strict.valid === false && isEventual && !smallest) {
     return [
       `Maelstrom's check  ${maelstromsVerdict(maelstrom, finalReads.length)}`,
-      ...remarkLines(maelstrom),
+      ...warningLines(maelstrom),
       ...eventual(strict.problems.length),
     ];
   }
   return [
-    ...told.slice(0, PROBLEMS_SHOWN).map((problem) => `- ${problem}`),
+    ...listed.slice(0, PROBLEMS_SHOWN).map((problem) => `- ${problem}`),
     ...(more > 0 ? [`- and ${more} more, in results.json`] : []),
     `every read         ${strictVerdict(strict, stats.read.ok)}`,
-    ...remarkLines(strict),
+    ...warningLines(strict),
     `Maelstrom's check  ${maelstromsVerdict(maelstrom, finalReads.length)}`,
-    ...remarkLines(maelstrom),
+    ...warningLines(maelstrom),
     ...(maelstrom.valid === true && strict.valid === false && check === 'strict' ? accepted : []),
   ];
 }
 
-const remarkLines = ({ valid, remarks }: Verdict): string[] =>
+const warningLines = ({ valid, remarks }: Verdict): string[] =>
   valid === true ? remarks.map((remark) => `- ${remark}`) : [];
 
 /** For a node that is right in the end. */

@@ -1,7 +1,7 @@
 /** Runs `g-counter-workbench serve`: lists past runs in a browser. */
 import { statSync } from 'node:fs';
 import { COLUMNS } from '../../common/runtime/fold.ts';
-import { HOST, type RunServer, serveRuns } from '../serve.ts';
+import { HOST, type RunServer, serveRuns } from '../report/serve.ts';
 import { hostNameFrom, listFrom, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';

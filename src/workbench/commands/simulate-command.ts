@@ -3,12 +3,13 @@
  *
  * It simulates a cluster of Maelstrom nodes, of servers among peers (`-w peers`), or of servers on etcd (`-w etcd`).
  */
-import { createCounterNode, workloads } from '../../node/maelstrom/counter-node.ts';
+import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
+import { type Flags, type Given, optionsFrom, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { fold } from '../../common/runtime/fold.ts';
 import { silent } from '../../common/runtime/log.ts';
-import { systemClock } from '../../common/runtime/system.ts';
-import { explainRun } from '../explain/whole-run.ts';
-import { programHosts } from '../explain/program-hosts.ts';
+import { systemClock, timestamp } from '../../common/runtime/system.ts';
+import { createCounterNode, workloads } from '../../node/maelstrom/counter-node.ts';
+import { nodeFlags } from '../../node/options.ts';
 import { shippedFrontEnd } from '../../server/simulation/etcd/host.ts';
 import {
   drawEtcdOptions,
@@ -16,11 +17,6 @@ import {
   smallerEtcdOptions,
 } from '../../server/simulation/etcd/options.ts';
 import { simulateEtcd } from '../../server/simulation/etcd/run.ts';
-import { formatResults } from './run-output.ts';
-import { type CreateNode, type Hosts, inMemory } from '../run/host.ts';
-import { drawOptions, type RunOptions, smallerOptions } from '../run/options.ts';
-import type { Check, Results } from '../run/results.ts';
-import { simulate } from '../run/simulation.ts';
 import {
   drawPeersOptions,
   type PeersOptions,
@@ -28,17 +24,18 @@ import {
 } from '../../server/simulation/peers/options.ts';
 import { shippedPeer } from '../../server/simulation/peers/peer.ts';
 import { simulatePeers } from '../../server/simulation/peers/run.ts';
-import { Recording } from '../recording.ts';
-import { search, type SeedSearch, type SimulateSeed } from '../search.ts';
 import {
   formatServerRun,
   type ServerRunOptions,
   type ServerRunResults,
 } from '../../server/simulation/server-run.ts';
-import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
-import * as flag from '../../common/cli/flags.ts';
-import { type Flags, type Given, optionsFrom, parseOptions, Settings } from '../../common/cli/settings.ts';
-import { nodeFlags } from '../../node/options.ts';
+import type { Check, Results } from '../challenges/results.ts';
+import { simulate } from '../explain/simulation.ts';
+import { explainRun } from '../explain/whole-run.ts';
+import { type CreateNode, type Hosts, inMemory } from '../hosts/host.ts';
+import { programHosts } from '../hosts/program-hosts.ts';
+import { RunDirectory } from '../report/run-directory.ts';
+import { drawOptions, type RunOptions, smallerOptions } from '../run/options.ts';
 import { programFrom } from './program.ts';
 import {
   applyFlags,
@@ -53,6 +50,8 @@ import {
   toFlags,
   workloadFlag,
 } from './run-options.ts';
+import { formatResults } from './run-output.ts';
+import { search, type SeedSearch, type Simulated, type SimulateSeed } from './seed-search.ts';
 import {
   applyServerFlags,
   describeEtcdOptions,
@@ -68,6 +67,7 @@ import {
 } from './server-run-options.ts';
 import { reach } from './started-as.ts';
 import { EXIT_STATUS, newSeed, unlessStopped } from './test-command.ts';
+import * as flag from '../../common/cli/flags.ts';
 
 const binFlags = {
   bin: flag.custom(
@@ -164,20 +164,15 @@ interface Task {
 }
 
 /** A kind of run, with the flags of the command line applied. */
-interface Kind<Options> {
-  /** The options of a single run, and those that a seed draws. */
+interface Kind<Options> extends Pick<Simulated<Options>, 'drawn' | 'smaller' | 'describe' | 'claim'> {
+  /** The options of a single run. */
   readonly one: (seed: number) => Options;
-  readonly drawn: (seed: number) => Options;
-  readonly smaller: (options: Options) => Iterable<Options>;
-  readonly describe: (options: Options) => string;
   /** The arguments that simulate exactly this run. */
   readonly argumentsFor: (options: Options) => string;
   /** Simulates a run, and prints nothing. */
   readonly simulate: (options: Options) => Promise<{ readonly valid: boolean; readonly operations: number }>;
   /** Simulates a run, and prints its results. */
   readonly show: (options: Options, stop: AbortSignal) => Promise<Results['valid']>;
-  /** The statement that many valid runs prove. */
-  readonly claim: string;
 }
 
 interface Simulation {
@@ -207,7 +202,6 @@ const simulationWith = <Options extends { readonly seed: number }>(
     };
     return search(seeds, {
       ...kind,
-      optionsOf: kind.drawn,
       commandFor: (options) => `${reach.command} simulate ${kind.argumentsFor(options)}`,
       fails: async (options) => !(await kind.simulate(options)).valid,
       show: (options) => kind.show(options, range.stop),
@@ -236,16 +230,10 @@ function simulationOf(task: Task, program?: readonly string[]): Simulation {
       const { results } = await simulate(options, node, { check });
       return { valid: results.valid === true, operations: results.stats.all.count };
     },
-    show: (options, stop) =>
-      simulateNodesOnce(
-        options,
-        check,
-        program ?? ['g-counter', ...nodeArguments],
-        program === undefined
-          ? { hostsOn: inMemory(node, options.seed) }
-          : programHosts(program, process.env),
-        stop,
-      ),
+    show(options, stop) {
+      const hosts = program ? programHosts(program, process.env) : { hostsOn: inMemory(node, options.seed) };
+      return simulateNodesOnce(options, check, program ?? ['g-counter', ...nodeArguments], hosts, stop);
+    },
     claim: 'no read out of bounds and no request unanswered after healing',
   });
 }
@@ -261,20 +249,20 @@ async function simulateNodesOnce(
   stop: AbortSignal,
 ): Promise<Results['valid']> {
   console.log(fold(`simulating ${describeOptions(options)}`).join('\n'));
-  const unrecorded = new AbortController();
-  const recording = new Recording(options.workload, () => unrecorded.abort());
+  const directory = new RunDirectory('store', options.workload, timestamp());
   const simulation = await simulate(options, hosts, {
     program,
     check,
-    onDelivery: (delivery) => recording.record(delivery),
-    stop: AbortSignal.any([stop, unrecorded.signal]),
+    keepsMessages: true,
+    onDelivery: (delivery) => directory.recordDelivery(delivery),
+    stop: AbortSignal.any([stop, directory.unwritable]),
   });
-  const results = await explainRun(simulation, recording.messages, { ...hosts, stop });
-  const failure = await recording.finish(simulation, results);
-  console.log(formatResults(results, reach));
+  const explained = await explainRun(simulation, options, { ...hosts, stop });
+  const failure = await directory.finish(explained, simulation.run.faultIntervals);
+  console.log(formatResults(explained, reach));
   if (failure !== undefined) throw failure;
-  console.log(`report in ${recording.directory}/report.html`);
-  return results.valid;
+  console.log(`report in ${directory.path}/report.html`);
+  return explained.results.valid;
 }
 
 /** Connects the flags of one kind of servers with its simulation. */

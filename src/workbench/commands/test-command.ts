@@ -5,10 +5,10 @@ import { constants } from 'node:os';
 import { fold } from '../../common/runtime/fold.ts';
 import { stderrLog, systemRandom } from '../../common/runtime/system.ts';
 import { formatResults } from './run-output.ts';
-import { Interrupted } from '../run/host.ts';
+import { Interrupted } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
-import type { Results } from '../run/results.ts';
-import { type ProcessRunOptions, runProcesses } from '../process-run.ts';
+import type { Results } from '../challenges/results.ts';
+import { type ProcessRunOptions, runProcesses } from './process-run.ts';
 import { numberFrom, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { parseOptions, Settings, withoutIdleValues } from '../../common/cli/settings.ts';
@@ -133,12 +133,9 @@ export const newSeed = (): number => Math.floor(systemRandom.next() * 2 ** 32);
 export async function runAndPrint(run: Omit<ProcessRunOptions, 'environment' | 'screen'>): Promise<Results> {
   const command = [run.bin, ...run.nodeArguments].join(' ');
   console.log(fold(`${command}: ${describeOptions(run.options)}`).join('\n'));
-  const { results, overhead, directory, failure } = await runProcesses({
-    ...run,
-    environment: process.env,
-    screen: process.stderr,
-  });
-  console.log(formatResults(results, reach));
+  const done = await runProcesses({ ...run, environment: process.env, screen: process.stderr });
+  const { results, overhead, directory, failure } = done;
+  console.log(formatResults(done, reach));
   if (failure !== undefined) throw failure;
   const figures = results.stats.all.count === 0 ? '' : `\n${overhead}\n`;
   console.log(`${figures}report in ${directory}/report.html`);

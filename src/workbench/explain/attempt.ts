@@ -1,29 +1,40 @@
 /**
- * Judges a program by one plan, on two opinions.
+ * Decides whether a program passes one plan.
  *
- * The first is a run in steps. A problem that its messages prove stands. One that rests on time has to happen again in real time.
+ * The plan is played in lockstep first. `SECOND_RUNS` says which problems must also show in real time before the program is
+ * accused. An attempt is inconclusive in two cases only; both are marked INCONCLUSIVE below.
  */
-import type { Hosts, OnWait } from '../run/host.ts';
+import assert from 'node:assert';
+import { hasOverwritten } from '../causes/calls.ts';
+import { contentOf, isPeerMessage } from '../causes/peer-messages.ts';
+import type { Challenge, Level } from '../challenges/challenge.ts';
+import { FULL_SETTLE_MS, type Hosts, type OnWait } from '../hosts/host.ts';
+import { isBurst, isFaultFree, type Plan } from '../run/plan.ts';
+import { type PlanTrace, play } from '../run/planned-run.ts';
 import type { StoreModel } from '../run/services.ts';
-import { hasOverwritten } from './causes/calls.ts';
-import { contentOf, isTelling } from './causes/sent.ts';
-import type { Challenge, Demand, Operation } from './challenge.ts';
-import { isCalm, isInHaste, type Plan } from './plan.ts';
-import type { Trial } from './plans.ts';
-import { FULL_REST_MS, type Played, play } from './play.ts';
-import { isOfRest, isProven, restsOnTime, wasHeldUp, type WrongRun, wrongIn } from './wrong-run.ts';
+import type { Operation } from '../run/trace.ts';
+import {
+  atLevel,
+  type Counterexample,
+  counterexampleIn,
+  isProven,
+  isTimingDependent,
+  maySettle,
+  wasHeldUp,
+} from './counterexample.ts';
+import type { TestCase } from './select-plans.ts';
 
-/** How long nodes are left alone at first. */
-export const REST_MS = 1000;
-/** Programs may tell each other at intervals. These rests may be enough, and end sooner than Maelstrom's. */
-const SHORT_RESTS_MS = [400, 1300, 5300];
+/** How long a cluster settles at first. */
+export const SETTLE_MS = 1000;
+/** Programs may gossip at intervals. These times may be enough to settle, and end sooner than Maelstrom's. */
+const LADDER_MS = [400, 1300, 5300];
 /** The time for messages after a timer. */
 const MARGIN_MS = 200;
-/** How long clients wait at first. If they do so in vain, the program gets as long as in Maelstrom. */
-const STEPS_PATIENCE_MS = 1500;
-/** How long they wait for a program without timers, which nothing wakes. */
-const PATIENCE_MS = 1000;
-/** How often a plan is played while timers that go off too early spoil it. */
+/** How long clients wait in lockstep. If they do so in vain, the program gets as long as in Maelstrom. */
+const LOCKSTEP_TIMEOUT_MS = 1500;
+/** How long clients wait in real time for a program without timers, which nothing wakes. */
+const TIMERLESS_TIMEOUT_MS = 1000;
+/** How often a plan is played while timers that fire early spoil it. */
 const MAX_RUNS = 5;
 
 /** A program, and how to play a plan with it. */
@@ -35,172 +46,165 @@ export interface Setting extends Hosts {
   readonly onWait?: OnWait;
   /** Whether an earlier plan had messages without end. */
   readonly wasEndless?: boolean;
-  /** The rest that earlier plans needed. */
-  readonly restMs: number;
+  /** The time to settle that earlier plans needed. */
+  readonly settleMs: number;
 }
 
-export interface Attempt {
-  readonly wrongRun: WrongRun | undefined;
-  readonly played: Played;
-  /** The rest after which the sums were right. */
-  readonly restMs: number;
-  /** Whether the nodes told each other something in the run that was right. */
-  readonly hasTold?: boolean;
-  /** Whether it failed in steps and not in real time, and nobody knows why; or the machine was too slow for both. */
-  readonly isUndecided?: boolean;
-  /** What is wrong in a run, though its sums were right in the end. */
-  readonly remark?: WrongRun | undefined;
+type Aim = Setting & { readonly level: Level };
+
+export type Attempt = { readonly trace: PlanTrace } & (
+  | { readonly kind: 'failed'; readonly counterexample: Counterexample }
+  | {
+      readonly kind: 'passed' | 'inconclusive';
+      /** The time to settle after which the answers were right. */
+      readonly settleMs: number;
+      /** Whether the nodes sent each other messages in the run that was right. */
+      readonly hasGossiped?: boolean;
+      /** A proven problem of the first run, which more time mended. */
+      readonly warning?: Counterexample | undefined;
+    }
+);
+
+type Row = readonly [evidence: string, timers: string, firedEarly: 'any' | boolean, Clear, Confirm];
+type Clear = 'no' | 'same' | 'past timer';
+type Confirm = 'no' | 'once' | 'ladder' | 'ladder if timers';
+
+/**
+ * When an accusation needs runs in real time. The first three columns describe the counterexample, the last two name the runs.
+ *
+ * evidence     proof: the problem does not depend on timing. Otherwise a node stopped or gave no answer, or a wrong one.
+ * timers       Can a timer still mend the answer? `long`: one is pending that is longer than the cluster had to settle.
+ * firedEarly   Did a timeout of the program fire before it was due in virtual time, because the machine was slow?
+ * clear        One quick run before shrinking; if it passes, so does the plan. It settles as long as before, or past the timer.
+ * confirm      The runs that must fail too. `ladder`: all of LADDER_MS and Maelstrom's 10 s, side by side. `ladder if timers`:
+ *              the quick run is enough if the timers had run out by its end.
+ */
+// prettier-ignore
+const SECOND_RUNS: readonly Row[] = [
+  // evidence      timers   firedEarly  clear         confirm
+  ['proof',        'any',   'any',      'no',         'no'],
+  ['no answer',    'any',   'any',      'no',         'once'],
+  ['wrong answer', 'none',  false,      'no',         'once'],
+  ['wrong answer', 'none',  true,       'same',       'once'],
+  ['wrong answer', 'short', false,      'no',         'ladder'],
+  ['wrong answer', 'short', true,       'past timer', 'ladder'],
+  ['wrong answer', 'long',  false,      'past timer', 'ladder if timers'],
+  ['wrong answer', 'long',  true,       'past timer', 'ladder'],
+];
+
+function secondRunsFor(found: Counterexample, { settleMs }: Setting): { clear: Clear; confirm: Confirm } {
+  const { pendingMs, timeoutFiredEarly } = found.trace;
+  const answer = found.kind === 'violation' ? 'wrong answer' : 'no answer';
+  const evidence = isTimingDependent(found) ? answer : 'proof';
+  const timers = !maySettle(found) ? 'none' : pendingMs > settleMs ? 'long' : 'short';
+  const facts = [evidence, timers, timeoutFiredEarly];
+  const row = SECOND_RUNS.find((cells) =>
+    facts.every((fact, at) => cells[at] === fact || cells[at] === 'any'),
+  );
+  assert(row !== undefined, 'the table has a row for every case');
+  return { clear: row[3], confirm: row[4] };
 }
 
-/** Plays a plan. If something is wrong in it, the first of its parts that shows a problem is told instead. */
-export async function attempt({ demand, plan, parts }: Trial, setting: Setting): Promise<Attempt> {
-  const first = await firstOpinion(plan, demand, setting);
-  const { wrongRun, played } = first;
-  if (wrongRun === undefined) return first;
+/** Plays a plan. If it fails, the first of its shrinks that fails too is reported instead. */
+export async function attempt({ level, plan, shrinks }: TestCase, given: Setting): Promise<Attempt> {
+  const setting = { ...given, level };
+  const first = await firstRun(plan, setting);
+  if (first.kind !== 'failed') return first;
+  const { counterexample, trace } = first;
   // The story of a long plan says too little.
-  const remark =
-    parts.length === 0 && isProven(wrongRun) ? ({ ...wrongRun, demand: 'reads' } as const) : undefined;
-  const short = await shortRun(wrongRun, demand, setting);
-  if (short !== undefined && short.wrongRun === undefined)
-    return { ...short, played, remark, restMs: Math.max(short.restMs, setting.restMs) };
-  for (const part of parts) {
-    const found = await attempt({ demand, plan: part, parts: [] }, setting);
-    if (found.wrongRun !== undefined) return found;
+  const warning =
+    shrinks.length === 0 && isProven(counterexample) ? atLevel(counterexample, 'strict') : undefined;
+  const quick = await quickRun(counterexample, setting);
+  if (quick !== undefined && quick.kind !== 'failed')
+    return { ...quick, trace, warning, settleMs: Math.max(quick.settleMs, setting.settleMs) };
+  for (const shrink of shrinks) {
+    const smaller = await attempt({ level, plan: shrink, shrinks: [] }, setting);
+    if (smaller.kind === 'failed') return smaller;
   }
-  const told = await withLaterMessages(wrongRun, setting);
-  if (!restsOnTime(told)) return { ...first, wrongRun: told };
-  // The timers have run out, so no longer rest can help.
-  const isFinal = short?.wrongRun?.wrong !== undefined && !short.played.hasTimers && !played.wasHurried;
-  const second = isFinal ? short : await secondOpinion(told, demand, setting);
-  if (second.wrongRun !== undefined) return { ...first, wrongRun: second.wrongRun };
-  // Steps dropped some of endless messages, a time-out of the program went off too early, or the rest was too short.
+  const second = await confirmed(await withLaterMessages(counterexample, setting), quick, setting);
+  if (second.kind === 'failed') return { ...second, trace };
+  // INCONCLUSIVE: the plan failed in lockstep and passed in real time, and neither dropped messages, a timer of the program nor
+  // too little time to settle explains the difference.
   const isExplained =
-    played.isEndless ||
+    trace.isEndless ||
     setting.wasEndless ||
-    played.shortestTimerMs < Infinity ||
-    second.restMs > setting.restMs;
-  return { ...second, played, remark, isUndecided: second.isUndecided || !isExplained };
+    trace.shortestTimerMs < Infinity ||
+    second.settleMs > setting.settleMs;
+  return { ...second, trace, warning, kind: isExplained ? second.kind : 'inconclusive' };
 }
 
-const hasRest = ({ overlooked }: Challenge, demand: Demand): boolean =>
-  demand !== 'reads' || overlooked !== undefined;
-
-async function firstOpinion(plan: Plan, demand: Demand, setting: Setting): Promise<Attempt> {
-  // Steps would slow such requests down.
-  if (isInHaste(plan)) {
+async function firstRun(plan: Plan, setting: Aim): Promise<Attempt> {
+  // Lockstep would slow a burst down.
+  if (isBurst(plan)) {
     const unknown = { plan, storeModel: 'stalest', hasTimers: true, shortestTimerMs: Infinity } as const;
-    return inRealTime(unknown, demand, setting, setting.restMs);
+    return inRealTime(unknown, setting, setting.settleMs);
   }
-  const stale = await inSteps(plan, demand, setting, 'stalest');
-  const { wrongRun, played } = stale;
-  const isUnclear = wrongRun?.wrong !== undefined && wrongRun.cause === undefined && !played.wasHurried;
-  const isOverwritten = hasOverwritten(played);
-  const isLost = played.hasLasted && wrongRun?.cause?.id === 'lost-update';
+  const stale = await inLockstep(plan, setting, 'stalest');
+  const { trace } = stale;
+  const found = stale.kind === 'failed' ? stale.counterexample : undefined;
+  const isUnclear = found?.kind === 'violation' && found.cause === undefined && !trace.timeoutFiredEarly;
+  const isOverwritten = hasOverwritten(trace);
+  const isLost = trace.hasLasted && found?.cause?.id === 'lost-update';
   if (isLost || !(isUnclear || isOverwritten)) return stale;
   // With a store that is never stale, the cause may be plainer, and nobody finds in an old state what was overwritten.
   for (let runs = 1; ; runs++) {
-    const fresh = await inSteps(plan, demand, setting, 'latest');
-    if (fresh.wrongRun !== undefined && !restsOnTime(fresh.wrongRun)) return fresh;
-    // A timer that goes off between a write and the late message that undoes it can save the total.
-    const isLuck = !isCalm(plan) && played.hasTimers && isOverwritten;
-    if (!isLuck || runs === MAX_RUNS) return fresh.wrongRun === undefined ? stale : fresh;
+    const fresh = await inLockstep(plan, setting, 'latest');
+    if (fresh.kind === 'failed' && !isTimingDependent(fresh.counterexample)) return fresh;
+    // A timer that fires between a write and the late message that undoes it can save the total.
+    const isLuck = !isFaultFree(plan) && trace.hasTimers && isOverwritten;
+    if (!isLuck || runs === MAX_RUNS) return fresh.kind === 'failed' ? fresh : stale;
   }
 }
 
-/** A node that has told nobody when a run ends without a rest may have been about to. */
-async function withLaterMessages(run: WrongRun, setting: Setting): Promise<WrongRun> {
-  const { demand, cause, played } = run;
-  if (demand !== 'reads' || cause?.id !== 'memory-only' || !played.hasTimers) return run;
-  return (await inSteps(played.plan, demand, setting, played.storeModel, true)).wrongRun ?? run;
-}
-
-async function inSteps(
-  plan: Plan,
-  demand: Demand,
-  setting: Setting,
-  storeModel: StoreModel,
-  isRested = hasRest(setting.challenge, demand),
-): Promise<Attempt> {
-  const { restMs } = setting;
-  const played = await play(plan, {
-    ...setting,
-    storeModel,
-    restMs: isRested ? restMs : undefined,
-    patienceMs: isCalm(plan) ? STEPS_PATIENCE_MS : undefined,
-    // A problem that the messages prove only has to last.
-    doubted: (soFar): Operation | undefined => {
-      const run = wrongIn(soFar, demand);
-      return run !== undefined && isOfRest(run) && isProven(run) ? run.wrong : undefined;
-    },
-  });
-  return { played, wrongRun: wrongIn(played, demand), ...learnedFrom(played, restMs) };
-}
-
-/** Plays as Maelstrom does, and again while the machine is to blame for a wrong answer. */
-async function inRealTime(
-  before: Pick<Played, 'plan' | 'storeModel' | 'hasTimers' | 'shortestTimerMs'>,
-  demand: Demand,
-  setting: Setting,
-  restMs: number,
-): Promise<Attempt> {
-  const { plan, storeModel, hasTimers, shortestTimerMs } = before;
-  const { challenge, stop } = setting;
-  for (let runs = 1; ; runs++) {
-    const played = await play(plan, {
-      challenge,
-      hostsOn: setting.inRealTime ?? setting.hostsOn,
-      stop,
-      restMs: hasRest(challenge, demand) ? restMs : undefined,
-      storeModel,
-      patienceMs: hasTimers || !isCalm(plan) ? undefined : PATIENCE_MS,
-    });
-    const wrongRun = wrongIn(played, demand);
-    if (wrongRun === undefined) return { played, wrongRun, ...learnedFrom(played, restMs) };
-    if (!wasHeldUp(wrongRun, shortestTimerMs)) return { played, wrongRun, restMs };
-    if (runs === MAX_RUNS) return { played, wrongRun: undefined, restMs, isUndecided: true };
-  }
-}
-
-/**
- * One run in real time clears most programs for which steps were too slow, or the rest shorter than a timer. Resolves with
- * undefined where it tells nothing.
- */
-async function shortRun(first: WrongRun, demand: Demand, setting: Setting): Promise<Attempt | undefined> {
-  const { played, wrong } = first;
-  if (wrong === undefined || !restsOnTime(first)) return undefined;
-  if (!isOfRest(first))
-    return played.wasHurried
-      ? inRealTime(played, demand, setting, played.hasTimers ? setting.restMs : 0)
-      : undefined;
-  if (!played.wasHurried && played.pendingMs <= setting.restMs) return undefined;
+/** Plays the column `clear`. Resolves with undefined if there is no such run, or it shows nothing. */
+async function quickRun(found: Counterexample, setting: Aim): Promise<Attempt | undefined> {
+  const { trace } = found;
+  const { clear } = secondRunsFor(found, setting);
+  if (clear === 'no') return undefined;
+  if (clear === 'same') return inRealTime(trace, setting, trace.hasTimers ? setting.settleMs : 0);
   setting.onWait?.(true);
-  const restMs = Math.max(setting.restMs, played.pendingMs + MARGIN_MS);
-  const found = await inRealTime(played, demand, setting, restMs);
+  const quick = await inRealTime(trace, setting, Math.max(setting.settleMs, trace.pendingMs + MARGIN_MS));
   setting.onWait?.(false);
-  return found.isUndecided ? undefined : found;
+  return quick.kind === 'inconclusive' ? undefined : quick;
 }
 
-/** Resolves with a wrong run if the problem shows in real time as well, otherwise with the rest after which it did not. */
-async function secondOpinion(first: WrongRun, demand: Demand, setting: Setting): Promise<Attempt> {
-  const { played } = first;
-  if (!isOfRest(first)) {
-    const found = await inRealTime(played, demand, setting, REST_MS);
-    // What happens in steps is told in the same words each time.
-    if (found.wrongRun === undefined || !isOfRest(found.wrongRun))
-      return { ...found, wrongRun: found.wrongRun && first };
+/** A node that has sent nothing when a run ends without final reads may have been about to. */
+async function withLaterMessages(found: Counterexample, setting: Aim): Promise<Counterexample> {
+  const { level, cause, trace } = found;
+  if (level !== 'strict' || cause?.id !== 'memory-only' || !trace.hasTimers) return found;
+  const longer = await inLockstep(trace.plan, setting, trace.storeModel, true);
+  return longer.kind === 'failed' ? longer.counterexample : found;
+}
+
+/** Plays the column `confirm`. */
+async function confirmed(found: Counterexample, quick: Attempt | undefined, setting: Aim): Promise<Attempt> {
+  const { trace } = found;
+  const { confirm } = secondRunsFor(found, setting);
+  const accusation = { kind: 'failed', trace, counterexample: found } as const;
+  if (confirm === 'no') return accusation;
+  const hasRunOut =
+    quick?.kind === 'failed' && quick.counterexample.kind === 'violation' && !quick.trace.hasTimers;
+  if (confirm === 'ladder if timers' && hasRunOut) return quick;
+  if (confirm === 'once') {
+    const second = await inRealTime(trace, setting, SETTLE_MS);
+    if (second.kind !== 'failed') return second;
+    // The story comes from lockstep, where it is the same each time. Timers that only real time shows get the ladder.
+    if (!maySettle(second.counterexample)) return accusation;
   }
+  return onLadder(trace, setting);
+}
+
+/** Resolves with the first run that passes, or else with the longest. */
+async function onLadder(trace: PlanTrace, setting: Aim): Promise<Attempt> {
   const others = new AbortController();
   const stop = AbortSignal.any([others.signal, setting.stop ?? []].flat());
-  const restFor = (ms: number): Promise<Attempt> => inRealTime(played, demand, { ...setting, stop }, ms);
+  const settleFor = (ms: number): Promise<Attempt> => inRealTime(trace, { ...setting, stop }, ms);
   setting.onWait?.(true);
-  const shorter = SHORT_RESTS_MS.filter((ms) => ms > played.pendingMs + MARGIN_MS).map(restFor);
-  const full = restFor(FULL_REST_MS);
+  const shorter = LADDER_MS.filter((ms) => ms > trace.pendingMs + MARGIN_MS).map(settleFor);
+  const full = settleFor(FULL_SETTLE_MS);
   const ended = Promise.allSettled([...shorter, full]);
   try {
-    for (const run of shorter) {
-      const found = await run;
-      if (found.wrongRun === undefined && !found.isUndecided) return found;
-    }
+    for (const run of shorter) if ((await run).kind === 'passed') return await run;
     return await full;
   } finally {
     others.abort();
@@ -209,14 +213,63 @@ async function secondOpinion(first: WrongRun, demand: Demand, setting: Setting):
   }
 }
 
-const learnedFrom = (played: Played, restMs: number): Pick<Attempt, 'restMs' | 'hasTold'> => ({
-  restMs: Math.min(restMs, restNeededIn(played)),
-  hasTold: played.events.some(isTelling),
-});
+const hasFinalReads = ({ challenge, level }: Aim): boolean =>
+  level !== 'strict' || challenge.overlooked !== undefined;
 
-/** Servers that say nothing new any more need no longer rest. Those without timers need none, which takes no time. */
-function restNeededIn({ events, operations, hasTimers }: Played): number {
-  if (!hasTimers) return REST_MS;
+async function inLockstep(
+  plan: Plan,
+  setting: Aim,
+  storeModel: StoreModel,
+  settles = hasFinalReads(setting),
+): Promise<Attempt> {
+  const { challenge, level, settleMs } = setting;
+  const trace = await play(plan, {
+    ...setting,
+    cluster: challenge,
+    storeModel,
+    settleMs: settles ? settleMs : undefined,
+    timeoutMs: isFaultFree(plan) ? LOCKSTEP_TIMEOUT_MS : undefined,
+    // A problem that the messages prove only has to last.
+    doubted: (soFar): Operation | undefined => {
+      const found = counterexampleIn(soFar, challenge, level);
+      return found !== undefined && maySettle(found) && isProven(found) ? found.operation : undefined;
+    },
+  });
+  return checked(trace, setting, settleMs);
+}
+
+type Known = Pick<PlanTrace, 'plan' | 'storeModel' | 'hasTimers' | 'shortestTimerMs'>;
+
+/** Plays as Maelstrom does, and again while the machine is to blame for a wrong answer. */
+async function inRealTime(before: Known, setting: Aim, settleMs: number): Promise<Attempt> {
+  const { plan, storeModel, hasTimers, shortestTimerMs } = before;
+  const { challenge, stop } = setting;
+  for (let runs = 1; ; runs++) {
+    const trace = await play(plan, {
+      cluster: challenge,
+      hostsOn: setting.inRealTime ?? setting.hostsOn,
+      stop,
+      settleMs: hasFinalReads(setting) ? settleMs : undefined,
+      storeModel,
+      timeoutMs: hasTimers || !isFaultFree(plan) ? undefined : TIMERLESS_TIMEOUT_MS,
+    });
+    const run = checked(trace, setting, settleMs);
+    if (run.kind !== 'failed' || !wasHeldUp(run.counterexample, shortestTimerMs)) return run;
+    // INCONCLUSIVE: in every run, the machine was too slow for the timeouts of the program.
+    if (runs === MAX_RUNS) return { kind: 'inconclusive', trace, settleMs };
+  }
+}
+
+function checked(trace: PlanTrace, { challenge, level }: Aim, settleMs: number): Attempt {
+  const counterexample = counterexampleIn(trace, challenge, level);
+  if (counterexample !== undefined) return { kind: 'failed', trace, counterexample };
+  const hasGossiped = trace.events.some(isPeerMessage);
+  return { kind: 'passed', trace, settleMs: Math.min(settleMs, settleTimeIn(trace)), hasGossiped };
+}
+
+/** A cluster has settled when its servers send nothing new any more. Without timers, settling takes no real time. */
+function settleTimeIn({ events, operations, hasTimers }: PlanTrace): number {
+  if (!hasTimers) return SETTLE_MS;
   const stepMs = operations.findLast(({ final }) => !final)?.completed.timeMs ?? 0;
   const end = operations.find(({ final }) => final)?.invoked.index;
   const known = new Set<string>();

@@ -1,21 +1,21 @@
 /** Finds out which challenge a program solves, judges it by the stages of that one, and gives the verdict. */
-import { isObject, parseJson } from '../../common/runtime/json.ts';
 import { systemClock } from '../../common/runtime/system.ts';
-import type { Hosts, HostsOn } from '../run/host.ts';
-import type { Check } from '../run/results.ts';
+import type { Challenge } from '../challenges/challenge.ts';
+import { counter } from '../challenges/counter/counter.ts';
+import { challenges } from '../challenges/course.ts';
+import type { Check } from '../challenges/results.ts';
+import type { Hosts, HostsOn } from '../hosts/host.ts';
+import { NeverIdle } from '../hosts/lockstep.ts';
+import { planFrom } from '../run/plan.ts';
+import { play } from '../run/planned-run.ts';
+import type { Operation } from '../run/trace.ts';
 import { shown } from '../run/words.ts';
-import type { Challenge, Operation } from './challenge.ts';
-import { challenges } from './challenges.ts';
-import { counter } from './challenges/counter.ts';
-import { judge, type Judgement, judgePlan } from './judge.ts';
-import { Restless } from './lockstep.ts';
-import { planFrom } from './plan.ts';
-import { play } from './play.ts';
+import { findCounterexamples, type Findings, searchPlan } from './search.ts';
 
 /** How long to try a program whose time-outs are too short for this machine. */
-const PATIENCE_MS = 18_000;
+const SEARCH_BUDGET_MS = 18_000;
 
-interface Task extends Hosts {
+interface Assignment extends Hosts {
   readonly check: Check;
   /** Undefined to find it out. */
   readonly challenge: Challenge | undefined;
@@ -26,9 +26,15 @@ interface Task extends Hosts {
   readonly onPlayed: (count: number) => void;
 }
 
+/**
+ * The values of `verdict` in the JSON output. With the last two, a program is not judged, and the exit status is 255.
+ *   right: it passes; wrong: the checker refuses an answer; broken: it ends, or gives no answer that clients understand;
+ *   undecided: no required plan failed, and the attempts at one stayed inconclusive (attempt.ts);
+ *   restless: it is never idle, so lockstep cannot run it (NeverIdle).
+ */
 export type Verdict = 'right' | 'wrong' | 'broken' | 'undecided' | 'restless';
 
-export interface Explained extends Judgement {
+export interface Explained extends Findings {
   /** With its arguments. */
   readonly program: readonly string[];
   /** The highest stage, or the lowest that it does not pass. */
@@ -42,51 +48,51 @@ export interface Explained extends Judgement {
  * Judges a program by the stages of its challenge, from the highest down to one that it passes: a right program passes the first,
  * and a wrong one fails early.
  */
-export async function explain(program: readonly string[], task: Task): Promise<Explained> {
+export async function explain(program: readonly string[], task: Assignment): Promise<Explained> {
   const { check, challenge: demanded, plan, ...shared } = task;
-  const patience = new AbortController();
-  const end = systemClock.after(PATIENCE_MS, () => patience.abort());
-  const judgeBy = (challenge: Challenge): Promise<Judgement> => {
-    const subject = { ...shared, challenge, patience: patience.signal };
+  const budget = new AbortController();
+  const end = systemClock.after(SEARCH_BUDGET_MS, () => budget.abort());
+  const search = (challenge: Challenge): Promise<Findings> => {
+    const subject = { ...shared, challenge, budget: budget.signal };
     const single = plan === undefined ? undefined : planFrom(plan, challenge);
-    return single === undefined ? judge(subject) : judgePlan(single, subject);
+    return single === undefined ? findCounterexamples(subject) : searchPlan(single, subject);
   };
   let lowest: Explained | undefined;
   try {
     const stages = demanded === undefined ? await stagesFor(task.hostsOn, task.stop) : [demanded];
     for (const challenge of stages.toReversed()) {
-      const judgement = await judgeBy(challenge).catch(ifRestless);
-      const verdict = judgement === undefined ? 'restless' : verdictOf(judgement, check);
+      const findings = await search(challenge).catch(ifNeverIdle);
+      const verdict = findings === undefined ? 'restless' : verdictOf(findings, check);
       if (verdict === 'right' && lowest !== undefined) return { ...lowest, solved: challenge };
       const solved = verdict === 'right' ? challenge : undefined;
-      lowest = { program, challenge, solved, verdict, ...(judgement ?? NOTHING) };
+      lowest = { program, challenge, solved, verdict, ...(findings ?? NOTHING) };
       if (solved !== undefined) break;
     }
   } catch (error) {
-    ifRestless(error);
+    ifNeverIdle(error);
   } finally {
     end.cancel();
   }
   return lowest ?? { program, challenge: demanded ?? counter, verdict: 'restless', ...NOTHING };
 }
 
-const NOTHING: Judgement = { wrongRuns: [], passed: [], undecided: [] };
+const NOTHING: Findings = { counterexamples: [], passed: [], inconclusive: [] };
 
-/** A program that never rests cannot be judged. */
-function ifRestless(error: unknown): undefined {
-  if (!(error instanceof Restless)) throw error;
+/** A program that is never idle cannot be judged. */
+function ifNeverIdle(error: unknown): undefined {
+  if (!(error instanceof NeverIdle)) throw error;
 }
 
-function verdictOf({ wrongRuns, undecided }: Judgement, check: Check): Verdict {
-  const [first] = wrongRuns;
-  // Nobody knows what was wrong in those.
-  if (first?.demand !== 'sum' && undecided.some(({ demand }) => demand === 'sum')) return 'undecided';
-  if (first === undefined || (check === 'maelstrom' && first.demand !== 'sum')) return 'right';
-  return first.wrong === undefined ? 'broken' : 'wrong';
+function verdictOf({ counterexamples, inconclusive }: Findings, check: Check): Verdict {
+  const [first] = counterexamples;
+  if (first?.level !== 'required' && inconclusive.some(({ level }) => level === 'required'))
+    return 'undecided';
+  if (first === undefined || (check === 'maelstrom' && first.level !== 'required')) return 'right';
+  return first.kind === 'violation' ? 'wrong' : 'broken';
 }
 
 /** How long a program may take to show that it knows a request. */
-const ANSWER_MS = 1000;
+const PROBE_TIMEOUT_MS = 1000;
 const NOT_SUPPORTED = 10;
 
 /**
@@ -94,7 +100,7 @@ const NOT_SUPPORTED = 10;
  * goes to a fresh node, since many programs end at a message that they do not know.
  */
 export async function stagesFor(hostsOn: HostsOn, stop: AbortSignal): Promise<readonly Challenge[]> {
-  /** Some answer everything with an error, and some know a request that only fails. */
+  /** The first challenge whose requests got only errors. Some programs answer everything with one. */
   let failing: readonly Challenge[] | undefined;
   for (const known of challenges) {
     const [stage] = known;
@@ -104,13 +110,13 @@ export async function stagesFor(hostsOn: HostsOn, stop: AbortSignal): Promise<re
     const { first, last } = challenge;
     const plan = planFrom(`${first[0]}, ${last} n0`, challenge) ?? { text: '', steps: [] };
     const { operations, hasStarted } = await play(plan, {
-      challenge,
+      cluster: challenge,
       hostsOn,
       stop,
       storeModel: 'latest',
-      restMs: undefined,
-      patienceMs: ANSWER_MS,
-      setUpMs: ANSWER_MS,
+      settleMs: undefined,
+      timeoutMs: PROBE_TIMEOUT_MS,
+      setUpTimeoutMs: PROBE_TIMEOUT_MS,
     });
     // All challenges begin with the same init.
     if (!hasStarted) break;
@@ -122,10 +128,8 @@ export async function stagesFor(hostsOn: HostsOn, stop: AbortSignal): Promise<re
 }
 
 /** An error says that the node knows the request, unless it says the opposite. */
-function isKnown({ outcome, isError, error = '' }: Operation): boolean {
-  if (!isError) return outcome === 'ok';
-  const body = parseJson(error);
-  return (
-    isObject(body) && body['code'] !== NOT_SUPPORTED && !/unknown|support|handler/i.test(shown(body['text']))
-  );
+function isKnown({ failure }: Operation): boolean {
+  if (failure?.kind !== 'error') return failure === undefined;
+  const { code, text } = failure.reply;
+  return code !== NOT_SUPPORTED && !/unknown|support|handler/i.test(shown(text));
 }

@@ -3,7 +3,7 @@
  *
  * Those that wait for time to pass leave room for others.
  */
-import type { OnWait } from '../run/host.ts';
+import type { OnWait } from '../hosts/host.ts';
 
 /** The most that are under way at once, waiting or not: each plan has a process for every node. */
 const MAX_UNDER_WAY = 12;

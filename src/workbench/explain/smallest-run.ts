@@ -1,11 +1,12 @@
 /** Tells people a run in which something is wrong: its story, the problem, its cause, the remedy, and how to repeat it. */
 import { wrap } from '../../common/runtime/fold.ts';
-import type { Cause, SmallestRun } from '../run/results.ts';
+import type { Cause } from '../causes/causes.ts';
+import { TEXT_LENGTH } from '../causes/protocol.ts';
+import { counter } from '../challenges/counter/counter.ts';
+import type { SmallestRun } from '../challenges/results.ts';
 import { commandLine } from '../run/words.ts';
-import { TEXT_LENGTH } from './causes/protocol.ts';
-import { counter } from './challenges/counter.ts';
+import type { Counterexample } from './counterexample.ts';
 import { storyOf } from './story.ts';
-import type { WrongRun } from './wrong-run.ts';
 
 export const NAME = 'g-counter-workbench';
 
@@ -21,19 +22,16 @@ export const reached = (command: string, reach: Reach): string => command.replac
 
 /** The run for people. `program` is the program with its arguments. */
 export function smallestRun(
-  { demand, played, wrong, failed, problem, cause }: WrongRun,
+  { level, challenge, trace, operation, problem, cause }: Counterexample,
   program: readonly string[],
 ): SmallestRun {
-  const {
-    plan: { text: plan },
-    challenge,
-  } = played;
+  const plan = trace.plan.text;
   const command = commandToExplain(program, {
     plan,
     challenge: challenge === counter ? undefined : challenge.name,
   });
   // All went well in a run that only broke the protocol.
-  const story = demand === 'protocol' ? [] : storyOf(played, wrong ?? failed);
+  const story = level === 'protocol' ? [] : storyOf(trace, operation);
   return { plan, problem, story, diagnosis: cause?.id, command };
 }
 

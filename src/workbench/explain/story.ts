@@ -2,31 +2,31 @@
  * Tells what happened in a small run, for a terminal of 80 columns.
  */
 import { COLUMNS } from '../../common/runtime/fold.ts';
-import { isObject, parseJson } from '../../common/runtime/json.ts';
-import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
-import { ExactNumber } from '../run/node-lines.ts';
-import { cut, duration, shown } from '../run/words.ts';
-import { type Call, callsOf, isStore } from './causes/calls.ts';
-import type { Operation } from './challenge.ts';
 import type { Delivery } from '../../common/sim/network.ts';
-import { isBetweenNodes, isInHaste, isNode, type Step } from './plan.ts';
-import { DELAY_MS } from './planned-network.ts';
-import { type Event, type Played, START_MS } from './play.ts';
+import { type Call, callsOf } from '../causes/calls.ts';
+import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
+import { ExactNumber } from '../hosts/node-lines.ts';
+import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
+import { isBurst } from '../run/plan.ts';
+import { DELAY_MS } from '../run/planned-network.ts';
+import { type PlanTrace, REST_STEP_MS } from '../run/planned-run.ts';
+import type { Control, Event, Operation } from '../run/trace.ts';
+import { cut, duration, shown } from '../run/words.ts';
 
-/** A program that polls sends any number of messages, and a client in haste any number of requests. */
+/** A program that polls sends any number of messages, and a burst any number of requests. */
 const MAX_IN_A_ROW = 12;
 
 /** The lines of the story, up to the end of `wrong`; of the last reads, only that one is told. */
-export function storyOf({ plan, events, operations }: Played, wrong: Operation | undefined): string[] {
+export function storyOf({ plan, events, operations }: PlanTrace, wrong: Operation | undefined): string[] {
   const names = new StableNames();
   const calls = new Map(callsOf(events).map((call) => [call.at, call]));
-  const rested = events.findIndex(({ kind }) => kind === 'rest');
+  const settled = events.findIndex(({ kind }) => kind === 'settle');
   const first = operations.length === 0 ? 0 : Math.min(...operations.map(({ invoked }) => invoked.index));
   const end = wrong?.completed.index ?? events.length;
   const lines: string[] = [];
   /** How often each message came since the last event of another kind. */
   const messages = new Map<string, number>();
-  const tellMessages = (): void => {
+  const flushMessages = (): void => {
     const all = [...messages].map(([line, times]) => `    ${line}${times === 1 ? '' : ` (${times} times)`}`);
     const more = all.length - MAX_IN_A_ROW;
     lines.push(...all.slice(0, MAX_IN_A_ROW), ...(more > 0 ? [`    … and ${more} more`] : []));
@@ -35,7 +35,7 @@ export function storyOf({ plan, events, operations }: Played, wrong: Operation |
   const finals = operations.find(({ final }) => final)?.invoked.index ?? events.length;
   for (const [at, event] of events.slice(0, end + 1).entries()) {
     if (at < first && event.kind === 'message') continue;
-    const isLast = at > rested && rested !== -1;
+    const isLast = at > settled && settled !== -1;
     if (event.kind === 'message') {
       const { message } = event.delivery;
       if (isLast && wrong !== undefined && at >= finals && at < wrong.invoked.index) continue;
@@ -46,16 +46,16 @@ export function storyOf({ plan, events, operations }: Played, wrong: Operation |
     }
     if (isLast && wrong !== undefined && event.kind === 'begun' && event.node !== wrong.node) continue;
     if (isLast && wrong !== undefined && event.kind === 'ended' && event.operation !== wrong) continue;
-    if (event.kind === 'ended' && event.operation !== wrong && isInHaste(plan)) continue;
-    tellMessages();
+    if (event.kind === 'ended' && event.operation !== wrong && isBurst(plan)) continue;
+    flushMessages();
     lines.push(...linesOf(event, operations));
   }
-  tellMessages();
+  flushMessages();
   if (lines.length === 0) lines.push('the nodes start, and are sent init');
   return withoutRepetitions(lines).map((line) => cut(line, COLUMNS));
 }
 
-/** Requests in haste begin alike. */
+/** The requests of a burst begin alike. */
 const withoutRepetitions = (lines: readonly string[]): readonly string[] =>
   lines.flatMap((line, at) => {
     if (line === lines[at - 1]) return [];
@@ -83,7 +83,7 @@ function linesOf(event: Exclude<Event, { kind: 'message' }>, operations: readonl
     }
     case 'step':
       return stepLines[event.step.f](event.step);
-    case 'rest':
+    case 'settle':
       return [`${duration(event.ms)} of rest`];
   }
 }
@@ -92,25 +92,22 @@ const asked = ({ f, fields, node }: Pick<Operation, 'f' | 'fields' | 'node'>): s
   [f, ...Object.values(fields).map(shown), 'at', node].join(' ');
 
 /** How an operation ended. */
-export function endOf({ outcome, value, gaveUp, isError, error = '' }: Operation): string {
+export function endOf({ outcome, value, failure, error = '' }: Operation): string {
   if (outcome === 'ok') return value === undefined ? 'acknowledged' : `returned ${shown(value)}`;
-  if (gaveUp) return `no answer within ${CLIENT_TIMEOUT_MS / 1000} s`;
-  if (!isError) return error;
-  const body = parseJson(error);
-  if (!isObject(body)) return error;
-  const text = body['text'] === undefined ? '' : ` (${shown(body['text'])})`;
-  return `error ${shown(body['code'])}${text}`;
+  if (failure?.kind === 'timeout') return `no answer within ${CLIENT_TIMEOUT_MS / 1000} s`;
+  if (failure?.kind !== 'error') return error;
+  const { code, text } = failure.reply;
+  return `error ${shown(code)}${text === undefined ? '' : ` (${shown(text)})`}`;
 }
 
-const nodeOf = (step: Step): string => ('node' in step ? step.node : '');
-const stepLines: Readonly<Record<Step['f'], (step: Step) => string[]>> = {
-  ask: () => [],
+const nodeOf = (step: Control): string => ('node' in step ? step.node : '');
+const stepLines: Readonly<Record<Control['f'], (step: Control) => string[]>> = {
   pause: () => [],
   partition: (step) => [`${nodeOf(step)} and the other nodes lose each other`],
   'isolate-store': (step) => [`${nodeOf(step)} and the stores lose each other`],
   kill: (step) => [`${nodeOf(step)} is killed and started again`],
   heal: () => ['all reach each other again'],
-  rest: () => [`${duration(START_MS)} of rest`],
+  rest: () => [`${duration(REST_STEP_MS)} of rest`],
   wait: (step) => [`until ${nodeOf(step) || 'a node'} tells another something`],
   // The message says so itself.
   lose: () => [],
@@ -129,7 +126,7 @@ function messageLine(
   const fate = isLost ? ': lost on the way' : receivedMs - sentMs >= DELAY_MS ? ' (delayed)' : '';
   const { type, msg_id: _, in_reply_to: of, ...content } = body;
   if (call !== undefined) return `${callLine(call, names)}${fate}`;
-  if (isNode(src) && isStore(dest) && isLost) return `${src} asks ${dest} for ${shown(type)}${fate}`;
+  if (isNode(src) && isService(dest) && isLost) return `${src} asks ${dest} for ${shown(type)}${fate}`;
   if (!isBetweenNodes(message)) return undefined;
   const what = Object.keys(content).length === 0 ? '' : ` ${names.textOf(content)}`;
   return `${src} ${of === undefined ? 'tells' : 'answers'} ${dest} ${shown(type)}${what}${fate}`;

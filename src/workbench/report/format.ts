@@ -1,7 +1,9 @@
 /**
  * Writes signs, shares and sentences for reports.
  */
-import { counted, grouped } from '../run/words.ts';
+import { deltaOf, sumOf } from '../challenges/counter/every-read.ts';
+import type { Operation } from '../run/trace.ts';
+import { counted, duration, grouped, seconds } from '../run/words.ts';
 
 /** With the sign always shown: +3, −4. */
 export const signed = (n: number): string => (n < 0 ? grouped(n) : `+${grouped(n)}`);
@@ -16,6 +18,16 @@ export const percent = (fraction: number): string => {
 export const eachOf = (n: number, singular: string): string =>
   n === 1 ? `The only ${singular}` : `Each of ${counted(n, singular)}`;
 
-/** Capitalises the text, unless it begins with a name. */
-export const sentence = (text: string): string =>
-  text.replace(/^(?:the|none|only) /, (word) => word.charAt(0).toUpperCase() + word.slice(1));
+/** Capitalises the text, unless it begins with the name of a node. */
+export const sentence = (text: string, nodeIds: readonly string[]): string =>
+  text.replace(/^[a-z]+(?= )/, (word) =>
+    nodeIds.includes(word) ? word : word.charAt(0).toUpperCase() + word.slice(1),
+  );
+
+/** The tooltip of an operation. */
+export function describeOperation(operation: Operation): string {
+  const { f, node, process, invoked, completed, outcome, error } = operation;
+  const what = f === 'add' ? `add ${deltaOf(operation)}` : `read ${sumOf(operation) ?? ''}`;
+  const took = duration(completed.timeMs - invoked.timeMs);
+  return `${what} on ${node}, process ${process}, from ${seconds(invoked.timeMs)}, ${outcome} after ${took}${error === undefined ? '' : `: ${error}`}`;
+}

@@ -5,9 +5,10 @@
  * takes no more than a few lines, however long it is.
  */
 import type { Message } from '../../common/message.ts';
-import type { Operation } from '../run/history.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
-import { detailsOf, returnedValue } from './problem-details.ts';
+import { sumOf } from '../challenges/counter/every-read.ts';
+import type { Operation } from '../run/trace.ts';
+import { detailsOf } from './problem-details.ts';
 import type { View } from './view.ts';
 
 /** More messages would take long to look at. The window of the diagram aims at fewer. */
@@ -69,7 +70,7 @@ const TOLERANCE_MS = 5;
 /** The request and the reply of an operation, found by time and node: a history does not record messages. */
 function messagesOf(operation: Operation, deliveries: readonly Delivery[]): Set<Delivery> {
   const { f, node, invoked, completed } = operation;
-  const value = returnedValue(operation);
+  const value = sumOf(operation);
   const near = (a: number, b: number): boolean => Math.abs(a - b) <= TOLERANCE_MS;
   const requests = deliveries.filter(
     ({ sentMs, message: { src, dest, body } }) =>

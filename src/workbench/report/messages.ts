@@ -4,7 +4,7 @@
  * Time runs downwards. The request and the reply of the first problem are in the middle.
  */
 import type { Body, Message } from '../../common/message.ts';
-import type { Operation } from '../run/history.ts';
+import type { Operation } from '../run/trace.ts';
 import { cut, duration, grouped, listed, seconds } from '../run/words.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
 import {

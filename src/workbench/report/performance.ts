@@ -3,9 +3,9 @@
  *
  * These are the three plots that Maelstrom draws, under the same names.
  */
-import type { Operation, Outcome } from '../run/history.ts';
-import { functionStats, type Quantiles } from '../run/results.ts';
-import { duration, seconds } from '../run/words.ts';
+import { functionStats, type Quantiles } from '../challenges/results.ts';
+import type { Operation, Outcome } from '../run/trace.ts';
+import { duration } from '../run/words.ts';
 import {
   faultStrips,
   type Frame,
@@ -21,6 +21,7 @@ import {
   valueAxis,
   xOf,
 } from './axes.ts';
+import { describeOperation } from './format.ts';
 import {
   drawMarks,
   element,
@@ -75,7 +76,7 @@ export function latencyRawPicture({ operations, faults, whole }: View): Picture 
   const mark = (operation: Operation): Mark => ({
     x: xOf(frame, operation.invoked.timeMs),
     y: y.at(latencyOf(operation)),
-    title: () => describe(operation),
+    title: () => describeOperation(operation),
   });
   const entries: LegendEntry[] = [];
   const marks = outcomeShapes.flatMap(([outcome, shape, name]) =>
@@ -103,7 +104,7 @@ export function latencyQuantilesPicture({ operations, faults, whole }: View): Pi
   const left = timeFrame(whole, { top, height: QUANTILES_HEIGHT, right: WIDTH / 2 + 20 });
   const right = timeFrame(whole, { top, height: QUANTILES_HEIGHT, left: left.right + GUTTER });
   const y = latencyScale(answered.map(latencyOf), [left.bottom, left.top]);
-  const panel = (f: Operation['f'], frame: Frame): string => {
+  const panel = (f: 'add' | 'read', frame: Frame): string => {
     const own = answered.filter((operation) => operation.f === f);
     return (
       plot(frame, faults, y, `latency of ${f}s, ms`, frame === left) +
@@ -184,13 +185,6 @@ function quantileCurves(frame: Frame, y: Scale, { contents, startMs }: Buckets, 
     });
     return element('path', { class: `stroke ${colour} ${className}`, d: steps.join('') || 'M0 0' });
   });
-}
-
-function describe(operation: Operation): string {
-  const { f, node, process, invoked, outcome, error } = operation;
-  const value = f === 'add' ? operation.delta : (operation.value ?? '');
-  const reason = error === undefined ? '' : `: ${error}`;
-  return `${f} ${value} on ${node}, process ${process}, at ${seconds(invoked.timeMs)}: ${outcome} after ${duration(latencyOf(operation))}${reason}`;
 }
 
 const latencyOf = ({ invoked, completed }: Operation): number => completed.timeMs - invoked.timeMs;

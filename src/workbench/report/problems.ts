@@ -3,12 +3,13 @@
  *
  * Broken rules come first, then wrong operations, then a list of the rest.
  */
-import type { AddOperation, Operation, ReadOperation } from '../run/history.ts';
-import { counted, cut, grouped, seconds } from '../run/words.ts';
 import type { Ranges } from '../../common/sim/ranges.ts';
+import { deltaOf, sumOf } from '../challenges/counter/every-read.ts';
+import type { Moment, Operation } from '../run/trace.ts';
+import { counted, cut, grouped, seconds } from '../run/words.ts';
 import { type Frame, TIME_AXIS_HEIGHT, timeAxis, timeFrame, xOf } from './axes.ts';
-import { type ProblemDetails, detailsOf, inWords, greatest, lowest } from './problem-details.ts';
 import { sentence, signed } from './format.ts';
+import { detailsOf, greatest, inWords, lowest, type ProblemDetails } from './problem-details.ts';
 import { box, element, escape, inline, label, type Picture, px, textWidth, tooltip } from './svg.ts';
 import type { View } from './view.ts';
 
@@ -40,14 +41,17 @@ export function problemsHtml(view: View, picture: Picture | undefined): string {
       .slice(0, EXPLAINED)
       .map(
         (text) =>
-          `<article class="problem broken-rule"><h2 class="${look}">${escape(sentence(text))}</h2></article>`,
+          `<article class="problem broken-rule"><h2 class="${look}">${escape(sentence(text, view.nodeIds))}</h2></article>`,
       ),
-    first === undefined ? '' : firstProblemHtml(detailsOf(first, view.operations), picture),
+    first === undefined ? '' : firstProblemHtml(view, detailsOf(first, view.operations), picture),
     ...problems.slice(1, EXPLAINED).map((problem) => {
       const { headline, sentences } = inWords(detailsOf(problem, view.operations));
       return `<article class="next"><h3>${escape(headline)}</h3><p>${escape(sentences.join(' '))}</p></article>`;
     }),
-    restHtml(rest, strict.problems.length - rest.length + 1),
+    restHtml(
+      rest.map((text) => sentence(text, view.nodeIds)),
+      strict.problems.length - rest.length + 1,
+    ),
   ].join('\n');
 }
 
@@ -58,13 +62,19 @@ function headingHtml({ results: { stats, verdicts } }: View): string {
   return `<p class="note">What “every read” found: ${counted(problems.length, 'problem')}</p>`;
 }
 
-function firstProblemHtml(details: ProblemDetails, picture: Picture | undefined): string {
+function firstProblemHtml(
+  { operations }: View,
+  details: ProblemDetails,
+  picture: Picture | undefined,
+): string {
   const { headline, sentences } = inWords(details);
   const { operation } = details;
   const { node, process, invoked, completed } = operation;
+  const moments = operations.flatMap((each) => [each.invoked, each.completed]);
+  const lineOf = ({ index }: Moment): number => moments.filter((each) => each.index < index).length;
   const places = [
     `process ${process} on ${node}, ${seconds(invoked.timeMs)} to ${seconds(completed.timeMs)}`,
-    `history.jsonl, index ${invoked.index} and ${completed.index}`,
+    `history.jsonl, index ${lineOf(invoked)} and ${lineOf(completed)}`,
     `node-logs/${node}.log`,
   ];
   return `<article class="problem">
@@ -83,7 +93,7 @@ function entriesHtml({ value, before, suspects, kind }: ProblemDetails): string 
   const rows = before.slice(-ENTRIES).map((entry) => {
     const { add, total } = entry;
     const isMissed = kind === 'misses' && total > (value ?? 0);
-    return `<tr class="${suspects.has(add) || (suspects.size === 0 && isMissed) ? 'hot' : ''}"><td>${seconds(add.completed.timeMs)}</td><td>${escape(add.node)}</td><td>${signed(add.delta)}</td><td>${grouped(total)}${entry === answer ? ' ← the answer' : ''}</td></tr>`;
+    return `<tr class="${suspects.has(add) || (suspects.size === 0 && isMissed) ? 'hot' : ''}"><td>${seconds(add.completed.timeMs)}</td><td>${escape(add.node)}</td><td>${signed(deltaOf(add))}</td><td>${grouped(total)}${entry === answer ? ' ← the answer' : ''}</td></tr>`;
   });
   return `<table class="entries"><caption>The last adds acknowledged before the read began${hidden > 0 ? `, after ${counted(hidden, 'other')}` : ''}</caption>
 <thead><tr><th>acknowledged</th><th>by</th><th>add</th><th>total then</th></tr></thead><tbody>${rows.join('')}</tbody></table>`;
@@ -92,7 +102,7 @@ function entriesHtml({ value, before, suspects, kind }: ProblemDetails): string 
 function restHtml(texts: readonly string[], start: number): string {
   if (texts.length === 0) return '';
   const more = texts.length - LISTED;
-  const items = texts.slice(0, LISTED).map((text) => `<li>${escape(sentence(text))}</li>`);
+  const items = texts.slice(0, LISTED).map((text) => `<li>${escape(text)}</li>`);
   if (more > 0) items.push(`<li>and ${grouped(more)} more, in results.json</li>`);
   return `<details><summary>${counted(texts.length, 'more problem')}</summary><ol start="${start}">${items.join('')}</ol></details>`;
 }
@@ -111,7 +121,7 @@ const MAX_RECENT = 12;
  */
 function problemPicture(details: ProblemDetails): Picture {
   const { operation, value, acknowledged, allowed, suspects } = details;
-  const chosen = tellingOf(details);
+  const chosen = relevantTo(details);
   const lanes = lanesOf(chosen);
   const fromMs = Math.min(...chosen.map(({ invoked }) => invoked.timeMs));
   const room = Math.max(0.2, (operation.completed.timeMs - fromMs) * 0.04);
@@ -161,7 +171,7 @@ function problemPicture(details: ProblemDetails): Picture {
  * Chooses the read, the operations that contradict it, and as many other adds as there is room for, the most recent
  * first.
  */
-function tellingOf({ operation, kind, suspects, earlier, before, around }: ProblemDetails): Operation[] {
+function relevantTo({ operation, kind, suspects, earlier, before, around }: ProblemDetails): Operation[] {
   const candidates: Operation[] = [
     operation,
     ...(kind === 'goes back' && earlier !== undefined ? [earlier.read] : []),
@@ -169,7 +179,7 @@ function tellingOf({ operation, kind, suspects, earlier, before, around }: Probl
     ...before
       .slice(-MAX_RECENT)
       .toReversed()
-      .flatMap(({ add }) => (add.delta === 0 ? [] : [add])),
+      .flatMap(({ add }) => (deltaOf(add) === 0 ? [] : [add])),
     ...around,
   ];
   const chosen = new Set<Operation>();
@@ -222,16 +232,16 @@ function rightAnswer(allowed: Ranges, { kind, earlier }: ProblemDetails): string
   return low === high ? `right: ${grouped(low)}` : `right: ${grouped(low)}–${grouped(high)}`;
 }
 
-function lookOf(add: AddOperation, { suspects, around }: ProblemDetails): string {
+function lookOf(add: Operation, { suspects, around }: ProblemDetails): string {
   if (suspects.has(add)) return 'missing';
   return around.includes(add) ? 'stroke muted' : 'fill ok';
 }
 
-function addBar(frame: Frame, add: AddOperation, top: number, look: string): string {
+function addBar(frame: Frame, add: Operation, top: number, look: string): string {
   const { invoked, completed, outcome, node } = add;
   const x1 = xOf(frame, invoked.timeMs);
   const x2 = Math.max(x1 + 4, xOf(frame, outcome === 'ok' ? completed.timeMs : Infinity));
-  const text = signed(add.delta);
+  const text = signed(deltaOf(add));
   const title = `${text} on ${node}, asked ${seconds(invoked.timeMs)}, ${outcome} ${seconds(completed.timeMs)}`;
   const isInside = x2 - x1 > textWidth(text, 12) + 10;
   const colour = look === 'missing' ? 'bad' : isInside && look === 'fill ok' ? 'inside' : 'halo';
@@ -243,11 +253,11 @@ function addBar(frame: Frame, add: AddOperation, top: number, look: string): str
   );
 }
 
-function readBar(frame: Frame, read: ReadOperation, top: number): string {
+function readBar(frame: Frame, read: Operation, top: number): string {
   const [x1, x2] = spanOf(frame, read);
   return (
     box([x1, top + 4], [x2, top + LANE - 4], { class: 'fill ok' }) +
-    label(x2 + 4, top + 16, `read ${grouped(read.value ?? 0)}`, { class: 'halo strong' })
+    label(x2 + 4, top + 16, `read ${grouped(sumOf(read) ?? 0)}`, { class: 'halo strong' })
   );
 }
 

@@ -21,12 +21,12 @@ import { createInterface } from 'node:readline';
 import { finished } from 'node:stream/promises';
 import { decodeMessage } from '../../common/message.ts';
 import { asError } from '../../common/runtime/error.ts';
-import type { Problem } from '../run/checker.ts';
-import type { Moment, Operation } from '../run/history.ts';
-import { toJson } from '../run/node-lines.ts';
-import type { Results } from '../run/results.ts';
-import type { Run } from '../run/run.ts';
+import type { FaultInterval } from '../../common/sim/nemesis.ts';
 import type { Delivery } from '../../common/sim/network.ts';
+import { deltaOf } from '../challenges/counter/every-read.ts';
+import type { Checked } from '../challenges/results.ts';
+import { toJson } from '../hosts/node-lines.ts';
+import type { Moment, Operation } from '../run/trace.ts';
 import { report } from './report.ts';
 import { diagramWindow, type TimeWindow } from './view.ts';
 
@@ -43,16 +43,14 @@ export class RunDirectory {
   /** The number of messages of each type that arrived or were lost. */
   readonly #messageTypes: Record<string, number> = {};
   readonly #messages: WriteStream;
-  readonly #onFailure: () => void;
+  readonly #unwritable = new AbortController();
+  /** Aborted when messages cannot be recorded any more. */
+  readonly unwritable = this.#unwritable.signal;
   #unwritten = '';
   #failure: RecordingError | undefined;
 
-  /**
-   * Creates the directory, and points `latest` to it. Throws a system error. Calls `onFailure` when messages cannot be
-   * recorded any more.
-   */
-  constructor(root: string, test: string, timestamp: string, onFailure: () => void) {
-    this.#onFailure = onFailure;
+  /** Creates the directory, and points `latest` to it. Throws a system error: a run that cannot be recorded need not start. */
+  constructor(root: string, test: string, timestamp: string) {
     this.path = join(root, test, timestamp);
     this.logs = join(this.path, 'node-logs');
     this.#title = `${test}, ${timestamp}`;
@@ -70,7 +68,7 @@ export class RunDirectory {
     this.#messages = createWriteStream(this.#file(MESSAGES));
     this.#messages.on('error', (error) => {
       this.#fail(MESSAGES, error);
-      this.#onFailure();
+      this.#unwritable.abort();
     });
   }
 
@@ -88,10 +86,10 @@ export class RunDirectory {
 
   /** Writes the record of a finished run. Resolves with the first error, if part of it could not be written. */
   async finish(
-    { operations, faultIntervals }: Run,
-    problems: readonly Problem[],
-    results: Results,
+    { trace, problems, results }: Checked,
+    faults: readonly FaultInterval[],
   ): Promise<RecordingError | undefined> {
+    const { operations } = trace;
     this.#write('results.json', `${JSON.stringify(results, undefined, 2)}\n`);
     this.#write('history.jsonl', historyLines(operations));
     this.#messages.end(this.#unwritten);
@@ -109,7 +107,7 @@ export class RunDirectory {
       deliveries,
       evidence,
       window,
-      faults: faultIntervals,
+      faults,
       messageTypes: this.#messageTypes,
     });
     this.#write('report.html', html);
@@ -166,7 +164,7 @@ function deliveryIf(line: string, isWanted: (times: Times) => boolean): Delivery
   return message && { id, message, sentMs, receivedMs };
 }
 
-/** A history in Jepsen's form: one event when an operation is invoked, another when it completes. */
+/** A history in Jepsen's form: one event when an operation is invoked, another when it completes. Its indexes count only these events. */
 function historyLines(operations: readonly Operation[]): string {
   return operations
     .flatMap((operation) => [
@@ -174,14 +172,14 @@ function historyLines(operations: readonly Operation[]): string {
       event(operation, operation.completed, operation.outcome),
     ])
     .toSorted((a, b) => a.index - b.index)
-    .map((line) => `${JSON.stringify(line)}\n`)
+    .map((line, index) => `${JSON.stringify({ ...line, index })}\n`)
     .join('');
 }
 
 function event(operation: Operation, { index, timeMs }: Moment, type: Operation['outcome'] | 'invoke') {
   const { process, node, f, final, extra = false, error } = operation;
   const completed = type !== 'invoke';
-  const value = f === 'add' ? operation.delta : completed ? (operation.value ?? null) : null;
+  const value = f === 'add' ? deltaOf(operation) : completed ? (operation.value ?? null) : null;
   return {
     index,
     timeMs,

@@ -4,7 +4,7 @@
  * Another version may have written the results, so it shows the fields that it understands.
  */
 import { isObject } from '../../common/runtime/json.ts';
-import { type Check, checks, type Verdict } from '../run/results.ts';
+import { type Check, checks, type Verdict } from '../challenges/results.ts';
 import { commandLine, counted, cut, duration, grouped } from '../run/words.ts';
 import { sentence } from './format.ts';
 import template from './run-list.html';
@@ -117,7 +117,7 @@ const textsIn = (value: unknown): string[] =>
 function numberCells(results: unknown): string {
   if (at(results, 'stats', 'all', 'count') === 0) {
     const [reason = 'no operations'] = judgementIn(results).verdicts.strict?.problems ?? [];
-    return `<td class="reason" colspan="${NUMBERS.length}">${escape(cut(sentence(reason), TEXT_LENGTH))}</td>`;
+    return `<td class="reason" colspan="${NUMBERS.length}">${escape(cut(sentence(reason, textsIn(at(results, 'options', 'nodeIds'))), TEXT_LENGTH))}</td>`;
   }
   return NUMBERS.map(([heading, digits, path]) => {
     const value = at(results, ...path);

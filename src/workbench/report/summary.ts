@@ -1,11 +1,12 @@
 /**
  * Sums up a run in its report: verdicts, figures and causes.
  */
-import { type Check, checks, type Cause, type FunctionStats, type Verdict } from '../run/results.ts';
-import { counted, cut, duration, grouped, seconds } from '../run/words.ts';
 import type { Delivery } from '../../common/sim/network.ts';
 import { formatRanges } from '../../common/sim/ranges.ts';
-import { returnedValue } from './problem-details.ts';
+import type { Cause } from '../causes/causes.ts';
+import { sumOf } from '../challenges/counter/every-read.ts';
+import { type Check, checks, type FunctionStats, type Verdict } from '../challenges/results.ts';
+import { counted, cut, duration, grouped, seconds } from '../run/words.ts';
 import { eachOf, percent, sentence } from './format.ts';
 import { messageAnchor, shownMessages } from './message-layout.ts';
 import { escape } from './svg.ts';
@@ -48,7 +49,7 @@ const reasons: Readonly<Record<Check, (view: View) => string>> = {
       case true:
         return `${eachOf(results.finalReads.length, 'final read')} is the sum of all acknowledged adds, and of any whose outcome is unknown.`;
       case false:
-        return `${sentence(first)}${others.length === 0 ? '' : `, and ${counted(others.length, 'more problem')}`}.`;
+        return `${sentence(first, results.options.nodeIds)}${others.length === 0 ? '' : `, and ${counted(others.length, 'more problem')}`}.`;
       case 'unknown':
         return 'The run was cut short.';
       case 'crashed':
@@ -72,7 +73,7 @@ const reasons: Readonly<Record<Check, (view: View) => string>> = {
 
 /** How many operations broke their promises, if any. */
 function brokenPromises({ results, offenders }: View): string | undefined {
-  const wrong = [...offenders].filter((operation) => returnedValue(operation) !== undefined).length;
+  const wrong = [...offenders].filter((operation) => sumOf(operation) !== undefined).length;
   const unanswered = offenders.size - wrong;
   const parts = [
     wrong === 0

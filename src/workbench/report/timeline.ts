@@ -4,18 +4,19 @@
  * The upper part shows the whole run with a row for each node, the lower one a part of it with a lane for each
  * client.
  */
-import type { Operation } from '../run/history.ts';
-import { counted, cut, duration, seconds } from '../run/words.ts';
-import { type Frame, TIME_AXIS_HEIGHT, faultStrips, stripsHeight, timeAxis, timeFrame, xOf } from './axes.ts';
-import { signed } from './format.ts';
+import { deltaOf } from '../challenges/counter/every-read.ts';
+import type { Operation } from '../run/trace.ts';
+import { counted, cut, seconds } from '../run/words.ts';
+import { faultStrips, type Frame, stripsHeight, TIME_AXIS_HEIGHT, timeAxis, timeFrame, xOf } from './axes.ts';
+import { describeOperation, signed } from './format.ts';
 import {
-  type LegendEntry,
-  type Picture,
   box,
   drawMarks,
   element,
   label,
   legend,
+  type LegendEntry,
+  type Picture,
   px,
   textWidth,
   thinned,
@@ -218,13 +219,18 @@ function bar(
   const x1 = xOf(frame, invoked.timeMs);
   const x2 = Math.max(x1 + 2, xOf(frame, completed.timeMs));
   const colour = wrong ? 'bad' : outcome === 'ok' ? (f === 'add' ? 'ok' : 'ok-soft') : outcome;
-  const text = f === 'add' ? signed(operation.delta) : outcome === 'ok' ? String(operation.value) : '';
+  const text = f === 'add' ? signed(deltaOf(operation)) : outcome === 'ok' ? String(operation.value) : '';
   const free = next === undefined ? frame.right : xOf(frame, next.invoked.timeMs);
   const isFinal = operation.final;
   const room = isFinal ? 8 : 0;
   const textX = x2 + 3 + room;
   return [
-    box([x1, top + 4], [x2, top + LANE - 4], { class: `fill ${colour}` }, tooltip(describe(operation))),
+    box(
+      [x1, top + 4],
+      [x2, top + LANE - 4],
+      { class: `fill ${colour}` },
+      tooltip(describeOperation(operation)),
+    ),
     isFinal ? drawMarks([{ x: x2 + 6, y: top + LANE / 2 }], 'diamond', 'text') : '',
     textX + textWidth(text, 10.5) <= free
       ? label(textX, top + 13.5, text, { class: wrong ? 'bad' : 'muted small' })
@@ -232,11 +238,4 @@ function bar(
         ? label(x2 - 4, top + 13.5, text, { class: 'inside end' })
         : '',
   ].join('');
-}
-
-function describe(operation: Operation): string {
-  const { f, node, process, invoked, completed, outcome, error } = operation;
-  const what = f === 'add' ? `add ${operation.delta}` : `read ${operation.value ?? ''}`;
-  const took = duration(completed.timeMs - invoked.timeMs);
-  return `${what} on ${node}, process ${process}, from ${seconds(invoked.timeMs)}, ${outcome} after ${took}${error === undefined ? '' : `: ${error}`}`;
 }

@@ -4,7 +4,8 @@
  * The upper plot shows the values. The lower one shows their distance from the sum of the adds acknowledged when the
  * read began, where a wrong read stands out however large the counter is.
  */
-import type { Operation, ReadOperation } from '../run/history.ts';
+import { deltaOf } from '../challenges/counter/every-read.ts';
+import type { Operation } from '../run/trace.ts';
 import { grouped, seconds } from '../run/words.ts';
 import {
   faultStrips,
@@ -41,7 +42,7 @@ const DISTANCE_HEIGHT = 170;
 
 /** A read that returned a value. */
 interface Reading {
-  readonly read: ReadOperation;
+  readonly read: Operation;
   readonly value: number;
   readonly bounds: ReadBounds;
 }
@@ -50,7 +51,7 @@ export function valuePicture(view: View): Picture {
   const { operations, faults, whole, offenders } = view;
   const bounds = boundsOf(operations);
   const readings = [...bounds.reads].flatMap(([read, its]): Reading[] =>
-    read.value === undefined ? [] : [{ read, value: read.value, bounds: its }],
+    read.value === undefined ? [] : [{ read, value: Number(read.value), bounds: its }],
   );
   const stripsTop = 26;
   const upper = timeFrame(whole, { top: stripsTop + stripsHeight(faults), height: VALUE_HEIGHT });
@@ -276,7 +277,7 @@ interface ReadBounds {
 interface Bounds {
   /** In the order of time, from an empty counter on. */
   readonly steps: readonly BoundsStep[];
-  readonly reads: ReadonlyMap<ReadOperation, ReadBounds>;
+  readonly reads: ReadonlyMap<Operation, ReadBounds>;
 }
 
 /**
@@ -288,8 +289,8 @@ interface Bounds {
 export function boundsOf(operations: readonly Operation[]): Bounds {
   const sums = { acknowledgedUp: 0, acknowledgedDown: 0, possibleUp: 0, possibleDown: 0 };
   const steps: BoundsStep[] = [{ timeMs: 0, low: 0, high: 0 }];
-  const began = new Map<ReadOperation, typeof sums>();
-  const reads = new Map<ReadOperation, ReadBounds>();
+  const began = new Map<Operation, typeof sums>();
+  const reads = new Map<Operation, ReadBounds>();
   const step = (timeMs: number): void => {
     const low = sums.acknowledgedUp + sums.possibleDown;
     const high = sums.acknowledgedDown + sums.possibleUp;
@@ -298,7 +299,7 @@ export function boundsOf(operations: readonly Operation[]): Bounds {
 
   for (const { operation, ends } of eventsOf(operations)) {
     if (operation.f === 'add') {
-      const { delta } = operation;
+      const delta = deltaOf(operation);
       if (ends) sums[delta < 0 ? 'acknowledgedDown' : 'acknowledgedUp'] += delta;
       else sums[delta < 0 ? 'possibleDown' : 'possibleUp'] += delta;
       step(ends ? operation.completed.timeMs : operation.invoked.timeMs);

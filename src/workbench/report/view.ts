@@ -4,9 +4,9 @@
  * It adds the span of the whole run, the wrong operations, and the part worth a closer look. All pictures use this
  * and nothing else.
  */
-import type { Problem } from '../run/checker.ts';
-import type { Operation } from '../run/history.ts';
-import type { Results } from '../run/results.ts';
+import type { Problem } from '../challenges/counter/every-read.ts';
+import type { Operation } from '../run/trace.ts';
+import type { Results } from '../challenges/results.ts';
 import type { FaultInterval } from '../../common/sim/nemesis.ts';
 import type { Delivery } from '../../common/sim/network.ts';
 

@@ -1,35 +1,19 @@
 /**
- * Invokes operations on nodes, and judges replies, as Maelstrom's clients do.
+ * Invokes operations on nodes, and reads replies, as Maelstrom's clients do.
  *
  * A client has a name on the network and at most one request outstanding. An error with a definite code means that
- * the add did not and will not happen; silence means that it may have.
+ * the request did not and will not happen; silence means that it may have.
  */
-import type { Workload } from '../../node/maelstrom/counter-node.ts';
-import { isDefinite } from '../../node/maelstrom/errors.ts';
 import type { Body, Message, OutgoingBody } from '../../common/message.ts';
-import { Rpc } from '../../node/maelstrom/rpc.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
-import type { Random } from '../../common/runtime/random.ts';
 import type { Network } from '../../common/sim/network.ts';
-import { below } from '../../common/sim/random.ts';
-import type { Outcome } from './history.ts';
-import { isInteger, toJson } from './node-lines.ts';
+import { isDefinite } from '../../node/maelstrom/errors.ts';
+import { Rpc } from '../../node/maelstrom/rpc.ts';
+import { isInteger, toJson } from '../hosts/node-lines.ts';
+import type { Completion, Stop } from './trace.ts';
 
 /** How long a client waits for the reply to an operation, as in Maelstrom. */
 export const CLIENT_TIMEOUT_MS = 5000;
-
-/** How an invocation ended for its client. */
-export interface Completion<Value = number> {
-  readonly outcome: Outcome;
-  /** What the node returned. */
-  readonly value?: Value;
-  /** Why the outcome is not `ok`. */
-  readonly error?: string;
-  /** Whether there was no reply. */
-  readonly gaveUp?: boolean;
-  /** Whether the reply was an error of Maelstrom's protocol. */
-  readonly isError?: boolean;
-}
 
 /** The field of a reply with the result. */
 export interface Field<Value = unknown> {
@@ -41,10 +25,9 @@ export interface Field<Value = unknown> {
 }
 
 /** What a client expects of the reply to a request. */
-export interface Expected<Value = unknown> {
-  readonly type: string;
+export interface Expected {
   /** Without it, the reply only acknowledges. */
-  readonly returns?: Field<Value> | undefined;
+  readonly returns?: Field | undefined;
   /** Whether the request changes nothing, so that without a result it has failed. */
   readonly isRead?: boolean | undefined;
 }
@@ -64,24 +47,22 @@ export class Client {
     network.attach(name, (message) => this.#receive(message));
   }
 
-  /** Invokes an operation on `node`. */
-  invoke(node: string, invocation: Invocation): Promise<Completion> {
-    return invocation.f === 'add'
-      ? this.ask(node, { type: 'add', delta: invocation.delta }, ADDED)
-      : this.ask(node, { type: 'read' }, READ);
+  /** Sends a request. A read without a result has failed; the outcome of any other request is then unknown. */
+  ask(node: string, request: OutgoingBody, expected: Expected = {}): Promise<Completion> {
+    this.#asked = node;
+    const outcome = expected.isRead ? 'fail' : 'info';
+    return this.#rpc.call(node, request).then(
+      (reply) => completionOf(reply, `${request.type}_ok`, expected),
+      (error: unknown) => ({ outcome, error: String(error), failure: { kind: 'timeout' } }),
+    );
   }
 
-  /** Sends a request. A read without a result has failed; what may have changed something is unknown. */
-  ask<Value>(node: string, request: OutgoingBody, expected: Expected<Value>): Promise<Completion<Value>> {
-    this.#asked = node;
-    return this.#rpc.call(node, request).then(
-      (reply) => completionOf(reply, expected),
-      (error: unknown) => ({
-        outcome: expected.isRead ? 'fail' : 'info',
-        error: String(error),
-        gaveUp: true,
-      }),
-    );
+  /** Sends the request that sets a node up. Resolves with the reason to stop the run if the node does not accept it. */
+  async setUp(node: string, request: OutgoingBody): Promise<Stop | undefined> {
+    const { failure, error = '' } = await this.ask(node, request);
+    const text = `${node} did not answer ${request.type} with ${request.type}_ok: ${error}`;
+    const reply = failure?.kind === 'error' ? failure.reply : undefined;
+    return failure && { kind: 'refusal', node, reply, text };
   }
 
   /** Leaves the network. */
@@ -96,17 +77,16 @@ export class Client {
   }
 }
 
-function completionOf<Value>(reply: Body, expected: Expected<Value>): Completion<Value> {
-  const { returns, isRead } = expected;
+function completionOf(reply: Body, type: string, { returns, isRead }: Expected): Completion {
   if (reply['type'] === 'error') {
-    const failed = isRead || isDefinite(reply['code']);
-    return { outcome: failed ? 'fail' : 'info', error: JSON.stringify(reply), isError: true };
+    const outcome = isRead || isDefinite(reply['code']) ? 'fail' : 'info';
+    return { outcome, error: JSON.stringify(reply), failure: { kind: 'error', reply } };
   }
   const value = returns?.valueOf(reply[returns.name]);
-  const flaw = flawOf(reply, expected, value);
-  if (flaw !== undefined)
-    return { outcome: isRead ? 'fail' : 'info', error: `replied with ${toJson(reply)}; ${flaw}` };
-  return value === undefined ? { outcome: 'ok' } : { outcome: 'ok', value };
+  const flaw = flawOf(reply, type, returns, value);
+  if (flaw === undefined) return { outcome: 'ok', value };
+  const error = `replied with ${toJson(reply)}; ${flaw}`;
+  return { outcome: isRead ? 'fail' : 'info', error, failure: { kind: 'malformed' } };
 }
 
 /** Maelstrom reads values into 64 bits. */
@@ -117,14 +97,12 @@ export const wholeNumber = (name: string): Field<number> => ({
   valueOf: (json) => (isInteger(json) && Math.abs(Number(json)) < MAX_VALUE ? Number(json) : undefined),
   text: 'a whole number, written without quotes or a point',
 });
-const ADDED: Expected<number> = { type: 'add_ok' };
-const READ: Expected<number> = { type: 'read_ok', returns: wholeNumber('value'), isRead: true };
 
 /** The fields that every reply can have. */
 const COMMON: ReadonlySet<string> = new Set(['type', 'in_reply_to', 'msg_id']);
 
 /** Maelstrom checks replies against a schema. One that does not fit leaves the outcome unknown. */
-function flawOf(reply: Body, { type, returns }: Expected, value: unknown): string | undefined {
+function flawOf(reply: Body, type: string, returns: Field | undefined, value: unknown): string | undefined {
   if (reply['type'] !== type) return `its type must be ${type}`;
   if (returns !== undefined && value === undefined) return `its ${returns.name} must be ${returns.text}`;
   if (reply['msg_id'] !== undefined && !isInteger(reply['msg_id']))
@@ -132,21 +110,4 @@ function flawOf(reply: Body, { type, returns }: Expected, value: unknown): strin
   for (const key in reply)
     if (!COMMON.has(key) && key !== returns?.name) return `${type} has no field ${key}`;
   return undefined;
-}
-
-/** An operation that a client is about to invoke. */
-export type Invocation = { readonly f: 'add'; readonly delta: number } | { readonly f: 'read' };
-
-/**
- * Returns a function that draws the next operation: reads and adds of −5 to 4 in equal shares. For g-counter, negative
- * adds are skipped, so there are two reads for each add, and a fifth of the adds add 0.
- */
-export function invocations(workload: Workload, random: Random): () => Invocation {
-  return () => {
-    for (;;) {
-      if (random.next() < 0.5) return { f: 'read' };
-      const delta = below(random, 10) - 5;
-      if (delta >= 0 || workload === 'pn-counter') return { f: 'add', delta };
-    }
-  };
 }

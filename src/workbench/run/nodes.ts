@@ -5,15 +5,16 @@
  * incarnation of its own. As in Maelstrom, an incarnation that breaks the protocol is silenced: its further output is
  * ignored.
  */
-import type { Message } from '../../common/message.ts';
+import type { Body, Message } from '../../common/message.ts';
 import type { Clock, Timer } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import type { NodeControl } from '../../common/sim/faults/fault.ts';
 import { isClient, type Network } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
+import type { Host, StartHost } from '../hosts/host.ts';
+import { toJson } from '../hosts/node-lines.ts';
 import { CLIENT_TIMEOUT_MS } from './client.ts';
-import type { Host, StartHost, Unfinished } from './host.ts';
-import { toJson } from './node-lines.ts';
+import type { Output, ProtocolProblem, Stop } from './trace.ts';
 
 const INIT_TIMEOUT_MS = 10_000;
 const INIT_ID = 1;
@@ -36,41 +37,8 @@ interface NodesOptions {
   readonly lastFaultMs?: () => number;
   /** A node broke the protocol in a way that Maelstrom does not end the run for. */
   readonly onProtocolProblem?: ((problem: ProtocolProblem) => void) | undefined;
-  /** A node ended or did not start, or goes on in a way that no run can. `text` says which and how. */
-  readonly onFailure: (text: string) => void;
-}
-
-/** A node's breach of the protocol. */
-export interface ProtocolProblem {
-  readonly node: string;
-  readonly timeMs: number;
-  /**
-   * A line that is no message, a message from or to a wrong name, one before init, a reply that came too late, or a second one
-   * to init.
-   */
-  readonly kind: 'line' | 'source' | 'destination' | 'early' | 'late' | 'init';
-  /** Completes a sentence that begins with the node. */
-  readonly text: string;
-  /** Whether the node was silenced for it. */
-  readonly silenced: boolean;
-}
-
-/** The output of a node when the run ended. Killed, silenced and paused nodes are left out. */
-export interface Output {
-  readonly node: string;
-  /** Messages that it sent since it was started. */
-  readonly sent: number;
-  /** When it sent the last one, or was started. */
-  readonly lastSentMs: number;
-  /** Messages of clients that it has received since. */
-  readonly unanswered: number;
-  /** The beginning of a line that had not ended. */
-  readonly unfinished: Unfinished | undefined;
-  /** The last error in its stderr. */
-  readonly error?: string | undefined;
-  /** Whether the last message to it waits on its stdin. */
-  readonly hasUnread?: boolean;
-  readonly endedMs: number;
+  /** A node ended or did not start, or goes on in a way that no run can. */
+  readonly onStop: (stop: Stop) => void;
 }
 
 /** More than a correct node sends unprompted, or because of one message. */
@@ -87,7 +55,7 @@ interface Incarnation {
   /** Gives up waiting for the answer to init. */
   abandonInit: () => void;
   hasAnsweredInit: boolean;
-  /** Whether the node was told off for text that nobody reads. */
+  /** Whether the node has been reported for text that nobody reads. */
   hasIgnoredText: boolean;
   paused: boolean;
   /** When it was last resumed, or was ready after its start, in ms on the run's clock. */
@@ -128,7 +96,7 @@ export class Nodes implements NodeControl {
     await Promise.all(this.#initialising.splice(0));
   }
 
-  /** Tells that a client no longer waits for a reply. */
+  /** Notes that a client no longer waits for a reply. */
   gaveUp(client: string): void {
     this.#gaveUpMs.set(client, this.#options.clock.nowMs());
   }
@@ -144,20 +112,20 @@ export class Nodes implements NodeControl {
 
   restart(nodeId: string): void {
     if (this.#running.has(nodeId)) return;
-    const { network, clock, startHost, onFailure } = this.#options;
+    const { network, clock, startHost, onStop } = this.#options;
     const host = startHost(nodeId, {
       onMessage: (message) => {
         if (!incarnation.silenced) this.#forward(nodeId, incarnation, message);
       },
-      onGarbage: (text) => this.#tell(nodeId, incarnation, { kind: 'line', text, silenced: true }),
+      onGarbage: (text) => this.#report(nodeId, incarnation, { kind: 'line', text, silenced: true }),
       onIgnored: (text) => {
         if (!incarnation.hasIgnoredText)
-          this.#tell(nodeId, incarnation, { kind: 'line', text, silenced: false });
+          this.#report(nodeId, incarnation, { kind: 'line', text, silenced: false });
         incarnation.hasIgnoredText = true;
       },
-      onEnd: (text) => {
+      onEnd: (text, exit) => {
         incarnation.silenced = true;
-        onFailure(`${nodeId} ${text}`);
+        onStop({ kind: 'exit', node: nodeId, text: `${nodeId} ${text}`, ...exit });
       },
     });
     const incarnation: Incarnation = {
@@ -218,7 +186,7 @@ export class Nodes implements NodeControl {
 
   /** Puts a node's message on the network, unless it breaks the protocol. */
   #forward(nodeId: string, incarnation: Incarnation, message: Message): void {
-    const { nodeIds, network, clock, lateRepliesSilence, onFailure } = this.#options;
+    const { nodeIds, network, clock, lateRepliesSilence, onStop } = this.#options;
     const { src, dest } = message;
     const { received } = incarnation;
     incarnation.sent++;
@@ -226,9 +194,8 @@ export class Nodes implements NodeControl {
     incarnation.unanswered = 0;
     if (incarnation.sent > UNPROMPTED_MESSAGES + MESSAGES_PER_MESSAGE * received) {
       incarnation.silenced = true;
-      onFailure(
-        `${nodeId} floods the network: it sent ${incarnation.sent} messages and received ${received}`,
-      );
+      const text = `${nodeId} floods the network: it sent ${incarnation.sent} messages and received ${received}`;
+      onStop({ kind: 'protocol', text });
       return;
     }
     // Other nodes cannot know that a node has been killed, so they can still write to it.
@@ -237,13 +204,13 @@ export class Nodes implements NodeControl {
       const isEarly = src === '' && !incarnation.hasAnsweredInit && dest !== incarnation.initialiser;
       const name = src === '' ? 'without src' : `as ${src}`;
       const text = `sent a message ${name}${isEarly ? ' before it had answered init' : ''}: ${toJson(message)}`;
-      this.#tell(nodeId, incarnation, { kind: isEarly ? 'early' : 'source', text, silenced: !exists(src) });
+      this.#report(nodeId, incarnation, { kind: isEarly ? 'early' : 'source', text, silenced: !exists(src) });
       if (incarnation.silenced) return;
     }
     const isThere = exists(dest);
     if (incarnation.hasAnsweredInit && dest === incarnation.initialiser) {
       const text = `answered init a second time: ${toJson(message)}`;
-      if (lateRepliesSilence) this.#tell(nodeId, incarnation, { kind: 'init', text, silenced: !isThere });
+      if (lateRepliesSilence) this.#report(nodeId, incarnation, { kind: 'init', text, silenced: !isThere });
       return;
     }
     if (isThere) network.send(message);
@@ -252,7 +219,7 @@ export class Nodes implements NodeControl {
       this.#replyLate(nodeId, incarnation, message, leftMs, !isThere);
     } else if (!isThere) {
       const text = `sent a message to ${dest}, which does not exist: ${toJson(message)}`;
-      this.#tell(nodeId, incarnation, { kind: 'destination', text, silenced: true });
+      this.#report(nodeId, incarnation, { kind: 'destination', text, silenced: true });
     }
   }
 
@@ -272,34 +239,29 @@ export class Nodes implements NodeControl {
     if (hasMs > (this.#gaveUpMs.get(dest) ?? leftMs) - CLIENT_TIMEOUT_MS) return;
     const lateMs = Math.ceil(clock.nowMs() - leftMs);
     const text = `replied ${lateMs} ms after ${dest} had ${hasGone ? 'gone' : 'given up'}: ${toJson(message)}`;
-    this.#tell(nodeId, incarnation, { kind: 'late', text, silenced: hasGone });
+    this.#report(nodeId, incarnation, { kind: 'late', text, silenced: hasGone });
   }
 
-  #tell(node: string, incarnation: Incarnation, problem: Omit<ProtocolProblem, 'node' | 'timeMs'>): void {
+  #report(node: string, incarnation: Incarnation, problem: Omit<ProtocolProblem, 'node' | 'timeMs'>): void {
     if (incarnation.silenced) return;
     incarnation.silenced = problem.silenced;
-    const told = { node, timeMs: this.#options.clock.nowMs(), ...problem };
-    this.protocolProblems.push(told);
-    this.#options.onProtocolProblem?.(told);
+    const reported = { node, timeMs: this.#options.clock.nowMs(), ...problem };
+    this.protocolProblems.push(reported);
+    this.#options.onProtocolProblem?.(reported);
   }
 
-  #outputOf(
-    node: string,
-    { host, sent, lastSentMs, unanswered, paused, silenced }: Incarnation,
-  ): readonly Output[] {
+  #outputOf(node: string, incarnation: Incarnation): readonly Output[] {
+    const { host, sent, lastSentMs, unanswered, paused, silenced } = incarnation;
     if (paused || silenced) return [];
     const endedMs = this.#options.clock.nowMs();
-    const [unfinished, error, hasUnread] = [
-      host.unfinished?.(),
-      host.lastError?.(),
-      host.hasUnread?.() === true,
-    ];
+    const [unfinished, error] = [host.unfinished?.(), host.lastError?.()];
+    const hasUnread = host.hasUnread?.() === true;
     return [{ node, sent, lastSentMs, unanswered, unfinished, error, hasUnread, endedMs }];
   }
 
   /** Sends init. Resolves when the node has answered, has been killed or has failed. */
   #init(nodeId: string, incarnation: Incarnation): Promise<void> {
-    const { nodeIds, network, clock, random, lastFaultMs, onFailure } = this.#options;
+    const { nodeIds, network, clock, random, lastFaultMs, onStop } = this.#options;
     const { initialiser, requests } = incarnation;
     const sentMs = clock.nowMs();
     let timer: Timer | undefined;
@@ -309,9 +271,9 @@ export class Nodes implements NodeControl {
         network.detach(initialiser);
         resolve();
       };
-      const fail = (answer: string): void => {
+      const fail = (answer: string, reply?: Body): void => {
         end();
-        onFailure(`${nodeId} did not answer init ${answer}`);
+        onStop({ kind: 'refusal', node: nodeId, reply, text: `${nodeId} did not answer init ${answer}` });
       };
       // A node may need others or the store for its answer, so time with faults does not count.
       const check = (): void => {
@@ -323,7 +285,7 @@ export class Nodes implements NodeControl {
       network.attach(initialiser, ({ body }) => {
         if (body['in_reply_to'] !== INIT_ID) return;
         if (body['type'] !== 'init_ok') {
-          fail(`but with ${toJson(body)}`);
+          fail(`but with ${toJson(body)}`, body);
           return;
         }
         incarnation.hasAnsweredInit = true;

@@ -40,7 +40,7 @@ export interface RunOptions {
   /** Operations per second, of all clients together. */
   readonly rate: number;
   readonly timeLimitMs: number;
-  /** How long the cluster rests between healing and the final reads. */
+  /** How long the cluster settles between healing and the final reads. */
   readonly recoveryTimeMs: number;
   readonly network: NetworkModel;
   /** Mean one-way latency between nodes and services. */
@@ -70,7 +70,7 @@ export function drawOptions(seed: number): RunOptions {
     concurrency: nodeIds.length * draw('clients per node', [1, 1, 2, 5, 10]),
     rate: draw('rate', [10, 30, 100, 300]),
     timeLimitMs: 10_000,
-    // With a rest, late messages arrive before the final reads; without one, the reads follow directly after adds.
+    // With time to settle, late messages arrive before the final reads; without, the reads follow directly after adds.
     recoveryTimeMs: draw('recovery time', [10_000, 0]),
     network: draw('network', networkModels),
     latencyMs: draw('latency', [0, 1, 10, 50, 100]),

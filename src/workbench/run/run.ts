@@ -1,12 +1,11 @@
 /**
- * Conducts one run, from init to the final reads, as Maelstrom does.
+ * Conducts one whole run, from init to the final operations, as Maelstrom does.
  *
- * Clients invoke operations while the nemesis injects faults; then everything heals and recovers, and every client
- * reads once more. That is all that Maelstrom's check judges. For the strict check, every client then adds and reads
- * again. The environment decides where the nodes live and how time passes.
+ * Clients invoke the workload's operations while the nemesis injects faults; then everything heals and settles, and the
+ * clients do their final operations. The environment decides where the nodes live and how time passes. A run judges nothing.
  */
 import type { Message } from '../../common/message.ts';
-import { type Clock, type Timer, pause } from '../../common/runtime/clock.ts';
+import { type Clock, pause, type Timer } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { Adversary, type AdversaryOptions } from '../../common/sim/adversary.ts';
 import type { NodesTargets } from '../../common/sim/faults/fault.ts';
@@ -14,12 +13,24 @@ import { type FaultInterval, Nemesis } from '../../common/sim/nemesis.ts';
 import { type Delivery, latencySampler, type MessageCounts, Network } from '../../common/sim/network.ts';
 import { ProcessClock } from '../../common/sim/process-clock.ts';
 import { below, streams, type Streams } from '../../common/sim/random.ts';
-import { Client, type Completion, type Invocation, invocations } from './client.ts';
-import type { Moment, Operation } from './history.ts';
-import { Interrupted, NodeFailure, type StartHost } from './host.ts';
-import { Nodes, type ProtocolProblem, type Output } from './nodes.ts';
-import { isSlow, nodesFaults, type RunOptions } from './options.ts';
+import type { StartHost } from '../hosts/host.ts';
+import { Client } from './client.ts';
+import { Nodes } from './nodes.ts';
+import { nodesFaults, type RunOptions } from './options.ts';
 import { attachServices, services } from './services.ts';
+import {
+  type Completion,
+  type Fields,
+  INTERRUPTED,
+  type Invocation,
+  type Moment,
+  type Operation,
+  type ProtocolProblem,
+  Recorder,
+  type Stop,
+  type Trace,
+} from './trace.ts';
+import type { Generated, Script, Session, When } from './workload.ts';
 
 /** The environment of a run: its clock, its nodes, and the observers of its messages. */
 interface Environment {
@@ -27,6 +38,8 @@ interface Environment {
   readonly startHost: StartHost;
   readonly onSend?: (message: Message) => void;
   readonly onDelivery?: ((delivery: Delivery) => void) | undefined;
+  /** Whether the trace keeps messages. A search through seeds is faster without. */
+  readonly keepsMessages?: boolean;
   readonly onOperation?: (operation: Operation) => void;
   /** Called when a node breaks the protocol, and the run goes on. */
   readonly onProtocolProblem?: (problem: ProtocolProblem) => void;
@@ -43,53 +56,43 @@ export interface Status {
   readonly fault: string;
 }
 
-/** A thread in Jepsen's terms: it invokes one operation at a time, always on the same node. */
-interface Worker {
+interface Worker extends Session {
   process: number;
   client: Client;
-  /** Whether its last operation succeeded. If not, another process invokes the next one. */
   isWell: boolean;
   readonly node: string;
-  open: OpenOperation | undefined;
+  /** The request that has not completed yet. */
+  open: { readonly invocation: Invocation; readonly invoked: Moment } | undefined;
 }
 
-/** An operation that has not completed yet. */
-interface OpenOperation {
-  readonly invocation: Invocation;
-  readonly when: When;
-  readonly invoked: Moment;
-}
-
-/** The part of a run in which an operation is invoked. */
-type When = Pick<Operation, 'final' | 'extra'>;
-
-/** How often a client asks again on a slow network. */
-const MAX_TRIES = 10;
+/** Only the first messages of a run are kept. More would take more memory than the run itself. */
+export const MAX_MESSAGES = 100_000;
 
 export class Run {
-  /** In the order in which they completed. */
-  readonly operations: Operation[] = [];
   readonly options: RunOptions;
+  readonly #workload: Generated;
+  readonly #recorder: Recorder;
   readonly #environment: Environment;
   readonly #clock: ProcessClock;
   readonly #streams: Streams;
   readonly #network: Network;
   readonly #nemesis: Nemesis<NodesTargets> | Adversary;
   readonly #nodes: Nodes;
-  readonly #stopped: Promise<never>;
-  #stop: (reason: Error) => void = () => {};
+  #stop: (stop: Stop) => void = () => {};
+  readonly #stopped = new Promise<Stop>((resolve) => (this.#stop = resolve));
   #phase: Status['phase'] = 'starting';
   #workers: readonly Worker[] = [];
   #ok = 0;
-  /** Without the messages of operations that Maelstrom does not invoke. */
+  /** The counts before the extra operations. */
   #messageCounts: Readonly<MessageCounts> | undefined;
-  #events = 0;
 
-  constructor(options: RunOptions, environment: Environment) {
+  constructor(options: RunOptions, workload: Generated, environment: Environment) {
     this.options = options;
     this.#environment = environment;
     this.#clock = new ProcessClock(environment.clock);
     this.#streams = streams(options.seed);
+    this.#workload = workload;
+    this.#recorder = new Recorder(this.#clock, environment.keepsMessages ? MAX_MESSAGES : 0);
     const isMaelstroms = options.network === 'maelstrom';
     this.#network = new Network({
       model: options.network,
@@ -101,7 +104,7 @@ export class Run {
         environment.onSend?.(message);
         if (this.#nemesis instanceof Adversary) this.#nemesis.onSend(message);
       },
-      onDelivery: environment.onDelivery,
+      onDelivery: environment.keepsMessages ? (delivery) => this.#keep(delivery) : environment.onDelivery,
     });
     this.#nodes = new Nodes({
       nodeIds: options.nodeIds,
@@ -112,7 +115,7 @@ export class Run {
       random: this.#streams('init'),
       lastFaultMs: () => Math.max(-Infinity, ...this.#nemesis.active.intervals.map(({ toMs }) => toMs)),
       onProtocolProblem: environment.onProtocolProblem,
-      onFailure: (text) => this.#stop(new NodeFailure(text)),
+      onStop: (stop) => this.#stop(stop),
     });
     const store = attachServices(this.#network, services(this.#streams, options.storeModel));
     const faults: AdversaryOptions = {
@@ -125,21 +128,10 @@ export class Run {
     this.#nemesis = options.adversary
       ? new Adversary(faults)
       : new Nemesis({ ...faults, faults: options.faults, beginsAtOnce: isMaelstroms });
-    this.#stopped = new Promise((_, reject) => (this.#stop = reject));
-    this.#stopped.catch(() => {});
   }
 
   get messageCounts(): Readonly<MessageCounts> {
     return this.#messageCounts ?? this.#network.counts;
-  }
-
-  get protocolProblems(): readonly ProtocolProblem[] {
-    return this.#nodes.protocolProblems;
-  }
-
-  /** The output of each node at the end. */
-  get outputs(): readonly Output[] {
-    return this.#nodes.outputs;
   }
 
   /** The times at which each fault was active. */
@@ -152,39 +144,44 @@ export class Run {
     return {
       phase: this.#phase,
       elapsedMs: this.#clock.nowMs(),
-      operations: this.operations.length + inFlight,
+      operations: this.#recorder.operations.length + inFlight,
       ok: this.#ok,
       inFlight,
       fault: this.#nemesis.active.description,
     };
   }
 
-  /** Runs to the end, or rejects with a NodeFailure or Interrupted. Either way, no node is left running. */
-  async execute(): Promise<void> {
+  /** Runs to the end, or until a node fails or `interruption` is aborted. Either way, no node is left running. */
+  async execute(interruption?: AbortSignal): Promise<Trace> {
+    const interrupt = (): void => this.#stop(INTERRUPTED);
+    if (interruption?.aborted) interrupt();
+    interruption?.addEventListener('abort', interrupt);
+    let stopped: Stop | undefined;
     try {
       this.#nodes.start();
-      await Promise.race([this.#conduct(), this.#stopped]);
+      stopped = await Promise.race([this.#conduct(), this.#stopped]);
     } finally {
+      interruption?.removeEventListener('abort', interrupt);
       this.#clock.end();
       this.#recordOpen();
       await this.#nodes.killAll();
     }
+    const [{ operations, events }, { nodeIds }] = [this.#recorder, this.options];
+    const { protocolProblems, outputs } = this.#nodes;
+    return { nodeIds, operations, events, protocolProblems, outputs, isEndless: false, stopped };
   }
 
-  /** Ends the run now. */
-  interrupt(): void {
-    this.#stop(new Interrupted('interrupted'));
-  }
-
-  async #conduct(): Promise<void> {
+  async #conduct(): Promise<undefined> {
     const { concurrency, recoveryTimeMs } = this.options;
+    const random = this.#streams('workload');
+    const generator = this.#workload.generator(this.options, random);
     await this.#nodes.ready();
     const workers = Array.from({ length: concurrency }, (_, process) => this.#worker(process));
     this.#workers = workers;
 
     this.#phase = 'working';
     this.#nemesis.start();
-    await this.#work(workers);
+    await this.#work(generator, random);
 
     this.#phase = 'recovering';
     this.#nemesis.heal();
@@ -192,23 +189,9 @@ export class Run {
     await pause(this.#clock, recoveryTimeMs);
 
     this.#phase = 'reading';
-    await Promise.all(workers.map((worker) => this.#perform(worker, { f: 'read' }, { final: true })));
-
+    await Promise.all(workers.map(generator.final));
     this.#messageCounts = { ...this.#network.counts };
-    // A client that had no answer has shown enough.
-    const judged = isSlow(this.options) ? workers : workers.filter(isWell);
-    await this.#demand(judged, { f: 'add', delta: 1 });
-    await this.#demand(judged.filter(isWell), { f: 'read' });
-  }
-
-  /** Invokes an operation that has to succeed, on a slow network in one of several tries. */
-  async #demand(workers: readonly Worker[], invocation: Invocation): Promise<void> {
-    let left = workers;
-    for (let tries = isSlow(this.options) ? MAX_TRIES : 1; tries > 0; tries--) {
-      const when = { final: tries === 1, extra: true };
-      await Promise.all(left.map((worker) => this.#perform(worker, invocation, when)));
-      left = left.filter((worker) => !isWell(worker));
-    }
+    await generator.extra?.(workers);
   }
 
   /**
@@ -216,11 +199,10 @@ export class Run {
    * network, that is a random one, and time in which all were busy is made up for. Maelstrom's generator does not make
    * up for it, begins at once, and hands out the worker that has been idle for longest.
    */
-  #work(workers: readonly Worker[]): Promise<void> {
-    const { workload, rate, timeLimitMs, network } = this.options;
+  #work({ next }: Script, random: Random): Promise<void> {
+    const workers = this.#workers;
+    const { rate, timeLimitMs, network } = this.options;
     const isMaelstroms = network === 'maelstrom';
-    const random = this.#streams('workload');
-    const nextInvocation = invocations(workload, random);
     const gapMs = (): number => (rate === 0 ? Infinity : (random.next() * 2 * 1000) / rate);
     const idle = [...workers];
     const startMs = this.#clock.nowMs();
@@ -244,7 +226,7 @@ export class Run {
           const worker = isMaelstroms ? idle.shift() : takeRandom(random, idle);
           if (worker === undefined) break;
           dueMs += gapMs();
-          void this.#perform(worker, nextInvocation(), { final: false }).then(() => {
+          void next(worker).then(() => {
             if (isMaelstroms && idle.length === 0) dueMs = Math.max(dueMs, this.#clock.nowMs());
             idle.push(worker);
             proceed();
@@ -260,60 +242,35 @@ export class Run {
     });
   }
 
-  async #perform(worker: Worker, invocation: Invocation, when: When): Promise<void> {
+  async #perform(worker: Worker, f: string, fields: Fields, when?: When): Promise<Completion> {
     if (!worker.isWell) this.#replace(worker);
-    const open: OpenOperation = { invocation, when, invoked: this.#moment() };
-    worker.open = open;
-    const completion = await worker.client.invoke(worker.node, invocation);
-    // It was recorded when the run was cut short.
-    if (worker.open === undefined) return;
+    const { process, node, client } = worker;
+    const invocation = { process, node, f, fields, final: when?.final ?? false, extra: when?.extra };
+    const invoked = this.#recorder.begin(invocation);
+    worker.open = { invocation, invoked };
+    const request = this.#workload.requests[f];
+    const completion = await client.ask(node, { type: request?.type ?? f, ...fields }, request);
+    // The operation was recorded when the run was cut short, and its client must not go on.
+    if (worker.open === undefined) return new Promise(() => {});
     worker.open = undefined;
-    if (completion.outcome === 'ok') this.#ok++;
-    this.#record(worker, open, completion);
     worker.isWell = completion.outcome === 'ok';
-    if (completion.gaveUp) this.#nodes.gaveUp(worker.client.name);
-  }
-
-  #record(
-    { process, node }: Worker,
-    { invocation, when, invoked }: OpenOperation,
-    { outcome, value, error }: Completion,
-  ): void {
-    const completed = this.#moment();
-    // Spreading `when` would take as long as the rest.
-    const { final, extra } = when;
-    const operation: Operation =
-      invocation.f === 'add'
-        ? {
-            process,
-            node,
-            f: 'add',
-            delta: invocation.delta,
-            final,
-            extra,
-            invoked,
-            completed,
-            outcome,
-            error,
-          }
-        : { process, node, f: 'read', final, extra, invoked, completed, outcome, value, error };
-    this.operations.push(operation);
+    if (worker.isWell) this.#ok++;
+    const operation = this.#recorder.end(invocation, invoked, completion);
     this.#environment.onOperation?.(operation);
+    if (completion.failure?.kind === 'timeout') this.#nodes.gaveUp(client.name);
+    return completion;
   }
 
-  /** Operations still open when a run is cut short belong to its history: reads may have included them. */
+  /** Operations still open when a run is cut short belong to its trace: reads may have included them. */
   #recordOpen(): void {
-    const left = this.#workers.flatMap((worker) =>
-      worker.open === undefined ? [] : [{ worker, open: worker.open }],
-    );
-    for (const { worker, open } of left.toSorted((a, b) => a.open.invoked.index - b.open.invoked.index)) {
-      const outcome = open.invocation.f === 'add' ? 'info' : 'fail';
-      this.#record(
-        worker,
-        { ...open, when: { ...open.when, final: false } },
-        { outcome, error: 'the run was cut short' },
-      );
-      worker.open = undefined;
+    const left = this.#workers.flatMap(({ open }) => open ?? []);
+    for (const worker of this.#workers) worker.open = undefined;
+    for (const { invocation, invoked } of left.toSorted((a, b) => a.invoked.index - b.invoked.index)) {
+      const outcome = this.#workload.requests[invocation.f]?.isRead ? 'fail' : 'info';
+      this.#recorder.end({ ...invocation, final: false }, invoked, {
+        outcome,
+        error: 'the run was cut short',
+      });
     }
   }
 
@@ -321,26 +278,24 @@ export class Run {
     const { nodeIds } = this.options;
     const node = nodeIds[process % nodeIds.length];
     if (node === undefined) throw new Error('a run needs at least one node');
-    return { process, node, client: this.#client(), isWell: true, open: undefined };
+    const ask: Session['ask'] = (f, fields, when) => this.#perform(worker, f, fields, when);
+    const client = new Client(this.#network, this.#clock);
+    const worker: Worker = { process, node, client, isWell: true, open: undefined, ask };
+    return worker;
   }
 
   /** As in Maelstrom, a process whose operation did not succeed stays until its worker needs another. */
   #replace(worker: Worker): void {
     worker.client.close();
     worker.process += this.options.concurrency;
-    worker.client = this.#client();
+    worker.client = new Client(this.#network, this.#clock);
   }
 
-  #client(): Client {
-    return new Client(this.#network, this.#clock);
-  }
-
-  #moment(): Moment {
-    return { index: this.#events++, timeMs: this.#clock.nowMs() };
+  #keep(delivery: Delivery): void {
+    this.#recorder.message(delivery);
+    this.#environment.onDelivery?.(delivery);
   }
 }
-
-const isWell = (worker: Worker): boolean => worker.isWell;
 
 function takeRandom<T>(random: Random, elements: T[]): T | undefined {
   return elements.splice(below(random, elements.length), 1)[0];

@@ -12,7 +12,7 @@ import type { StoreControl } from '../../common/sim/faults/fault.ts';
 import type { Network } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import { below, type Streams } from '../../common/sim/random.ts';
-import { toJson } from './node-lines.ts';
+import { toJson } from '../hosts/node-lines.ts';
 
 export interface Service {
   /** Returns the reply to a request of `client`, or undefined to an unknown type of request, which gets no reply. */

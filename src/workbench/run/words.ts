@@ -2,7 +2,7 @@
  * Writes numbers, moments, values and lists for people.
  */
 
-import { toJson } from './node-lines.ts';
+import { toJson } from '../hosts/node-lines.ts';
 
 /** Digits in groups of three, from five digits on: 50 000. */
 export function grouped(n: number): string {

@@ -1,7 +1,7 @@
 /** What the node costs on more nodes and at higher rates, in virtual time: exact, and the same each time. */
-import type { CreateNode } from '../../../src/workbench/run/host.ts';
-import { functionStats, type Quantiles } from '../../../src/workbench/run/results.ts';
-import { simulate } from '../../../src/workbench/run/simulation.ts';
+import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
+import { functionStats, type Quantiles } from '../../../src/workbench/challenges/results.ts';
+import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { challenge, combinedNode, shippedNode } from '../../support/run-options.ts';
 import type { Line, Plot } from './plot.ts';
 
@@ -32,7 +32,7 @@ interface Cost {
 }
 
 async function cost({ name, createNode }: Variant, nodes: number, rate: number): Promise<Cost> {
-  const { run, results } = await simulate(
+  const { trace, results } = await simulate(
     {
       ...challenge(nodes),
       faults: new Set(),
@@ -44,7 +44,7 @@ async function cost({ name, createNode }: Variant, nodes: number, rate: number):
     },
     createNode,
   );
-  const { latencyMs } = functionStats(run.operations.filter(({ final }) => !final));
+  const { latencyMs } = functionStats(trace.operations.filter(({ final }) => !final));
   if (results.valid !== true || latencyMs === undefined) {
     throw new Error(`${name}: a run of ${nodes} nodes at ${rate} operations/s is invalid`);
   }

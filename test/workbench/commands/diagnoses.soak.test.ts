@@ -27,9 +27,6 @@ const all = pages.flatMap(lessonsIn);
  */
 const lessons = all.filter((lesson, index) => !isOfCourse(lesson) || index % 8 === 0);
 
-/** On a busy machine, `explain` can say that it could not judge a program. */
-const BUSY = { retry: 3 };
-
 const workbench = new WorkbenchDirectory();
 
 function written(name: string, program: string): string {
@@ -49,9 +46,9 @@ async function explained(bin: string, options: readonly string[]) {
 }
 
 describe('a program with the mistake', () => {
-  test.concurrent.each(lessons.filter(({ command }) => command === 'explain'))(
+  // One after the other: side by side, they starve each other, and `explain` cannot judge a program with short timeouts.
+  test.each(lessons.filter(({ command }) => command === 'explain'))(
     'a small run of $name shows $id',
-    BUSY,
     async ({ id, name, wrong, flags }) => {
       const told = await explained(written(`${id}-${name}`, wrong), [
         ...flags,
@@ -90,7 +87,7 @@ const programs = [...programsIn(pages.join('\n'))]
   .filter(([program]) => all.some(({ name }) => name === program))
   .map(([name, program]) => ({ name, bin: written(name, program) }));
 
-test.concurrent.each(programs)('$name passes every small run', BUSY, async ({ bin }) => {
+test.each(programs)('$name passes every small run', async ({ bin }) => {
   const told = await explained(bin, []);
   expect(told).toEqual({ ...told, passed: true });
 });

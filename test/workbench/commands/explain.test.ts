@@ -1,9 +1,10 @@
 /** `explain` runs programs of any language step by step, and tells the smallest run that fails. */
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
-import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { programHosts } from '../../../src/workbench/explain/program-hosts.ts';
-import { objectFrom, listFrom } from '../../support/json.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
+import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import { canSeeThreads } from '../../../src/workbench/hosts/linux-idle.ts';
+import { programHosts } from '../../../src/workbench/hosts/program-hosts.ts';
+import { listFrom, objectFrom } from '../../support/json.ts';
 import { WorkbenchDirectory } from '../../support/workbench-process.ts';
 import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -66,12 +67,15 @@ return {"type": "read_ok", "value": sum(totals.values())}`,
 
 const explain = (...args: readonly string[]) => directory.run(['explain', ...args]);
 
-test('a wrong program is told the smallest run that fails, the cause and the cure, the same each time', async () => {
-  const bin = 'programs/memory';
-  const [first, second] = [await explain('--bin', bin), await explain('--bin', bin)];
-  expect([first.status, first.stdout]).toEqual([second.status, second.stdout]);
-  expect(first.status).toBe(1);
-  expect(first.stdout.replace(/^More: .*docs/m, 'More: docs')).toMatchInlineSnapshot(`
+// Elsewhere, the output has a note on top, and silence decides when a program has finished.
+test.runIf(canSeeThreads)(
+  'on Linux, a wrong program is told the smallest run that fails, the cause and the remedy, the same each time',
+  async () => {
+    const bin = 'programs/memory';
+    const [first, second] = [await explain('--bin', bin), await explain('--bin', bin)];
+    expect([first.status, first.stdout]).toEqual([second.status, second.stdout]);
+    expect(first.status).toBe(1);
+    expect(first.stdout.replace(/^More: .*docs/m, 'More: docs')).toMatchInlineSnapshot(`
     "programs/memory counts wrong. The smallest run that shows it:
 
       add 2 at n0
@@ -90,7 +94,8 @@ test('a wrong program is told the smallest run that fails, the cause and the cur
     Again: g-counter-workbench explain --bin programs/memory --plan 'add n0'
     "
   `);
-});
+  },
+);
 
 test('a plan can be repeated, and one that the program passes ends with status 0', async () => {
   expect(await explain('--bin', inMemory, '--plan', 'add n0')).toMatchObject({ status: 1 });

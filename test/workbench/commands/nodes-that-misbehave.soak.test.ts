@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { systemClock } from '../../../src/common/runtime/system.ts';
-import { processHosts } from '../../../src/workbench/run/process-host.ts';
+import { processHosts } from '../../../src/workbench/hosts/process-host.ts';
 import { commandLine } from '../../../src/workbench/run/words.ts';
 import { WorkbenchDirectory, answerInit } from '../../support/workbench-process.ts';
 

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { type ProcessRunOptions, runProcesses } from '../../../src/workbench/process-run.ts';
+import { type ProcessRunOptions, runProcesses } from '../../../src/workbench/commands/process-run.ts';
 import { TestScreen } from '../../support/screen.ts';
 import { standard } from '../../support/run-options.ts';
 import { temporaryDirectory } from '../../support/program.ts';

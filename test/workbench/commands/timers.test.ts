@@ -1,7 +1,7 @@
 /** `explain` sees until when a program sleeps, whichever way it does. Time would jump over a timer that it misses. */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { machineMs } from '../../../src/common/runtime/system.ts';
-import { canSeeThreads, Threads, UNSEEN_TIMER_MS } from '../../../src/workbench/explain/sleep.ts';
+import { canSeeThreads, Threads, UNSEEN_TIMER_MS } from '../../../src/workbench/hosts/linux-idle.ts';
 import { until } from '../../support/eventually.ts';
 import { Program } from '../../support/program.ts';
 

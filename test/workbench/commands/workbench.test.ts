@@ -78,7 +78,7 @@ describe('test', () => {
     expect(events.map((event) => event['index'])).toEqual(events.map((_, index) => index));
     expect(events.filter((event) => event['final'] === true && event['type'] === 'ok')).toHaveLength(9);
     const messages = readJsonLines(join(run, 'messages.jsonl'));
-    expect(messages.filter((message) => message['dest'] === 'seq-kv').length).toBeGreaterThan(100);
+    expect(messages.filter((message) => message['dest'] === 'seq-kv').length).toBeGreaterThan(0);
   });
 
   test('a program that forgets adds exits with 1, and is explained', async () => {

@@ -2,15 +2,15 @@
 import { expect, test, vi } from 'vitest';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
 import { stagesFor } from '../../../src/workbench/explain/explain.ts';
-import { counter } from '../../../src/workbench/explain/challenges/counter.ts';
-import { judge, judgePlan } from '../../../src/workbench/explain/judge.ts';
-import { planFrom } from '../../../src/workbench/explain/plan.ts';
+import { counter } from '../../../src/workbench/challenges/counter/counter.ts';
+import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
+import { planFrom } from '../../../src/workbench/run/plan.ts';
 import { smallestLines, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import { withSmallestRun } from '../../../src/workbench/explain/whole-run.ts';
-import { ExactNumber } from '../../../src/workbench/run/node-lines.ts';
+import { ExactNumber } from '../../../src/workbench/hosts/node-lines.ts';
 import { formatResults } from '../../../src/workbench/commands/run-output.ts';
-import { simulate } from '../../../src/workbench/run/simulation.ts';
-import { type CreateNode, type HostsOn, inMemory } from '../../../src/workbench/run/host.ts';
+import { simulate } from '../../../src/workbench/explain/simulation.ts';
+import { type CreateNode, type HostsOn, inMemory } from '../../../src/workbench/hosts/host.ts';
 import { designNodes } from '../../mutants/designs.ts';
 import { RequestError } from '../../../src/node/maelstrom/errors.ts';
 import { KeyValueClient } from '../../../src/node/maelstrom/key-value-client.ts';
@@ -31,14 +31,14 @@ const slowed = (clock: Clock, times: number): Clock => ({
   nowMs: () => clock.nowMs() / times,
   after: (ms, task) => clock.after(times * ms, task),
 });
-const explained = (node: CreateNode) => judge({ challenge: counter, hostsOn: inMemory(node) });
+const explained = (node: CreateNode) => findCounterexamples({ challenge: counter, hostsOn: inMemory(node) });
 
 test.each([
   ['per node', shippedNode],
   ['combined', combinedNode],
 ])('the shipped node passes every plan: %s', async (_, node) => {
-  const { wrongRuns, passed } = await explained(node);
-  expect(wrongRuns).toEqual([]);
+  const { counterexamples, passed } = await explained(node);
+  expect(counterexamples).toEqual([]);
   expect(passed.length).toBeGreaterThan(10);
 });
 
@@ -48,8 +48,10 @@ test.each([
   ['forget-node', 'reads-own-key', 'add n0, add n1, add n2'],
   ['cache-reads', 'reads-memory', 'read n1, add n0'],
 ])('%s returns a wrong sum: %s', async (name, id, plan) => {
-  const { wrongRuns } = await explained(nodeNamed(name));
-  expect(wrongRuns).toMatchObject([{ demand: 'sum', cause: { id }, played: { plan: { text: plan } } }]);
+  const { counterexamples } = await explained(nodeNamed(name));
+  expect(counterexamples).toMatchObject([
+    { level: 'required', cause: { id }, trace: { plan: { text: plan } } },
+  ]);
 });
 
 test.each<[name: string, reads: string | undefined, faults?: string]>([
@@ -59,10 +61,10 @@ test.each<[name: string, reads: string | undefined, faults?: string]>([
   ['add-again-on-timeout', undefined, 'added-twice'],
   ['write-zero-at-start', undefined, 'lost-update'],
 ])('%s returns the sum, and does not do more than Maelstrom asks for', async (name, reads, faults) => {
-  const { wrongRuns } = await explained(nodeNamed(name));
-  const found = wrongRuns.map(({ demand, cause }) => [demand, cause?.id]);
+  const { counterexamples } = await explained(nodeNamed(name));
+  const found = counterexamples.map(({ level, cause }) => [level, cause?.id]);
   const expected = [
-    ['reads', reads],
+    ['strict', reads],
     ['faults', faults],
   ].filter(([, id]) => id !== undefined);
   expect(found).toEqual(expected);
@@ -206,8 +208,8 @@ class WrittenBack extends PlainCounter {
 }
 
 test('who writes an old total over a newer one is told so, though the owner may write it again', async () => {
-  const { wrongRuns } = await explained(nodeWith(WrittenBack));
-  expect(wrongRuns).toMatchObject([{ demand: 'sum', cause: { id: 'lost-update' } }]);
+  const { counterexamples } = await explained(nodeWith(WrittenBack));
+  expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'lost-update' } }]);
 });
 
 /** Swaps one key for all nodes. Before a read, it swaps the total for itself. */
@@ -230,11 +232,11 @@ class SharedSwap extends PlainCounter {
 test('a swap of an old value for itself overwrites nothing', async () => {
   const plan = planFrom('add n0, add n1, read n0', counter);
   if (plan === undefined) throw new Error('no plan');
-  const { wrongRuns } = await judgePlan(plan, {
+  const { counterexamples } = await searchPlan(plan, {
     challenge: counter,
     hostsOn: inMemory(nodeWith(SharedSwap)),
   });
-  expect(wrongRuns).toMatchObject([{ cause: { id: 'stale-read' } }]);
+  expect(counterexamples).toMatchObject([{ cause: { id: 'stale-read' } }]);
 });
 
 /** Takes a missing key for a failure. */
@@ -285,9 +287,9 @@ test.each([
     'n0 got the add, and sent nothing after that.',
   ],
 ])('a program that answers adds with %s does not pass', async (_, kind, id, text, problem, evidence) => {
-  const { wrongRuns } = await explained(nodeWith(kind));
-  expect(wrongRuns).toMatchObject([
-    { demand: 'sum', problem, cause: { id, evidence }, played: { plan: { text } } },
+  const { counterexamples } = await explained(nodeWith(kind));
+  expect(counterexamples).toMatchObject([
+    { level: 'required', problem, cause: { id, evidence }, trace: { plan: { text } } },
   ]);
 });
 
@@ -304,9 +306,9 @@ class SharedWrites extends PlainCounter {
 }
 
 test('a mistake that takes two adds at once is shown at two nodes, as Maelstrom meets it', async () => {
-  const { wrongRuns } = await explained(nodeWith(SharedWrites));
-  expect(wrongRuns).toMatchObject([
-    { problem: 'n0 returned 4, but 6 had been added', played: { plan: { text: 'add n0 + add n1' } } },
+  const { counterexamples } = await explained(nodeWith(SharedWrites));
+  expect(counterexamples).toMatchObject([
+    { problem: 'n0 returned 4, but 6 had been added', trace: { plan: { text: 'add n0 + add n1' } } },
   ]);
 });
 
@@ -332,9 +334,9 @@ const startingSlowly = (Kind: MutantKind): MutantKind =>
   };
 
 test('a program that refuses adds while it starts is judged by what it does after that', async () => {
-  expect((await explained(nodeWith(startingSlowly(PlainCounter)))).wrongRuns).toEqual([]);
-  expect((await explained(nodeWith(startingSlowly(SharedWrites)))).wrongRuns).toMatchObject([
-    { cause: { id: 'lost-update' }, played: { plan: { text: 'rest, add n0 + add n1' } } },
+  expect((await explained(nodeWith(startingSlowly(PlainCounter)))).counterexamples).toEqual([]);
+  expect((await explained(nodeWith(startingSlowly(SharedWrites)))).counterexamples).toMatchObject([
+    { cause: { id: 'lost-update' }, trace: { plan: { text: 'rest, add n0 + add n1' } } },
   ]);
 });
 
@@ -371,8 +373,8 @@ test.each([
   [AddsToSum, 'wrong-amount', 'For the add of 2, n0 changed counter-n0 in seq-kv from nothing to 4.'],
   [WritesText, 'reads-memory', 'The add is under counter-n0 in seq-kv, and n0 answered from memory.'],
 ])('a node that writes is not told that it did not: %o', async (kind, id, evidence) => {
-  const { wrongRuns } = await explained(nodeWith(kind));
-  expect(wrongRuns).toMatchObject([{ cause: { id, evidence } }]);
+  const { counterexamples } = await explained(nodeWith(kind));
+  expect(counterexamples).toMatchObject([{ cause: { id, evidence } }]);
 });
 
 /** Keeps its total in a store that may lose it. */
@@ -417,9 +419,9 @@ test.each([
   ],
   ['a store that forgets', LastWriteWins, 'loses-writes', /^n\d counts in lww-kv\. /],
 ])('a node that believes %s is told so', async (_, kind, id, evidence) => {
-  const [wrongRun] = (await explained(nodeWith(kind))).wrongRuns;
-  expect(wrongRun).toMatchObject({ demand: 'sum', cause: { id } });
-  expect(wrongRun?.cause?.evidence).toMatch(evidence);
+  const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
+  expect(counterexample).toMatchObject({ level: 'required', cause: { id } });
+  expect(counterexample?.cause?.evidence).toMatch(evidence);
 });
 
 /** Tells the others its total every 300 ms. */
@@ -459,8 +461,8 @@ class TellsAtIntervals implements MutantCounter {
 }
 
 test('a node that tells the others at intervals is not said to tell nobody', async () => {
-  const { wrongRuns } = await explained(nodeWith(TellsAtIntervals));
-  expect(wrongRuns[0]).toMatchObject({ demand: 'reads', cause: { id: 'acknowledged-early' } });
+  const { counterexamples } = await explained(nodeWith(TellsAtIntervals));
+  expect(counterexamples[0]).toMatchObject({ level: 'strict', cause: { id: 'acknowledged-early' } });
 });
 
 /** Tells its total once, a while after an add. */
@@ -480,16 +482,16 @@ const tellingOnceAfter = (delayMs: number) =>
 test.each([200, 2000, 5000, 8000])(
   'a partition also loses what a timer tells after %d ms',
   async (delayMs) => {
-    const { wrongRuns } = await explained(nodeWith(tellingOnceAfter(delayMs)));
-    expect(wrongRuns).toMatchObject([{ demand: 'sum', cause: { id: 'told-once' } }]);
+    const { counterexamples } = await explained(nodeWith(tellingOnceAfter(delayMs)));
+    expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'told-once' } }]);
   },
 );
 
 test('a node that tells the others every 3 s passes a partition that is longer', async () => {
-  const { wrongRuns, passed } = await explained((ports) =>
+  const { counterexamples, passed } = await explained((ports) =>
     nodeWith(TellsAtIntervals)({ ...ports, clock: slowed(ports.clock, 10) }),
   );
-  expect(wrongRuns.map(({ demand }) => demand)).not.toContain('sum');
+  expect(counterexamples.map(({ level }) => level)).not.toContain('required');
   expect(passed.map(({ text }) => text)).toContain('partition n0, add n0, pause 5300');
 });
 
@@ -509,15 +511,16 @@ const unseenTimers =
 test('nobody is accused of what happens in steps only: a second opinion comes first', async () => {
   const node = nodeWith(TellsAtIntervals);
   const hostsOn = unseenTimers(node);
-  const { wrongRuns, undecided } = await judge({ challenge: counter, hostsOn, inRealTime: inMemory(node) }, [
-    'sum',
-  ]);
-  expect(wrongRuns).toEqual([]);
-  expect(undecided.length).toBeGreaterThan(0);
+  const { counterexamples, inconclusive } = await findCounterexamples(
+    { challenge: counter, hostsOn, inRealTime: inMemory(node) },
+    ['required'],
+  );
+  expect(counterexamples).toEqual([]);
+  expect(inconclusive.length).toBeGreaterThan(0);
   // That is what protects it.
-  expect((await judge({ challenge: counter, hostsOn }, ['sum'])).wrongRuns).toMatchObject([
-    { cause: { id: 'memory-only' } },
-  ]);
+  expect(
+    (await findCounterexamples({ challenge: counter, hostsOn }, ['required'])).counterexamples,
+  ).toMatchObject([{ cause: { id: 'memory-only' } }]);
 });
 
 test.each([false, true])(
@@ -527,8 +530,8 @@ test.each([false, true])(
       throw new Error('played again');
     };
     const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeNamed('no-barrier'))(clock), hasTimers });
-    const { wrongRuns } = await judge({ challenge: counter, hostsOn, inRealTime });
-    expect(wrongRuns).toMatchObject([{ cause: { id: 'stale-read' } }]);
+    const { counterexamples } = await findCounterexamples({ challenge: counter, hostsOn, inRealTime });
+    expect(counterexamples).toMatchObject([{ cause: { id: 'stale-read' } }]);
   },
 );
 
@@ -550,18 +553,25 @@ class Impatient extends PlainCounter {
 }
 
 test('a time-out that goes off too early proves nothing', async () => {
-  const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(Impatient))(clock), wasHurried: true });
+  const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(Impatient))(clock), timeoutFiredEarly: true });
   const subject = { challenge: counter, hostsOn, inRealTime: inMemory(shippedNode) };
-  expect(await judge(subject, ['sum'])).toMatchObject({ wrongRuns: [], undecided: [] });
+  expect(await findCounterexamples(subject, ['required'])).toMatchObject({
+    counterexamples: [],
+    inconclusive: [],
+  });
 });
 
 test('a search ends at the first plan without a verdict when its time is up', async () => {
   const node = nodeWith(TellsAtIntervals);
   const subject = { challenge: counter, hostsOn: unseenTimers(node), inRealTime: inMemory(node) };
-  let played = 0;
-  const onPlayed = () => played++;
-  const { wrongRuns, undecided } = await judge({ ...subject, onPlayed, patience: AbortSignal.abort() });
-  expect([wrongRuns, undecided.length > 1, played]).toEqual([[], true, 1]);
+  let trace = 0;
+  const onPlayed = () => trace++;
+  const { counterexamples, inconclusive } = await findCounterexamples({
+    ...subject,
+    onPlayed,
+    budget: AbortSignal.abort(),
+  });
+  expect([counterexamples, inconclusive.length > 1, trace]).toEqual([[], true, 1]);
 });
 
 /** Keeps one total for all nodes: the largest that it has heard of. */
@@ -654,23 +664,24 @@ test.each([
 ])(
   'a node that polls every %d ms passes if it catches up in Maelstrom’s rest: %s',
   async (everyMs, passes) => {
-    const { passed } = await judgePlan(oneAdd, { challenge: counter, hostsOn: inMemory(polling(everyMs)) });
+    const { passed } = await searchPlan(oneAdd, { challenge: counter, hostsOn: inMemory(polling(everyMs)) });
     expect(passed.length > 0).toBe(passes);
   },
 );
 
 test('a node that polls often catches up in a short rest, too', async () => {
-  const setting = { challenge: counter, hostsOn: inMemory(polling(100)), restMs: 1000 };
-  const { played } = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
-  expect(played.operations.map(({ value }) => value)).toEqual([undefined, 2, 2, 2]);
+  const setting = { challenge: counter, hostsOn: inMemory(polling(100)), settleMs: 1000 };
+  const { trace } = await attempt({ level: 'required', plan: oneAdd, shrinks: [] }, setting);
+  expect(trace.operations.map(({ value }) => value)).toEqual([undefined, 2, 2, 2]);
 });
 
 test('one real run clears a node whose timer is longer than the rest', async () => {
   const inRealTime = vi.fn<HostsOn>(inMemory(nodeWith(TellsAtIntervals)));
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(TellsAtIntervals))(clock), pendingMs: 300 });
-  const setting = { challenge: counter, hostsOn, inRealTime, restMs: 100 };
-  const found = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
-  expect([found.wrongRun, found.restMs, inRealTime.mock.calls.length]).toEqual([undefined, 500, 1]);
+  const setting = { challenge: counter, hostsOn, inRealTime, settleMs: 100 };
+  const found = await attempt({ level: 'required', plan: oneAdd, shrinks: [] }, setting);
+  expect(found).toMatchObject({ kind: 'passed', settleMs: 500 });
+  expect(inRealTime).toHaveBeenCalledOnce();
 });
 
 test('a slow answer is not confirmed by a real run whose rest was only too short', async () => {
@@ -681,9 +692,9 @@ test('a slow answer is not confirmed by a real run whose rest was only too short
       clock: slowed(clock, 20),
       send: (message) => void clock.after(message.body['type'] === 'add_ok' ? 3000 : 0, () => send(message)),
     });
-  const setting = { challenge: counter, hostsOn: inMemory(slow), restMs: 1000 };
-  const { wrongRun } = await attempt({ demand: 'sum', plan: oneAdd, parts: [] }, setting);
-  expect(wrongRun?.problem).toBeUndefined();
+  const setting = { challenge: counter, hostsOn: inMemory(slow), settleMs: 1000 };
+  const { kind } = await attempt({ level: 'required', plan: oneAdd, shrinks: [] }, setting);
+  expect(kind).toBe('passed');
 });
 
 /** Reads whatever state it gets, and comes to the present after five seconds. */
@@ -703,9 +714,9 @@ class LateBarrier extends PlainCounter {
 
 test('a stale read that a long timer mends within Maelstrom’s rest is a remark', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(LateBarrier))(clock), intervalMs: 5000 });
-  expect(await judgePlan(oneAdd, { challenge: counter, hostsOn })).toMatchObject({
+  expect(await searchPlan(oneAdd, { challenge: counter, hostsOn })).toMatchObject({
     passed: [oneAdd],
-    wrongRuns: [{ demand: 'reads', cause: { id: 'stale-read' } }],
+    counterexamples: [{ level: 'strict', cause: { id: 'stale-read' } }],
   });
 });
 
@@ -726,11 +737,11 @@ class NeverLoads extends OvertakingTotals {
 
 test('a node that stores its total and does not load it after a kill is told so', async () => {
   const plan = planFrom('add n0, kill n0', counter) ?? oneAdd;
-  const { wrongRuns } = await judgePlan(plan, {
+  const { counterexamples } = await searchPlan(plan, {
     challenge: counter,
     hostsOn: inMemory(nodeWith(NeverLoads)),
   });
-  expect(wrongRuns[0]?.cause?.evidence).toBe(
+  expect(counterexamples[0]?.cause?.evidence).toBe(
     'n0 forgot the add of 2 when it was killed, and did not get it back from total in seq-kv.',
   );
 });
@@ -759,9 +770,9 @@ test.each([
   ['a poll of an old state', Polls, 'stale-read', /^n0 reads the key counter-n0 in seq-kv at intervals/],
   ['a lock that is kept', KeepsLock, 'lock-kept', /^n0 set lock in seq-kv to 1, and never set it back\./],
 ])('%s has words of its own', async (_, kind, id, evidence) => {
-  const [wrongRun] = (await explained(nodeWith(kind))).wrongRuns;
-  expect(wrongRun?.cause?.id).toBe(id);
-  expect(wrongRun?.cause?.evidence).toMatch(evidence);
+  const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
+  expect(counterexample?.cause?.id).toBe(id);
+  expect(counterexample?.cause?.evidence).toMatch(evidence);
 });
 
 test.each([
@@ -778,10 +789,10 @@ test.each([
     'n1 heard of the add of 4 from n0, then got an older message without it, and believed that.',
   ],
 ])('a total that a smaller one overtakes is lost: %s', async (_, kind, id, evidence) => {
-  const [wrongRun] = (await explained(nodeWith(kind))).wrongRuns;
-  expect(wrongRun).toMatchObject({ demand: 'clients', cause: { id, evidence } });
-  expect(wrongRun?.played.plan.text).toMatch(/^delay \d+, add n0 \+ add n0$/);
-  expect(wrongRun?.problem).toMatch(/ had been added, with two clients at n0 \(--concurrency 2n\)$/);
+  const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
+  expect(counterexample).toMatchObject({ level: 'clients', cause: { id, evidence } });
+  expect(counterexample?.trace.plan.text).toMatch(/^delay \d+, add n0 \+ add n0$/);
+  expect(counterexample?.problem).toMatch(/ had been added, with two clients at n0 \(--concurrency 2n\)$/);
 });
 
 test.each([
@@ -792,7 +803,7 @@ test.each([
   [{ msg_id: 'x' }, 'its msg_id must be a whole number'],
   [{ node: 'n0' }, 'read_ok has no field node'],
 ])('a reply that does not fit is told what is wrong: %o', async (changes, flaw) => {
-  const { wrongRuns } = await explained((ports) =>
+  const { counterexamples } = await explained((ports) =>
     shippedNode({
       ...ports,
       send(message) {
@@ -801,7 +812,9 @@ test.each([
       },
     }),
   );
-  expect(wrongRuns).toMatchObject([{ problem: expect.stringMatching(`^n0 replied with .*; ${flaw}$`) }]);
+  expect(counterexamples).toMatchObject([
+    { problem: expect.stringMatching(`^n0 replied with .*; ${flaw}$`) },
+  ]);
 });
 
 test('a program whose reply to init goes astray is asked for one challenge only, and told so', async () => {
@@ -812,7 +825,7 @@ test('a program whose reply to init goes astray is asked for one challenge only,
   );
   await stagesFor(hostsOn, new AbortController().signal);
   expect(hostsOn).toHaveBeenCalledOnce();
-  expect((await judge({ challenge: counter, hostsOn })).wrongRuns).toMatchObject([
+  expect((await findCounterexamples({ challenge: counter, hostsOn })).counterexamples).toMatchObject([
     {
       problem: 'the nodes send init_ok, but not as the reply to init',
       cause: { id: 'reply-without-in-reply-to' },
@@ -823,14 +836,16 @@ test('a program whose reply to init goes astray is asked for one challenge only,
 test.each([10, 1000])(
   'a breach of the protocol is told once, with a message of %d characters',
   async (length) => {
-    const { wrongRuns } = await explained((ports) =>
+    const { counterexamples } = await explained((ports) =>
       shippedNode({
         ...ports,
         send: ({ src }) => ports.send({ src, dest: 'nobody', body: { type: 'x'.repeat(length) } }),
       }),
     );
     const reach = { command: '', pageOf: () => undefined };
-    const lines = wrongRuns.flatMap((run) => smallestLines(smallestRun(run, ['node']), run.cause, reach));
+    const lines = counterexamples.flatMap((run) =>
+      smallestLines(smallestRun(run, ['node']), run.cause, reach),
+    );
     expect(lines.filter((line) => line.includes('sent a message to nobody'))).toHaveLength(1);
   },
 );
@@ -851,11 +866,11 @@ const repeating =
 
 test.each([
   ['init', 'init_ok', 0],
-  ['reads', 'read_ok', 0],
+  ['strict', 'read_ok', 0],
   ['adds after a while', 'add_ok', 500],
 ])('a program that answers %s twice passes, and is told', async (_, type, afterMs) => {
-  const { wrongRuns } = await explained(repeating(type, afterMs));
-  expect(wrongRuns).toMatchObject([{ demand: 'protocol', cause: { id: 'reply-to-wrong-request' } }]);
+  const { counterexamples } = await explained(repeating(type, afterMs));
+  expect(counterexamples).toMatchObject([{ level: 'protocol', cause: { id: 'reply-to-wrong-request' } }]);
 });
 
 test('a wrong run whose mistake no small run shows ends with the command that looks for longer', async () => {
@@ -867,9 +882,9 @@ test('a wrong run whose mistake no small run shows ends with the command that lo
   };
   const looked = await withSmallestRun(wrong, { hostsOn: inMemory(shippedNode) });
   expect(looked.smallest).toBeNull();
-  expect(formatResults(looked, { command: './workbench', pageOf: () => undefined })).toMatch(
-    /To try all of them:\n {2}\.\/workbench explain --bin \S+$/,
-  );
+  expect(
+    formatResults({ results: looked, problems: [] }, { command: './workbench', pageOf: () => undefined }),
+  ).toMatch(/To try all of them:\n {2}\.\/workbench explain --bin \S+$/);
 });
 
 test('a wrong run is not explained by what a second opinion does not find', async () => {
@@ -882,14 +897,17 @@ test('a wrong run is not explained by what a second opinion does not find', asyn
 
 test('a right node passes a plan with any number of adds', async () => {
   const plan = planFrom('add n0 *150', counter) ?? { text: '', steps: [] };
-  const { wrongRuns, passed } = await judgePlan(plan, { challenge: counter, hostsOn: inMemory(shippedNode) });
-  expect([wrongRuns, passed]).toEqual([[], [plan]]);
+  const { counterexamples, passed } = await searchPlan(plan, {
+    challenge: counter,
+    hostsOn: inMemory(shippedNode),
+  });
+  expect([counterexamples, passed]).toEqual([[], [plan]]);
 });
 
 test('the story tells each step, what the node asked the store, and what came of it', async () => {
-  const { wrongRuns } = await explained(nodeNamed('add-again-on-timeout'));
-  const [wrongRun] = wrongRuns;
-  expect(wrongRun && smallestRun(wrongRun, ['./my node', '--fast'])).toMatchInlineSnapshot(`
+  const { counterexamples } = await explained(nodeNamed('add-again-on-timeout'));
+  const [counterexample] = counterexamples;
+  expect(counterexample && smallestRun(counterexample, ['./my node', '--fast'])).toMatchInlineSnapshot(`
     {
       "command": "g-counter-workbench explain --bin './my node' --plan 'lose 6, add n1' -- --fast",
       "diagnosis": "added-twice",
@@ -925,8 +943,8 @@ class NanosecondBarrier extends PlainCounter {
 }
 
 test('numbers with more digits than JavaScript keeps have names too', async () => {
-  const [wrongRun] = (await explained(nodeWith(NanosecondBarrier))).wrongRuns;
-  expect(wrongRun && smallestRun(wrongRun, []).story).toContain(
+  const [counterexample] = (await explained(nodeWith(NanosecondBarrier))).counterexamples;
+  expect(counterexample && smallestRun(counterexample, []).story).toContain(
     '    n0 writes time = random-1 in seq-kv: ok',
   );
 });
@@ -934,8 +952,8 @@ test('numbers with more digits than JavaScript keeps have names too', async () =
 test('random values have the same names in every run', async () => {
   const stories = await Promise.all(
     [1, 2].map(async () => {
-      const { wrongRuns } = await explained(nodeNamed('add-again-on-timeout'));
-      return wrongRuns.map((wrongRun) => smallestRun(wrongRun, []));
+      const { counterexamples } = await explained(nodeNamed('add-again-on-timeout'));
+      return counterexamples.map((counterexample) => smallestRun(counterexample, []));
     }),
   );
   expect(stories[0]).toEqual(stories[1]);

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { judge } from '../../../src/workbench/run/checker.ts';
-import type { Operation } from '../../../src/workbench/run/history.ts';
+import { checkEveryRead } from '../../../src/workbench/challenges/counter/every-read.ts';
+import type { Operation } from '../../../src/workbench/run/trace.ts';
 import { boundsOf } from '../../../src/workbench/report/value.ts';
 import { add, read } from '../../support/report-runs.ts';
 
@@ -58,9 +58,9 @@ const histories = fc
 test('a read outside of its bounds is a problem to the checker as well', () => {
   fc.assert(
     fc.property(histories, (operations) => {
-      const problems = new Set(judge(operations).map((problem) => problem.operation));
+      const problems = new Set(checkEveryRead(operations).map((problem) => problem.operation));
       const outside = [...boundsOf(operations).reads].filter(
-        ([{ value = 0 }, { low, high }]) => value < low || value > high,
+        ([{ value = 0 }, { low, high }]) => Number(value) < low || Number(value) > high,
       );
       expect(outside.filter(([answered]) => !problems.has(answered))).toEqual([]);
     }),

@@ -1,6 +1,6 @@
 /** The report says why a run went as it did, what to try, and which messages show it. */
 import { expect, test } from 'vitest';
-import type { Cause } from '../../../src/workbench/run/results.ts';
+import type { Cause } from '../../../src/workbench/causes/causes.ts';
 import { report } from '../../../src/workbench/report/report.ts';
 import type { ReportInput } from '../../../src/workbench/report/view.ts';
 import { add, delivery, inputOf, read } from '../../support/report-runs.ts';

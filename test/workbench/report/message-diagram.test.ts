@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { judge } from '../../../src/workbench/run/checker.ts';
+import { checkEveryRead } from '../../../src/workbench/challenges/counter/every-read.ts';
 import { diagramWindow } from '../../../src/workbench/report/view.ts';
 import { picture, visible } from '../../support/report-pictures.ts';
 import { add, delivery, inputOf, longHistory, read } from '../../support/report-runs.ts';
@@ -47,7 +47,7 @@ describe('messages', () => {
 describe('the window', () => {
   test('contains the first wrong read and the add before it', () => {
     const operations = longHistory(3000, 500);
-    const problems = judge(operations);
+    const problems = checkEveryRead(operations);
     const window = diagramWindow(operations, problems);
     const first = problems[0]?.operation;
     expect(window.toMs).toBeGreaterThanOrEqual(first?.completed.timeMs ?? Infinity);
@@ -57,8 +57,8 @@ describe('the window', () => {
 
   test('is the beginning of the run if nothing is wrong, and is not empty even if nothing happened', () => {
     const operations = longHistory(3000, 5000);
-    expect(diagramWindow(operations, judge(operations))).toMatchObject({ fromMs: 0 });
-    const { fromMs, toMs } = diagramWindow([], judge([]));
+    expect(diagramWindow(operations, checkEveryRead(operations))).toMatchObject({ fromMs: 0 });
+    const { fromMs, toMs } = diagramWindow([], checkEveryRead([]));
     expect(fromMs).toBeLessThan(toMs);
   });
 });

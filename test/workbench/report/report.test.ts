@@ -1,9 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../src/workbench/run/history.ts';
-import { Interrupted, NodeFailure } from '../../../src/workbench/run/host.ts';
-import type { ProtocolProblem } from '../../../src/workbench/run/nodes.ts';
 import { report } from '../../../src/workbench/report/report.ts';
 import type { ReportInput } from '../../../src/workbench/report/view.ts';
+import { INTERRUPTED, type Operation, type ProtocolProblem } from '../../../src/workbench/run/trace.ts';
 import { picture, visible } from '../../support/report-pictures.ts';
 import { add, delivery, inputOf, longHistory, read, unanswered } from '../../support/report-runs.ts';
 
@@ -81,7 +79,7 @@ describe('the first screen', () => {
     ],
     [
       'returns less than another read and the adds after it',
-      [maybe(3), maybe(5), read(1, 2, 5), add(3, 4, 2), read(5, 6, 5)],
+      [maybe(3), add(1, 98, 5, { outcome: 'info' }), read(2, 3, 5), add(4, 5, 2), read(6, 7, 5)],
       'n1 answered 5 after 7 had already been reached',
     ],
     ['fails at the end', [unanswered(0, 1, { final: true })], 'n1 left its final read without an answer'],
@@ -102,7 +100,7 @@ describe('the first screen', () => {
   });
 
   test('names the problems of a run that was interrupted', () => {
-    const { html } = report(inputOf(missing, {}, {}, { stopped: new Interrupted('interrupted') }));
+    const { html } = report(inputOf(missing, {}, {}, { stopped: INTERRUPTED }));
     for (const part of ['interrupted', 'n1 answered 3; the only right answer was 7']) {
       expect(before(html)).toContain(part);
     }
@@ -118,7 +116,7 @@ describe('the first screen', () => {
 
   test('shows why a run never started, and neither figures nor empty plots', () => {
     const reason = 'n1 exited with status 3; its last words: <oh & no>';
-    const { html, pictures } = report(inputOf([], {}, {}, { stopped: new NodeFailure(reason) }));
+    const { html, pictures } = report(inputOf([], {}, {}, { stopped: { kind: 'protocol', text: reason } }));
     const text = visible(html);
     expect(text).toContain('n1 exited with status 3; its last words: &lt;oh &amp; no&gt;');
     for (const part of ['latency, ms', 'per operation', '0 %', 'final reads'])
@@ -187,13 +185,13 @@ describe('the verdicts', () => {
     ],
     [
       'a node that crashed at once',
-      inputOf([], {}, {}, { stopped: new NodeFailure('n0 exited') }),
+      inputOf([], {}, {}, { stopped: { kind: 'protocol', text: 'n0 exited' } }),
       'bad NONE No verdict: Maelstrom ends a test with an error when a node crashes.',
       'bad INVALID The run failed, for the reason below.',
     ],
     [
       'an interruption',
-      inputOf(right, {}, {}, { stopped: new Interrupted('interrupted') }),
+      inputOf(right, {}, {}, { stopped: INTERRUPTED }),
       'unsure UNKNOWN The run was cut short.',
       'unsure UNKNOWN The run was cut short. Until then nothing was seen to be wrong',
     ],

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { NodeFailure } from '../../../src/workbench/run/host.ts';
 import { runListPage, type StoredRun } from '../../../src/workbench/report/run-list.ts';
 import { add, inputOf, read, unanswered } from '../../support/report-runs.ts';
 
@@ -78,7 +77,9 @@ test('a run that has not finished says so', () => {
 
 test('a run that never started shows its reason in the place of its figures', () => {
   const reason = 'n1 exited with status 3';
-  const page = listed(inputOf([], {}, {}, { stopped: new NodeFailure(reason), check: 'maelstrom' }).results);
+  const page = listed(
+    inputOf([], {}, {}, { stopped: { kind: 'protocol', text: reason }, check: 'maelstrom' }).results,
+  );
   expect(verdicts(page)).toEqual(['NONE decides', 'INVALID']);
   expect(cells(page)).toContain(reason);
   expect(cells(page)).not.toContain('0');

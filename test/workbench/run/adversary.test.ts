@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { maelstromOptions } from '../../../src/workbench/commands/maelstrom-flags.ts';
 import type { Workload } from '../../../src/node/maelstrom/counter-node.ts';
-import type { CreateNode } from '../../../src/workbench/run/host.ts';
-import { simulate } from '../../../src/workbench/run/simulation.ts';
+import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
+import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { hastyMutants, ShippedCounter } from '../../mutants/hasty.ts';
 import { mutantNamed, nodeWith } from '../../mutants/node.ts';
 import { shippedNode, shippedPnNode } from '../../support/run-options.ts';
@@ -25,9 +25,9 @@ describe.each(right)('%s, %s,', (_name, workload, createNode) => {
     async (nodeCount) => {
       for (let seed = 1; seed <= SEEDS; seed++) {
         const options = firstRun(seed, nodeCount, workload);
-        const { run, results } = await simulate(options, createNode);
+        const { trace, results } = await simulate(options, createNode);
         expect(results.verdicts.strict.problems.map((problem) => `seed ${seed}: ${problem}`)).toEqual([]);
-        const succeeded = run.operations.filter(({ final, outcome }) => !final && outcome === 'ok').length;
+        const succeeded = trace.operations.filter(({ final, outcome }) => !final && outcome === 'ok').length;
         // A single node has no others that go on working.
         const due = (options.rate * options.timeLimitMs) / 1000;
         expect(succeeded).toBeGreaterThan(nodeCount === 1 ? 0 : due / 2);

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Body, Message } from '../../../src/common/message.ts';
 import { CLIENT_TIMEOUT_MS } from '../../../src/workbench/run/client.ts';
-import type { HostEvents } from '../../../src/workbench/run/host.ts';
+import type { HostEvents } from '../../../src/workbench/hosts/host.ts';
 import { Nodes } from '../../../src/workbench/run/nodes.ts';
 import { Network } from '../../../src/common/sim/network.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
@@ -45,7 +45,7 @@ async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) 
     lateRepliesSilence,
     random: { next: () => drawn },
     lastFaultMs: () => settings.lastFaultMs,
-    onFailure: (text) => failures.push(text),
+    onStop: ({ text }) => failures.push(text),
   });
   nodes.start();
   await clock.run(nodes.ready());

@@ -1,10 +1,10 @@
 /** Every planted bug in nodes is found, and a run that fails is shrunk. */
 import { describe, expect, test } from 'vitest';
 import type { Workload } from '../../../src/node/maelstrom/counter-node.ts';
-import type { CreateNode } from '../../../src/workbench/run/host.ts';
+import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { drawOptions, type RunOptions, smallerOptions } from '../../../src/workbench/run/options.ts';
-import { simulate } from '../../../src/workbench/run/simulation.ts';
-import { shrink } from '../../../src/workbench/search.ts';
+import { simulate } from '../../../src/workbench/explain/simulation.ts';
+import { shrink } from '../../../src/workbench/commands/seed-search.ts';
 import { askingMutants } from '../../mutants/asking.ts';
 import { mutantNamed, mutants, pnMutants } from '../../mutants/node.ts';
 import { eachIsFound } from '../../support/planted-bugs.ts';
@@ -38,8 +38,8 @@ test('a failing run is shrunk to a short one that still fails', async () => {
   const fails = async (options: RunOptions): Promise<boolean> =>
     (await simulate(options, mutantNamed('forget-node'))).results.valid === false;
   const smallest = await shrink(drawOptions(1), smallerOptions, fails);
-  const { run } = await simulate(smallest, mutantNamed('forget-node'));
+  const { trace } = await simulate(smallest, mutantNamed('forget-node'));
   expect(await fails(smallest)).toBe(true);
-  expect(run.operations.length).toBeLessThan(10);
+  expect(trace.operations.length).toBeLessThan(10);
   expect(smallest.faults.size).toBe(0);
 });

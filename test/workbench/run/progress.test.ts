@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { showProgress } from '../../../src/workbench/run/progress.ts';
-import type { Status } from '../../../src/workbench/run/run.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import { describeStatus, showProgress } from '../../../src/workbench/commands/progress.ts';
+import type { Status } from '../../../src/workbench/run/run.ts';
 import { TestScreen } from '../../support/screen.ts';
 
 const status: Status = {
@@ -20,7 +20,7 @@ test('on a terminal, one line is redrawn four times a second, and nothing is lef
   const clock = new VirtualClock();
   const screen = new TestScreen(80);
   let operations = 0;
-  const progress = showProgress(screen, clock, () => ({ ...status, operations: operations++ }));
+  const progress = showProgress(screen, clock, () => describeStatus({ ...status, operations: operations++ }));
   await pass(clock, 1100);
   expect(screen.rows).toEqual(['   1.2 s  working  3 operations, 97 ok, 3 in flight  no fault']);
   progress.end();
@@ -33,7 +33,7 @@ test('a line that is longer than the terminal is wide is cut', async () => {
   const clock = new VirtualClock();
   const screen = new TestScreen(60);
   const nodes = Array.from({ length: 25 }, (_, i) => `n${i}`).join(' ');
-  showProgress(screen, clock, () => ({ ...status, fault: `partition: ${nodes}` }));
+  showProgress(screen, clock, () => describeStatus({ ...status, fault: `partition: ${nodes}` }));
   await pass(clock, 300);
   expect(screen.rows).toEqual(['   1.2 s  working  100 operations, 97 ok, 3 in flight  p…']);
   screen.columns = 30;
@@ -44,7 +44,7 @@ test('a line that is longer than the terminal is wide is cut', async () => {
 test('a line that stays is not mixed with the status', async () => {
   const clock = new VirtualClock();
   const screen = new TestScreen(80);
-  const progress = showProgress(screen, clock, () => status);
+  const progress = showProgress(screen, clock, () => describeStatus(status));
   await pass(clock, 300);
   progress.log('n0: noise');
   expect(screen.rows).toEqual(['n0: noise', '']);
@@ -56,7 +56,7 @@ test('a line that stays is not mixed with the status', async () => {
 test('elsewhere, there is a line every five seconds, whole', async () => {
   const clock = new VirtualClock();
   const screen = new TestScreen();
-  const progress = showProgress(screen, clock, () => ({ ...status, fault: 'x'.repeat(200) }));
+  const progress = showProgress(screen, clock, () => describeStatus({ ...status, fault: 'x'.repeat(200) }));
   await pass(clock, 12_000);
   progress.log('n0: noise');
   progress.end();

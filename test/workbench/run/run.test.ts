@@ -1,13 +1,14 @@
 /** How a run is conducted: when operations are invoked, by whom, and what comes when. */
 import { expect, test } from 'vitest';
 import type { Message } from '../../../src/common/message.ts';
-import type { Operation } from '../../../src/workbench/run/history.ts';
-import type { StartHost } from '../../../src/workbench/run/host.ts';
-import { receiveLine } from '../../../src/workbench/run/node-lines.ts';
+import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import { counter } from '../../../src/workbench/challenges/counter/counter.ts';
+import { simulate } from '../../../src/workbench/explain/simulation.ts';
+import type { StartHost } from '../../../src/workbench/hosts/host.ts';
+import { receiveLine } from '../../../src/workbench/hosts/node-lines.ts';
 import { drawOptions, type RunOptions } from '../../../src/workbench/run/options.ts';
 import { Run } from '../../../src/workbench/run/run.ts';
-import { simulate } from '../../../src/workbench/run/simulation.ts';
-import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import type { Operation, Trace } from '../../../src/workbench/run/trace.ts';
 import { shippedNode, standard } from '../../support/run-options.ts';
 
 const calm: RunOptions = { ...standard, faults: new Set(), network: 'maelstrom' };
@@ -33,17 +34,16 @@ async function conduct(
     resume: () => {},
   });
   const onSend = (message: Message): void => void messages.push(message);
-  const run = new Run(options, {
+  const run = new Run(options, counter, {
     clock,
     startHost,
     onSend,
     onProtocolProblem: () => {},
   });
-  await clock.run(run.execute());
-  return { run, messages };
+  return { run, trace: await clock.run(run.execute()), messages };
 }
 
-const invokedMs = ({ operations }: Run): number[] =>
+const invokedMs = ({ operations }: Trace): number[] =>
   operations
     .filter(({ final }) => !final)
     .map(({ invoked }) => invoked.timeMs)
@@ -52,21 +52,21 @@ const invokedMs = ({ operations }: Run): number[] =>
 test("Maelstrom's generator begins at once, and does not make up for time in which all clients were busy", async () => {
   const options: RunOptions = { ...calm, rate: 20, timeLimitMs: 10_000 };
   const stall = (nowMs: number): number => (nowMs < 4900 ? 4900 - nowMs : 0);
-  const { run } = await conduct(options, stall);
-  const times = invokedMs(run);
+  const { trace } = await conduct(options, stall);
+  const times = invokedMs(trace);
   expect(times[0]).toBe(0);
   // Three operations, one per client, until 4.9 s; one at once; then 20 a second.
   expect(times.filter((ms) => ms < 4900)).toHaveLength(3);
   expect(times.filter((ms) => ms === 4900)).toHaveLength(1);
   expect(times.length).toBeGreaterThan(80);
   expect(times.length).toBeLessThan(125);
-  const ideal = invokedMs((await conduct({ ...options, network: 'ideal' }, stall)).run);
+  const ideal = invokedMs((await conduct({ ...options, network: 'ideal' }, stall)).trace);
   expect(ideal.length).toBeGreaterThan(170);
 });
 
 test('operations are spaced by up to twice the mean, uniformly, for all clients together', async () => {
-  const { run } = await conduct({ ...calm, rate: 10, concurrency: 30, timeLimitMs: 200_000 }, () => 0);
-  const times = invokedMs(run);
+  const { trace } = await conduct({ ...calm, rate: 10, concurrency: 30, timeLimitMs: 200_000 }, () => 0);
+  const times = invokedMs(trace);
   const gaps = times.slice(1).map((ms, i) => ms - (times[i] ?? 0));
   expect(Math.max(...gaps)).toBeLessThan(200);
   expect(gaps.length / 200).toBeGreaterThan(9.5);
@@ -75,16 +75,16 @@ test('operations are spaced by up to twice the mean, uniformly, for all clients 
 });
 
 test('clients take turns', async () => {
-  const { run } = await conduct({ ...calm, concurrency: 6, timeLimitMs: 1000 }, () => 0);
-  const processes = run.operations.filter(({ final }) => !final).map(({ process }) => process);
+  const { trace } = await conduct({ ...calm, concurrency: 6, timeLimitMs: 1000 }, () => 0);
+  const processes = trace.operations.filter(({ final }) => !final).map(({ process }) => process);
   expect(processes).toEqual(processes.map((_, i) => i % 6));
 });
 
 test('every client reads when the recovery is over, and only then adds and reads for the strict check', async () => {
-  const { run } = await conduct({ ...calm, timeLimitMs: 1000, recoveryTimeMs: 5000 }, () => 2);
-  const finals = run.operations.filter(({ final }) => final);
+  const { trace } = await conduct({ ...calm, timeLimitMs: 1000, recoveryTimeMs: 5000 }, () => 2);
+  const finals = trace.operations.filter(({ final }) => final);
   const endedMs = Math.max(
-    ...run.operations.filter(({ final }) => !final).map(({ completed }) => completed.timeMs),
+    ...trace.operations.filter(({ final }) => !final).map(({ completed }) => completed.timeMs),
   );
   const readMs = Math.max(1000, endedMs) + 5000;
   expect(finals.map(({ f, extra = false, invoked }) => [f, extra, invoked.timeMs])).toEqual([
@@ -95,17 +95,17 @@ test('every client reads when the recovery is over, and only then adds and reads
 });
 
 test('a client without an answer to its final read does not wait for two more', async () => {
-  const { run } = await conduct({ ...calm, timeLimitMs: 1000 }, (nowMs) => (nowMs > 1500 ? 60_000 : 0));
-  expect(run.operations.filter(({ final }) => final).map(({ f }) => f)).toEqual(['read', 'read', 'read']);
+  const { trace } = await conduct({ ...calm, timeLimitMs: 1000 }, (nowMs) => (nowMs > 1500 ? 60_000 : 0));
+  expect(trace.operations.filter(({ final }) => final).map(({ f }) => f)).toEqual(['read', 'read', 'read']);
 });
 
 test('a late reply finds its client until the next operation, and silences the node from then on', async () => {
   const slowAdds = (options: Partial<RunOptions>, afterMs: number) =>
     conduct({ ...calm, nodeIds: ['n0'], concurrency: 1, ...options }, () => afterMs);
   // The worker is idle for a while after it has given up on an operation.
-  const { run: idle } = await slowAdds({ rate: 0.1, timeLimitMs: 60_000 }, 5200);
-  const { run: busy } = await slowAdds({ rate: 100, timeLimitMs: 60_000 }, 5200);
-  const silencedBy = ({ protocolProblems }: Run): boolean[] =>
+  const { trace: idle } = await slowAdds({ rate: 0.1, timeLimitMs: 60_000 }, 5200);
+  const { trace: busy } = await slowAdds({ rate: 100, timeLimitMs: 60_000 }, 5200);
+  const silencedBy = ({ protocolProblems }: Trace): boolean[] =>
     protocolProblems.map(({ silenced }) => silenced);
   expect(silencedBy(idle)).toContain(false);
   expect(silencedBy(busy)).toEqual([true]);
@@ -113,13 +113,13 @@ test('a late reply finds its client until the next operation, and silences the n
 });
 
 test('with fewer clients than nodes, the nodes without a client are not read', async () => {
-  const { run } = await conduct({ ...calm, concurrency: 1, timeLimitMs: 1000 }, () => 0);
-  expect(new Set(run.operations.map(({ node }) => node))).toEqual(new Set(['n0']));
+  const { trace } = await conduct({ ...calm, concurrency: 1, timeLimitMs: 1000 }, () => 0);
+  expect(new Set(trace.operations.map(({ node }) => node))).toEqual(new Set(['n0']));
 });
 
 test('a client that got an error leaves, and another takes its place, on the same node', async () => {
   const options = { ...calm, concurrency: 1, timeLimitMs: 1000 };
-  const { run, messages } = await conduct(
+  const { trace, messages } = await conduct(
     options,
     () => 0,
     ({ body }) => (body['type'] === 'init' ? { type: 'init_ok' } : { type: 'error', code: 11 }),
@@ -127,7 +127,7 @@ test('a client that got an error leaves, and another takes its place, on the sam
   const requests = messages.filter(({ body }) => body['type'] === 'add' || body['type'] === 'read');
   expect(new Set(requests.map(({ src }) => src)).size).toBe(requests.length);
   expect(new Set(requests.map(({ dest }) => dest))).toEqual(new Set(['n0']));
-  expect(run.operations.map(({ process }) => process)).toEqual(run.operations.map((_, i) => i));
+  expect(trace.operations.map(({ process }) => process)).toEqual(trace.operations.map((_, i) => i));
 });
 
 test.each([
@@ -156,20 +156,20 @@ test.each([
   const onMessage = (message: Message): void => void (body = message.body);
   const line = `{"src":"n0","dest":"c0","body":${reply}}`;
   receiveLine(line, { onMessage, onIgnored: none, onGarbage: none, onEnd: none });
-  const { run } = await conduct(
+  const { trace } = await conduct(
     { ...calm, timeLimitMs: 1000 },
     () => 0,
     ({ body: { type } }) => (type === 'read' ? body : { type: `${String(type)}_ok` }),
   );
-  expect(run.protocolProblems).toEqual([]);
+  expect(trace.protocolProblems).toEqual([]);
   const outcomesOf = (f: Operation['f']) =>
-    new Set(run.operations.filter((operation) => operation.f === f).map((operation) => operation.outcome));
+    new Set(trace.operations.filter((operation) => operation.f === f).map((operation) => operation.outcome));
   expect([outcomesOf('read'), outcomesOf('add')]).toEqual([new Set([outcome]), new Set(['ok'])]);
 });
 
 test('a client takes the reply from any node', async () => {
-  const { run } = await conduct({ ...calm, timeLimitMs: 1000 }, () => 0, undefined, 'n2');
-  expect(run.operations.filter(({ outcome }) => outcome !== 'ok')).toEqual([]);
+  const { trace } = await conduct({ ...calm, timeLimitMs: 1000 }, () => 0, undefined, 'n2');
+  expect(trace.operations.filter(({ outcome }) => outcome !== 'ok')).toEqual([]);
 });
 
 test('a node that asks the store before it answers init survives a restart while the store is cut off', async () => {
@@ -203,7 +203,7 @@ test('a node that asks the store before it answers init survives a restart while
   };
   const faults = new Set(['kill', 'isolate-store'] as const);
   const options = { ...calm, concurrency: 0, timeLimitMs: 600_000, faults, nemesisIntervalMs: 20_000 };
-  const run = new Run(options, {
+  const run = new Run(options, counter, {
     clock,
     startHost,
     onSend: () => {},
@@ -211,7 +211,7 @@ test('a node that asks the store before it answers init survives a restart while
     onOperation: () => {},
     onProtocolProblem: () => {},
   });
-  await expect(clock.run(run.execute())).resolves.toBeUndefined();
+  expect((await clock.run(run.execute())).stopped).toBeUndefined();
 });
 
 test('a service replies with in_reply_to null to a request without msg_id', async () => {
@@ -233,7 +233,7 @@ test('a service replies with in_reply_to null to a request without msg_id', asyn
     resume: () => {},
   });
   const options = { ...calm, nodeIds: ['n0'], concurrency: 0, timeLimitMs: 100 };
-  const run = new Run(options, {
+  const run = new Run(options, counter, {
     clock,
     startHost,
     onSend: () => {},

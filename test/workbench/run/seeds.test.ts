@@ -1,8 +1,8 @@
 /** A search over seeds finds no fault in what is right. */
 import { expect, test } from 'vitest';
-import type { CreateNode } from '../../../src/workbench/run/host.ts';
+import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { drawOptions, nodesFaults, type RunOptions } from '../../../src/workbench/run/options.ts';
-import { simulate } from '../../../src/workbench/run/simulation.ts';
+import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { namesOf } from '../../../src/common/sim/faults/fault.ts';
 import { nodeNames } from '../../../src/common/sim/network.ts';
 import { AskingCounter } from '../../mutants/asking.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { simulate } from '../../../src/workbench/run/simulation.ts';
+import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import type { RunOptions } from '../../../src/workbench/run/options.ts';
 import { mutantNamed, nodeWith } from '../../mutants/node.ts';
 import { PlainCounter, plainMutants } from '../../mutants/plain.ts';

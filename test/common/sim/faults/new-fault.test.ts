@@ -8,7 +8,7 @@ import {
 } from '../../../../src/server/simulation/etcd/options.ts';
 import { simulateEtcd } from '../../../../src/server/simulation/etcd/run.ts';
 import { drawOptions, nodesFaults, type RunOptions } from '../../../../src/workbench/run/options.ts';
-import { simulate } from '../../../../src/workbench/run/simulation.ts';
+import { simulate } from '../../../../src/workbench/explain/simulation.ts';
 import {
   drawPeersOptions,
   peersFaults,
@@ -46,8 +46,8 @@ const nodes = (adversary: boolean): KindOfRun => {
     table: nodesFaults,
     draw,
     run: async (seed) => {
-      const { run } = await simulate(draw(seed), shippedNode);
-      return { outcome: run.operations, faults: run.faultIntervals };
+      const { run, trace } = await simulate(draw(seed), shippedNode);
+      return { outcome: trace.operations, faults: run.faultIntervals };
     },
   };
 };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { RunOptions } from '../../../../src/workbench/run/options.ts';
-import { simulate } from '../../../../src/workbench/run/simulation.ts';
+import { simulate } from '../../../../src/workbench/explain/simulation.ts';
 import { mutantNamed } from '../../../mutants/node.ts';
 import { shippedNode, standard } from '../../../support/run-options.ts';
 

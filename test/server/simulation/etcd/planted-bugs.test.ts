@@ -7,7 +7,7 @@ import {
   smallerEtcdOptions,
 } from '../../../../src/server/simulation/etcd/options.ts';
 import { simulateEtcd } from '../../../../src/server/simulation/etcd/run.ts';
-import { shrink } from '../../../../src/workbench/search.ts';
+import { shrink } from '../../../../src/workbench/commands/seed-search.ts';
 import { etcdMutants } from '../../../mutants/etcd.ts';
 import { eachIsFound } from '../../../support/planted-bugs.ts';
 

@@ -7,7 +7,7 @@ import {
 } from '../../../../src/server/simulation/peers/options.ts';
 import { shippedPeer } from '../../../../src/server/simulation/peers/peer.ts';
 import { simulatePeers } from '../../../../src/server/simulation/peers/run.ts';
-import { shrink } from '../../../../src/workbench/search.ts';
+import { shrink } from '../../../../src/workbench/commands/seed-search.ts';
 import { peersMutants } from '../../../mutants/peers.ts';
 import { eachIsFound } from '../../../support/planted-bugs.ts';
 

@@ -1,0 +1,218 @@
+/**
+ * Follows a value from the request that brought it to the answer that lacks it.
+ *
+ * With a few steps and a dozen messages, its way can be followed: from its node to a store or other nodes, and from there to
+ * the read. Where that way is not clear, no cause is named: the story says enough.
+ */
+import { isEqual } from '../run/services.ts';
+import type { Event, Operation } from '../run/trace.ts';
+import { listed, shown } from '../run/words.ts';
+import type { Call } from './calls.ts';
+import { because, type Found } from './causes.ts';
+import { contentOf, isPeerMessage, isWithin, peerMessagesFrom } from './peer-messages.ts';
+
+export interface Missing {
+  readonly events: readonly Event[];
+  readonly calls: readonly Call[];
+  /** The operation whose answer lacks the value. */
+  readonly read: Operation;
+  /** The operation that brought it. */
+  readonly add: Operation;
+  /** `add`, or what else was brought. */
+  readonly noun: string;
+  /** The same with its value: `the add of 2`. */
+  readonly name: string;
+  /** Whether a stored or sent value has it. */
+  readonly includes: (value: unknown) => boolean;
+  /** Finds what only one challenge has, for a value that a store has or not. */
+  readonly own: (missing: Missing, isStored: boolean) => Found | undefined;
+}
+
+/** Returns why the value is missing, if the trace shows it. The first place on its way where it went astray is the cause. */
+export function whyMissing(missing: Missing): Found | undefined {
+  const { add, calls, read, includes } = missing;
+  const written = calls.filter(({ at, written: value }) => at > add.invoked.index && includes(value));
+  const confirmed = written.find(({ at }) => at < read.completed.index);
+  if (confirmed === undefined) return notWritten(missing, written[0]);
+  if (confirmed.at > Math.max(add.completed.index, read.invoked.index)) return notWritten(missing, confirmed);
+  return (
+    overwritten(missing, confirmed) ??
+    readStale(missing, confirmed) ??
+    missing.own(missing, true) ??
+    notRead(missing, confirmed)
+  );
+}
+
+const placeOf = ({ key, store }: Call): string => `${shown(key)} in ${store}`;
+
+/** The value was stored, and a later write replaced it. */
+function overwritten({ calls, read, includes, name }: Missing, confirmed: Call): Found | undefined {
+  const { store, key } = confirmed;
+  const over = calls.find(
+    (call) =>
+      call.at > confirmed.at &&
+      call.at < read.invoked.index &&
+      call.store === store &&
+      isEqual(call.key, key) &&
+      includes(call.held) &&
+      call.written !== undefined &&
+      !includes(call.written),
+  );
+  if (over === undefined) return undefined;
+  const { held, written, node } = over;
+  return because(
+    'lost-update',
+    `${node} wrote ${shown(written)} over ${shown(held)} under ${placeOf(confirmed)}, so ${name} was lost.`,
+  );
+}
+
+/** The calls of the reading node: during the read, before its end, and those that its answer can come from. */
+function lookupsOf({ calls, read }: Missing, { store, key }: Call) {
+  const asked = calls.filter(({ node, at }) => node === read.node && isWithin(read, at));
+  // Some ask the store at intervals, and answer reads from memory.
+  const polled = calls
+    .filter(({ node, answeredAt }) => node === read.node && answeredAt < read.completed.index)
+    .toSorted((one, other) => one.answeredAt - other.answeredAt);
+  const isSame = (call: Call): boolean => call.store === store && isEqual(call.key, key);
+  const hasWaited = asked.some(({ answeredAt }) => answeredAt < read.completed.index);
+  const reads = hasWaited ? asked.filter(isSame) : polled.filter(isSame).slice(-1);
+  return { asked, polled, reads, isSame };
+}
+
+/** The store answered the reading node from an old state. */
+function readStale(missing: Missing, confirmed: Call): Found | undefined {
+  const { read, includes } = missing;
+  const { store, key } = confirmed;
+  const { asked, reads } = lookupsOf(missing, confirmed);
+  const stale = reads.find(
+    ({ reply, held, answeredAt }) =>
+      reply !== undefined &&
+      // Otherwise, the node had not waited for it.
+      answeredAt < read.completed.index &&
+      includes(held) &&
+      !includes(reply.body['value']),
+  );
+  if (stale === undefined) return undefined;
+  const answer =
+    stale.reply?.body['type'] === 'error' ? 'that it does not exist' : shown(stale.reply?.body['value']);
+  const idle = asked.find(({ isIdle }) => isIdle);
+  return because(
+    'stale-read',
+    `${store} may answer from an old state. ${read.node} read the key ${shown(key)} and was told ${answer}, but it held ${shown(stale.held)} by then.` +
+      (idle === undefined ? '' : ` ${doing(idle)} changes nothing, so it does not help.`),
+  );
+}
+
+/** The value is in the store, and the reading node did not look there. */
+function notRead(missing: Missing, confirmed: Call): Found | undefined {
+  const { add, calls, read, events, noun, name } = missing;
+  const { store, key } = confirmed;
+  const place = placeOf(confirmed);
+  const { asked, polled, reads, isSame } = lookupsOf(missing, confirmed);
+  const killed = killOf(missing);
+  if (
+    killed > confirmed.at &&
+    read.node === add.node &&
+    !calls.some((call) => call.at > killed && isSame(call))
+  )
+    return because(
+      'memory-only',
+      `${add.node} forgot ${name} when it was killed, and did not get it back from ${place}.`,
+    );
+  // Nodes that tell each other what they know may have a reason to read nothing.
+  if ((asked.length > 0 && reads.length > 0) || events.some(isPeerMessage)) return undefined;
+  // A write brings nothing to light.
+  const lookups = asked.filter(({ type }) => type !== 'write');
+  const [other] = lookups;
+  if (other !== undefined && lookups.every((call) => call.store !== store))
+    return because(
+      'reads-other-store',
+      `The ${noun} is in ${store}. ${read.node} looked for it in ${other.store}.`,
+    );
+  if (other !== undefined) {
+    const keys = [...new Set(lookups.map((call) => shown(call.key)))];
+    return because('reads-own-key', `The ${noun} is under ${place}. ${read.node} read only ${listed(keys)}.`);
+  }
+  const isForRequest = (at: number): boolean =>
+    events.some(
+      (event) =>
+        event.kind === 'ended' && event.operation.node === read.node && isWithin(event.operation, at),
+    );
+  return polled.some((call) => isSame(call) && call.type === 'read' && !isForRequest(call.at))
+    ? because(
+        'stale-read',
+        `${read.node} reads the key ${shown(key)} in ${store} at intervals, and answered with what it had found before ${name}.`,
+      )
+    : because('reads-memory', `The ${noun} is under ${place}, and ${read.node} answered from memory.`);
+}
+
+/** Where the node that got the value was killed; −1 if it was not. */
+const killOf = ({ events, add }: Missing): number =>
+  events.findIndex(
+    (event) => event.kind === 'step' && event.step.f === 'kill' && event.step.node === add.node,
+  );
+
+const doing = ({ type, key, request: { body } }: Call): string =>
+  type === 'cas'
+    ? `Swapping ${shown(body['from'])} for itself`
+    : `Writing ${shown(body['value'])} to ${shown(key)} again`;
+
+/** The value was in no store when the read ended. */
+function notWritten(missing: Missing, late: Call | undefined): Found | undefined {
+  const { add, calls, read, events, noun, name } = missing;
+  const { node } = add;
+  const killed = killOf(missing);
+  if (killed > add.completed.index) {
+    const isKnown = peerMessagesFrom(events, node, add.invoked.index, events.length).some(
+      (event) => event.delivery.receivedMs !== undefined && missing.includes(contentOf(event)),
+    );
+    return because(
+      'memory-only',
+      isKnown
+        ? `${node} forgot ${name} when it was killed, and did not get it back from the others, which knew of it.`
+        : `${node} had ${name} in memory only, and forgot it when it was killed.`,
+    );
+  }
+  const refused = calls.findLast(
+    ({ node: by, type, at, reply }) =>
+      by === node && type === 'cas' && isWithin(add, at) && reply?.body['type'] === 'error',
+  );
+  if (refused !== undefined)
+    return because(
+      'swap-given-up',
+      `${refused.store} refused ${node}’s swap (${shown(refused.reply?.body['text'])}), and ${node} acknowledged the ${noun} all the same.`,
+    );
+  const early = `${node} acknowledged the ${noun} before`;
+  if (late !== undefined)
+    return because('acknowledged-early', `${early} it was in ${late.store}, and the read came in between.`);
+  const own = missing.own(missing, false);
+  if (own !== undefined) return own;
+  const sent = peerMessagesFrom(events, node, add.invoked.index, read.completed.index);
+  if (sent.length === 0 && peerMessagesFrom(events, node, read.completed.index, events.length).length > 0)
+    return because('acknowledged-early', `${early} anybody else knew of it, and the read came in between.`);
+  if (sent.length === 0) {
+    const hasWritten = calls.some(
+      (call) => call.node === node && isWithin(add, call.at) && call.written !== undefined,
+    );
+    // It may store the value in a form that we do not know.
+    return hasWritten
+      ? undefined
+      : because(
+          'memory-only',
+          `${node} acknowledged ${name} and told nobody: neither a store nor another node.`,
+        );
+  }
+  const lost = sent.filter(({ delivery }) => delivery.receivedMs === undefined);
+  if (lost.some(({ delivery }) => delivery.message.dest === read.node))
+    return because(
+      'told-once',
+      `${node} told ${read.node} of the ${noun}, the message was lost, and ${node} did not tell it again.`,
+    );
+  const hasAsked = peerMessagesFrom(events, read.node, read.invoked.index, read.completed.index).length > 0;
+  return hasAsked || read.node === node
+    ? undefined
+    : because(
+        'reads-memory',
+        `${read.node} answered from memory, and had not heard of the ${noun} at ${node} yet.`,
+      );
+}

@@ -1,0 +1,185 @@
+/** Names the cause behind an operation of a small run that did not succeed. */
+import type { Message } from '../../common/message.ts';
+import { isClient } from '../../common/sim/network.ts';
+import { toJson } from '../hosts/node-lines.ts';
+import { lastReason } from '../hosts/process-host.ts';
+import { isEqual } from '../run/services.ts';
+import { deliveriesIn, type Event, type Operation, type Trace } from '../run/trace.ts';
+import { cut, shown } from '../run/words.ts';
+import { type Call, callsOf } from './calls.ts';
+import { because, type Found, losesWrites, type Remedies } from './causes.ts';
+import { isWithin, peerMessagesFrom, sentBy } from './peer-messages.ts';
+
+/** For challenges in which every request has to succeed. */
+export const available: Remedies = {
+  'waits-for-others':
+    'Answer without the other nodes, which a partition can keep away for ten seconds. What they have to know can be told later.',
+};
+
+/** Returns what made a program end, or kept it from answering `failed` with success, if it can be told. */
+export function causeOfSilence(trace: Trace, failed: Operation | undefined): Found[] {
+  const calls = callsOf(trace.events);
+  const cause =
+    noHandler(trace) ??
+    missingKey(trace, calls, failed) ??
+    (failed?.failure?.kind === 'timeout' ? stuck(trace, calls, failed) : undefined);
+  return cause === undefined ? [] : [cause];
+}
+
+const [KEY_DOES_NOT_EXIST, PRECONDITION_FAILED] = [20, 22];
+/** A program that goes on sooner than this has got its answer. */
+const WAIT_MS = 100;
+
+/** A node asked one that it could not reach, though every request has to succeed. */
+export function waitsForOthers({ events, operations }: Trace): Found[] {
+  const failed = operations.find(({ outcome }) => outcome !== 'ok');
+  if (!failed) return [];
+  const { node, f, invoked, completed } = failed;
+  const lost = peerMessagesFrom(events, node, invoked.index, completed.index).find(
+    ({ delivery }) => delivery.receivedMs === undefined,
+  );
+  if (lost === undefined) return [];
+  const { dest } = lost.delivery.message;
+  const evidence = `${node} got the ${f} and told ${dest}, which it could not reach. Its client had no good answer meanwhile.`;
+  return [{ id: 'waits-for-others', evidence }];
+}
+
+/** The messages that reached a node. */
+const messagesTo = (events: readonly Event[], node: string): Message[] =>
+  deliveriesIn(events)
+    .filter(({ message, receivedMs }) => message.dest === node && receivedMs !== undefined)
+    .map(({ message }) => message);
+
+/** Libraries end a program at a message that it does not know, and say so. */
+function noHandler({ events, stopped }: Trace): Found | undefined {
+  if (stopped?.kind !== 'exit' && stopped?.kind !== 'refusal') return undefined;
+  const { node } = stopped;
+  const said = stopped.kind === 'exit' ? stopped.stderr.join('\n') : toJson(stopped.reply ?? null);
+  if (!/\bno handler\b/i.test(said)) return undefined;
+  const last = messagesTo(events, node).findLast(({ body }) => said.includes(String(body['type'])));
+  if (last === undefined) return undefined;
+  const { src, body } = last;
+  return because(
+    'no-handler',
+    `${node} ended at ${shown(body['type'])} from ${src}, which it has no handler for.`,
+  );
+}
+
+/**
+ * Names the plain fact that a program ended, or that no client understands its answer. Something else may be the reason, so
+ * these causes come last.
+ */
+export function plainCause({ events, stopped }: Trace, failed: Operation | undefined): Found[] {
+  if (failed?.failure?.kind === 'malformed')
+    return [because('reply-does-not-fit', `${failed.node} ${failed.error}.`)];
+  if (stopped?.kind !== 'exit' || stopped.status === undefined) return [];
+  const { node, status, stderr } = stopped;
+  const last = messagesTo(events, node).at(-1);
+  if (last === undefined) return [];
+  const { src, body } = last;
+  const got = `${shown({ ...body, msg_id: undefined })} from ${isClient(src) ? 'a client' : src}`;
+  const reason = lastReason(stderr)?.replace(/^[\s|]*/, '');
+  const how = reason === undefined ? '' : ` with “${cut(reason, REASON_LENGTH)}”`;
+  return [because(status === 0 ? 'leaves' : 'crashes', `${node} ended${how} after it had got ${got}.`)];
+}
+
+const REASON_LENGTH = 120;
+
+/** A node took a missing key for a failure: it ended, passed the error on, or swaps that key for ever. */
+function missingKey(
+  { events, outputs }: Trace,
+  calls: readonly Call[],
+  failed: Operation | undefined,
+): Found | undefined {
+  const missing = calls.filter(({ reply }) => reply?.body['code'] === KEY_DOES_NOT_EXIST);
+  const failing = missing.find(({ node, type, key, at, answeredAt }) => {
+    const next = sentBy(events, node, answeredAt + 1)[0]?.delivery.message;
+    if (next === undefined) {
+      const output = outputs.find((each) => each.node === node);
+      return output === undefined || output.error !== undefined;
+    }
+    if (node !== failed?.node || !isWithin(failed, at)) return false;
+    const isAgain = (call: Call): boolean =>
+      call.at > at && call.node === node && call.type === 'cas' && isEqual(call.key, key);
+    return type === 'cas' ? missing.some(isAgain) : isClient(next.dest) && next.body['type'] === 'error';
+  });
+  if (failing?.store === 'lww-kv') return losesWrites(failing.node);
+  return (
+    failing &&
+    because(
+      'missing-key',
+      `${failing.store} had no key ${shown(failing.key)} yet, and ${failing.node} took that for a failure.`,
+    )
+  );
+}
+
+/** A node did nothing more for a request. */
+function stuck(
+  { events, outputs }: Trace,
+  calls: readonly Call[],
+  { node, f, invoked, completed }: Operation,
+): Found | undefined {
+  const asked = `${node} got the ${f}`;
+  const { error, hasUnread } = outputs.find((output) => output.node === node) ?? {};
+  const says = error === undefined ? '' : ` Its stderr says: ${error}`;
+  const refused = afterRefusal(calls, node, invoked.index);
+  if (refused !== undefined) return refused;
+  if (hasUnread) {
+    return because('never-answers', `${node} reads nothing more: the ${f} waits on its stdin.${says}`);
+  }
+  if (sentBy(events, node, invoked.index, completed.index).length === 0)
+    return because('never-answers', `${asked}, and sent nothing after that.${says}`);
+  const unheard = calls.find(({ node: by, at, type, reply, answeredAt }) => {
+    const answer = events[answeredAt];
+    // After a refused swap, a program may wait before it tries again.
+    const isRefused = type === 'cas' && reply?.body['type'] === 'error';
+    if (by !== node || at < invoked.index || answer?.kind !== 'message' || isRefused) return false;
+    const [next] = sentBy(events, node, answeredAt + 1, completed.index);
+    return next === undefined || next.delivery.sentMs - (answer.delivery.receivedMs ?? 0) >= WAIT_MS;
+  });
+  return (
+    unheard &&
+    because(
+      'never-answers',
+      `${asked}, and asked ${unheard.store} for a ${unheard.type}. The answer came, and ${node} did nothing with it.${says}`,
+    )
+  );
+}
+
+/** How often a request repeats itself before that is the cause. */
+const MANY = 3;
+
+/** The store refused a swap, and all that followed could not help. */
+function afterRefusal(calls: readonly Call[], node: string, from: number): Found | undefined {
+  const own = calls.filter(({ node: by, at }) => by === node && at > from);
+  const refused = own.findLast(
+    ({ type, reply }) => type === 'cas' && reply?.body['code'] === PRECONDITION_FAILED,
+  );
+  if (refused === undefined) return undefined;
+  const { store, key, held, at, request } = refused;
+  const later = own.filter((call) => call.at > at);
+  const same = own.filter(
+    (call) =>
+      call.type === 'cas' &&
+      isEqual(call.request.body, { ...request.body, msg_id: call.request.body['msg_id'] }),
+  );
+  const place = `${shown(key)} in ${store}`;
+  if (same.length >= MANY && (isEqual(held, request.body['to']) || typeof held === 'string')) {
+    const holder = calls.findLast(
+      (call) => call.written !== undefined && call.at < at && isEqual(call.key, key),
+    );
+    return because(
+      'lock-kept',
+      `${holder?.node ?? 'Somebody'} set ${place} to ${shown(held)}, and never set it back. ${node} tried ${same.length} times to get it.`,
+    );
+  }
+  const refusal = `${store} refused ${node}’s swap (${shown(refused.reply?.body['text'])})`;
+  if (same.length >= MANY)
+    return because('swap-given-up', `${refusal}, and ${node} tried the same one ${same.length} times.`);
+  if (later.length >= MANY && later.every(({ type }) => type === 'read'))
+    return because(
+      'swap-given-up',
+      `${refusal}, and ${node} did not try another one: it only read, ${later.length} times.`,
+    );
+  return undefined;
+}

@@ -1,0 +1,206 @@
+/** Names what is wrong with a sum of a small run. */
+import { includes as isOneOf, subsetSums } from '../../../common/sim/ranges.ts';
+import { type Call, callsOf, hasNumber } from '../../causes/calls.ts';
+import { because, type Found, losesWrites } from '../../causes/causes.ts';
+import { type Missing, whyMissing } from '../../causes/missing.ts';
+import {
+  contentOf,
+  isPeerMessage,
+  isWithin,
+  type MessageEvent,
+  peerMessagesFrom,
+  peerMessagesTo,
+  typeOf,
+} from '../../causes/peer-messages.ts';
+import { isEqual } from '../../run/services.ts';
+import type { Operation, Trace } from '../../run/trace.ts';
+import { counted, listed, shown } from '../../run/words.ts';
+import { deltaOf } from './every-read.ts';
+
+/** Returns why a read did not return the sum, if it can be told. `sum` is that of all adds. */
+export function whyWrong(
+  { events, operations, isEndless }: Trace,
+  read: Operation,
+  sum: number,
+): Found | undefined {
+  const value = Number(read.value);
+  const adds = operations.filter(({ f }) => f === 'add');
+  const calls = callsOf(events);
+  const forgetful = calls.find(({ store, written }) => store === 'lww-kv' && written !== undefined);
+  if (forgetful !== undefined) return losesWrites(forgetful.node);
+  const caseOf = (add: Operation): Missing => ({
+    events,
+    calls,
+    read,
+    add,
+    noun: 'add',
+    name: `the add of ${deltaOf(add)}`,
+    includes: (stored) => includesAdd(stored, deltaOf(add), sum),
+    own: (missing, isStored) =>
+      silent(missing) ?? (isStored ? undefined : (oneTotal(missing) ?? outOfOrder(missing))),
+  });
+  if (value > sum && isEndless) {
+    const count = events.filter(isPeerMessage).length;
+    return because(
+      'passed-on',
+      `The nodes pass on what others told them, for ever: ${counted(count, 'message')} came of ${counted(adds.length, 'add')}.`,
+    );
+  }
+  if (value > sum) {
+    const excess = value - sum;
+    const isCause = (add: Operation): boolean =>
+      deltaOf(add) === excess || (adds.length === 1 && excess % deltaOf(add) === 0);
+    return (
+      firstOf(adds.filter(isCause).map((add) => countedTwice(caseOf(add)))) ?? wrongAmount(calls, adds, read)
+    );
+  }
+  const missing = adds.filter((add) => add.outcome === 'ok' && (value & deltaOf(add)) === 0);
+  return wrongAmount(calls, adds, read) ?? firstOf(missing.map((add) => whyMissing(caseOf(add))));
+}
+
+/** The read added up totals, and a node had changed one of them by an amount that nobody asked for. */
+function wrongAmount(calls: readonly Call[], adds: readonly Operation[], read: Operation): Found | undefined {
+  const looks = calls.filter(
+    ({ node, type, at }) => node === read.node && type === 'read' && isWithin(read, at),
+  );
+  const totals = looks.map(({ reply }) => numberIn(reply?.body['value']));
+  if (totals.reduce((sum, total) => sum + total, 0) !== read.value) return undefined;
+  const sums = subsetSums(0, adds.map(deltaOf));
+  const isWrong = (call: Call): boolean =>
+    typeof call.written === 'number' &&
+    looks.some(({ store, key }) => store === call.store && isEqual(key, call.key)) &&
+    !isOneOf(sums, call.written) &&
+    !isOneOf(sums, call.written - numberIn(call.held));
+  return firstOf(
+    adds.map((add) => {
+      const wrong = calls.find((call) => call.node === add.node && isWithin(add, call.at) && isWrong(call));
+      return (
+        wrong &&
+        because(
+          'wrong-amount',
+          `For the add of ${deltaOf(add)}, ${wrong.node} changed ${shown(wrong.key)} in ${wrong.store} from ${shown(wrong.held)} to ${shown(wrong.written)}.`,
+        )
+      );
+    }),
+  );
+}
+
+/** Whether a stored or sent value has an add in it: each add has a bit of the sum to itself. */
+const includesAdd = (value: unknown, delta: number, sum: number): boolean =>
+  hasNumber(value, (number) => number <= sum && (number & delta) !== 0);
+
+const numberIn = (stored: unknown): number => (typeof stored === 'object' ? 0 : Number(stored ?? 0));
+
+const firstOf = (causes: readonly (Found | undefined)[]): Found | undefined =>
+  causes.find((cause) => cause !== undefined);
+
+/** The read returned what another node had told, though its own node knew of this add too. */
+function oneTotal({ read, add, events, includes }: Missing): Found | undefined {
+  const heard = peerMessagesTo(events, read.node, 0, read.completed.index);
+  const totalIn = (event: MessageEvent): number | undefined => {
+    const { msg_id: _, in_reply_to: __, ...content } = event.delivery.message.body;
+    const totals = Object.values(content).filter((value) => includesAdd(value, -1, Infinity));
+    return totals.length === 1 && Object(totals[0]) !== totals[0] ? Number(totals[0]) : undefined;
+  };
+  const other = heard.find(
+    (event) => event.delivery.message.src !== add.node && totalIn(event) === read.value,
+  );
+  const own = heard.find(
+    (event) => event.delivery.message.src === add.node && includes(totalIn(event)) && event !== other,
+  );
+  if (other === undefined || (own === undefined && read.node !== add.node)) return undefined;
+  const known = own === undefined ? `counted ${deltaOf(add)}` : `heard of ${totalIn(own)} from ${add.node}`;
+  return because(
+    'one-total',
+    `${read.node} ${known} and heard of ${shown(read.value)} from ${other.delivery.message.src}. It kept one of them, not their sum.`,
+  );
+}
+
+/** A node that knew of the add got an older message about the adding node. */
+function outOfOrder({ read, add, events, includes }: Missing): Found | undefined {
+  const isOwn = read.node === add.node;
+  const heard = peerMessagesTo(events, read.node, isOwn ? add.invoked.index : 0, read.completed.index).filter(
+    ({ delivery: { message } }) =>
+      message.src === add.node || JSON.stringify(message.body).includes(`"${add.node}"`),
+  );
+  const first = heard.find((event) => includes(contentOf(event)));
+  if (first === undefined && !isOwn) return undefined;
+  // Other messages need not have totals in them.
+  const last = heard.findLast((event) => first === undefined || typeOf(event) === typeOf(first));
+  if (last === undefined || includes(contentOf(last))) return undefined;
+  return because(
+    'told-out-of-order',
+    isOwn
+      ? `${read.node} counted the add of ${deltaOf(add)}, then got an older message without it from ${last.delivery.message.src}, and believed that.`
+      : `${read.node} heard of the add of ${deltaOf(add)} from ${first?.delivery.message.src}, then got an older message without it, and believed that.`,
+  );
+}
+
+/** The read asked a node that did not answer. */
+function silent({ events, read, add }: Missing): Found | undefined {
+  const asked = peerMessagesFrom(events, read.node, read.invoked.index, read.completed.index).find(
+    ({ delivery }) => delivery.message.dest === add.node && delivery.receivedMs === undefined,
+  );
+  if (asked === undefined) return undefined;
+  return because(
+    'silent-node-as-zero',
+    `${read.node} asked ${add.node}, got no answer, and returned a sum without what ${add.node} had counted.`,
+  );
+}
+
+/** The sum is too large, because of this add. */
+function countedTwice(missing: Missing): Found | undefined {
+  const { add, calls, events, includes } = missing;
+  const { node } = add;
+  const lost = calls.find(
+    (call) =>
+      call.node === node &&
+      call.at > add.invoked.index &&
+      includes(call.written) &&
+      call.answeredAt === Infinity,
+  );
+  const again =
+    lost &&
+    calls.find(
+      (call) =>
+        call.at > lost.at && call.node === node && call.written !== undefined && isEqual(call.key, lost.key),
+    );
+  if (lost !== undefined && again !== undefined) {
+    return because(
+      'added-twice',
+      `${lost.store} had written ${shown(lost.written)}, but its answer was lost. ${node} added ${deltaOf(add)} again and wrote ${shown(again.written)}.`,
+    );
+  }
+  const sent = peerMessagesFrom(events, node, add.invoked.index, events.length).filter((event) =>
+    includes(contentOf(event)),
+  );
+  const twice = sent.find(({ delivery }, index) =>
+    sent
+      .slice(0, index)
+      .some((before) => isEqual(contentOf(before), contentOf({ kind: 'message', delivery }))),
+  );
+  if (twice === undefined) return heardTwice(missing);
+  const { dest } = twice.delivery.message;
+  return because('told-twice', `${node} told ${dest} of the add twice, and ${dest} counted it twice.`);
+}
+
+/** The reading node had the add from several messages, and asked nobody. */
+function heardTwice({ read, add, calls, events, includes }: Missing): Found | undefined {
+  const { node, invoked, completed } = read;
+  if (calls.some((call) => call.node === node && isWithin(read, call.at))) return undefined;
+  if (peerMessagesFrom(events, node, invoked.index, completed.index).length > 0) return undefined;
+  const heard = peerMessagesTo(events, node, add.invoked.index, invoked.index).filter((event) =>
+    includes(contentOf(event)),
+  );
+  const isOwn = node === add.node;
+  if (heard.length < (isOwn ? 1 : 2)) return undefined;
+  const senders = [...new Set(heard.map(({ delivery }) => delivery.message.src))];
+  const messages = `${node} got ${counted(heard.length, 'message')} with`;
+  const from = `from ${listed(senders.toSorted())}, and counted it`;
+  return because(
+    'told-twice',
+    isOwn
+      ? `${messages} its own add of ${deltaOf(add)}, ${from} again.`
+      : `${messages} the add of ${deltaOf(add)}, ${from} each time.`,
+  );
+}

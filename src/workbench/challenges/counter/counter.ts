@@ -1,0 +1,159 @@
+/** Challenge 4: a grow-only counter. */
+import type { Random } from '../../../common/runtime/random.ts';
+import { below } from '../../../common/sim/random.ts';
+import { isBetweenNodes } from '../../hosts/addresses.ts';
+import { wholeNumber } from '../../run/client.ts';
+import { isSlow, type RunOptions } from '../../run/options.ts';
+import type { Fields } from '../../run/trace.ts';
+import type { Generated, Script, Session } from '../../run/workload.ts';
+import type { Challenge } from '../challenge.ts';
+import { whyWrong } from './causes.ts';
+import { checkEveryRead, deltaOf } from './every-read.ts';
+import { checkFinalReads } from './final-reads.ts';
+
+/** Larger sums would have as many digits as ids. */
+const BITS = 18;
+
+export const counter: Challenge & Generated = {
+  name: '4',
+  title: 'a grow-only counter',
+  nodes: 3,
+  requests: {
+    add: {
+      /** Each of the first has a bit of the sum to itself, unless its amount is given, so a wrong sum tells which are missing. */
+      fields([amount, ...more], nth) {
+        if (amount === undefined) return { delta: 2 ** ((nth % BITS) + 1) };
+        return more.length === 0 && /^[1-9]\d{0,3}$/.test(amount) ? { delta: Number(amount) } : undefined;
+      },
+    },
+    read: {
+      fields: (words) => (words.length === 0 ? {} : undefined),
+      returns: wholeNumber('value'),
+      isRead: true,
+    },
+  },
+  last: 'read',
+  generator,
+  /**
+   * In programs with a leader, that is mostly n0, so an add elsewhere takes more messages. Two clients at one node come
+   * last, since Maelstrom has them only with `--concurrency`.
+   */
+  first: ['add n0', 'add n1', 'add n0, add n1', 'add n0 + add n1', 'add n0 + add n0'],
+  afterStart: 'rest, add n0, add n1, add n2, add n0',
+  plans: {
+    required: [
+      // What was told before the add arrives after it.
+      'delay-told, wait n0, add n0',
+      [
+        'read n1, add n0, add n0, add n1, add n0, add n2, add n0 + add n1 + add n2',
+        'add n0, add n0',
+        'read n1, add n0',
+        'add n0, add n1, add n0',
+        'add n0, add n1, add n2',
+        'add n0 + add n1 + add n2',
+      ],
+      // Equal amounts: the store then holds what a node wanted to write, though another wrote it.
+      'add 2 n0 + add 2 n1',
+      // The partition lasts until n0 has told of its add, which a timer may do.
+      ['partition n0, add n0 + wait n0, add n1', 'partition n0, add n0', 'partition n0, add n0 + wait n0'],
+      // After a partition, another add may tell what was lost.
+      'partition n0, add n0 + add n1, heal, add n0',
+    ],
+    strict: [
+      [
+        'read n1, add n0, read n0, read n1, add n1, read n0, add n0 + read n1, read n2',
+        'add n0, read n0',
+        'add n0, read n1',
+        'read n1, add n0, read n1',
+        'add n0, add n1, read n0',
+        'add n0 + read n1, read n2',
+      ],
+      'partition n0, add n0, read n1',
+    ],
+    faults: [
+      'add n0, kill n0',
+      [
+        'add n0, kill n0, add n0, isolate-store n0, add n0',
+        'isolate-store n0, add n0',
+        'add n0, kill n0, add n0',
+      ],
+    ],
+  },
+  variations: {
+    required: [
+      { f: 'lose', plan: 'add n1', isHit: isBetweenNodes },
+      // Latencies vary with `--latency-dist`, and a total can overtake a smaller one. A swap is refused then.
+      {
+        f: 'delay',
+        plan: 'add n0 + add n0',
+        isHit: (message) => isBetweenNodes(message) || message.body['type'] === 'write',
+      },
+    ],
+    // A partition can lose messages between nodes, but no answer of a store.
+    faults: [
+      {
+        f: 'lose',
+        plan: 'add n1',
+        isHit: ({ body }) => ['cas_ok', 'write_ok'].includes(String(body['type'])),
+      },
+    ],
+  },
+  check(trace, level) {
+    const { operations } = trace;
+    const [read] =
+      level === 'strict'
+        ? checkEveryRead(operations).flatMap(({ kind, operation }) =>
+            kind === 'unanswered' ? [] : [operation],
+          )
+        : checkFinalReads(operations).wrong;
+    if (read === undefined) return undefined;
+    const added = operations
+      .filter(
+        ({ f, outcome, completed }) =>
+          f === 'add' && outcome === 'ok' && completed.index < read.invoked.index,
+      )
+      .reduce((sum, add) => sum + deltaOf(add), 0);
+    const sum = operations.reduce((all, add) => all + deltaOf(add), 0);
+    return {
+      operation: read,
+      problem: `${read.node} returned ${Number(read.value)}, but ${added} had been added`,
+      cause: whyWrong(trace, read, sum),
+      isPermanent: Number(read.value) > sum,
+    };
+  },
+};
+
+/** How often a client asks again on a slow network. */
+const MAX_TRIES = 10;
+
+/**
+ * Draws reads and adds of −5 to 4 in equal shares. For g-counter, negative adds are skipped, so there are two reads for each add,
+ * and a fifth of the adds add 0. For the strict check, every client adds and reads once more at the very end.
+ */
+function generator(options: RunOptions, random: Random): Script {
+  const isWell = (session: Session): boolean => session.isWell;
+  /** Sends a request that has to succeed, on a slow network in one of several tries. */
+  const insist = async (sessions: readonly Session[], f: string, fields: Fields): Promise<void> => {
+    let left = sessions;
+    for (let tries = isSlow(options) ? MAX_TRIES : 1; tries > 0; tries--) {
+      await Promise.all(left.map(({ ask }) => ask(f, fields, { final: tries === 1, extra: true })));
+      left = left.filter((session) => !session.isWell);
+    }
+  };
+  return {
+    next({ ask }) {
+      for (;;) {
+        if (random.next() < 0.5) return ask('read', {});
+        const delta = below(random, 10) - 5;
+        if (delta >= 0 || options.workload === 'pn-counter') return ask('add', { delta });
+      }
+    },
+    final: ({ ask }) => ask('read', {}, { final: true }),
+    async extra(sessions) {
+      // A client that had no answer has shown enough.
+      const asking = isSlow(options) ? sessions : sessions.filter(isWell);
+      await insist(asking, 'add', { delta: 1 });
+      await insist(asking.filter(isWell), 'read', {});
+    },
+  };
+}

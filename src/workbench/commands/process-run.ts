@@ -1,0 +1,98 @@
+/**
+ * Runs one cluster of processes in real time, and records the run.
+ */
+import type { Screen } from '../../common/runtime/status-line.ts';
+import { systemClock, timestamp } from '../../common/runtime/system.ts';
+import { counter } from '../challenges/counter/counter.ts';
+import { watchNegativeAdds } from '../challenges/counter/negative-adds.ts';
+import { type Check, type Checked, checkRun } from '../challenges/results.ts';
+import { explainRun } from '../explain/whole-run.ts';
+import { toJson } from '../hosts/node-lines.ts';
+import { processHosts } from '../hosts/process-host.ts';
+import { programHosts } from '../hosts/program-hosts.ts';
+import { type RecordingError, RunDirectory } from '../report/run-directory.ts';
+import type { RunOptions } from '../run/options.ts';
+import { Run } from '../run/run.ts';
+import { describeStatus, showProgress } from './progress.ts';
+
+export interface ProcessRunOptions {
+  readonly bin: string;
+  readonly nodeArguments: readonly string[];
+  readonly environment: NodeJS.ProcessEnv;
+  readonly options: RunOptions;
+  readonly check: Check;
+  /** The share of operations that must succeed, from 0 to 1. */
+  readonly availability?: number | undefined;
+  readonly logStderr?: boolean;
+  readonly logSend?: boolean;
+  readonly logReceive?: boolean;
+  /** Shows progress and log lines. */
+  readonly screen: Screen;
+  /** Ends the run early. */
+  readonly stop: AbortSignal;
+}
+
+interface ProcessRunResult extends Checked {
+  /** Where the run is recorded. */
+  readonly directory: string;
+  /** The first error, if part of the run could not be written. */
+  readonly failure: RecordingError | undefined;
+  /** How busy the workbench itself was, as a sentence. */
+  readonly overhead: string;
+}
+
+/** Maelstrom's own first message comes 26 to 107 ms after the start. Programs may do something in that time. */
+const FIRST_MESSAGE_MS = 40;
+
+/** Resolves when the run is recorded, also when it was cut short. */
+export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunResult> {
+  const { bin, nodeArguments, options, check, availability, environment, logStderr, logSend, logReceive } =
+    run;
+  const directory = new RunDirectory('store', options.workload, timestamp());
+  const progress = showProgress(run.screen, systemClock, () => describeStatus(nodes.status()));
+  const nodes = new Run(options, counter, {
+    keepsMessages: true,
+    clock: systemClock,
+    startHost: processHosts({
+      bin,
+      args: nodeArguments,
+      logDirectory: directory.logs,
+      firstMessageMs: FIRST_MESSAGE_MS,
+      onStderr: logStderr ? (nodeId, line) => progress.log(`${nodeId}: ${line}`) : undefined,
+    }),
+    onSend: (message) => {
+      if (logSend) progress.log(`send ${toJson(message)}`);
+    },
+    onDelivery: (delivery) => {
+      directory.recordDelivery(delivery);
+      if (!logReceive) return;
+      const fate = delivery.receivedMs === undefined ? 'lost' : 'recv';
+      progress.log(`${fate} ${toJson(delivery.message)}`);
+    },
+    onOperation: watchNegativeAdds((text) => progress.log(text)),
+    onProtocolProblem: ({ node, text, silenced }) =>
+      progress.log(`${node} ${text}${silenced ? `; nothing from ${node} is read any more` : ''}`),
+  });
+  const cpuBefore = process.cpuUsage();
+  const trace = await nodes
+    .execute(AbortSignal.any([run.stop, directory.unwritable]))
+    .finally(() => progress.end());
+  const overhead = describeOverhead(process.cpuUsage(cpuBefore), nodes);
+  const program = [bin, ...nodeArguments];
+  const checked = checkRun(trace, nodes.messageCounts, { options, program, check, availability });
+  const explained = await explainRun(checked, options, {
+    ...programHosts(program, environment),
+    stop: run.stop,
+  });
+  const failure = await directory.finish(explained, nodes.faultIntervals);
+  return { ...explained, directory: directory.path, failure, overhead };
+}
+
+/** A busy workbench makes every node look slow. */
+function describeOverhead({ user, system }: NodeJS.CpuUsage, run: Run): string {
+  const busyMs = (user + system) / 1000;
+  const { elapsedMs, operations } = run.status();
+  const share = ((100 * busyMs) / elapsedMs).toFixed(0);
+  const each = ((1000 * busyMs) / Math.max(1, operations)).toFixed(0);
+  return `the workbench itself was busy for ${share} % of the time, ${each} µs per operation`;
+}

@@ -1,0 +1,38 @@
+/**
+ * Simulates one run, with all nodes in this process and virtual time.
+ *
+ * The options, which include the seed, determine everything.
+ */
+import type { Delivery } from '../../common/sim/network.ts';
+import { VirtualClock } from '../../common/sim/virtual-clock.ts';
+import { counter } from '../challenges/counter/counter.ts';
+import { type Check, type Checked, checkRun } from '../challenges/results.ts';
+import { type CreateNode, type HostsOn, inMemory } from '../hosts/host.ts';
+import type { RunOptions } from '../run/options.ts';
+import { Run } from '../run/run.ts';
+
+/** The settings of a simulation besides the options of its run. */
+interface SimulationSettings {
+  /** The program that results.json names. */
+  readonly program?: readonly string[];
+  /** The check that decides. */
+  readonly check?: Check;
+  readonly onDelivery?: (delivery: Delivery) => void;
+  readonly keepsMessages?: boolean;
+  /** Ends the run early. */
+  readonly stop?: AbortSignal;
+}
+
+/** Resolves when the run has ended or was cut short. Rejects if the workbench itself fails. */
+export async function simulate(
+  options: RunOptions,
+  node: CreateNode | { readonly hostsOn: HostsOn },
+  { program = [], check = 'strict', stop, ...observers }: SimulationSettings = {},
+): Promise<Checked & { readonly run: Run }> {
+  const clock = new VirtualClock();
+  const hostsOn = typeof node === 'function' ? inMemory(node, options.seed) : node.hostsOn;
+  const { startHost, takeTurn } = hostsOn(clock);
+  const run = new Run(options, counter, { clock, startHost, ...observers });
+  const trace = await clock.run(run.execute(stop), takeTurn);
+  return { run, ...checkRun(trace, run.messageCounts, { options, program, check }) };
+}

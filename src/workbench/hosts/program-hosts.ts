@@ -1,0 +1,127 @@
+/** Starts a program's processes for small runs, in lockstep or in real time. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Clock } from '../../common/runtime/clock.ts';
+import { afterThisTurn, systemClock } from '../../common/runtime/system.ts';
+import { isClient } from '../../common/sim/network.ts';
+import { Gate } from '../../common/sim/process-clock.ts';
+import type { Hosting, Hosts, StartHost } from './host.ts';
+import { processHosts, type StartProcess } from './process-host.ts';
+import { Lockstep, START_MS } from './lockstep.ts';
+import { canSeeThreads, NEVER_MS, Threads } from './linux-idle.ts';
+
+/** Hosts a program, with its arguments, in step with a clock, and in real time. */
+export function programHosts(
+  [bin = '', ...args]: readonly string[],
+  environment: NodeJS.ProcessEnv,
+): Required<Hosts> {
+  const quiet = {
+    ...environment,
+    NODE_OPTIONS: `${environment['NODE_OPTIONS'] ?? ''} ${quietNode()}`.trim(),
+  };
+  const start = (changes: NodeJS.ProcessEnv): StartProcess =>
+    processHosts({ bin, args, logDirectory: newFolder(), environment: { ...quiet, ...changes } });
+  return {
+    // With one thread, Go runs what is ready in the same order each time.
+    hostsOn: (clock, onWait) => new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait),
+    inRealTime: () => new FreeRun(start({})),
+  };
+}
+
+/** Lets processes run as they do under Maelstrom. */
+class FreeRun implements Hosting {
+  readonly timeoutFiredEarly = true;
+  readonly realClock = clockFromNow();
+  readonly startHost: StartHost;
+  /** The threads of the processes that have not been killed. */
+  readonly #threads = new Map<string, Threads>();
+
+  constructor(startProcess: StartProcess) {
+    this.startHost = (nodeId, events) => {
+      // A node that starts later than others would find their messages together with init, and its threads would race.
+      const started = new Gate();
+      started.close();
+      const timer = systemClock.after(START_MS, () => started.open());
+      const host = startProcess(nodeId, {
+        ...events,
+        onMessage(message) {
+          started.open();
+          events.onMessage(message);
+        },
+      });
+      this.#threads.set(nodeId, new Threads(String(host.pid)));
+      return {
+        ...host,
+        deliver: (message) =>
+          isClient(message.src) ? host.deliver(message) : started.pass(() => host.deliver(message)),
+        kill: () => {
+          this.#threads.delete(nodeId);
+          timer.cancel();
+          return host.kill();
+        },
+      };
+    };
+  }
+
+  /** Whether a program may do something by itself. It surely does not if all have slept since the last look. */
+  get hasTimers(): boolean {
+    const sleeps = [...this.#threads.values()].map(
+      (threads) => canSeeThreads && threads.sleepsUntilMs() === Infinity,
+    );
+    return sleeps.includes(false);
+  }
+}
+
+/** Starts at 0. Unlike a timer of the system, what is due at once takes no millisecond. */
+function clockFromNow(): Clock {
+  const startMs = systemClock.nowMs();
+  return {
+    nowMs: () => systemClock.nowMs() - startMs,
+    after(delayMs, task) {
+      if (delayMs > 0) return systemClock.after(delayMs, task);
+      let isCancelled = false;
+      afterThisTurn(() => isCancelled || task());
+      return { cancel: () => void (isCancelled = true) };
+    },
+  };
+}
+
+/**
+ * Returns an option of Node.js. V8 looks at its memory 8 s after work, which cannot be told from a timer of the program, so
+ * that is put off.
+ */
+function quietNode(): string {
+  const folder = newFolder();
+  // Without a place to write, it takes longer.
+  if (folder === undefined) return '';
+  const file = join(folder, 'quiet.cjs');
+  const flag = `--gc-memory-reducer-start-delay-ms=${2 * NEVER_MS}`;
+  try {
+    writeFileSync(
+      file,
+      `if (parseInt(process.versions.v8) > 10) require('node:v8').setFlagsFromString('${flag}');`,
+    );
+  } catch {
+    return '';
+  }
+  return `--require ${JSON.stringify(file)}`;
+}
+
+let root: string | undefined;
+let folders = 0;
+/** Returns a folder that is there until this process ends; undefined if none can be written. */
+function newFolder(): string | undefined {
+  try {
+    if (root === undefined) {
+      const created = mkdtempSync(join(tmpdir(), 'g-counter-explain-'));
+      process.once('exit', () => rmSync(created, { recursive: true, force: true }));
+      root = created;
+    }
+    const folder = join(root, String(folders++));
+    mkdirSync(folder);
+    return folder;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,57 @@
+/** Declares what a run needs to know of a workload: the requests of its clients, and when they send which. */
+import type { OutgoingBody } from '../../common/message.ts';
+import type { Random } from '../../common/runtime/random.ts';
+import type { Expected } from './client.ts';
+import type { RunOptions } from './options.ts';
+import type { Completion, Fields, Invocation, Operation } from './trace.ts';
+
+export interface Workload {
+  readonly requests: Readonly<Record<string, Request>>;
+  /** The request that every node gets before the first operation. */
+  readonly setUp?: (nodeIds: readonly string[]) => OutgoingBody;
+  /** The request that every node gets at the end of a planned run. */
+  readonly last: string;
+  /** Whether the answer to `last` may be incomplete, so that the node is asked again. */
+  readonly hasMore?: (answer: Operation) => boolean;
+}
+
+/** A kind of request. In plans, it stands as `word n0`, with more words where it needs them: `send k1 n0`. */
+export interface Request extends Expected {
+  /** The type of its body, if that is not the word. The reply's type has `_ok` behind it. */
+  readonly type?: string;
+  /**
+   * Returns the other fields of its body in a plan; undefined for words that mean nothing. `nth` counts the requests of this
+   * kind, `before` has the operations that have ended, and `node` is asked.
+   */
+  readonly fields: (
+    words: readonly string[],
+    nth: number,
+    before: readonly Operation[],
+    node: string,
+  ) => Fields | undefined;
+}
+
+/** A workload for whole runs. */
+export interface Generated extends Workload {
+  readonly generator: (options: RunOptions, random: Random) => Script;
+}
+
+/** Decides what the clients of one whole run ask. */
+export interface Script {
+  /** Lets an idle client do its next operation. */
+  readonly next: (session: Session) => Promise<unknown>;
+  /** Lets a client do its final operations, after the cluster has settled. */
+  readonly final: (session: Session) => Promise<unknown>;
+  /** Does what only the strict check needs, after the messages have been counted. */
+  readonly extra?: (sessions: readonly Session[]) => Promise<void>;
+}
+
+/** A thread in Jepsen's terms: it sends one request at a time, always to the same node. */
+export interface Session {
+  /** Whether its last request succeeded. If not, a new process sends the next one. */
+  readonly isWell: boolean;
+  readonly ask: (f: string, fields: Fields, when?: When) => Promise<Completion>;
+}
+
+/** The part of a run in which a request is sent. */
+export type When = Pick<Invocation, 'final' | 'extra'>;

@@ -1,0 +1,34 @@
+/** What is recognised in simulated runs of planted bugs. */
+import { expect, test } from 'vitest';
+import type { RunOptions } from '../../../src/workbench/run/options.ts';
+import { diagnosed } from '../../support/diagnosed.ts';
+import { challenge } from '../../support/run-options.ts';
+import { designNodes } from '../../mutants/designs.ts';
+import { mutantNamed } from '../../mutants/node.ts';
+
+const calm: RunOptions = { ...challenge(3), timeLimitMs: 3000, recoveryTimeMs: 1000, faults: new Set() };
+const nodeNamed = (name: string) => designNodes[name] ?? mutantNamed(name);
+
+/** What is recognised in at least one of ten seeds. */
+async function recognised(name: string, options: RunOptions): Promise<Set<string>> {
+  const ids = new Set<string>();
+  for (let seed = 1; seed <= 10; seed++) {
+    const { diagnoses } = await diagnosed({ ...options, seed }, nodeNamed(name));
+    for (const { id } of diagnoses) ids.add(id);
+  }
+  return ids;
+}
+
+test.each<[string, RunOptions, string]>([
+  ['shared-key', calm, 'shared-key'],
+  ['answer-late', { ...calm, timeLimitMs: 10_000 }, 'answers-late'],
+])('%s is told so', async (name, options, id) => {
+  expect(await recognised(name, options)).toContain(id);
+});
+
+test.each(['no-barrier', 'forget-node', 'acknowledge-early', 'join-running-sweep'])(
+  'long runs of %s say nothing of its mistake, and no other is suspected',
+  async (name) => {
+    expect([...(await recognised(name, calm))]).toEqual([]);
+  },
+);

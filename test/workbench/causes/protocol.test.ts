@@ -1,0 +1,48 @@
+/** What is recognised in messages that are written here by hand. */
+import { expect, test } from 'vitest';
+import { Messages } from '../../../src/workbench/causes/messages.ts';
+import { protocolCauses, type Sending } from '../../../src/workbench/causes/protocol.ts';
+import type { Delivery } from '../../../src/common/sim/network.ts';
+import { delivery } from '../../support/report-runs.ts';
+
+/** Returns the causes in a run of one node. */
+const causesIn = (deliveries: readonly Delivery[], outputs: Sending['outputs'] = []) =>
+  protocolCauses({ nodeIds: ['n0'], messages: new Messages(deliveries), protocolProblems: [], outputs });
+
+const asked = delivery(1, 'c0', 'n0', { type: 'add', delta: 3, msg_id: 7 });
+
+test('a reply without in_reply_to is one mistake, with the number of no open request another', () => {
+  const reply = (body: object) => causesIn([asked, delivery(2, 'n0', 'c0', { type: 'add_ok', ...body })]);
+  expect(reply({})).toEqual([
+    {
+      id: 'reply-without-in-reply-to',
+      evidence:
+        'n0 sent {"type":"add_ok"} to c0 at 0.002 s, without in_reply_to. c0 was waiting for the reply to add, msg_id 7.',
+      messages: [1, 2],
+    },
+  ]);
+  expect(reply({ in_reply_to: 7 })).toEqual([]);
+  expect(reply({ in_reply_to: 8 })).toMatchObject([{ id: 'reply-to-wrong-request' }]);
+});
+
+test('a second reply to the same request is to the wrong one', () => {
+  const replies = [2, 3].map((id) => delivery(id, 'n0', 'c0', { type: 'add_ok', in_reply_to: 7 }));
+  const [cause] = causesIn([asked, ...replies]);
+  expect(cause?.evidence).toContain('that request had its reply already');
+});
+
+test('a node is silent only if clients wait, and has no line end only if it has not gone on', () => {
+  const output = { node: 'n0', sent: 0, lastSentMs: 0, unanswered: 1, unfinished: undefined, endedMs: 5000 };
+  const find = (of: Partial<Sending['outputs'][number]>) => causesIn([], [{ ...output, ...of }]);
+  expect(find({})).toEqual([
+    {
+      id: 'nothing-arrives',
+      evidence: 'Nothing arrived on stdout of n0 in 5 s, although it was sent 1 message.',
+    },
+  ]);
+  expect(find({ unanswered: 0 })).toEqual([]);
+  expect(find({ endedMs: 1000 })).toEqual([]);
+  const unfinished = { bytes: 23, text: '{"src":"n0","dest":"c0"', ageMs: 4000 };
+  expect(find({ unfinished })).toMatchObject([{ id: 'no-line-end' }]);
+  expect(find({ unfinished: { ...unfinished, ageMs: 1 } })).toEqual([]);
+});

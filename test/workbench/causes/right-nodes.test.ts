@@ -1,0 +1,30 @@
+/** No false alarms: nothing is recognised in the runs of nodes that are right, whatever happens to them. */
+import { expect, test } from 'vitest';
+import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
+import { drawOptions } from '../../../src/workbench/run/options.ts';
+import { designNodes } from '../../mutants/designs.ts';
+import { nodeWith } from '../../mutants/node.ts';
+import { RetryingCounter } from '../../mutants/retrying.ts';
+import { diagnosed } from '../../support/diagnosed.ts';
+import { combinedNode, shippedNode } from '../../support/run-options.ts';
+import { bySuite } from '../../support/suite.ts';
+
+const SEEDS = bySuite({ test: 3, soak: 40 });
+
+const design = (name: string): CreateNode => designNodes[name] ?? shippedNode;
+
+test.each<[string, CreateNode, readonly string[]]>([
+  ['the shipped node', shippedNode, []],
+  ['the shipped node with one key, combined', combinedNode, []],
+  ['nodes that gossip totals', design('gossip-totals'), []],
+  ['nodes that broadcast adds', design('broadcast-adds'), []],
+  // It does one thing at a time, which is right, and slow.
+  ['a plain node that retries', nodeWith(RetryingCounter), ['far-from-best']],
+])('%s are told nothing', async (_, createNode, mayBe) => {
+  const told: string[] = [];
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const { diagnoses } = await diagnosed(drawOptions(seed), createNode);
+    told.push(...diagnoses.filter(({ id }) => !mayBe.includes(id)).map(({ id }) => `seed ${seed}: ${id}`));
+  }
+  expect(told).toEqual([]);
+});

@@ -1,0 +1,44 @@
+/** Which operations each check judges, and when a pass says that it proves little. */
+import { expect, test } from 'vitest';
+import type { Operation, Outcome } from '../../../src/workbench/run/trace.ts';
+import { add, inputOf, read } from '../../support/report-runs.ts';
+
+const resultsOf = (operations: readonly Operation[]) => inputOf(operations).results;
+
+test("operations that only the strict check has change nothing for Maelstrom's", () => {
+  const seen = [add(0, 1, 2), read(2, 3, 2, { final: true })];
+  const extra = { final: true, extra: true };
+  const stale = [...seen, add(4, 5, 1, extra), read(6, 7, 2, extra)];
+  const [without, results] = [resultsOf(seen), resultsOf(stale)];
+  expect(results.verdicts.maelstrom).toEqual(without.verdicts.maelstrom);
+  expect([results.stats, results.acceptable, results.finalReads]).toEqual([
+    without.stats,
+    without.acceptable,
+    without.finalReads,
+  ]);
+  expect([without.verdicts.strict.valid, results.verdicts.strict.valid]).toEqual([true, false]);
+});
+
+test('a pass with many operations that did not succeed says how many did', () => {
+  const adds = (count: number, outcome: Outcome = 'ok'): Operation[] =>
+    Array.from({ length: count }, (_, i) => add(10 * i, 10 * i + 1, 0, { outcome }));
+  const end = read(1000, 1001, 0, { final: true });
+  const few = resultsOf([...adds(8), ...adds(6, 'info'), end]);
+  for (const { valid, remarks } of Object.values(few.verdicts)) {
+    expect({ valid, remarks }).toEqual({ valid: true, remarks: ['only 8 of 14 adds succeeded'] });
+  }
+  const most = resultsOf([...adds(18), ...adds(2, 'info'), end]);
+  expect(most.verdicts.maelstrom.remarks).toEqual([]);
+});
+
+test('adds that fail until the faults heal are in vain to Maelstrom alone', () => {
+  const failed = add(0, 1, 0, { outcome: 'info' });
+  const extra = { final: true, extra: true };
+  const { maelstrom, strict } = resultsOf([
+    failed,
+    read(2, 3, 0, { final: true }),
+    add(4, 5, 1, extra),
+  ]).verdicts;
+  expect(maelstrom).toMatchObject({ valid: false, problems: ['none of 1 add operations succeeded'] });
+  expect(strict).toMatchObject({ valid: true, problems: [] });
+});
