@@ -1,5 +1,6 @@
 /** Histories to report on, and the input for reports on them. */
-import { type Check, checkRun } from '../../src/workbench/challenges/results.ts';
+import type { Check } from '../../src/workbench/challenges/challenge.ts';
+import { checkRun } from '../../src/workbench/challenges/results.ts';
 import { diagramWindow, type ReportInput } from '../../src/workbench/report/view.ts';
 import type { RunOptions } from '../../src/workbench/run/options.ts';
 import type { Moment, Operation, Outcome, ProtocolProblem, Stop } from '../../src/workbench/run/trace.ts';
@@ -82,7 +83,11 @@ export function inputOf(
   const described = { options: { ...standard, ...options }, program, check };
   const { nodeIds } = described.options;
   const trace = { nodeIds, operations, events: [], protocolProblems, outputs: [], isEndless: false, stopped };
-  const { problems, results } = checkRun(trace, { all: 10, clients: 4, servers: 6 }, described);
+  const { problems, results } = checkRun(
+    trace,
+    { messageCounts: { all: 10, clients: 4, servers: 6 }, lagMs: 0 },
+    described,
+  );
   return {
     title: 'g-counter, 20261122T102838.041Z',
     results,

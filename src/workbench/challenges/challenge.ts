@@ -1,12 +1,16 @@
 /**
- * Declares what one challenge of the course is about: what clients ask, in which small runs, and what is wrong.
+ * Declares what one challenge of the course is about: what clients ask, in which runs, and what is wrong.
  *
- * Everything else is common: nodes, network, stores, faults, lockstep, the search for the smallest run, and its story.
+ * Everything else is common: nodes, network, stores, faults, lockstep, the search for the smallest run, its story, and the
+ * report. A new challenge needs its own files, and a line in course.ts.
  */
 import type { Message } from '../../common/message.ts';
+import type { Ranges } from '../../common/sim/ranges.ts';
 import type { Found, Remedies } from '../causes/causes.ts';
+import type { RunOptions, WorkloadOptions } from '../run/options.ts';
 import type { Cluster } from '../run/plan.ts';
 import type { Operation, Trace } from '../run/trace.ts';
+import { counted } from '../run/words.ts';
 
 /**
  * What a program is held to, the most important first. Only `required` fails it, unless `--check strict` is given.
@@ -17,6 +21,13 @@ import type { Operation, Trace } from '../run/trace.ts';
  */
 export const LEVELS = ['required', 'clients', 'strict', 'faults'] as const;
 export type Level = (typeof LEVELS)[number];
+
+/**
+ * Each check gives a whole run a verdict, and one of them decides the exit status. `maelstrom` demands what Maelstrom does;
+ * `strict` also the protocol and the level `strict`, which for a counter is every read.
+ */
+export const checks = ['maelstrom', 'strict'] as const;
+export type Check = (typeof checks)[number];
 
 /** A small plan. In a list, the first plan shows all that its shrinks show; they are played only if it fails. */
 export type PlanWithShrinks = string | readonly [whole: string, ...shrinks: readonly string[]];
@@ -33,9 +44,12 @@ export interface Variation {
 /** An operation whose answer is wrong. */
 export interface Violation {
   readonly operation: Operation;
+  /** What Maelstrom's results call it, where they have a name: `lost`, `poll-skip`, `G1a`. */
+  readonly anomaly: string;
   /** One sentence. */
   readonly problem: string;
-  readonly cause?: Found | undefined;
+  /** Looks for the cause. Only small runs ask: in a long one, that can take very long. */
+  readonly why?: () => Found | undefined;
   /** Whether it would stay however long the cluster settled. */
   readonly isPermanent?: boolean;
   /** Whether the answers contradict each other, so that nobody has to see it twice. */
@@ -45,8 +59,16 @@ export interface Violation {
 export interface Challenge extends Cluster {
   /** As at fly.io/dist-sys: `3b`. */
   readonly name: string;
-  /** The names of stages that differ from this one only in speed, which small runs do not show. */
-  readonly others?: readonly string[];
+  /** The values of Maelstrom's `-w` that run it. The first is the course's. */
+  readonly workloads: readonly string[];
+  /** The course's flags besides `-w`, by stage: its own, and those that differ from it only in speed. */
+  readonly commands: Readonly<Record<string, string>>;
+  /** The options that its workload has, with Maelstrom's defaults. */
+  readonly defaults?: WorkloadOptions;
+  /** Returns why a run with these options cannot be checked, if it cannot. */
+  readonly refusal?: (options: RunOptions) => string | undefined;
+  /** Whether a run asks for as much as this stage. A run belongs to the highest stage of its workload that it asks for. */
+  readonly isAskedBy?: (options: RunOptions) => boolean;
   /** What the nodes do: `broadcast among five nodes`. */
   readonly title: string;
   /** Whether the course has several clients for each node. */
@@ -64,8 +86,99 @@ export interface Challenge extends Cluster {
    * reads as well.
    */
   readonly overlooked?: string;
-  /** The checker: returns the first violation in a trace. */
-  readonly check: (trace: Trace, level: Level) => Violation | undefined;
+  /** The checker, for small and for whole runs. Yields the violations, the plainest first, in about linear time. */
+  readonly check: (trace: Trace, level: Level) => Iterable<Violation>;
+  /** Says what else a whole run shows. */
+  readonly review: (run: WholeRun) => Review;
   /** What to change, for the causes that only this challenge has. docs/course.md has a section for each. */
   readonly remedies?: Remedies;
 }
+
+export interface WholeRun {
+  readonly trace: Trace;
+  readonly options: RunOptions;
+  /** The stage that the user has named, if any. */
+  readonly stage: string | undefined;
+  /** Messages between servers, per operation. */
+  readonly messagesPerOperation: number;
+  /** Whether the machine was too busy for times to mean much. */
+  readonly isOverloaded: boolean;
+}
+
+/** An operation that a report points at. */
+export interface Problem {
+  readonly operation: Operation;
+  /** One sentence. */
+  readonly text: string;
+}
+
+/** What a challenge says of a whole run. The terminal and the report show all of it, whatever the challenge. */
+export interface Review {
+  /** What a valid run has shown: `1000 values, and none was lost`. */
+  readonly claim?: string;
+  /** Why the run is invalid though no operation is wrong, and why only the strict check fails it. */
+  readonly unmet?: Readonly<Partial<Record<Check, readonly string[]>>>;
+  /** Why the run shows too little for a verdict, if it does. */
+  readonly unknown?: string | undefined;
+  /** Numbers for results.json. */
+  readonly figures?: Readonly<Record<string, unknown>>;
+  /** The figures that `compare` puts side by side, by name. */
+  readonly headline?: Readonly<Record<string, string>>;
+  readonly tables?: readonly Table[];
+  /** What to change, the most important first. */
+  readonly advice?: readonly Found[];
+  readonly spread?: Spread | undefined;
+  /** The findings of a challenge that words its verdicts itself. They take the place of those of `check`. */
+  readonly own?: OwnFindings;
+}
+
+export interface OwnFindings {
+  readonly maelstrom: readonly string[];
+  readonly strict: readonly Problem[];
+  /** Why a pass of Maelstrom's check proves little, and why a pass of either check does. */
+  readonly maelstromWarnings: readonly string[];
+  readonly warnings: readonly string[];
+  /** The sums that Maelstrom accepts of final reads, and what these returned. */
+  readonly acceptable: Ranges;
+  readonly finalReads: readonly { readonly node: string; readonly value: number | null }[];
+}
+
+/** Figures for people. The first column names the rows; `head` names it and the other columns. */
+export interface Table {
+  readonly head: readonly string[];
+  readonly rows: readonly (readonly string[])[];
+  readonly notes: readonly string[];
+}
+
+/** How one value reached the nodes. Times count from the request that brought it. */
+export interface Spread {
+  readonly value: number;
+  readonly origin: string;
+  /** The first arrival at each other node, in the order of time. */
+  readonly hops: readonly Hop[];
+  /** The hops that lead to the last node. */
+  readonly way: readonly Hop[];
+}
+
+export interface Hop {
+  readonly from: string;
+  readonly to: string;
+  /** How long the value had been at `from` when it was sent. */
+  readonly waitedMs: number;
+  readonly sentMs: number;
+  readonly receivedMs: number;
+}
+
+/** A checker passes what was not answered, so a pass with less success than this proves little. */
+const FEW = 0.9;
+
+/** Warns of each kind of operation that often failed before the final ones. */
+export const failureWarnings = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
+  kinds.flatMap((f) => {
+    const all = operations.filter((each) => each.f === f && !each.final && !each.extra);
+    const ok = all.filter(({ outcome }) => outcome === 'ok').length;
+    return ok > 0 && ok < FEW * all.length ? [`only ${ok} of ${counted(all.length, f)} succeeded`] : [];
+  });
+
+export const succeeded = (operations: readonly Operation[], f: string): readonly Operation[] =>
+  operations.filter((operation) => operation.f === f && operation.outcome === 'ok');

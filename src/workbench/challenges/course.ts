@@ -1,12 +1,13 @@
 /** Lists the challenges of the course. */
+import type { RunOptions } from '../run/options.ts';
+import { planFrom } from '../run/plan.ts';
+import { broadcast } from './broadcast/broadcast.ts';
 import type { Challenge } from './challenge.ts';
-import { broadcast } from './broadcast.ts';
 import { counter } from './counter/counter.ts';
 import { echo } from './echo.ts';
-import { log } from './log.ts';
-import { transactions } from './transactions.ts';
+import { log } from './log/log.ts';
+import { transactions } from './transactions/transactions.ts';
 import { uniqueIds } from './unique-ids.ts';
-import { planFrom } from '../run/plan.ts';
 
 /** The challenges, each with its stages, the easiest first, in the order in which programs are asked. */
 export const challenges: readonly (readonly Challenge[])[] = [
@@ -19,13 +20,32 @@ export const challenges: readonly (readonly Challenge[])[] = [
 ];
 
 const stages = challenges.flat();
-export const challengeNames = stages.map(({ name }) => name).toSorted((a, b) => (a < b ? -1 : 1));
+/** All stages of the course. */
+export const stageNames = stages
+  .flatMap(({ commands }) => Object.keys(commands))
+  .toSorted((a, b) => (a < b ? -1 : 1));
+export const workloadNames = [...new Set(stages.flatMap(({ workloads }) => workloads))];
 /** The ids of the causes that belong to a challenge. */
 export const ownCauses: ReadonlySet<string> = new Set(
   stages.flatMap(({ remedies = {} }) => Object.keys(remedies)),
 );
 export const challengeNamed = (name: string): Challenge | undefined =>
-  stages.find((stage) => stage.name === name || stage.others?.includes(name));
+  stages.find((stage) => Object.hasOwn(stage.commands, name));
+
+/** The stages that a name stands for: one for `5b`, all of the challenge for `5` or `kafka`, none for an unknown name. */
+export const stagesNamed = (name: string): readonly Challenge[] =>
+  stages.filter(
+    (stage) =>
+      stage === challengeNamed(name) ||
+      stage.workloads.includes(name) ||
+      stage.name.replace(/\D$/, '') === name,
+  );
+
+/** The stage that a whole run belongs to. */
+export const challengeOf = (options: RunOptions): Challenge =>
+  stages.findLast(
+    ({ workloads, isAskedBy }) => workloads.includes(options.workload) && (isAskedBy?.(options) ?? true),
+  ) ?? counter;
 
 /** The stages in which a plan means something. */
 export const challengesOf = (plan: string): readonly Challenge[] =>

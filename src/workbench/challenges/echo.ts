@@ -1,12 +1,19 @@
 /** Challenge 1: a node sends back what it gets. */
+import { below } from '../../common/sim/random.ts';
+import type { Found } from '../causes/causes.ts';
 import { isEqual } from '../run/services.ts';
-import { shown } from '../run/words.ts';
+import { counted, shown } from '../run/words.ts';
 import type { Challenge } from './challenge.ts';
 
 export const echo: Challenge = {
   name: '1',
   title: 'echo',
   nodes: 1,
+  workloads: ['echo'],
+  commands: { 1: '--node-count 1 --time-limit 10' },
+  generator: (_, random) => ({
+    next: ({ ask }) => ask('echo', { echo: `Please echo ${below(random, 128)}` }),
+  }),
   requests: {
     echo: {
       fields: (words, nth) => ({ echo: words.length === 0 ? `Please echo ${nth + 1}` : words.join(' ') }),
@@ -18,15 +25,27 @@ export const echo: Challenge = {
   first: ['echo n0', 'echo n0, echo n0', 'echo n0 + echo n0'],
   afterStart: 'rest, echo n0',
   plans: {},
-  check({ operations }) {
-    const operation = operations.find(({ value, fields }) => !isEqual(value, fields['echo']));
-    if (operation === undefined) return undefined;
-    const { node, value, fields } = operation;
-    const problem = `${node} returned ${shown(value)} for ${shown(fields['echo'])}`;
-    const isOther = operations.some((other) => other !== operation && isEqual(value, other.fields['echo']));
-    const evidence = `${shown(value)} came with ${isOther ? 'another' : 'no'} request.`;
-    return { operation, problem, cause: { id: 'changes-echo', evidence }, isContradiction: true };
+  *check({ operations }) {
+    for (const operation of operations) {
+      const { node, value, fields, failure, error } = operation;
+      // Maelstrom takes a request without an answer for a wrong echo.
+      if (failure !== undefined)
+        yield { operation, anomaly: 'no-echo', problem: `${node} did not echo: ${shown(error)}` };
+      if (value === undefined || isEqual(value, fields['echo'])) continue;
+      const why = (): Found => {
+        const isOther = operations.some(
+          (other) => other !== operation && isEqual(value, other.fields['echo']),
+        );
+        return {
+          id: 'changes-echo',
+          evidence: `${shown(value)} came with ${isOther ? 'another' : 'no'} request.`,
+        };
+      };
+      const problem = `${node} returned ${shown(value)} for ${shown(fields['echo'])}`;
+      yield { operation, anomaly: 'wrong-echo', problem, why, isContradiction: true };
+    }
   },
+  review: ({ trace }) => ({ claim: `${counted(trace.operations.length, 'request')}, each with its echo` }),
   remedies: {
     'changes-echo':
       'Return the echo of the same request as it came. Keep it with the request, not in a variable that others change.',

@@ -4,14 +4,21 @@
  * The names of the fields are part of that format.
  */
 import type { MessageCounts } from '../../common/sim/network.ts';
-import type { Ranges } from '../../common/sim/ranges.ts';
-import type { Cause } from '../causes/causes.ts';
-import { isSlow, type RunOptions } from '../run/options.ts';
+import { type Cause, causesFrom } from '../causes/causes.ts';
+import type { RunOptions } from '../run/options.ts';
+import type { Run } from '../run/run.ts';
 import type { Operation, Trace } from '../run/trace.ts';
-import { counted, seconds } from '../run/words.ts';
-import { checkEveryRead, deltaOf, type Problem, sumOf } from './counter/every-read.ts';
-import { checkFinalReads, type FinalReads } from './counter/final-reads.ts';
-import { negativeAddWarnings } from './counter/negative-adds.ts';
+import { counted, duration, grouped, seconds } from '../run/words.ts';
+import {
+  type Check,
+  failureWarnings,
+  type OwnFindings,
+  type Problem,
+  type Spread,
+  type Table,
+  type Violation,
+} from './challenge.ts';
+import { challengeOf } from './course.ts';
 
 /** The content of results.json. */
 export interface Results {
@@ -24,16 +31,24 @@ export interface Results {
   readonly verdicts: Readonly<Record<Check, Verdict>>;
   /** The program that was tested, and its arguments. */
   readonly program: readonly string[];
-  readonly stats: { readonly all: FunctionStats; readonly add: FunctionStats; readonly read: FunctionStats };
+  /** Of all operations, and of each kind. */
+  readonly stats: { readonly all: FunctionStats } & Readonly<Record<string, FunctionStats>>;
   readonly availability: { readonly valid: boolean; readonly okFraction: number };
   readonly messages: MessageCounts & {
     readonly perOperation: number;
     /** Between servers, per operation. */
     readonly serversPerOperation: number;
   };
-  /** The sums that Maelstrom accepts of final reads. */
-  readonly acceptable: Ranges;
-  readonly finalReads: readonly { readonly node: string; readonly value: number | null }[];
+  /** Only for counters: the sums that Maelstrom accepts of final reads, and what these returned. */
+  readonly acceptable?: OwnFindings['acceptable'];
+  readonly finalReads?: OwnFindings['finalReads'];
+  /** Only for other workloads: what a valid run has shown, how often each anomaly was found, and the challenge's figures. */
+  readonly claim?: string;
+  readonly anomalies?: Readonly<Record<string, number>>;
+  readonly figures?: Readonly<Record<string, unknown>>;
+  readonly headline?: Readonly<Record<string, string>>;
+  /** Only for other workloads: the operations per second that were reached, and how late the workbench's timers fired. */
+  readonly pace?: { readonly rate: number; readonly lagMs: number; readonly isOverloaded: boolean };
   /** The causes that were recognised, if the run was searched for any. */
   readonly diagnoses: readonly Cause[];
   /** The smallest run that shows what is wrong: null if none was found, absent if none was looked for. */
@@ -48,6 +63,8 @@ interface Described {
   readonly check: Check;
   /** The share of operations that must succeed, from 0 to 1. */
   readonly availability?: number | undefined;
+  /** The stage that the user has named. */
+  readonly stage?: string | undefined;
 }
 
 /** A whole run with its verdicts. */
@@ -56,77 +73,148 @@ export interface Checked {
   /** The problems that the strict check found. */
   readonly problems: readonly Problem[];
   readonly results: Results;
+  readonly tables: readonly Table[];
+  readonly spread: Spread | undefined;
 }
 
-export function checkRun(trace: Trace, messageCounts: MessageCounts, described: Described): Checked {
-  const { options, program, check, availability: demand = 0 } = described;
-  const all = trace.operations;
-  const problems = checkEveryRead(all, options.workload === 'g-counter', isSlow(options));
-  const operations = all.filter(({ extra }) => !extra);
-  const stats = {
-    all: functionStats(operations),
-    add: functionStats(operations.filter((operation) => operation.f === 'add')),
-    read: functionStats(operations.filter((operation) => operation.f === 'read')),
-  };
-  const okFraction = stats.all.count === 0 ? 1 : stats.all.ok / stats.all.count;
-  const available = okFraction >= demand;
-  const unavailable = available
-    ? []
-    : [`only ${percent(okFraction)} of all operations succeeded, ${percent(demand)} were demanded`];
-  const finalReads = checkFinalReads(operations);
-  const warnings = warningsOn(operations);
+/** What a run has measured beside its trace. */
+interface Observed extends Pick<Run, 'messageCounts' | 'lagMs'> {
+  /** The share of the time in which the machine's cores were busy while clients worked; undefined in virtual time. */
+  readonly busyShare?: number | undefined;
+}
+
+/** A run falls short below this share of its rate. */
+const KEPT_RATE = 0.85;
+/** A machine that is busier has no core to spare. */
+const MAX_BUSY_SHARE = 0.9;
+/** On an idle machine, timers fire about a millisecond late. */
+const MAX_LAG_MS = 5;
+
+export function checkRun(trace: Trace, run: Observed, described: Described): Checked {
+  const { options, program, check, stage, availability: demand = 0 } = described;
+  const { messageCounts, lagMs, busyShare = 0 } = run;
+  const challenge = challengeOf(options);
+  const kinds = Object.keys(challenge.requests);
+  const regular = trace.operations.filter(({ extra }) => !extra);
+  const operations = regular.filter(({ f }) => !challenge.requests[f]?.isFollowUp);
+  const all = functionStats(operations);
+  const perOperation = (count: number): number => (all.count === 0 ? 0 : count / all.count);
+  const okFraction = all.count === 0 ? 1 : all.ok / all.count;
+  const unavailable =
+    okFraction >= demand
+      ? []
+      : [`only ${percent(okFraction)} of all operations succeeded, ${percent(demand)} were demanded`];
+  const rate = (1000 * operations.filter(({ final }) => !final).length) / options.timeLimitMs;
+  const isOverloaded = lagMs > MAX_LAG_MS || (busyShare > MAX_BUSY_SHARE && fallsShort(rate, options));
+  const messagesPerOperation = perOperation(messageCounts.servers);
+  const review = challenge.review({ trace, options, stage, messagesPerOperation, isOverloaded });
+  const { own, claim = '', figures = {}, headline = {}, unmet } = review;
+  const violations = own === undefined ? [...challenge.check(trace, 'required')] : [];
+  const found =
+    own ?? findingsOf(violations, [...challenge.check(trace, 'strict')], failureWarnings(operations, kinds));
+  const shared = [...unavailable, ...(unmet?.maelstrom ?? [])];
   const verdicts = {
-    maelstrom: maelstroms(trace, finalReads, [...inVain(operations), ...unavailable], warnings),
-    strict: strict(trace, problems, [...inVain(all), ...unavailable], warnings),
+    maelstrom: maelstroms(trace, found, [...inVain(regular, kinds), ...shared], review.unknown),
+    strict: strict(
+      trace,
+      found,
+      [...inVain(trace.operations, kinds), ...shared, ...(unmet?.strict ?? [])],
+      review.unknown,
+    ),
   };
-  const perOperation = (count: number): number => (operations.length === 0 ? 0 : count / operations.length);
   const results: Results = {
     passed: verdicts[check].valid === true,
     valid: verdicts[check].valid,
     check,
     verdicts,
     program,
-    stats,
-    availability: { valid: available, okFraction },
+    stats: {
+      all,
+      ...Object.fromEntries(kinds.map((f) => [f, functionStats(regular.filter((each) => each.f === f))])),
+    },
+    availability: { valid: okFraction >= demand, okFraction },
     messages: {
       ...messageCounts,
       perOperation: perOperation(messageCounts.all),
-      serversPerOperation: perOperation(messageCounts.servers),
+      serversPerOperation: messagesPerOperation,
     },
-    acceptable: finalReads.acceptable,
-    finalReads: finalReads.reads
-      .map((read) => ({ node: read.node, value: sumOf(read) ?? null }))
-      .toSorted((a, b) => options.nodeIds.indexOf(a.node) - options.nodeIds.indexOf(b.node)),
-    diagnoses: [],
+    ...(own === undefined
+      ? { claim, anomalies: anomaliesIn(violations), figures, headline, pace: { rate, lagMs, isOverloaded } }
+      : { acceptable: own.acceptable, finalReads: own.finalReads }),
+    // Figures of a run that was cut short, or is wrong, would mislead.
+    diagnoses: verdicts.maelstrom.valid === true ? causesFrom(review.advice ?? [], challenge.remedies) : [],
     options: { ...options, faults: [...options.faults] },
   };
-  return { trace, problems, results };
+  const { tables = [], spread } = trace.stopped === undefined ? review : {};
+  return { trace, problems: found.strict, results, tables, spread };
 }
 
-/** Names the functions that never succeeded. */
-const inVain = (operations: readonly Operation[]): string[] =>
-  (['add', 'read'] as const).flatMap((f) => {
+/** The names of the kinds of operations in a run. */
+export const kindsIn = ({ stats }: Results): string[] => Object.keys(stats).filter((f) => f !== 'all');
+
+/** Says why a run of any workload but the counter has its verdict, without a full stop. */
+export function reasonFor(check: Check, { verdicts, claim = '', anomalies = {} }: Results): string {
+  const { valid, problems } = verdicts[check];
+  if (valid === true) return check === 'strict' ? 'nothing that Maelstrom overlooks was found' : claim;
+  if (valid === 'crashed') return 'no verdict, because a node crashed or could not be set up';
+  const named = Object.entries(anomalies).map(([name, count]) => `${name} (${grouped(count)})`);
+  if (valid === false && check === 'strict') return counted(problems.length, 'problem');
+  return valid === false && named.length > 0 ? named.join(', ') : (problems[0] ?? '');
+}
+
+/** A few operations may be missing by chance. */
+const fallsShort = (
+  reached: number,
+  { rate, timeLimitMs }: Pick<RunOptions, 'rate' | 'timeLimitMs'>,
+): boolean => reached < KEPT_RATE * rate - 10_000 / timeLimitMs;
+
+/** Says if a run fell short of its rate or its machine was too busy, and whose doing that was. */
+export function paceNotes({ pace, options, verdicts }: Results): string[] {
+  if (pace === undefined || typeof verdicts.maelstrom.valid !== 'boolean') return [];
+  const isShort = fallsShort(pace.rate, options);
+  const reached = `${Math.round(pace.rate)} of ${options.rate} operations/s`;
+  const sign = isShort
+    ? `clients reached ${reached}`
+    : `timers fired ${duration(pace.lagMs)} late on average`;
+  if (pace.isOverloaded)
+    return [
+      `This machine could not keep up: ${sign}. Either something else keeps it busy, or the run needs more than it has. ` +
+        'Times and timeouts say little about the program then.',
+    ];
+  return isShort ? [`Clients reached ${reached}: each waits for an answer before it asks again.`] : [];
+}
+
+type Findings = Omit<OwnFindings, 'acceptable' | 'finalReads'>;
+
+function findingsOf(
+  required: readonly Violation[],
+  more: readonly Violation[],
+  warnings: string[],
+): Findings {
+  const problemOf = ({ operation, anomaly, problem }: Violation): Problem => ({
+    operation,
+    text: `${anomaly} at ${seconds(operation.completed.timeMs)}: ${problem}`,
+  });
+  const problems = required.map(problemOf);
+  const maelstrom = problems.map(({ text }) => text);
+  // A checker that demands no more at the level `strict` yields the same again.
+  const known = new Set(maelstrom);
+  const others = more.map(problemOf).filter(({ text }) => !known.has(text));
+  return { maelstrom, strict: [...problems, ...others], maelstromWarnings: [], warnings };
+}
+
+function anomaliesIn(violations: readonly Violation[]): Record<string, number> {
+  const counts: Record<string, number> = {};
+  for (const { anomaly } of violations) counts[anomaly] = (counts[anomaly] ?? 0) + 1;
+  return counts;
+}
+
+/** Names the kinds of operations that never succeeded. */
+const inVain = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
+  kinds.flatMap((f) => {
     const all = operations.filter((operation) => operation.f === f);
     const hasFailed = all.length > 0 && all.every(({ outcome }) => outcome !== 'ok');
     return hasFailed ? [`none of ${all.length} ${f} operations succeeded`] : [];
-  });
-
-/** Negative adds that were refused are told once. */
-function warningsOn(operations: readonly Operation[]): string[] {
-  const refused = negativeAddWarnings(operations);
-  const others = operations.filter((each) => refused.length === 0 || deltaOf(each) >= 0);
-  return [...refused, ...failureWarnings(others)];
-}
-
-/** A check passes what was not answered, so a pass with less success than this proves little. */
-const FEW = 0.9;
-
-/** Unanswered final reads have a warning of their own. */
-const failureWarnings = (operations: readonly Operation[]): string[] =>
-  (['add', 'read'] as const).flatMap((f) => {
-    const all = operations.filter((each) => each.f === f && !each.final);
-    const ok = all.filter(({ outcome }) => outcome === 'ok').length;
-    return ok > 0 && ok < FEW * all.length ? [`only ${ok} of ${counted(all.length, f)} succeeded`] : [];
   });
 
 const percent = (fraction: number): string => `${(100 * fraction).toFixed(2)} %`;
@@ -145,16 +233,9 @@ export interface SmallestRun {
   readonly command: string;
 }
 
-/**
- * Each check gives a verdict, and one of them decides the exit status. `maelstrom` judges the final reads, as
- * Maelstrom does (counter/final-reads.ts); `strict` every read (counter/every-read.ts).
- */
-export const checks = ['maelstrom', 'strict'] as const;
-export type Check = (typeof checks)[number];
-
 export interface Verdict {
   /**
-   * `unknown`: the run was cut short, and nothing was wrong until then. `crashed`: a node ended or did not start, for
+   * `unknown`: nothing was wrong, but the run was cut short or shows too little. `crashed`: a node ended or did not start, for
    * which Maelstrom gives no verdict but an error.
    */
   readonly valid: boolean | 'unknown' | 'crashed';
@@ -165,7 +246,7 @@ export interface Verdict {
 }
 
 /** Maelstrom judges only runs that come to their end, and does not ask whether nodes keep to the protocol. */
-function maelstroms(trace: Trace, finalReads: FinalReads, unmet: string[], warnings: string[]): Verdict {
+function maelstroms(trace: Trace, found: Findings, unmet: string[], unknown?: string): Verdict {
   const { stopped, protocolProblems } = trace;
   if (stopped !== undefined)
     return {
@@ -173,15 +254,20 @@ function maelstroms(trace: Trace, finalReads: FinalReads, unmet: string[], warni
       problems: [stopped.text],
       remarks: [],
     };
-  const problems = [...finalReads.problems, ...unmet];
+  const problems = [...found.maelstrom, ...unmet];
   const silences = protocolProblems
     .filter(({ silenced }) => silenced)
     .map(({ node, timeMs, text }) => `nothing from ${node} was read after ${seconds(timeMs)}: it ${text}`);
-  const remarks = [...finalReads.warnings, ...silences, ...warnings];
-  return { valid: problems.length === 0, problems, remarks };
+  const remarks = [...found.maelstromWarnings, ...silences, ...found.warnings];
+  return verdictOf(problems, remarks, unknown);
 }
 
-function strict(trace: Trace, problems: readonly Problem[], unmet: string[], remarks: string[]): Verdict {
+function strict(
+  trace: Trace,
+  { strict: problems, warnings }: Findings,
+  unmet: string[],
+  unknown?: string,
+): Verdict {
   const { stopped, protocolProblems } = trace;
   const breaches = protocolProblems.map(({ node, text }) => `${node} ${text}`);
   const found = [...breaches, ...problems.map(({ text }) => text)];
@@ -189,8 +275,13 @@ function strict(trace: Trace, problems: readonly Problem[], unmet: string[], rem
     const valid = stopped.kind !== 'interrupted' || found.length > 0 ? false : 'unknown';
     return { valid, problems: [stopped.text, ...found], remarks: [] };
   }
-  return { valid: found.length + unmet.length === 0, problems: [...found, ...unmet], remarks };
+  return verdictOf([...found, ...unmet], warnings, unknown);
 }
+
+const verdictOf = (problems: string[], remarks: readonly string[], unknown: string | undefined): Verdict =>
+  problems.length === 0 && unknown !== undefined
+    ? { valid: 'unknown', problems: [unknown], remarks: [] }
+    : { valid: problems.length === 0, problems, remarks };
 
 /** Counts and latencies of a set of operations. */
 export interface FunctionStats {

@@ -2,12 +2,17 @@
 import { available } from '../causes/silence.ts';
 import { toJson } from '../hosts/node-lines.ts';
 import type { Event, Operation } from '../run/trace.ts';
-import type { Challenge, Violation } from './challenge.ts';
+import { counted, shown } from '../run/words.ts';
+import { type Challenge, succeeded, type Violation } from './challenge.ts';
 
 export const uniqueIds: Challenge = {
   name: '2',
   title: 'unique ids',
   nodes: 3,
+  workloads: ['unique-ids'],
+  commands: { 2: '--time-limit 30 --rate 1000 --node-count 3 --availability total --nemesis partition' },
+  generator: () => ({ next: ({ ask }) => ask('generate', {}) }),
+  keepsClients: true,
   requests: {
     generate: { fields: () => ({}), returns: { name: 'id', valueOf: (json) => json, text: 'there' } },
   },
@@ -25,16 +30,19 @@ export const uniqueIds: Challenge = {
     required: ['generate n0 + generate n0', 'generate n0 *999'],
     faults: ['generate n0, kill n0, generate n0'],
   },
-  check({ operations, events }) {
+  *check({ operations, events }) {
     const known = new Map<string, Operation>();
-    for (const operation of operations) {
+    const wasKilled = events.some(isKill);
+    for (const operation of succeeded(operations, 'generate')) {
       const id = toJson(operation.value);
       const twin = known.get(id);
-      if (twin !== undefined) return wrong(operation, twin, events.some(isKill));
-      known.set(id, operation);
+      if (twin === undefined) known.set(id, operation);
+      else yield wrong(operation, twin, wasKilled);
     }
-    return undefined;
   },
+  review: ({ trace }) => ({
+    claim: `${counted(succeeded(trace.operations, 'generate').length, 'id')}, all different`,
+  }),
   remedies: {
     ...available,
     'rounds-id':
@@ -53,7 +61,7 @@ const isKill = (event: Event): boolean => event.kind === 'step' && event.step.f 
 function wrong(operation: Operation, twin: Operation, wasKilled: boolean): Violation {
   const { node, value } = operation;
   const isOwn = node === twin.node;
-  const id = toJson(value);
+  const id = shown(toJson(value));
   const isRounded = typeof value !== 'string' && Math.abs(Number(value)) > Number.MAX_SAFE_INTEGER;
   const cause = isRounded
     ? { id: 'rounds-id', evidence: `${id} does not fit a float64.` }
@@ -66,5 +74,5 @@ function wrong(operation: Operation, twin: Operation, wasKilled: boolean): Viola
         ? { id: 'repeats-id', evidence: `${node} made the same id for two requests.` }
         : { id: 'shared-ids', evidence: `Nothing in the id tells ${twin.node} from ${node}.` };
   const problem = isOwn ? `${node} returned ${id} twice` : `${twin.node} and ${node} both returned ${id}`;
-  return { operation, problem, cause, isContradiction: true };
+  return { operation, anomaly: 'duplicated', problem, why: () => cause, isContradiction: true };
 }

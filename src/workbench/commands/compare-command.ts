@@ -1,20 +1,25 @@
 /** Runs `g-counter-workbench compare`: two programs on the same seed. */
-import { sideBySide } from './run-output.ts';
-import type { Results } from '../challenges/results.ts';
 import { UsageError } from '../../common/cli/arguments.ts';
 import { parseOptions, Settings } from '../../common/cli/settings.ts';
+import type { Results } from '../challenges/results.ts';
 import {
+  checkableOptions,
   maelstromFlags,
-  maelstromOptions,
   meaninglessFlags,
   meaninglessFrom,
   meaninglessHelp,
+  withCourseFlags,
 } from './maelstrom-flags.ts';
 import { commandFrom } from './program.ts';
 import { checkFlag, flagsHelp, helpFlag, seedFlag } from './run-options.ts';
+import { sideBySide } from './run-output.ts';
 import { EXIT_STATUS, newSeed, noteMeaningless, runAndPrint } from './test-command.ts';
 
-const compareFlags = { seed: seedFlag(', shown at the start'), check: checkFlag };
+const compareFlags = {
+  seed: seedFlag(', shown at the start'),
+  check: checkFlag,
+  availability: maelstromFlags.availability,
+};
 
 export const compareHelp = `Usage: g-counter-workbench compare A B [options]
 
@@ -30,24 +35,22 @@ Exit status: that of the worse program, or 2 after a bad command line.`;
 
 /** Resolves with the exit status. */
 export async function compareCommand(args: string[], stop: AbortSignal): Promise<number> {
-  const { values, positionals } = parseOptions(
-    args,
-    [compareFlags, maelstromFlags, meaninglessFlags, { helpFlag }],
-    true,
-  );
+  const flags = [compareFlags, maelstromFlags, meaninglessFlags, { helpFlag }];
+  const { values: given, positionals } = parseOptions(args, flags, true);
+  const { values, stage } = withCourseFlags(given, flags);
   if (values['help']) {
     console.log(compareHelp);
     return 0;
   }
   if (positionals.length !== 2) throw new UsageError(`compare takes two programs, not ${positionals.length}`);
-  const { seed = newSeed(), check } = new Settings(values).valuesOf(compareFlags);
-  const options = maelstromOptions(seed, values);
-  const meaningless = meaninglessFrom(values);
+  const { seed = newSeed(), check, availability } = new Settings(values).valuesOf(compareFlags);
+  const options = checkableOptions(seed, values);
+  const meaningless = meaninglessFrom(values, options);
   const candidates = positionals.map(commandFrom);
   noteMeaningless(meaningless);
   const results: Results[] = [];
   for (const candidate of candidates) {
-    results.push(await runAndPrint({ ...candidate, options, check, stop }));
+    results.push(await runAndPrint({ ...candidate, options, check, availability, stage, stop }));
     if (stop.aborted) return EXIT_STATUS.unknown;
     console.log();
   }

@@ -1,7 +1,7 @@
 /**
  * Runs `g-counter-workbench explain`: finds the smallest run in which a program does something wrong.
  */
-import { appendFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { notOf, splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
@@ -9,14 +9,23 @@ import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
-import { challengeNamed, challengeNames, challengesOf } from '../challenges/course.ts';
-import { explain, type Explained } from '../explain/explain.ts';
+import { challengeOf, challengesOf, stageNames, stagesNamed } from '../challenges/course.ts';
+import { explain } from '../explain/explain.ts';
 import { isFile } from '../hosts/process-host.ts';
 import { programHosts } from '../hosts/program-hosts.ts';
 import { stepsHelp } from '../run/plan.ts';
 import { counted } from '../run/words.ts';
-import { asJson, asJUnit, EXIT, inShort, render } from './explain-output.ts';
-import { isExecutable, programFrom, StartError } from './program.ts';
+import { asJson, asJUnit, EXIT, inShort, type Named, render } from './explain-output.ts';
+import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
+import {
+  type Command,
+  commandWith,
+  howToBuild,
+  isDirectory,
+  isExecutable,
+  StartError,
+  withCommandApart,
+} from './program.ts';
 import { showProgress } from './progress.ts';
 import { checkFlag, helpFlag } from './run-options.ts';
 import * as flag from '../../common/cli/flags.ts';
@@ -24,17 +33,11 @@ import * as flag from '../../common/cli/flags.ts';
 export const explainFlags = {
   bin: flag.custom(
     '--bin FILE',
-    'the program to explain, or a folder of programs; the flag can be left out',
+    'the program to explain, a command such as python3 x.py, or a folder of programs; the flag can be left out',
     String,
   ),
-  challenge: flag.custom(
-    '--challenge NAME',
-    `what it has to solve: ${challengeNames.join(', ')} (default: found out)`,
-    (text, name): Challenge => {
-      const challenge = challengeNamed(text);
-      if (challenge === undefined) throw notOf(challengeNames.join(', '), text, name);
-      return challenge;
-    },
+  challenge: challengeFlag(
+    `what it has to solve: ${stageNames.join(', ')}, or any stage of 5 or kafka (default: found out)`,
   ),
   check: {
     ...checkFlag,
@@ -50,7 +53,8 @@ export const explainHelp = `Usage: g-counter-workbench explain FILE [options] [-
 Starts the program as several nodes, in any language, hands it one message at a
 time, and tries small runs until one shows something wrong. Then it says what
 happened, why, and what to change. ARGUMENTS go to the program. It can solve any
-challenge of Gossip Glomers; explain finds out which one.
+challenge of Gossip Glomers; explain finds out which one, or takes it from the
+flags of the course's command.
 
 ${helpOf(explainFlags, 20, COLUMNS)}
 
@@ -65,15 +69,17 @@ Exit status: 0 every program passes, 1 one is wrong, 2 a bad command line,
 
 /** Explains one program or several, and resolves with the exit status. */
 export async function explainCommand(args: string[], stop: AbortSignal): Promise<number> {
-  const { own, forNode } = splitNodeArguments(args);
-  const { values, positionals } = parseOptions(own, [explainFlags, { helpFlag }], true);
+  // The course's command line is accepted, and names the stage.
+  const flags = [maelstromFlags, explainFlags, { helpFlag }];
+  const { own, forNode } = splitNodeArguments(withCommandApart(args, flags));
+  const { values, positionals } = parseOptions(own, flags, true);
   if (values['help']) {
     console.log(explainHelp);
     return 0;
   }
   const {
     bin: named,
-    challenge: demanded,
+    challenge: name,
     check,
     plan,
     json,
@@ -81,21 +87,32 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   } = new Settings(values).valuesOf(explainFlags);
   const [bin, ...others] = [...(named === undefined ? [] : [named]), ...positionals];
   if (bin === undefined) throw new UsageError('which program? For example, explain ./my-node');
-  if (others.length > 0) throw new UsageError('explain takes one program, whose arguments follow --');
-  const challenge = plan === undefined ? demanded : challengeOf(plan, demanded);
-  const programs = programsIn(bin);
+  const [second = ''] = [...others, ...(args.includes('--') ? [] : forNode)];
+  if (isFile(bin) && isFile(second) && isExecutable(second))
+    throw new UsageError('explain takes one program or a folder; arguments that are programs follow --');
+  const asked = values['workload'] === undefined ? undefined : [challengeOf(maelstromOptions(0, values))];
+  if (asked === undefined) {
+    const { challenge: _, check: __, ...ofRuns } = maelstromFlags;
+    new Settings(values).refuse(
+      [ofRuns],
+      'is a flag of test; explain takes it only with -w, to find the stage',
+    );
+  }
+  const demanded = name === undefined ? asked : stagesNamed(name);
+  const stages = plan === undefined ? demanded : [stageWith(plan, demanded)];
+  const programs = programsIn(bin, [...others, ...forNode]);
   // A file that cannot be written is told before the work, not after it.
   if (junit !== undefined) appendFileSync(junit, '');
-  const all: Explained[] = [];
-  for (const program of programs) {
-    const words = [program, ...forNode];
+  const all: Named[] = [];
+  for (const { name: program, bin: path, nodeArguments } of programs) {
+    const words = [path, ...nodeArguments];
     const hosts = programHosts(words, process.env);
     let passed = 0;
     const more = process.stderr.isTTY ? '' : ', and there is more to try';
     const status = (): string => `${program} has passed ${counted(passed, 'small run')}${more}`;
     const progress = showProgress(process.stderr, systemClock, status);
-    const task = { ...hosts, check, challenge, plan, stop, onPlayed: (count: number) => (passed = count) };
-    const explained = await explain(words, task).finally(() => progress.end());
+    const task = { ...hosts, check, stages, plan, stop, onPlayed: (count: number) => (passed = count) };
+    const explained = { ...(await explain(words, task).finally(() => progress.end())), name: program };
     all.push(explained);
     if (json) continue;
     const lines = programs.length === 1 ? render(explained) : [`${program}: ${inShort(explained)}`];
@@ -107,20 +124,26 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
 }
 
 /** The first challenge in which a plan means something, or the one that is demanded. */
-function challengeOf(plan: string, demanded: Challenge | undefined): Challenge {
-  const possible = challengesOf(plan);
-  const challenge = demanded === undefined ? possible[0] : possible.find((each) => each === demanded);
-  if (challenge === undefined) throw notOf(stepsHelp(demanded ?? counter), plan, '--plan');
+function stageWith(plan: string, demanded: readonly Challenge[] | undefined): Challenge {
+  const challenge = challengesOf(plan).find((each) => demanded?.includes(each) ?? true);
+  if (challenge === undefined) throw notOf(stepsHelp(demanded?.[0] ?? counter), plan, '--plan');
   return challenge;
 }
 
-/** The program, or all executable files of a folder. */
-function programsIn(path: string): readonly string[] {
-  if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) return [programFrom(path)];
+/** The program, or all executable files of a folder, each with what people call it. */
+function programsIn(path: string, args: readonly string[]): readonly (Command & { readonly name: string })[] {
+  if (!isDirectory(path)) {
+    const command = commandWith(path, args);
+    // The name of an interpreter says nothing.
+    const isInterpreted = !isFile(path) && command.nodeArguments.length > 0;
+    return [{ ...command, name: isInterpreted ? [path, ...args].join(' ') : command.bin }];
+  }
+  const build = howToBuild(path);
   const programs = readdirSync(path)
     .toSorted()
     .map((name) => join(path, name))
-    .filter((file) => isFile(file) && isExecutable(file));
-  if (programs.length === 0) throw new StartError(`${path} has no executable files`);
-  return programs;
+    // Beside sources, shell scripts build and test; they are no nodes.
+    .filter((file) => isFile(file) && isExecutable(file) && !(build !== undefined && file.endsWith('.sh')));
+  if (programs.length === 0) throw new StartError(`${path} ${build ?? 'has no executable files'}`);
+  return programs.map((bin) => ({ bin, nodeArguments: args, name: bin }));
 }

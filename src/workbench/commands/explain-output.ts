@@ -12,9 +12,12 @@ import { reach } from './started-as.ts';
 /** A wrong program, one that ended or cannot be talked to, and the workbench itself have statuses of their own. */
 export const EXIT = { right: 0, wrong: 1, broken: 3, undecided: 255, restless: 255 } as const;
 
+/** A verdict, with the program as people call it. */
+export type Named = Explained & { readonly name: string };
+
 const smallest = ({ program }: Explained, run: Counterexample) => smallestRun(run, program);
 
-export function render(explained: Explained): string[] {
+export function render(explained: Named): string[] {
   const { challenge, verdict, counterexamples, inconclusive } = explained;
   return [
     ...wrap(headingOf(explained), ''),
@@ -30,8 +33,7 @@ export function render(explained: Explained): string[] {
   ];
 }
 
-function headingOf({ challenge, solved, verdict, counterexamples, passed, ...of }: Explained): string {
-  const [program = ''] = of.program;
+function headingOf({ challenge, solved, verdict, counterexamples, passed, name: program }: Named): string {
   const shows = 'The smallest run that shows it:';
   if (verdict === 'restless') return `${program} ${NEVER_IDLE}${elsewhere(challenge)}.`;
   if (verdict === 'undecided') return `${program} could not be judged${ofStage(challenge)}.`;
@@ -71,8 +73,8 @@ const warnings = {
   endless: 'Its nodes never stop telling each other what they know. Maelstrom accepts that:',
 } as const;
 
-/** Whole runs of the other challenges are Maelstrom's job. */
-const elsewhere = (challenge: Challenge): string => (challenge === counter ? 'test' : 'Maelstrom itself');
+const elsewhere = (challenge: Challenge): string =>
+  challenge === counter ? 'test' : `test --challenge ${challenge.name}`;
 const NEVER_IDLE = 'never rests, so it cannot be run step by step: try ';
 const SLOW =
   'gave no verdict. The machine may be too busy for the time-outs of the program: try again, or try ';
@@ -85,7 +87,7 @@ export function inShort({
   verdict,
   counterexamples: [first],
   inconclusive,
-}: Explained): string {
+}: Named): string {
   if (verdict === 'restless') return `${NEVER_IDLE}${elsewhere(challenge)}`;
   const unjudged =
     inconclusive.length === 0 ? [] : [`${counted(inconclusive.length, 'run')} could not be judged`];
@@ -101,8 +103,8 @@ export function inShort({
 /** The names that JSON has for two of the levels. */
 const DEMANDS: Readonly<Record<string, string>> = { required: 'sum', strict: 'reads' };
 
-export const asJson = (explained: Explained) => ({
-  program: explained.program[0],
+export const asJson = (explained: Named) => ({
+  program: explained.name,
   challenge: explained.challenge.name,
   solved: explained.solved?.name,
   passed: explained.solved !== undefined,
@@ -119,11 +121,11 @@ export const asJson = (explained: Explained) => ({
 const escapeXml = (text: string): string =>
   text.replaceAll(/[<>&"]/g, (sign) => `&#${sign.codePointAt(0)};`).replaceAll(/[^\t\n -\uFFFD]/g, '');
 
-export function asJUnit(all: readonly Explained[]): string {
+export function asJUnit(all: readonly Named[]): string {
   const unsolved = all.filter(({ solved }) => solved === undefined);
   const count = (...verdicts: readonly Verdict[]): number =>
     unsolved.filter(({ verdict }) => verdicts.includes(verdict)).length;
-  const resultOf = (explained: Explained): string => {
+  const resultOf = (explained: Named): string => {
     const { solved, counterexamples } = explained;
     if (solved !== undefined) return '';
     const [first] = counterexamples;
@@ -132,8 +134,7 @@ export function asJUnit(all: readonly Explained[]): string {
     return `<${tag} message="${escapeXml(inShort(explained))}">${escapeXml(story.join('\n'))}</${tag}>`;
   };
   const cases = all.map(
-    (explained) =>
-      `  <testcase name="${escapeXml(explained.program[0] ?? '')}">${resultOf(explained)}</testcase>\n`,
+    (explained) => `  <testcase name="${escapeXml(explained.name)}">${resultOf(explained)}</testcase>\n`,
   );
   return `<?xml version="1.0" encoding="UTF-8"?>
 <testsuite name="g-counter" tests="${all.length}" failures="${count('wrong', 'broken')}" errors="${count('undecided', 'restless')}">

@@ -1,12 +1,14 @@
 /**
  * Declares the flags of Maelstrom's `test` that `simulate` lacks.
  *
- * Some name the nodes. The others have no meaning here, but are accepted: command lines for Maelstrom work unchanged.
+ * Some name the nodes or a challenge, and some belong to a workload. The others have no meaning here, but are accepted: command lines for Maelstrom work unchanged.
  */
-import { choiceFrom, NamedFile, numberFrom, UsageError } from '../../common/cli/arguments.ts';
-import { type Given, Settings } from '../../common/cli/settings.ts';
+import { choiceFrom, NamedFile, notOf, numberFrom, UsageError } from '../../common/cli/arguments.ts';
+import { type Flags, type Given, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { wrap } from '../../common/runtime/fold.ts';
 import { isClient } from '../../common/sim/network.ts';
+import { topologies } from '../challenges/broadcast/topology.ts';
+import { challengeOf, stageNames, stagesNamed } from '../challenges/course.ts';
 import { isService } from '../hosts/addresses.ts';
 import type { RunOptions } from '../run/options.ts';
 import { StartError } from './program.ts';
@@ -38,8 +40,78 @@ const nodesFlags = {
   ),
 };
 
+const positive = (text: string, name: string): number =>
+  numberFrom(text, name, { min: 1, max: Number.MAX_SAFE_INTEGER, integer: true });
+
+/** The flags that only some workloads have. For the others, they have no meaning. */
+const workloadFlags = {
+  topology: flag.custom(
+    '--topology NAME',
+    `broadcast: the neighbours that nodes are offered: ${topologies.join(', ')} (default grid)`,
+    (text, name) => choiceFrom(text, name, topologies),
+  ),
+  keyCount: flag.custom(
+    '--key-count N',
+    'kafka and transactions: how many keys are in use at a time (default 10)',
+    positive,
+  ),
+  maxWritesPerKey: flag.custom(
+    '--max-writes-per-key N',
+    'kafka and transactions: the writes after which a key is replaced (default 16)',
+    positive,
+  ),
+  maxTxnLength: flag.custom(
+    '--max-txn-length N',
+    'transactions: the most reads and writes in one (default 4)',
+    positive,
+  ),
+  consistencyModels: flag.custom(
+    '--consistency-models M',
+    'transactions: read-uncommitted or read-committed; Maelstrom has more',
+    (models) => split(models, /\s*,\s*/),
+  ),
+};
+
+/** Reads the name of a stage (`5b`), of a challenge (`5`) or of its workload (`kafka`). */
+export const challengeFlag = (help: string): flag.Flag<string | undefined> =>
+  flag.custom('--challenge NAME', help, (text, name) => {
+    if (stagesNamed(text.toLowerCase()).length > 0) return text.toLowerCase();
+    throw notOf(`${stageNames.join(', ')}, or a workload such as kafka`, text, name);
+  });
+
 /** The flags of runs, Maelstrom's and our own, without the meaningless ones. */
-export const maelstromFlags = { ...runFlags('maelstrom'), check: checkFlag, ...nodesFlags };
+export const maelstromFlags = {
+  challenge: challengeFlag(
+    `take the course's flags for ${stageNames.join(', ')}; 5 or kafka means 5b. Other flags override them`,
+  ),
+  ...runFlags('maelstrom'),
+  ...workloadFlags,
+  check: checkFlag,
+  ...nodesFlags,
+  availability: flag.custom(
+    '--availability SHARE',
+    'fail unless this share of operations succeeds: from 0 to 1, such as 0.9 or 9/10, or total',
+    (text, name) => (text === 'total' ? 1 : numberFrom(text, name, { min: 0, max: 1, fraction: true })),
+  ),
+};
+
+/** Returns the given flags over those of the course's command for `--challenge`, and the name of that stage. */
+export function withCourseFlags(
+  given: Given,
+  flags: readonly Flags[],
+): { values: Given; stage: string | undefined } {
+  const { challenge: name = '' } = new Settings(given).given({ challenge: maelstromFlags.challenge });
+  const challenge = stagesNamed(name).at(-1);
+  if (challenge === undefined) return { values: given, stage: undefined };
+  const stage = name in challenge.commands ? name : challenge.name;
+  const { workloads, commands } = challenge;
+  const { workload = workloads.includes(name) ? name : workloads[0] } = given;
+  if (!workloads.includes(String(workload)))
+    throw new UsageError(`challenge ${stage} has -w ${workloads[0]}: leave -w out`);
+  const { values } = parseOptions(commands[stage]?.split(' ') ?? [], flags);
+  const isNamed = Object.values(nodesFlags).some((each) => flag.nameOf(each).slice('--'.length) in given);
+  return { values: { ...values, ...(isNamed && { 'node-count': undefined }), ...given, workload }, stage };
+}
 
 const MAX_NODES = 1000;
 
@@ -70,24 +142,14 @@ function nameFault(name: string): string | undefined {
   return undefined;
 }
 
-const TOPOLOGIES = ['grid', 'line', 'total', 'tree', 'tree2', 'tree3', 'tree4'];
-
-const positive = (text: string, name: string): number =>
-  numberFrom(text, name, { min: 1, max: Number.MAX_SAFE_INTEGER, integer: true });
-
 /** Flags without a meaning here. They refuse the same values as in Maelstrom. */
 const MEANINGLESS: Readonly<Record<string, (text: string, name: string) => unknown>> = {
-  '--consistency-models MODELS': String,
-  '--key-count N': positive,
   '--leave-db-running': String,
   '--logging-json': String,
-  '--max-txn-length N': positive,
-  '--max-writes-per-key N': positive,
   '--no-ssh': String,
   '--password TEXT': String,
   '--ssh-private-key FILE': String,
   '--strict-host-key-checking': String,
-  '--topology NAME': (text, name) => choiceFrom(text, name, TOPOLOGIES),
   '--username NAME': String,
 };
 
@@ -99,11 +161,14 @@ export const meaninglessHelp = `Flags of Maelstrom's that are accepted and have 
 ${wrap(`  ${Object.keys(meaninglessFlags).join(', ')}`).join('\n')}`;
 
 /** Returns the names of the given flags that have no meaning here. Throws a UsageError if Maelstrom would refuse their values. */
-export function meaninglessFrom(values: Given): string[] {
+export function meaninglessFrom(values: Given, options: RunOptions): string[] {
+  const unused = new Set(
+    Object.entries(workloadFlags).flatMap(([key, each]) => (key in options ? [] : [flag.nameOf(each)])),
+  );
   const given = new Settings(values).given(meaninglessFlags);
   return Object.keys(values)
     .map((key) => `--${key}`)
-    .filter((name) => name in given);
+    .filter((name) => name in given || unused.has(name));
 }
 
 /** Returns the given flags over Maelstrom's defaults. Throws a UsageError for values that Maelstrom refuses. */
@@ -111,5 +176,16 @@ export function maelstromOptions(seed: number, values: Given): RunOptions {
   const { 'node-count': _, ...others } = values;
   const nodeIds = nodeIdsFrom(values);
   const base = { ...maelstromDefaults(seed), nodeIds, concurrency: nodeIds.length };
-  return optionsOfOneRun(base, others, 'maelstrom');
+  const common = optionsOfOneRun(base, others, 'maelstrom');
+  const { defaults = {} } = challengeOf(common);
+  const given = Object.entries(new Settings(values).given(workloadFlags)).filter(([key]) => key in defaults);
+  return { ...common, ...defaults, ...Object.fromEntries(given) };
+}
+
+/** Does the same for a run that is to be checked. Throws a UsageError if its checker cannot do that. */
+export function checkableOptions(seed: number, values: Given): RunOptions {
+  const options = maelstromOptions(seed, values);
+  const refusal = challengeOf(options).refusal?.(options);
+  if (refusal !== undefined) throw new UsageError(refusal);
+  return options;
 }

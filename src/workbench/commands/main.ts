@@ -24,11 +24,11 @@ import { EXIT_STATUS, interruptedBy, testCommand } from './test-command.ts';
 
 const help = `Usage: g-counter-workbench COMMAND [options]
 
-Tests nodes of Maelstrom's counter workloads, in any language, without a JVM.
+Tests solutions of Gossip Glomers, in any language, without a JVM.
 
-  explain    find the smallest run in which a program counts wrong, and say why
-  test       run a cluster of processes with faults, and judge every read;
-             takes Maelstrom's flags
+  explain    find the smallest run in which a program is wrong, and say why
+  test       run a cluster of processes with faults, and check its history;
+             takes Maelstrom's flags, or --challenge 3d
   compare    run two programs on the same seed, side by side
   simulate   run g-counter itself in virtual time, on one seed or thousands
   replay     send a recorded conversation to one node, and compare its messages

@@ -1,11 +1,13 @@
 /**
  * Runs one cluster of processes in real time, and records the run.
  */
+import { cpus } from 'node:os';
 import type { Screen } from '../../common/runtime/status-line.ts';
 import { systemClock, timestamp } from '../../common/runtime/system.ts';
-import { counter } from '../challenges/counter/counter.ts';
+import type { Check } from '../challenges/challenge.ts';
 import { watchNegativeAdds } from '../challenges/counter/negative-adds.ts';
-import { type Check, type Checked, checkRun } from '../challenges/results.ts';
+import { challengeOf } from '../challenges/course.ts';
+import { type Checked, checkRun } from '../challenges/results.ts';
 import { explainRun } from '../explain/whole-run.ts';
 import { toJson } from '../hosts/node-lines.ts';
 import { processHosts } from '../hosts/process-host.ts';
@@ -23,6 +25,8 @@ export interface ProcessRunOptions {
   readonly check: Check;
   /** The share of operations that must succeed, from 0 to 1. */
   readonly availability?: number | undefined;
+  /** The stage that the user has named. */
+  readonly stage?: string | undefined;
   readonly logStderr?: boolean;
   readonly logSend?: boolean;
   readonly logReceive?: boolean;
@@ -50,7 +54,9 @@ export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunRe
     run;
   const directory = new RunDirectory('store', options.workload, timestamp());
   const progress = showProgress(run.screen, systemClock, () => describeStatus(nodes.status()));
-  const nodes = new Run(options, counter, {
+  const onAdd = watchNegativeAdds((text) => progress.log(text));
+  let busyShare: (() => number) | undefined;
+  const nodes = new Run(options, challengeOf(options), {
     keepsMessages: true,
     clock: systemClock,
     startHost: processHosts({
@@ -69,7 +75,10 @@ export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunRe
       const fate = delivery.receivedMs === undefined ? 'lost' : 'recv';
       progress.log(`${fate} ${toJson(delivery.message)}`);
     },
-    onOperation: watchNegativeAdds((text) => progress.log(text)),
+    onOperation(operation) {
+      busyShare ??= watchCores(options.timeLimitMs);
+      onAdd(operation);
+    },
     onProtocolProblem: ({ node, text, silenced }) =>
       progress.log(`${node} ${text}${silenced ? `; nothing from ${node} is read any more` : ''}`),
   });
@@ -78,14 +87,35 @@ export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunRe
     .execute(AbortSignal.any([run.stop, directory.unwritable]))
     .finally(() => progress.end());
   const overhead = describeOverhead(process.cpuUsage(cpuBefore), nodes);
+  const observed = { messageCounts: nodes.messageCounts, lagMs: nodes.lagMs, busyShare: busyShare?.() };
   const program = [bin, ...nodeArguments];
-  const checked = checkRun(trace, nodes.messageCounts, { options, program, check, availability });
+  const checked = checkRun(trace, observed, { options, program, check, availability, stage: run.stage });
   const explained = await explainRun(checked, options, {
     ...programHosts(program, environment),
     stop: run.stop,
   });
   const failure = await directory.finish(explained, nodes.faultIntervals);
   return { ...explained, directory: directory.path, failure, overhead };
+}
+
+/** Measures how busy all cores are from now on, for so long at most. The returned function ends that, and returns the share. */
+function watchCores(forMs: number): () => number {
+  const look = (): { idle: number; all: number } => {
+    const times = cpus().map((core) => core.times);
+    const idle = times.reduce((sum, each) => sum + each.idle, 0);
+    return {
+      idle,
+      all: times.reduce((sum, { user, nice, sys, irq }) => sum + user + nice + sys + irq, idle),
+    };
+  };
+  const first = look();
+  let last: typeof first | undefined;
+  const timer = systemClock.after(forMs, () => (last = look()));
+  return () => {
+    timer.cancel();
+    last ??= look();
+    return last.all > first.all ? 1 - (last.idle - first.idle) / (last.all - first.all) : 0;
+  };
 }
 
 /** A busy workbench makes every node look slow. */

@@ -1,6 +1,8 @@
 /** Finds the program under test, or explains why it cannot be started. */
-import { accessSync, constants, statSync } from 'node:fs';
-import { delimiter, join, resolve } from 'node:path';
+import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
+import { delimiter, extname, join, resolve } from 'node:path';
+import { splitNodeArguments } from '../../common/cli/arguments.ts';
+import type { Flags } from '../../common/cli/settings.ts';
 import { isFile } from '../hosts/process-host.ts';
 import { commandLine } from '../run/words.ts';
 
@@ -17,38 +19,104 @@ export class ProgramError extends StartError {}
 export function programFrom(text: string): string {
   if (isFile(text)) {
     if (isExecutable(text)) return text;
-    if (SOURCE.test(text)) {
-      throw new ProgramError(`${text} is source code: compile it, and give the program that comes out`);
-    }
-    throw new ProgramError(`${text} is not executable: ${commandLine(['chmod', '+x', text])}`);
+    throw new ProgramError(`${text} ${howToRun(text)}`);
   }
   const onPath = search(text);
   if (onPath !== undefined) return onPath;
-  if (isDirectory(text)) throw new ProgramError(`${text} is a directory, not a program`);
-  const words = text.split(' ');
-  if (search(words[0] ?? '') !== undefined && words.length > 1) {
-    // Programs run in another directory.
-    const command = words.map((word) => (isFile(word) ? resolve(word) : word)).join(' ');
-    throw new ProgramError(
-      `--bin takes one file, not a command: write "#!/bin/sh" and "exec ${command}" into one, and make it executable`,
-    );
-  }
+  if (isDirectory(text))
+    throw new ProgramError(`${text} ${howToBuild(text) ?? 'is a directory, not a program'}`);
   const where = text.includes('/') ? '' : ': looked in the current directory and on the PATH';
   throw new ProgramError(`${text} is not found${where}`);
 }
 
+/** Commands that run a file, by its extension. */
+const RUNNERS: Readonly<Record<string, string>> = {
+  '.cjs': 'node',
+  '.jar': 'java -jar',
+  '.js': 'node',
+  '.mjs': 'node',
+  '.php': 'php',
+  '.py': 'python3',
+  '.rb': 'ruby',
+  '.ts': 'tsx',
+};
+
+/** Completes a sentence about a file that is not executable. */
+function howToRun(file: string): string {
+  const runner = RUNNERS[extname(file)];
+  if (file.endsWith('.go'))
+    return `is source code: run ${commandLine(['go', 'build', '-o', 'my-node', file])}, and give ./my-node`;
+  if (SOURCE.test(file)) return 'is source code: compile it, and give the program that comes out';
+  if (runner === undefined || hasShebang(file))
+    return `is not executable: ${commandLine(['chmod', '+x', file])}`;
+  return `cannot be started by itself: give a command in its place, such as ${runner} ${commandLine([file])}`;
+}
+
+function hasShebang(file: string): boolean {
+  try {
+    return readFileSync(file).subarray(0, 2).toString() === '#!';
+  } catch {
+    return false;
+  }
+}
+
+/** Completes a sentence about a folder, if it holds the sources of a program in Go. */
+export function howToBuild(folder: string): string | undefined {
+  if (!readdirSync(folder).some((name) => name === 'go.mod' || name.endsWith('.go'))) return undefined;
+  const build = commandLine(['go', 'build', '-C', folder, '-o', 'my-node']);
+  return `has source code: run ${build}, and give ${commandLine([`${folder.replace(/\/$/, '')}/my-node`])}`;
+}
+
+/** A program with its arguments. */
+export interface Command {
+  readonly bin: string;
+  readonly nodeArguments: readonly string[];
+}
+
+/** Reads a program, or a command such as `python3 x.py`, with further arguments. Throws a ProgramError. */
+export function commandWith(text: string, more: readonly string[]): Command {
+  const isCommand =
+    !isFile(text) && /\s/.test(text.trim()) && search(text.trim().split(/\s/)[0] ?? '') !== undefined;
+  const [name = '', ...words] = isCommand ? text.trim().split(/\s+/) : [text];
+  const args = [...words, ...more];
+  return { bin: programFrom(name), nodeArguments: isFile(name) ? args : args.map(anchored) };
+}
+
+/** Nodes run in another directory, where an interpreter would not find its script. */
+const anchored = (word: string): string =>
+  isFile(word) || (/[./]/.test(word) && isDirectory(word)) ? resolve(word) : word;
+
+/**
+ * Moves the short options of a command behind `--`, with all its other arguments: `java -jar x.jar --json` becomes
+ * `java --json -- -jar x.jar`. Long options stay the workbench's, so that it can point out a typing error.
+ */
+export function withCommandApart(args: readonly string[], groups: readonly Flags[]): string[] {
+  const usages = groups.flatMap((flags) => Object.values(flags).map(({ usage }) => usage.split(/,? /)));
+  const { own: words, forNode } = splitNodeArguments([...args]);
+  if (words.some((word) => /^--bin(?:=|$)/.test(word))) return [...args];
+  const own: string[] = [];
+  const moved: string[] = [];
+  let hasProgram = false;
+  for (let at = 0; at < words.length; at++) {
+    const word = words[at] ?? '';
+    const usage = usages.find((parts) => word.startsWith('-') && parts.includes(word));
+    if (usage?.at(-1)?.startsWith('-') === false) own.push(...words.slice(at, ++at + 1));
+    else if (usage !== undefined || word.startsWith('--') || !hasProgram) own.push(word);
+    else moved.push(word);
+    hasProgram ||= !word.startsWith('-');
+  }
+  return [...own, ...(moved.length + forNode.length === 0 ? [] : ['--', ...moved, ...forNode])];
+}
+
 /** Splits a program from its arguments at a blank. The path can contain blanks too. Throws a ProgramError. */
-export function commandFrom(command: string): { bin: string; nodeArguments: string[] } {
+export function commandFrom(command: string): Command {
   const text = command.trim();
   const ends = [...text.matchAll(/\s|$/g)].map(({ index }) => index);
   const [first = 0] = ends;
   const end =
     ends.findLast((each) => isFile(text.slice(0, each))) ??
     (search(text.slice(0, first)) === undefined ? text.length : first);
-  return {
-    bin: programFrom(text.slice(0, end)),
-    nodeArguments: text.slice(end).split(/\s+/).filter(Boolean),
-  };
+  return commandWith(text.slice(0, end), text.slice(end).split(/\s+/).filter(Boolean));
 }
 
 /** Languages without an interpreter. */
@@ -62,8 +130,14 @@ const search = (name: string): string | undefined =>
         .map((directory) => join(directory, name))
         .find((candidate) => isFile(candidate) && isExecutable(candidate));
 
-const isDirectory = (path: string): boolean =>
-  statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;
+/** An argument of a program need not be a valid path. */
+export function isDirectory(path: string): boolean {
+  try {
+    return statSync(path).isDirectory();
+  } catch {
+    return false;
+  }
+}
 
 export function isExecutable(path: string): boolean {
   try {

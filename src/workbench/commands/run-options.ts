@@ -1,11 +1,4 @@
 /** Declares the flags that `test`, `compare` and `simulate` share. */
-import { workloads } from '../../node/maelstrom/counter-node.ts';
-import { COLUMNS } from '../../common/runtime/fold.ts';
-import { nodesFaults, type RunOptions } from '../run/options.ts';
-import { checks } from '../challenges/results.ts';
-import { storeModels } from '../run/services.ts';
-import { namesOf } from '../../common/sim/faults/fault.ts';
-import { latencyDistributions, networkModels, nodeNames } from '../../common/sim/network.ts';
 import {
   choiceFrom,
   choicesFrom,
@@ -14,7 +7,6 @@ import {
   numberFrom,
   UsageError,
 } from '../../common/cli/arguments.ts';
-import * as flag from '../../common/cli/flags.ts';
 import {
   argumentsFor,
   type Flags,
@@ -23,6 +15,16 @@ import {
   parseOptions,
   Settings,
 } from '../../common/cli/settings.ts';
+import { COLUMNS } from '../../common/runtime/fold.ts';
+import { namesOf } from '../../common/sim/faults/fault.ts';
+import { latencyDistributions, networkModels, nodeNames } from '../../common/sim/network.ts';
+import { workloads } from '../../node/maelstrom/counter-node.ts';
+import { checks } from '../challenges/challenge.ts';
+import { workloadNames } from '../challenges/course.ts';
+import { nodesFaults, type RunOptions } from '../run/options.ts';
+import { storeModels } from '../run/services.ts';
+import { listed } from '../run/words.ts';
+import * as flag from '../../common/cli/flags.ts';
 
 const HELP_COLUMN = 27;
 
@@ -35,7 +37,7 @@ export const runFlags = (taker: Taker) => {
   const isMaelstrom = taker === 'maelstrom';
   const isServers = taker === 'servers';
   return {
-    workload: workloadFlag(workloads),
+    workload: workloadFlag<string>(isMaelstrom ? workloadNames : workloads),
     nodeIds: nodeIdsFlag(isServers ? 200 : 1000),
     concurrency: concurrencyFlag(isMaelstrom ? 0 : 1),
     rate: flag.number('--rate HZ', 'operations per second, of all clients together', {
@@ -88,8 +90,8 @@ export const runFlags = (taker: Taker) => {
 
 export const checkFlag = flag.choice(
   '--check NAME',
-  'which verdict decides the exit status: maelstrom, on the final reads, or strict, on every read (default: ' +
-    'maelstrom; for simulate, strict)',
+  'which verdict decides the exit status: maelstrom, or strict, which also checks what Maelstrom overlooks, such as ' +
+    'every read of a counter (default: maelstrom; for simulate, strict)',
   checks,
   'maelstrom',
 );
@@ -103,27 +105,21 @@ export const seedFlag = (unless: string): flag.Flag<number | undefined> =>
     integer: true,
   });
 
-/** Maelstrom's workloads that the workbench cannot judge. */
-const MAELSTROM_ONLY = new Set([
-  'broadcast',
-  'echo',
-  'g-set',
-  'kafka',
-  'lin-kv',
-  'txn-list-append',
-  'txn-rw-register',
-  'unique-ids',
-]);
+/** Maelstrom's workloads that are no challenge of the course. */
+const MAELSTROM_ONLY = new Set(['g-set', 'lin-kv', 'txn-list-append']);
 
 export const workloadFlag = <Choice extends string>(
   choices: readonly Choice[],
 ): flag.Flag<Choice | undefined> =>
   flag.custom(
     '-w, --workload NAME',
-    'what clients add: g-counter (0 to 4) or pn-counter (−5 to 4)',
+    `what clients do: ${listed(choices, 'or')}. g-counter adds 0 to 4, pn-counter −5 to 4`,
     (text, name) => {
-      if (!MAELSTROM_ONLY.has(text)) return choiceFrom(text, name, choices);
-      throw new UsageError(`the workload ${text} is Maelstrom's; the workbench has ${choices.join(', ')}`);
+      if (MAELSTROM_ONLY.has(text))
+        throw new UsageError(`the workload ${text} is Maelstrom's; the workbench has ${choices.join(', ')}`);
+      if (workloadNames.includes(text) && !choices.some((choice) => choice === text))
+        throw new UsageError(`simulate runs only ${choices.join(', ')}; for ${text}, use test`);
+      return choiceFrom(text, name, choices);
     },
   );
 
@@ -241,6 +237,8 @@ export function describeOptions(options: RunOptions): string {
     `, ${rate} operations/s for ${timeLimitMs / 1000} s`,
     latencyMs === 0 ? '' : `, latency ${latencyMs} ms ${latencyDistribution}`,
     nemesis,
+    options.topology === undefined ? '' : `, topology ${options.topology}`,
+    options.consistencyModels === undefined ? '' : `, ${options.consistencyModels.join(' ')}`,
     options.network === 'maelstrom' ? '' : `, ${options.network} network`,
     storeModel === 'random' ? '' : `, ${storeModel} store`,
     `, seed ${options.seed}`,

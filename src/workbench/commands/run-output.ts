@@ -4,16 +4,33 @@
 import { COLUMNS, fold, wrap } from '../../common/runtime/fold.ts';
 import { formatRanges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
-import type { Problem } from '../challenges/counter/every-read.ts';
-import type { Checked, FunctionStats, Results, Verdict } from '../challenges/results.ts';
+import type { Check, OwnFindings, Problem, Table } from '../challenges/challenge.ts';
+import { counter } from '../challenges/counter/counter.ts';
+import { isReadProblem } from '../challenges/counter/every-read.ts';
+import { challengeOf } from '../challenges/course.ts';
+import {
+  type Checked,
+  type FunctionStats,
+  kindsIn,
+  paceNotes,
+  reasonFor,
+  type Results,
+  type Verdict,
+} from '../challenges/results.ts';
 import { commandToExplain, moreLines, type Reach, reached, smallestLines } from '../explain/smallest-run.ts';
 import { counted, cut } from '../run/words.ts';
 
 const LABEL = 12;
+const NAME_WIDTH = 19;
+/** A problem can quote a reply with thousands of values. */
+const PROBLEM_LENGTH = 150;
 const PROBLEMS_SHOWN = 10;
 
 /** Returns the smallest run that fails, the figures, unless the run never started, the verdicts and the causes. */
-export function formatResults({ results, problems }: Omit<Checked, 'trace'>, reach: Reach): string {
+export function formatResults(
+  { results, problems, tables = [] }: Pick<Checked, 'results' | 'problems'> & Partial<Checked>,
+  reach: Reach,
+): string {
   const { stats, smallest, diagnoses: causes, valid, program } = results;
   const isShown = ({ id }: Cause): boolean => id === smallest?.diagnosis;
   return [
@@ -26,14 +43,16 @@ export function formatResults({ results, problems }: Omit<Checked, 'trace'>, rea
           ...smallestLines(smallest, causes.find(isShown), reach),
         ]),
     ...(stats.all.count === 0 ? [] : figures(results)),
+    ...tables.flatMap(tableLines),
+    ...paceNotes(results).flatMap((note) => ['', ...wrap(note, '')]),
     '',
-    ...verdictLines(results, problems),
+    ...(results.claim === undefined ? verdictLines(results, problems) : plainVerdictLines(results)),
     ...causeLines(
       causes.filter((cause) => !isShown(cause)),
       reach,
     ),
     ...(smallest === null && valid !== true
-      ? ['', NOT_FOUND, `  ${reached(commandToExplain(program), reach)}`]
+      ? ['', NOT_FOUND, `  ${reached(commandToExplain(program, { challenge: stageOf(results) }), reach)}`]
       : []),
   ].join('\n');
 }
@@ -55,30 +74,101 @@ function causeLines(causes: readonly Cause[], reach: Reach): string[] {
   return ['', 'Why, and what to try:', ...lines];
 }
 
-function figures({ stats, messages, acceptable, finalReads }: Results): string[] {
+/** Undefined for a counter, which `explain` tries first. */
+function stageOf({ options }: Results): string | undefined {
+  const challenge = challengeOf({
+    ...options,
+    faults: new Set(options.faults.length === 0 ? [] : ['partition']),
+  });
+  return challenge === counter ? undefined : challenge.name;
+}
+
+function figures(results: Results): string[] {
+  const { stats, messages, acceptable, finalReads = [] } = results;
   return [
     '',
     row('operations', ['count', 'ok', 'fail', 'info', 'ok %', 'p50 ms', 'p95 ms', 'p99 ms', 'max ms']),
-    ...(['add', 'read', 'all'] as const).map((f) => statsRow(f, stats[f])),
+    ...[...kindsIn(results), 'all'].map((f) => statsRow(f, stats[f] ?? stats.all)),
     '',
     `${'messages'.padEnd(LABEL)}${messages.all}, ${messages.perOperation.toFixed(2)} per operation; ` +
       `between servers ${messages.servers}, ${messages.serversPerOperation.toFixed(2)}`,
-    `${'acceptable'.padEnd(LABEL)}${cut(formatRanges(acceptable), COLUMNS - LABEL)}`,
-    ...fold(`${'final'.padEnd(LABEL)}${finalValues(finalReads).join(', ')}`, ' '.repeat(LABEL)),
+    ...(acceptable === undefined
+      ? []
+      : [
+          `${'acceptable'.padEnd(LABEL)}${cut(formatRanges(acceptable), COLUMNS - LABEL)}`,
+          ...fold(`${'final'.padEnd(LABEL)}${finalValues(finalReads).join(', ')}`, ' '.repeat(LABEL)),
+        ]),
+  ];
+}
+
+/** The first column stands at the left, and figures at the right. */
+function tableLines({ head, rows, notes }: Table): string[] {
+  const widths = head.map((_, column) =>
+    Math.max(...[head, ...rows].map((cells) => cells[column]?.length ?? 0)),
+  );
+  const line = (cells: readonly string[], indent: string): string =>
+    cells
+      .map((cell, column) =>
+        column === 0
+          ? (indent + cell).padEnd(Math.max(24, (widths[0] ?? 0) + 2))
+          : cell.padStart(widths[column] ?? 0),
+      )
+      .join('   ');
+  return [
+    '',
+    line(head, ''),
+    ...rows.map((cells) => line(cells, '  ')),
+    ...(notes.length === 0 ? [] : wrap(`  ${notes.join(' ')}`)),
+  ];
+}
+
+/** The verdicts on any workload but the counter. */
+function plainVerdictLines(results: Results): string[] {
+  const { maelstrom, strict } = results.verdicts;
+  // Of wrong answers, the smallest run says more than ten of hundreds.
+  const shown =
+    strict.valid === 'unknown' ? [] : strict.problems.slice(0, results.smallest ? 3 : PROBLEMS_SHOWN);
+  const more = strict.valid === 'unknown' ? 0 : strict.problems.length - shown.length;
+  const line = (name: string, check: Check): string[] => {
+    const { valid, remarks } = results.verdicts[check];
+    const text =
+      valid === true && remarks.length > 0
+        ? 'VALID, though'
+        : `${words[`${valid}`]}: ${reasonFor(check, results)}`;
+    return wrap(text, '', COLUMNS - NAME_WIDTH).map(
+      (each, at) => (at === 0 ? name : '').padEnd(NAME_WIDTH) + each,
+    );
+  };
+  return [
+    ...shown.flatMap((problem) =>
+      problem.split('\n').flatMap((part, at) => (at === 0 ? wrap(`- ${cut(part, PROBLEM_LENGTH)}`) : [part])),
+    ),
+    ...(more > 0 ? [`- and ${more} more, in results.json`] : []),
+    ...line('strict check', 'strict'),
+    ...line("Maelstrom's check", 'maelstrom'),
+    ...warningLines(maelstrom)
+      .slice(0, PROBLEMS_SHOWN)
+      .flatMap((warning) => wrap(cut(warning, PROBLEM_LENGTH))),
   ];
 }
 
 function verdictLines(
-  { check, verdicts, stats, finalReads, smallest }: Results,
+  { check, verdicts, stats, finalReads = [], smallest }: Results,
   problems: readonly Problem[],
 ): string[] {
   const { maelstrom, strict } = verdicts;
   // Of wrong reads, the smallest run tells more than ten of hundreds.
-  const wrongReads = new Set(problems.filter(({ kind }) => kind !== 'unanswered').map(({ text }) => text));
+  const wrongReads = new Set(
+    problems
+      .filter(isReadProblem)
+      .filter(({ kind }) => kind !== 'unanswered')
+      .map(({ text }) => text),
+  );
   const listed = strict.problems.filter((problem) => !smallest || !wrongReads.has(problem));
   const more = listed.length - PROBLEMS_SHOWN;
   const isEventual =
-    maelstrom.valid === true && strict.problems.length === problems.filter(({ isStale }) => isStale).length;
+    maelstrom.valid === true &&
+    strict.problems.length === problems.filter(isReadProblem).filter(({ isStale }) => isStale).length;
   if (check === 'maelstrom' && strict.valid === false && isEventual && !smallest) {
     return [
       `Maelstrom's check  ${maelstromsVerdict(maelstrom, finalReads.length)}`,
@@ -89,7 +179,7 @@ function verdictLines(
   return [
     ...listed.slice(0, PROBLEMS_SHOWN).map((problem) => `- ${problem}`),
     ...(more > 0 ? [`- and ${more} more, in results.json`] : []),
-    `every read         ${strictVerdict(strict, stats.read.ok)}`,
+    `every read         ${strictVerdict(strict, stats['read']?.ok ?? 0)}`,
     ...warningLines(strict),
     `Maelstrom's check  ${maelstromsVerdict(maelstrom, finalReads.length)}`,
     ...warningLines(maelstrom),
@@ -139,7 +229,7 @@ function maelstromsVerdict({ valid, problems, remarks }: Verdict, finalReads: nu
   }
 }
 
-function finalValues(finalReads: Results['finalReads']): string[] {
+function finalValues(finalReads: OwnFindings['finalReads']): string[] {
   const byNode = new Map<string, Set<number | string>>();
   for (const { node, value } of finalReads) {
     byNode.set(node, (byNode.get(node) ?? new Set()).add(value ?? 'no answer'));
@@ -171,7 +261,10 @@ export function sideBySide(names: readonly string[], results: readonly Results[]
 }
 
 function tableOf(heads: readonly string[], results: readonly Results[]): string[] {
-  const table = [['', ...heads], ...rows.map(([label, cell]) => [label, ...results.map(cell)])];
+  const table = [
+    ['', ...heads],
+    ...rowsFor(results[0]).map(([label, cell]) => [label, ...results.map(cell)]),
+  ];
   const widths = ['', ...heads].map((_, column) =>
     Math.max(...table.map((cells) => cells[column]?.length ?? 0)),
   );
@@ -193,13 +286,18 @@ const words = { true: 'VALID', false: 'INVALID', unknown: 'UNKNOWN', crashed: 'N
 const inShort = ({ valid, problems }: Verdict): string =>
   valid === true ? words.true : `${words[`${valid}`]} (${counted(problems.length, 'problem')})`;
 
-const rows: readonly (readonly [label: string, cell: (results: Results) => string])[] = [
+type Row = readonly [label: string, cell: (results: Results) => string];
+
+const rowsFor = (first: Results | undefined): readonly Row[] => [
   ["Maelstrom's check", ({ verdicts }) => inShort(verdicts.maelstrom)],
-  ['every read', ({ verdicts }) => inShort(verdicts.strict)],
+  [first?.claim === undefined ? 'every read' : 'strict check', ({ verdicts }) => inShort(verdicts.strict)],
   ['operations', ({ stats }) => `${stats.all.count}`],
   ['succeeded', ({ availability }) => `${(100 * availability.okFraction).toFixed(2)} %`],
   ['messages per operation', ({ messages }) => messages.perOperation.toFixed(2)],
   ['  between servers', ({ messages }) => messages.serversPerOperation.toFixed(2)],
-  ['add, ms (p50 / p95 / p99)', ({ stats }) => quantiles(stats.add)],
-  ['read, ms (p50 / p95 / p99)', ({ stats }) => quantiles(stats.read)],
+  ...(first === undefined ? [] : kindsIn(first)).map((f): Row => [
+    `${f}, ms (p50 / p95 / p99)`,
+    ({ stats }) => quantiles(stats[f] ?? stats.all),
+  ]),
+  ...Object.keys(first?.headline ?? {}).map((name): Row => [name, ({ headline }) => headline?.[name] ?? '-']),
 ];

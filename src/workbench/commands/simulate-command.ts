@@ -29,7 +29,8 @@ import {
   type ServerRunOptions,
   type ServerRunResults,
 } from '../../server/simulation/server-run.ts';
-import type { Check, Results } from '../challenges/results.ts';
+import type { Check } from '../challenges/challenge.ts';
+import type { Results } from '../challenges/results.ts';
 import { simulate } from '../explain/simulation.ts';
 import { explainRun } from '../explain/whole-run.ts';
 import { type CreateNode, type Hosts, inMemory } from '../hosts/host.ts';
@@ -131,7 +132,7 @@ export async function simulateCommand(args: string[], stop: AbortSignal): Promis
   const settings = new Settings(values);
   const { seed, seeds, keepGoing } = settings.valuesOf(searchFlags);
   const { workload = 'g-counter' } = settings.given({
-    workload: workloadFlag([...workloads, 'peers', 'etcd']),
+    workload: workloadFlag<string>([...workloads, 'peers', 'etcd']),
   });
   const ofServers = workload === 'peers' || workload === 'etcd';
   if (ofServers && forNode.length > 0) throw new UsageError(`-w ${workload} takes no arguments after --`);
@@ -143,7 +144,7 @@ export async function simulateCommand(args: string[], stop: AbortSignal): Promis
   if (bin !== undefined && (ofServers || seeds !== undefined))
     throw new UsageError('--bin goes with one run of nodes: give each run a --seed');
   const program = bin === undefined ? undefined : [programFrom(bin), ...forNode];
-  const kind = ofServers ? workload : 'nodes';
+  const kind = workload === 'peers' || workload === 'etcd' ? workload : 'nodes';
   const simulation = simulationOf({ kind, flags: values, check, nodeArguments: forNode }, program);
   if (seeds === undefined) {
     if (keepGoing) throw new UsageError('--keep-going goes with --seeds');

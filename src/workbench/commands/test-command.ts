@@ -2,39 +2,36 @@
  * Runs `g-counter-workbench test`: a cluster of processes in real time.
  */
 import { constants } from 'node:os';
+import { UsageError } from '../../common/cli/arguments.ts';
+import { parseOptions, Settings, withoutIdleValues } from '../../common/cli/settings.ts';
 import { fold } from '../../common/runtime/fold.ts';
 import { stderrLog, systemRandom } from '../../common/runtime/system.ts';
-import { formatResults } from './run-output.ts';
+import type { Results } from '../challenges/results.ts';
 import { Interrupted } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
-import type { Results } from '../challenges/results.ts';
-import { type ProcessRunOptions, runProcesses } from './process-run.ts';
-import { numberFrom, UsageError } from '../../common/cli/arguments.ts';
-import * as flag from '../../common/cli/flags.ts';
-import { parseOptions, Settings, withoutIdleValues } from '../../common/cli/settings.ts';
 import {
+  checkableOptions,
   maelstromFlags,
-  maelstromOptions,
   meaninglessFlags,
   meaninglessFrom,
   meaninglessHelp,
+  withCourseFlags,
 } from './maelstrom-flags.ts';
-import { programFrom, StartError } from './program.ts';
+import { type ProcessRunOptions, runProcesses } from './process-run.ts';
+import { commandWith, StartError, withCommandApart } from './program.ts';
 import { checkFlag, describeOptions, flagsHelp, helpFlag, seedFlag } from './run-options.ts';
+import { formatResults } from './run-output.ts';
 import { reach } from './started-as.ts';
+import * as flag from '../../common/cli/flags.ts';
 
 const testFlags = {
   bin: flag.custom(
     '--bin FILE',
-    'the program to run as a node, once per node; a name without a slash is also looked for on the PATH',
+    'the program to run as a node, once per node, or a command such as "python3 x.py"; the flag can be left out',
     String,
   ),
   check: checkFlag,
-  availability: flag.custom(
-    '--availability SHARE',
-    'fail unless this share of operations succeeds: from 0 to 1, such as 0.9 or 9/10, or total',
-    (text, name) => (text === 'total' ? 1 : numberFrom(text, name, { min: 0, max: 1, fraction: true })),
-  ),
+  availability: maelstromFlags.availability,
   seed: seedFlag(', shown at the start'),
   count: flag.count(
     '--test-count N',
@@ -50,10 +47,12 @@ const { bin, ...others } = testFlags;
 /** In the order of the help. */
 export const allTestFlags = { bin, ...maelstromFlags, ...others };
 
-export const testHelp = `Usage: g-counter-workbench test -w g-counter --bin FILE [options] [ARGUMENTS]
+export const testHelp = `Usage: g-counter-workbench test -w WORKLOAD --bin FILE [options] [ARGUMENTS]
+       g-counter-workbench test --challenge NAME FILE [options] [ARGUMENTS]
 
-Runs a cluster of processes in real time and judges the history. ARGUMENTS go to
-the program; those that begin with a dash come last, after --.
+Runs a cluster of processes in real time and checks the history, for every
+challenge of Gossip Glomers. ARGUMENTS go to the program; those that begin with
+a dash come last, after --.
 
 ${flagsHelp(allTestFlags)}
 
@@ -63,8 +62,8 @@ The workload pn-counter needs a node that can count down; ours does with
 -- --workload pn-counter.
 
 Results go to store/<workload>/<time>/; store/latest is a link to the latest.
-Exit status, as Maelstrom's: 0 valid, 1 invalid, 130 interrupted, 254 a bad
-command line, 255 the workbench failed.`;
+Exit status, as Maelstrom's: 0 valid, 1 invalid, 2 unknown, 130 interrupted,
+254 a bad command line, 255 the workbench failed.`;
 
 /** The exit status for each verdict. */
 export const EXIT_STATUS = { true: 0, false: 1, unknown: 2, crashed: 255 } as const;
@@ -86,25 +85,32 @@ export interface TestPlan extends Omit<ProcessRunOptions, 'environment' | 'optio
 export function testPlan(args: string[]): TestPlan | undefined {
   // Without `--`, arguments that are no flags are the node's as well, as in Maelstrom.
   const flags = [allTestFlags, meaninglessFlags, { helpFlag }];
-  const { values, positionals } = parseOptions(withoutIdleValues(args, flags), flags, true);
-  if (values['help']) return undefined;
-  if (values['workload'] === undefined) throw new UsageError('-w is missing: g-counter or pn-counter');
-  if (values['bin'] === undefined) throw new UsageError('--bin is missing: the program to test');
-  const { bin: program = '', seed = newSeed(), count, ...checked } = new Settings(values).valuesOf(testFlags);
+  const { values: given, positionals } = parseOptions(
+    withCommandApart(withoutIdleValues(args, flags), flags),
+    flags,
+    true,
+  );
+  if (given['help']) return undefined;
+  const { values, stage } = withCourseFlags(given, flags);
+  if (values['workload'] === undefined)
+    throw new UsageError('-w is missing, such as -w broadcast; or name a stage, such as --challenge 3b');
+  const { bin: named, seed = newSeed(), count, ...checked } = new Settings(values).valuesOf(testFlags);
+  const [program, ...nodeArguments] = [named ?? [], positionals].flat();
+  if (program === undefined) throw new UsageError('--bin is missing: the program to test');
   if (!Number.isSafeInteger(seed + count)) {
     throw new UsageError(`--seed ${seed} leaves no room for ${count} runs`);
   }
-  const options = maelstromOptions(seed, values);
+  const options = checkableOptions(seed, values);
   const { latencyMs, latencyDistribution } = options;
   if (latencyMs === 0 && latencyDistribution !== 'constant') {
     throw new StartError(`--latency-dist ${latencyDistribution} needs a --latency above 0, as in Maelstrom`);
   }
   return {
-    nodeArguments: positionals,
+    stage,
     runs: Array.from({ length: count }, (_, run) => ({ ...options, seed: seed + run })),
-    meaningless: meaninglessFrom(values),
+    meaningless: meaninglessFrom(values, options),
     ...checked,
-    bin: programFrom(program),
+    ...commandWith(program, nodeArguments),
   };
 }
 
@@ -121,7 +127,7 @@ export async function testCommand(args: string[], stop: AbortSignal): Promise<nu
     if (stop.aborted) return interruptedBy(stop);
     if (runs.length > 1) console.log(`${index === 0 ? '' : '\n'}run ${index + 1} of ${runs.length}`);
     const { valid } = await runAndPrint({ ...run, options, stop });
-    if (valid === 'unknown') return interruptedBy(stop);
+    if (valid === 'unknown' && stop.aborted) return interruptedBy(stop);
     if (valid !== true) return EXIT_STATUS[`${valid}`];
   }
   return EXIT_STATUS.true;

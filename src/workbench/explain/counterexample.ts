@@ -28,7 +28,7 @@ export type Counterexample = {
 } &
   // The checker refuses an answer.
   (
-    | ({ readonly kind: 'violation'; readonly level: Level } & Omit<Violation, 'cause'>)
+    | ({ readonly kind: 'violation'; readonly level: Level } & Violation)
     /** A request got no answer that a client understands, or never anything but errors. */
     | { readonly kind: 'unanswered'; readonly level: Level; readonly operation: Operation }
     /** A node ended, or broke the protocol so that the run stopped. */
@@ -65,9 +65,9 @@ export function counterexampleIn(
     const [problem, cause] = [describeFailed(operation, plan), whyBroken(trace, challenge, operation)];
     return { kind: 'unanswered', level, challenge, trace, operation, problem, cause };
   }
-  const violation = challenge.check(trace, level);
+  const [violation] = challenge.check(trace, level);
   if (violation === undefined) return undefined;
-  const { problem, cause } = violation;
+  const [problem, cause] = [violation.problem, violation.why?.()];
   return {
     ...violation,
     kind: 'violation',

@@ -1,9 +1,8 @@
 /** Finds out which challenge a program solves, judges it by the stages of that one, and gives the verdict. */
 import { systemClock } from '../../common/runtime/system.ts';
-import type { Challenge } from '../challenges/challenge.ts';
+import type { Challenge, Check } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import { challenges } from '../challenges/course.ts';
-import type { Check } from '../challenges/results.ts';
 import type { Hosts, HostsOn } from '../hosts/host.ts';
 import { NeverIdle } from '../hosts/lockstep.ts';
 import { planFrom } from '../run/plan.ts';
@@ -17,8 +16,8 @@ const SEARCH_BUDGET_MS = 18_000;
 
 interface Assignment extends Hosts {
   readonly check: Check;
-  /** Undefined to find it out. */
-  readonly challenge: Challenge | undefined;
+  /** The stages to judge by, the easiest first; undefined to find them out. */
+  readonly stages: readonly Challenge[] | undefined;
   /** Undefined for all small plans. */
   readonly plan: string | undefined;
   readonly stop: AbortSignal;
@@ -49,7 +48,7 @@ export interface Explained extends Findings {
  * and a wrong one fails early.
  */
 export async function explain(program: readonly string[], task: Assignment): Promise<Explained> {
-  const { check, challenge: demanded, plan, ...shared } = task;
+  const { check, stages: demanded, plan, ...shared } = task;
   const budget = new AbortController();
   const end = systemClock.after(SEARCH_BUDGET_MS, () => budget.abort());
   const search = (challenge: Challenge): Promise<Findings> => {
@@ -59,7 +58,7 @@ export async function explain(program: readonly string[], task: Assignment): Pro
   };
   let lowest: Explained | undefined;
   try {
-    const stages = demanded === undefined ? await stagesFor(task.hostsOn, task.stop) : [demanded];
+    const stages = demanded ?? (await stagesFor(task.hostsOn, task.stop));
     for (const challenge of stages.toReversed()) {
       const findings = await search(challenge).catch(ifNeverIdle);
       const verdict = findings === undefined ? 'restless' : verdictOf(findings, check);
@@ -73,7 +72,7 @@ export async function explain(program: readonly string[], task: Assignment): Pro
   } finally {
     end.cancel();
   }
-  return lowest ?? { program, challenge: demanded ?? counter, verdict: 'restless', ...NOTHING };
+  return lowest ?? { program, challenge: demanded?.[0] ?? counter, verdict: 'restless', ...NOTHING };
 }
 
 const NOTHING: Findings = { counterexamples: [], passed: [], inconclusive: [] };

@@ -73,7 +73,12 @@ function shortened(options: RunOptions): RunOptions {
 const shippedNode =
   ({ workload }: RunOptions): CreateNode =>
   (ports) =>
-    createCounterNode({ ...ports, ...counterNodeDefaults, workload, log: silent });
+    createCounterNode({
+      ...ports,
+      ...counterNodeDefaults,
+      workload: workload === 'pn-counter' ? workload : 'g-counter',
+      log: silent,
+    });
 
 interface Figures {
   /** Between servers, per operation. */

@@ -5,8 +5,9 @@
  */
 import type { Delivery } from '../../common/sim/network.ts';
 import { VirtualClock } from '../../common/sim/virtual-clock.ts';
-import { counter } from '../challenges/counter/counter.ts';
-import { type Check, type Checked, checkRun } from '../challenges/results.ts';
+import type { Check } from '../challenges/challenge.ts';
+import { challengeOf } from '../challenges/course.ts';
+import { type Checked, checkRun } from '../challenges/results.ts';
 import { type CreateNode, type HostsOn, inMemory } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
 import { Run } from '../run/run.ts';
@@ -32,7 +33,7 @@ export async function simulate(
   const clock = new VirtualClock();
   const hostsOn = typeof node === 'function' ? inMemory(node, options.seed) : node.hostsOn;
   const { startHost, takeTurn } = hostsOn(clock);
-  const run = new Run(options, counter, { clock, startHost, ...observers });
+  const run = new Run(options, challengeOf(options), { clock, startHost, ...observers });
   const trace = await clock.run(run.execute(stop), takeTurn);
-  return { run, ...checkRun(trace, run.messageCounts, { options, program, check }) };
+  return { run, ...checkRun(trace, run, { options, program, check }) };
 }

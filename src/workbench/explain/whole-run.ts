@@ -6,8 +6,9 @@ import { causesFrom } from '../causes/causes.ts';
 import { Messages } from '../causes/messages.ts';
 import { protocolCauses } from '../causes/protocol.ts';
 import { sharedKeys } from '../causes/shared-key.ts';
-import { type Level, LEVELS } from '../challenges/challenge.ts';
+import { type Challenge, type Level, LEVELS } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
+import { challengeOf } from '../challenges/course.ts';
 import type { Checked, Results } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
 import { NeverIdle } from '../hosts/lockstep.ts';
@@ -22,7 +23,15 @@ export const explainRun = async (
   run: Checked,
   options: RunOptions,
   hosts: Hosts & { readonly stop?: AbortSignal },
-): Promise<Checked> => ({ ...run, results: await withSmallestRun(await withCauses(run, options), hosts) });
+): Promise<Checked> => ({
+  ...run,
+  results: await withSmallestRun(
+    await withCauses(run, options),
+    hosts,
+    challengeOf(options),
+    run.problems.length > 0,
+  ),
+});
 
 /** Resolves with the results and the causes that the messages show. */
 export async function withCauses({ trace, results }: Checked, options: RunOptions): Promise<Results> {
@@ -31,31 +40,37 @@ export async function withCauses({ trace, results }: Checked, options: RunOption
   // Causes that keep a node from being heard come first, then those that cost time.
   const found = [
     ...protocolCauses({ ...trace, messages }),
-    ...sharedKeys(messages, nodeIds),
-    ...(await comparedWithBest({ messages, results }, options)),
+    ...(challengeOf(options) === counter
+      ? [...sharedKeys(messages, nodeIds), ...(await comparedWithBest({ messages, results }, options))]
+      : []),
   ];
-  return { ...results, diagnoses: causesFrom(found) };
+  return { ...results, diagnoses: [...causesFrom(found), ...results.diagnoses] };
 }
 
 /** The longest that a run is kept waiting for its explanation. */
 const SEARCH_BUDGET_MS = 10_000;
 
 /**
- * Adds the smallest run that shows what is wrong, and why, to the results of a run in which some read was wrong. A run
+ * Adds the smallest run that shows what is wrong, and why, to the results of a run in which some answer was wrong. A run
  * that Maelstrom accepts can have been lucky.
  */
 export async function withSmallestRun(
   results: Results,
   { stop, ...hosts }: Hosts & { readonly stop?: AbortSignal },
+  challenge: Challenge = counter,
+  hasProblems = true,
 ): Promise<Results> {
   const { check, verdicts, program } = results;
   if (verdicts.strict.valid === true || results.valid === 'unknown' || stop?.aborted) return results;
+  // Small runs show neither a missed limit nor, without --check strict, what Maelstrom overlooks.
+  const hasAnomaly = verdicts.maelstrom.valid !== true || (check === 'strict' && hasProblems);
+  if (challenge !== counter && !hasAnomaly) return results;
   const late = new AbortController();
   const timer = systemClock.after(SEARCH_BUDGET_MS, () => late.abort());
   const signals = stop === undefined ? [late.signal] : [late.signal, stop];
   const levels: readonly Level[] = check === 'strict' ? LEVELS : ['required'];
   try {
-    const subject = { ...hosts, challenge: counter, stop: AbortSignal.any(signals) };
+    const subject = { ...hosts, challenge, stop: AbortSignal.any(signals) };
     const { counterexamples } = await findCounterexamples(subject, levels);
     const { concurrency, nodeIds } = results.options;
     const counterexample = counterexamples.find(

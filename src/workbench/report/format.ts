@@ -1,17 +1,16 @@
 /**
  * Writes signs, shares and sentences for reports.
  */
-import { deltaOf, sumOf } from '../challenges/counter/every-read.ts';
 import type { Operation } from '../run/trace.ts';
-import { counted, duration, grouped, seconds } from '../run/words.ts';
+import { counted, duration, grouped, seconds, shown } from '../run/words.ts';
 
 /** With the sign always shown: +3, −4. */
 export const signed = (n: number): string => (n < 0 ? grouped(n) : `+${grouped(n)}`);
 
 export const percent = (fraction: number): string => {
-  const shown = (100 * fraction).toFixed(1);
+  const digits = (100 * fraction).toFixed(1);
   // Readers would take 100 % to mean all.
-  return fraction < 1 && shown === '100.0' ? '> 99.9 %' : `${Number(shown)} %`;
+  return fraction < 1 && digits === '100.0' ? '> 99.9 %' : `${Number(digits)} %`;
 };
 
 /** `The only read`, `Each of 2 reads`. */
@@ -26,8 +25,8 @@ export const sentence = (text: string, nodeIds: readonly string[]): string =>
 
 /** The tooltip of an operation. */
 export function describeOperation(operation: Operation): string {
-  const { f, node, process, invoked, completed, outcome, error } = operation;
-  const what = f === 'add' ? `add ${deltaOf(operation)}` : `read ${sumOf(operation) ?? ''}`;
+  const { f, fields, value, node, process, invoked, completed, outcome, error } = operation;
+  const what = [f, ...Object.values(fields), ...(value === undefined ? [] : [value])].map(shown).join(' ');
   const took = duration(completed.timeMs - invoked.timeMs);
   return `${what} on ${node}, process ${process}, from ${seconds(invoked.timeMs)}, ${outcome} after ${took}${error === undefined ? '' : `: ${error}`}`;
 }

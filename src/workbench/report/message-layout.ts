@@ -6,7 +6,7 @@
  */
 import type { Message } from '../../common/message.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
-import { sumOf } from '../challenges/counter/every-read.ts';
+import { isReadProblem } from '../challenges/counter/every-read.ts';
 import type { Operation } from '../run/trace.ts';
 import { detailsOf } from './problem-details.ts';
 import type { View } from './view.ts';
@@ -41,8 +41,9 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
     const shown = inOrder.filter((delivery, i) => i < MAX_MESSAGES || telling.has(delivery));
     return { shown, marked: new Set(), telling, only: [] };
   }
-  const { operation, suspects } = detailsOf(problem, operations);
-  const marked = messagesOf(operation, inOrder);
+  const { operation } = problem;
+  const { suspects = [], value } = isReadProblem(problem) ? detailsOf(problem, operations) : {};
+  const marked = messagesOf(operation, value, inOrder);
   const concerned = new Set([operation.node, ...[...suspects].map((add) => add.node)]);
   const isMany = inOrder.length > MAX_MESSAGES;
   const candidates = isMany
@@ -67,14 +68,17 @@ export const messageAnchor = (id: number): string => `message-${id}`;
 /** How far the clock may move between an event of an operation and its message. */
 const TOLERANCE_MS = 5;
 
-/** The request and the reply of an operation, found by time and node: a history does not record messages. */
-function messagesOf(operation: Operation, deliveries: readonly Delivery[]): Set<Delivery> {
+/** The request and the reply of an operation, found by time, node, and the sum that it returned, if any. */
+function messagesOf(
+  operation: Operation,
+  value: number | undefined,
+  deliveries: readonly Delivery[],
+): Set<Delivery> {
   const { f, node, invoked, completed } = operation;
-  const value = sumOf(operation);
   const near = (a: number, b: number): boolean => Math.abs(a - b) <= TOLERANCE_MS;
   const requests = deliveries.filter(
     ({ sentMs, message: { src, dest, body } }) =>
-      isClient(src) && dest === node && body['type'] === f && near(sentMs, invoked.timeMs),
+      isClient(src) && dest === node && String(body['type']).startsWith(f) && near(sentMs, invoked.timeMs),
   );
   const [best] = requests
     .map((request) => ({ request, reply: replyTo(request.message, deliveries) }))

@@ -25,6 +25,7 @@ import { describeOperation } from './format.ts';
 import {
   drawMarks,
   element,
+  HUES,
   legend,
   type LegendEntry,
   type Mark,
@@ -40,12 +41,12 @@ const STRIPS_TOP = 26;
 const RAW_HEIGHT = 260;
 const QUANTILES_HEIGHT = 220;
 const RATE_HEIGHT = 180;
-/** Between adds at the left and reads at the right. */
+/** Between the plots of two kinds of operations. */
 const GUTTER = 56;
 const QUANTILES_BUCKETS = 40;
 const RATE_BUCKETS = 100;
 
-const functionColours = { add: 'c0', read: 'c1' } as const;
+const colourOf = (f: string, kinds: readonly string[]): string => `c${kinds.indexOf(f) % HUES}`;
 
 /** The mark of each outcome. Rare outcomes come last, and so on top. */
 const outcomeShapes: readonly (readonly [Outcome, Shape, string])[] = [
@@ -69,8 +70,8 @@ const curves: readonly (readonly [keyof Quantiles, string, string])[] = [
   ['max', 'dotted', 'slowest'],
 ];
 
-/** The latency of each operation: colour tells adds from reads, shape tells outcomes apart. */
-export function latencyRawPicture({ operations, faults, whole }: View): Picture {
+/** The latency of each operation: colour tells kinds apart, and shape outcomes. */
+export function latencyRawPicture({ operations, faults, whole, kinds }: View): Picture {
   const frame = timeFrame(whole, { top: STRIPS_TOP + stripsHeight(faults), height: RAW_HEIGHT });
   const y = latencyScale(operations.map(latencyOf), [frame.bottom, frame.top]);
   const mark = (operation: Operation): Mark => ({
@@ -80,10 +81,10 @@ export function latencyRawPicture({ operations, faults, whole }: View): Picture 
   });
   const entries: LegendEntry[] = [];
   const marks = outcomeShapes.flatMap(([outcome, shape, name]) =>
-    (['read', 'add'] as const).map((f) => {
+    kinds.toReversed().map((f) => {
       const own = operations.filter((operation) => operation.f === f && operation.outcome === outcome);
-      if (own.length > 0) entries.push({ text: `${f}, ${name}`, colour: functionColours[f], look: shape });
-      return drawMarks(thinned(own.map(mark), outcome === 'ok' ? 3 : 1), shape, functionColours[f]);
+      if (own.length > 0) entries.push({ text: `${f}, ${name}`, colour: colourOf(f, kinds), look: shape });
+      return drawMarks(thinned(own.map(mark), outcome === 'ok' ? 3 : 1), shape, colourOf(f, kinds));
     }),
   );
   const legendTop = frame.bottom + TIME_AXIS_HEIGHT + 16;
@@ -97,18 +98,25 @@ export function latencyRawPicture({ operations, faults, whole }: View): Picture 
   };
 }
 
-/** Latency quantiles over time: adds at the left, reads at the right, on the same scale. */
-export function latencyQuantilesPicture({ operations, faults, whole }: View): Picture {
+/** Latency quantiles over time: a plot for each kind of operation, on the same scale. */
+export function latencyQuantilesPicture({ operations, faults, whole, kinds }: View): Picture {
   const answered = operations.filter((operation) => operation.outcome === 'ok');
   const top = STRIPS_TOP + stripsHeight(faults);
-  const left = timeFrame(whole, { top, height: QUANTILES_HEIGHT, right: WIDTH / 2 + 20 });
-  const right = timeFrame(whole, { top, height: QUANTILES_HEIGHT, left: left.right + GUTTER });
+  const edgeOf = (at: number): number => (at * (WIDTH + 40)) / kinds.length;
+  const frameOf = (at: number): Frame =>
+    timeFrame(whole, {
+      top,
+      height: QUANTILES_HEIGHT,
+      ...(at > 0 && { left: edgeOf(at) + GUTTER }),
+      ...(at < kinds.length - 1 && { right: edgeOf(at + 1) }),
+    });
+  const left = frameOf(0);
   const y = latencyScale(answered.map(latencyOf), [left.bottom, left.top]);
-  const panel = (f: 'add' | 'read', frame: Frame): string => {
+  const panel = (f: string, frame: Frame): string => {
     const own = answered.filter((operation) => operation.f === f);
     return (
-      plot(frame, faults, y, `latency of ${f}s, ms`, frame === left) +
-      quantileCurves(frame, y, bucketed(own, whole, QUANTILES_BUCKETS), functionColours[f]).join('')
+      plot(frame, faults, y, `latency of ${plural(f)}, ms`, frame === left) +
+      quantileCurves(frame, y, bucketed(own, whole, QUANTILES_BUCKETS), colourOf(f, kinds)).join('')
     );
   };
   const entries = curves.map(([, className, text]): LegendEntry => ({
@@ -118,27 +126,32 @@ export function latencyQuantilesPicture({ operations, faults, whole }: View): Pi
     className,
   }));
   const legendTop = left.bottom + TIME_AXIS_HEIGHT + 16;
-  const key = legend(left.left, legendTop, right.right, entries);
+  const key = legend(left.left, legendTop, WIDTH - 18, entries);
   const { widthMs } = bucketed([], whole, QUANTILES_BUCKETS);
   return {
     name: 'latency-quantiles',
     title: 'Latency quantiles',
     note: `Of the operations answered with ok, in stretches of ${duration(widthMs)}.`,
     height: legendTop + key.height,
-    drawing: panel('add', left) + panel('read', right) + key.drawing,
+    drawing: kinds.map((f, at) => panel(f, at === 0 ? left : frameOf(at))).join('') + key.drawing,
   };
 }
 
 /** The rate at which operations completed. */
-export function ratePicture({ operations, faults, whole }: View): Picture {
+export function ratePicture({ operations, faults, whole, kinds }: View): Picture {
   const frame = timeFrame(whole, { top: STRIPS_TOP + stripsHeight(faults), height: RATE_HEIGHT });
   const { widthMs, startMs } = bucketed([], whole, RATE_BUCKETS);
   const series = outcomeLines.flatMap(([outcome, name, className]) =>
-    (['add', 'read'] as const).map((f) => {
+    kinds.map((f) => {
       const own = operations.filter((operation) => operation.f === f && operation.outcome === outcome);
       const { contents } = bucketed(own, whole, RATE_BUCKETS);
       const rates = contents.map((content) => (content.length * 1000) / widthMs);
-      const entry = { text: `${f}s, ${name}`, colour: functionColours[f], className, look: 'line' } as const;
+      const entry = {
+        text: `${plural(f)}, ${name}`,
+        colour: colourOf(f, kinds),
+        className,
+        look: 'line',
+      } as const;
       return { entry, rates, count: own.length };
     }),
   );
@@ -186,6 +199,8 @@ function quantileCurves(frame: Frame, y: Scale, { contents, startMs }: Buckets, 
     return element('path', { class: `stroke ${colour} ${className}`, d: steps.join('') || 'M0 0' });
   });
 }
+
+const plural = (f: string): string => (f.endsWith('o') ? `${f}es` : `${f}s`);
 
 const latencyOf = ({ invoked, completed }: Operation): number => completed.timeMs - invoked.timeMs;
 

@@ -5,7 +5,7 @@
  * the adds that would explain the difference. The reader need not know the node or the checker.
  */
 import { formatRanges, type Ranges } from '../../common/sim/ranges.ts';
-import { deltaOf, type Problem, sumOf } from '../challenges/counter/every-read.ts';
+import { deltaOf, type ReadProblem, sumOf } from '../challenges/counter/every-read.ts';
 import type { Operation } from '../run/trace.ts';
 import { counted, duration, grouped, listed, seconds } from '../run/words.ts';
 import { signed } from './format.ts';
@@ -16,7 +16,7 @@ interface Entry {
   readonly total: number;
 }
 
-export interface ProblemDetails extends Problem {
+export interface ProblemDetails extends ReadProblem {
   /** The value returned, if it is a read that succeeded. */
   readonly value: number | undefined;
   /** The sum of the adds acknowledged before it began. */
@@ -29,7 +29,7 @@ export interface ProblemDetails extends Problem {
   readonly suspects: ReadonlySet<Operation>;
 }
 
-export function detailsOf(problem: Problem, operations: readonly Operation[]): ProblemDetails {
+export function detailsOf(problem: ReadProblem, operations: readonly Operation[]): ProblemDetails {
   const { operation } = problem;
   const { invoked, completed } = operation;
   const possible = operations
@@ -136,7 +136,7 @@ export function inWords(details: ProblemDetails): { headline: string; sentences:
   }
 }
 
-function seenBefore({ read, atLeast }: NonNullable<Problem['earlier']>): string[] {
+function seenBefore({ read, atLeast }: NonNullable<ReadProblem['earlier']>): string[] {
   const value = sumOf(read) ?? 0;
   const since = atLeast - value;
   const more =

@@ -4,11 +4,12 @@
  * Broken rules come first, then wrong operations, then a list of the rest.
  */
 import type { Ranges } from '../../common/sim/ranges.ts';
-import { deltaOf, sumOf } from '../challenges/counter/every-read.ts';
+import type { Problem } from '../challenges/challenge.ts';
+import { deltaOf, isReadProblem, sumOf } from '../challenges/counter/every-read.ts';
 import type { Moment, Operation } from '../run/trace.ts';
 import { counted, cut, grouped, seconds } from '../run/words.ts';
 import { type Frame, TIME_AXIS_HEIGHT, timeAxis, timeFrame, xOf } from './axes.ts';
-import { sentence, signed } from './format.ts';
+import { describeOperation, sentence, signed } from './format.ts';
 import { detailsOf, greatest, inWords, lowest, type ProblemDetails } from './problem-details.ts';
 import { box, element, escape, inline, label, type Picture, px, textWidth, tooltip } from './svg.ts';
 import type { View } from './view.ts';
@@ -22,7 +23,7 @@ const LISTED = 40;
 /** The picture of the first problem, if there is one. */
 export function firstProblemPicture(view: View): Picture | undefined {
   const [problem] = view.problems;
-  if (problem === undefined) return undefined;
+  if (!isReadProblem(problem)) return undefined;
   return problemPicture(detailsOf(problem, view.operations));
 }
 
@@ -43,9 +44,9 @@ export function problemsHtml(view: View, picture: Picture | undefined): string {
         (text) =>
           `<article class="problem broken-rule"><h2 class="${look}">${escape(sentence(text, view.nodeIds))}</h2></article>`,
       ),
-    first === undefined ? '' : firstProblemHtml(view, detailsOf(first, view.operations), picture),
+    first === undefined ? '' : firstProblemHtml(view, first, picture),
     ...problems.slice(1, EXPLAINED).map((problem) => {
-      const { headline, sentences } = inWords(detailsOf(problem, view.operations));
+      const { headline, sentences } = wordsFor(problem, view);
       return `<article class="next"><h3>${escape(headline)}</h3><p>${escape(sentences.join(' '))}</p></article>`;
     }),
     restHtml(
@@ -56,19 +57,21 @@ export function problemsHtml(view: View, picture: Picture | undefined): string {
 }
 
 /** Names the check that found the problems, unless they only say why the run never started or was cut short. */
-function headingHtml({ results: { stats, verdicts } }: View): string {
+function headingHtml({ results: { stats, verdicts }, isCounter }: View): string {
   const { valid, problems } = verdicts.strict;
   if (valid !== false || stats.all.count === 0) return '';
-  return `<p class="note">What “every read” found: ${counted(problems.length, 'problem')}</p>`;
+  return `<p class="note">What ${isCounter ? '“every read”' : 'the checks'} found: ${counted(problems.length, 'problem')}</p>`;
 }
 
-function firstProblemHtml(
-  { operations }: View,
-  details: ProblemDetails,
-  picture: Picture | undefined,
-): string {
-  const { headline, sentences } = inWords(details);
-  const { operation } = details;
+const wordsFor = (problem: Problem, { operations }: View): ReturnType<typeof inWords> =>
+  isReadProblem(problem)
+    ? inWords(detailsOf(problem, operations))
+    : { headline: problem.text, sentences: [describeOperation(problem.operation)] };
+
+function firstProblemHtml(view: View, problem: Problem, picture: Picture | undefined): string {
+  const { headline, sentences } = wordsFor(problem, view);
+  const { operations } = view;
+  const { operation } = problem;
   const { node, process, invoked, completed } = operation;
   const moments = operations.flatMap((each) => [each.invoked, each.completed]);
   const lineOf = ({ index }: Moment): number => moments.filter((each) => each.index < index).length;
@@ -81,7 +84,7 @@ function firstProblemHtml(
 <h2 class="bad">${escape(headline)}</h2>
 <ul>${sentences.map((text) => `<li>${escape(text)}</li>`).join('')}</ul>
 ${picture === undefined ? '' : `<figure><div class="scroll">${inline(picture)}</div><figcaption>${escape(picture.note)}</figcaption></figure>`}
-${entriesHtml(details)}
+${isReadProblem(problem) ? entriesHtml(detailsOf(problem, operations)) : ''}
 <p class="where"><b>Where to look:</b> <a href="#messages">the messages around it</a>; ${places.map((place) => `<span>${escape(place)}</span>`).join('; ')}</p>
 </article>`;
 }

@@ -9,12 +9,13 @@ import { percent } from './format.ts';
 import { messagesPicture } from './messages.ts';
 import { latencyQuantilesPicture, latencyRawPicture, ratePicture } from './performance.ts';
 import { firstProblemPicture, problemsHtml } from './problems.ts';
-import template from './report.html';
-import { causesHtml, figuresHtml, smallestHtml, verdictsHtml } from './summary.ts';
+import { spreadPicture } from './spread.ts';
+import { causesHtml, figuresHtml, ownTablesHtml, smallestHtml, verdictsHtml } from './summary.ts';
 import { escape, fillIn, inline, type Picture, standalone } from './svg.ts';
 import { timelinePicture } from './timeline.ts';
 import { valuePicture } from './value.ts';
 import { type ReportInput, type View, viewOf } from './view.ts';
+import template from './report.html';
 
 interface Report {
   /** A self-contained page, which refers to nothing outside itself and needs no script. */
@@ -31,7 +32,8 @@ export function report(input: ReportInput): Report {
     view.operations.length === 0
       ? []
       : [
-          valuePicture(view),
+          ...(view.isCounter ? [valuePicture(view)] : []),
+          ...(view.spread === undefined ? [] : [spreadPicture(view.spread)]),
           latencyRawPicture(view),
           latencyQuantilesPicture(view),
           ratePicture(view),
@@ -52,13 +54,14 @@ function pageHtml(
   messages: Picture,
 ): string {
   const { title, results, operations, deliveries, messageTypes } = view;
+  const isCalm = view.problems.length === 0;
   return fillIn(template, {
     title: escape(title),
     content: `<h1><code>${escape(commandLine(results.program))}</code> <span>${escape(title)}: ${escape(subtitle(view))}</span></h1>
 ${verdictsHtml(view)}
 ${smallestHtml(view)}
 ${causesHtml(view)}
-<div class="top${firstProblem === undefined ? ' calm' : ''}"><div>${problemsHtml(view, firstProblem)}</div><aside>${figuresHtml(view)}</aside></div>
+${isCalm ? ownTablesHtml(view) : ''}<div class="top${isCalm ? ' calm' : ''}"><div>${problemsHtml(view, firstProblem)}</div><aside>${figuresHtml(view)}</aside></div>${isCalm ? '' : ownTablesHtml(view)}
 ${plots.length === 0 ? '<section><p class="note">No operation was invoked, so there is nothing to plot.</p></section>' : plots.map(sectionHtml).join('\n')}
 ${Object.keys(messageTypes).length === 0 ? '' : messageTypesHtml(messageTypes)}
 ${operations.length === 0 && deliveries.length === 0 ? '' : sectionHtml(messages)}`,

@@ -23,7 +23,6 @@ import { decodeMessage } from '../../common/message.ts';
 import { asError } from '../../common/runtime/error.ts';
 import type { FaultInterval } from '../../common/sim/nemesis.ts';
 import type { Delivery } from '../../common/sim/network.ts';
-import { deltaOf } from '../challenges/counter/every-read.ts';
 import type { Checked } from '../challenges/results.ts';
 import { toJson } from '../hosts/node-lines.ts';
 import type { Moment, Operation } from '../run/trace.ts';
@@ -86,7 +85,7 @@ export class RunDirectory {
 
   /** Writes the record of a finished run. Resolves with the first error, if part of it could not be written. */
   async finish(
-    { trace, problems, results }: Checked,
+    { trace, problems, results, tables, spread }: Checked,
     faults: readonly FaultInterval[],
   ): Promise<RecordingError | undefined> {
     const { operations } = trace;
@@ -107,6 +106,8 @@ export class RunDirectory {
       deliveries,
       evidence,
       window,
+      tables,
+      spread,
       faults,
       messageTypes: this.#messageTypes,
     });
@@ -172,14 +173,16 @@ function historyLines(operations: readonly Operation[]): string {
       event(operation, operation.completed, operation.outcome),
     ])
     .toSorted((a, b) => a.index - b.index)
-    .map((line, index) => `${JSON.stringify({ ...line, index })}\n`)
+    .map((line, index) => `${toJson({ ...line, index })}\n`)
     .join('');
 }
 
 function event(operation: Operation, { index, timeMs }: Moment, type: Operation['outcome'] | 'invoke') {
-  const { process, node, f, final, extra = false, error } = operation;
+  const { process, node, f, fields, final, extra = false, error } = operation;
   const completed = type !== 'invoke';
-  const value = f === 'add' ? deltaOf(operation) : completed ? (operation.value ?? null) : null;
+  const [only = null, ...more] = Object.values(fields);
+  const asked = more.length === 0 ? only : fields;
+  const value = completed && operation.value !== undefined ? operation.value : asked;
   return {
     index,
     timeMs,

@@ -4,12 +4,13 @@
  * Another version may have written the results, so it shows the fields that it understands.
  */
 import { isObject } from '../../common/runtime/json.ts';
-import { type Check, checks, type Verdict } from '../challenges/results.ts';
+import { type Check, checks } from '../challenges/challenge.ts';
+import type { Verdict } from '../challenges/results.ts';
 import { commandLine, counted, cut, duration, grouped } from '../run/words.ts';
 import { sentence } from './format.ts';
-import template from './run-list.html';
 import { checkNames, doubtsInShort, stateOf } from './summary.ts';
 import { escape, fillIn } from './svg.ts';
+import template from './run-list.html';
 
 /** A run as it is found on disk. */
 export interface StoredRun {
@@ -41,7 +42,7 @@ const HEADINGS =
 
 const NOTE =
   'Each run is judged twice. Maelstrom’s check judges the final reads, as Maelstrom does; “every read” judges all of ' +
-  'them. The one that is marked “decides” gives the exit status.';
+  'them, and for other workloads stands for the strict check. The one that is marked “decides” gives the exit status.';
 
 export function runListPage(runs: readonly StoredRun[]): string {
   const newestFirst = runs.toSorted((a, b) => compare(b.timestamp, a.timestamp) || compare(a.test, b.test));

@@ -2,10 +2,11 @@
  * Sums up a run in its report: verdicts, figures and causes.
  */
 import type { Delivery } from '../../common/sim/network.ts';
-import { formatRanges } from '../../common/sim/ranges.ts';
+import { formatRanges, type Ranges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
+import { type Check, checks } from '../challenges/challenge.ts';
 import { sumOf } from '../challenges/counter/every-read.ts';
-import { type Check, checks, type FunctionStats, type Verdict } from '../challenges/results.ts';
+import { type FunctionStats, paceNotes, reasonFor, type Verdict } from '../challenges/results.ts';
 import { counted, cut, duration, grouped, seconds } from '../run/words.ts';
 import { eachOf, percent, sentence } from './format.ts';
 import { messageAnchor, shownMessages } from './message-layout.ts';
@@ -26,28 +27,33 @@ export function verdictsHtml(view: View): string {
   const { verdicts, smallest } = view.results;
   const { maelstrom, strict } = verdicts;
   const meaning =
-    maelstrom.valid === true && strict.valid === false ? `\n<p>${smallest ? LUCKY : MEANING}</p>` : '';
+    view.isCounter && maelstrom.valid === true && strict.valid === false
+      ? `\n<p>${smallest ? LUCKY : MEANING}</p>`
+      : '';
   return `<div class="verdicts">${checks.map((check) => verdictHtml(check, view)).join('')}</div>${meaning}`;
 }
 
 function verdictHtml(check: Check, view: View): string {
   const { results } = view;
-  const state = stateOf(check, results.verdicts[check], results.stats.read.ok);
+  const state = stateOf(check, results.verdicts[check], results.stats['read']?.ok);
   const doubts = doubtsInShort(state, DOUBTS, DOUBT_LENGTH);
-  const text = doubts === '' ? reasons[check](view) : doubts.replace(/(?<!…)$/, '.');
+  const text = doubts === '' ? reasonOf(check, view) : doubts.replace(/(?<!…)$/, '.');
   const decides = results.check === check ? ' <span>decides the exit status</span>' : '';
-  return `<div class="verdict ${state.look}"><h2>${checkNames[check]}${decides}</h2>
+  return `<div class="verdict ${state.look}"><h2>${view.isCounter || check === 'maelstrom' ? checkNames[check] : 'strict check'}${decides}</h2>
 <p><strong>${state.word}</strong> <span>${escape(text)}</span></p></div>`;
 }
 
-/** The reason for each verdict, in a sentence. */
+const reasonOf = (check: Check, view: View): string =>
+  view.isCounter ? reasons[check](view) : `${sentence(reasonFor(check, view.results), view.nodeIds)}.`;
+
+/** The reason for each verdict on a counter, in a sentence. */
 const reasons: Readonly<Record<Check, (view: View) => string>> = {
   maelstrom: ({ results }) => {
     const { valid, problems } = results.verdicts.maelstrom;
     const [first = '', ...others] = problems;
     switch (valid) {
       case true:
-        return `${eachOf(results.finalReads.length, 'final read')} is the sum of all acknowledged adds, and of any whose outcome is unknown.`;
+        return `${eachOf(results.finalReads?.length ?? 0, 'final read')} is the sum of all acknowledged adds, and of any whose outcome is unknown.`;
       case false:
         return `${sentence(first, results.options.nodeIds)}${others.length === 0 ? '' : `, and ${counted(others.length, 'more problem')}`}.`;
       case 'unknown':
@@ -60,7 +66,7 @@ const reasons: Readonly<Record<Check, (view: View) => string>> = {
     const { stats, verdicts } = view.results;
     switch (verdicts.strict.valid) {
       case true:
-        return `${eachOf(stats.read.ok, 'read')} had every add acknowledged before it, and nothing that was never added.`;
+        return `${eachOf(stats['read']?.ok ?? 0, 'read')} had every add acknowledged before it, and nothing that was never added.`;
       case 'unknown':
         return 'The run was cut short. Until then nothing was seen to be wrong, which proves little.';
       case false:
@@ -78,7 +84,7 @@ function brokenPromises({ results, offenders }: View): string | undefined {
   const parts = [
     wrong === 0
       ? ''
-      : `${grouped(wrong)} of ${counted(results.stats.read.count, 'read')} broke the promise: every read includes every add acknowledged before it, and nothing else.`,
+      : `${grouped(wrong)} of ${counted(results.stats['read']?.count ?? 0, 'read')} broke the promise: every read includes every add acknowledged before it, and nothing else.`,
     unanswered === 0
       ? ''
       : `${counted(unanswered, 'final operation')} had no answer although all faults had healed.`,
@@ -132,8 +138,6 @@ export function doubtsInShort({ doubts }: State, shown: number, length: number):
   return parts.join('; ') + (more > 0 ? `, and ${more} more` : '');
 }
 
-const functions = ['add', 'read', 'all'] as const;
-
 /** The figures and options of a run, beside its problems. A run that never started has only options. */
 export function figuresHtml(view: View): string {
   const { options, stats } = view.results;
@@ -144,12 +148,28 @@ ${pairs.map(([name, value]) => `<dt>${escape(name)}</dt><dd>${escape(value)}</dd
 </dl>`;
 }
 
-const tablesHtml = ({ results: { stats } }: View): string =>
+const tablesHtml = ({ results: { stats }, kinds }: View): string =>
   `<table class="stats"><thead><tr><th></th><th>count</th><th>ok</th><th>failed</th><th>unknown</th></tr></thead>
-<tbody>${functions.map((f) => countRow(f, stats[f])).join('')}</tbody></table>
+<tbody>${[...kinds, 'all'].map((f) => countRow(f, stats[f] ?? stats.all)).join('')}</tbody></table>
 <table class="stats"><thead><tr><th>latency, ms</th><th>p50</th><th>p95</th><th>p99</th><th>max</th></tr></thead>
-<tbody>${functions.map((f) => latencyRow(f, stats[f])).join('')}</tbody></table>
+<tbody>${[...kinds, 'all'].map((f) => latencyRow(f, stats[f] ?? stats.all)).join('')}</tbody></table>
 `;
+
+/** The challenge's own figures, and whether the machine kept up. Empty if there is neither. */
+export function ownTablesHtml({ tables = [], results }: View): string {
+  const lineHtml = ([name = '', ...figures]: readonly string[]): string =>
+    `<tr><th>${escape(name)}</th>${cells(figures.map(escape))}</tr>`;
+  const parts = tables.map(
+    ({ head, rows, notes }) =>
+      `<div><div class="scroll"><table class="stats"><thead><tr>${head.map((name) => `<th>${escape(name)}</th>`).join('')}</tr></thead>
+<tbody>${rows.map(lineHtml).join('')}</tbody></table></div><p class="note">${escape(notes.join(' '))}</p></div>`,
+  );
+  const pace = paceNotes(results).map((note) => `<p>${escape(note)}</p>\n`);
+  return (
+    pace.join('') +
+    (parts.length === 0 ? '' : `<section id="figures" class="own">${parts.join('\n')}</section>\n`)
+  );
+}
 
 const cells = (values: readonly string[]): string => values.map((value) => `<td>${value}</td>`).join('');
 
@@ -170,15 +190,19 @@ function figurePairs(view: View): [name: string, value: string][] {
       `${messages.perOperation.toFixed(2)} per operation, ${messages.serversPerOperation.toFixed(2)} of them between servers`,
     ],
     ['availability', `${percent(availability.okFraction)} of operations ok${demanded}`],
-    ['acceptable', cut(formatRanges(acceptable), 60)],
-    ['final reads', finalReads(view)],
+    ...(acceptable === undefined ? [] : sumPairs(acceptable, view)),
   ];
 }
+
+const sumPairs = (acceptable: Ranges, view: View): [name: string, value: string][] => [
+  ['acceptable', cut(formatRanges(acceptable), 60)],
+  ['final reads', finalReads(view)],
+];
 
 /** `n0 n1: 383; n2: 380`: nodes that agree are named together. */
 function finalReads({ results }: View): string {
   const nodes = new Map<string, Set<string>>();
-  for (const { node, value } of results.finalReads) {
+  for (const { node, value } of results.finalReads ?? []) {
     const text = value === null ? 'no answer' : grouped(value);
     nodes.set(text, (nodes.get(text) ?? new Set()).add(node));
   }
@@ -242,14 +266,14 @@ export function causesHtml(view: View): string {
   const { diagnoses: causes } = view.results;
   if (causes.length === 0) return '';
   const drawn = shownMessages(view);
-  const articles = causes.map((cause) => causeHtml(cause, view.evidence, drawn));
+  const articles = causes.map((cause) => causeHtml(cause, view, drawn));
   return `<section id="diagnoses"><h2>Why, and what to try</h2>
 ${articles.join('\n')}</section>`;
 }
 
 function causeHtml(
   { id, count, evidence, remedy, docs, messages }: Cause,
-  deliveries: readonly Delivery[],
+  { evidence: deliveries, isCounter }: View,
   drawn: ReadonlySet<number>,
 ): string {
   const often = count === 1 ? '' : ` <span>${counted(count, 'time')}; the first:</span>`;
@@ -265,7 +289,7 @@ function causeHtml(
   return `<article class="diagnosis"><h3>${escape(id)}${often}</h3>
 <p>${escape(evidence)}</p>
 ${table}<p><b>Try:</b> ${escape(remedy)}</p>
-<p class="where">The manual has the lines that make this mistake, and those that cure it: ${escape(docs)}</p></article>`;
+<p class="where">${isCounter ? 'The manual has the lines that make this mistake, and those that cure it' : 'More in the manual'}: ${escape(docs)}</p></article>`;
 }
 
 function rowHtml(

@@ -4,7 +4,7 @@
  * The upper part shows the whole run with a row for each node, the lower one a part of it with a lane for each
  * client.
  */
-import { deltaOf } from '../challenges/counter/every-read.ts';
+import { deltaOf, sumOf } from '../challenges/counter/every-read.ts';
 import type { Operation } from '../run/trace.ts';
 import { counted, cut, seconds } from '../run/words.ts';
 import { faultStrips, type Frame, stripsHeight, TIME_AXIS_HEIGHT, timeAxis, timeFrame, xOf } from './axes.ts';
@@ -80,11 +80,13 @@ function closeUpWindow({ operations, problems, whole, results }: View): TimeWind
   return windowAround(focus, operations, { before: 0.7 * most, after: 0.3 * most });
 }
 
-function legendOf({ operations, offenders }: View): LegendEntry[] {
+function legendOf({ operations, offenders, kinds: [first, ...others] }: View): LegendEntry[] {
   const has = (outcome: string): boolean => operations.some((operation) => operation.outcome === outcome);
   return [
-    { text: 'add, ok', colour: 'ok', look: 'area', className: 'fill' },
-    { text: 'read, ok', colour: 'ok-soft', look: 'area', className: 'fill' },
+    { text: `${first}, ok`, colour: 'ok', look: 'area', className: 'fill' },
+    ...(others.length > 0
+      ? [{ text: `${others.join(', ')}, ok`, colour: 'ok-soft', look: 'area', className: 'fill' } as const]
+      : []),
     ...(has('info') ? [{ text: 'unknown', colour: 'info', look: 'area', className: 'fill' } as const] : []),
     ...(has('fail') ? [{ text: 'failed', colour: 'fail', look: 'area', className: 'fill' } as const] : []),
     { text: 'after healing', colour: 'text', look: 'diamond' },
@@ -208,7 +210,7 @@ function mostTelling({ offenders }: View, lanes: readonly Lane[]): Lane[] {
 }
 
 function bar(
-  { offenders }: View,
+  { offenders, kinds, isCounter }: View,
   frame: Frame,
   top: number,
   operation: Operation,
@@ -218,8 +220,9 @@ function bar(
   const wrong = offenders.has(operation);
   const x1 = xOf(frame, invoked.timeMs);
   const x2 = Math.max(x1 + 2, xOf(frame, completed.timeMs));
-  const colour = wrong ? 'bad' : outcome === 'ok' ? (f === 'add' ? 'ok' : 'ok-soft') : outcome;
-  const text = f === 'add' ? signed(deltaOf(operation)) : outcome === 'ok' ? String(operation.value) : '';
+  const colour = wrong ? 'bad' : outcome === 'ok' ? (f === kinds[0] ? 'ok' : 'ok-soft') : outcome;
+  const sum = f === 'add' ? signed(deltaOf(operation)) : outcome === 'ok' ? String(sumOf(operation)) : '';
+  const text = isCounter ? sum : f;
   const free = next === undefined ? frame.right : xOf(frame, next.invoked.timeMs);
   const isFinal = operation.final;
   const room = isFinal ? 8 : 0;

@@ -4,11 +4,11 @@
  * It adds the span of the whole run, the wrong operations, and the part worth a closer look. All pictures use this
  * and nothing else.
  */
-import type { Problem } from '../challenges/counter/every-read.ts';
-import type { Operation } from '../run/trace.ts';
-import type { Results } from '../challenges/results.ts';
 import type { FaultInterval } from '../../common/sim/nemesis.ts';
 import type { Delivery } from '../../common/sim/network.ts';
+import type { Problem, Spread, Table } from '../challenges/challenge.ts';
+import { kindsIn, type Results } from '../challenges/results.ts';
+import type { Operation } from '../run/trace.ts';
 
 /** A part of the run, in ms since it began. */
 export interface TimeWindow {
@@ -31,12 +31,19 @@ export interface ReportInput {
   /** The part of the run that the message diagram shows. */
   readonly window: TimeWindow;
   readonly faults: readonly FaultInterval[];
+  /** The challenge's own figures, and how its slowest value spread. */
+  readonly tables?: readonly Table[];
+  readonly spread?: Spread | undefined;
   /** The number of messages of each body type. */
   readonly messageTypes: Readonly<Record<string, number>>;
 }
 
 export interface View extends ReportInput {
   readonly nodeIds: readonly string[];
+  /** The kinds of operations. */
+  readonly kinds: readonly string[];
+  /** Whether the run is a counter's, which has pictures and words of its own. */
+  readonly isCounter: boolean;
   readonly offenders: ReadonlySet<Operation>;
   /** From the beginning of the run to the last thing that happened. */
   readonly whole: TimeWindow;
@@ -52,6 +59,8 @@ export function viewOf(input: ReportInput): View {
   return {
     ...input,
     nodeIds: results.options.nodeIds,
+    kinds: kindsIn(results),
+    isCounter: results.claim === undefined,
     offenders: new Set(problems.map((problem) => problem.operation)),
     whole: { fromMs: 0, toMs },
     // A fault that was still active when the run was cut short has no end.

@@ -1,5 +1,4 @@
 /** Declares, draws and shrinks the options of Maelstrom node runs. */
-import type { Workload } from '../../node/maelstrom/counter-node.ts';
 import { kill, pause } from '../../common/sim/faults/crash.ts';
 import { type FaultTable, namesOf, type NodesTargets } from '../../common/sim/faults/fault.ts';
 import { isolateStore } from '../../common/sim/faults/isolate-store.ts';
@@ -29,11 +28,23 @@ export const nodesFaults = {
 } satisfies FaultTable<NodesTargets>;
 type NodesFault = keyof typeof nodesFaults;
 
+/** The options that only some workloads have. */
+export interface WorkloadOptions {
+  readonly topology?: string;
+  /** How many keys are in use at a time. */
+  readonly keyCount?: number;
+  readonly maxTxnLength?: number;
+  /** After so many writes, a fresh key takes the place of the old one. */
+  readonly maxWritesPerKey?: number;
+  readonly consistencyModels?: readonly string[];
+}
+
 /** A run of `test` or `simulate`. */
-export interface RunOptions {
+export interface RunOptions extends WorkloadOptions {
   /** Determines every random choice of the run. */
   readonly seed: number;
-  readonly workload: Workload;
+  /** As Maelstrom's `-w` names it. */
+  readonly workload: string;
   readonly nodeIds: readonly string[];
   /** The number of clients, spread evenly over the nodes. */
   readonly concurrency: number;

@@ -196,7 +196,7 @@ class PlannedRun {
     // A node that failed has stopped the run by then.
     await pause(this.#clock, LATENCY_MS);
     this.#hasStarted = true;
-    const request = cluster.setUp?.(this.#nodeIds);
+    const request = cluster.setUp?.(this.#nodeIds, {});
     if (request === undefined) return;
     await Promise.all(
       this.#nodeIds.map(async (node) => {

@@ -4,7 +4,7 @@
  * Clients invoke the workload's operations while the nemesis injects faults; then everything heals and settles, and the
  * clients do their final operations. The environment decides where the nodes live and how time passes. A run judges nothing.
  */
-import type { Message } from '../../common/message.ts';
+import type { Message, OutgoingBody } from '../../common/message.ts';
 import { type Clock, pause, type Timer } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { Adversary, type AdversaryOptions } from '../../common/sim/adversary.ts';
@@ -30,7 +30,7 @@ import {
   type Stop,
   type Trace,
 } from './trace.ts';
-import type { Generated, Script, Session, When } from './workload.ts';
+import type { Script, Session, When, Workload } from './workload.ts';
 
 /** The environment of a run: its clock, its nodes, and the observers of its messages. */
 interface Environment {
@@ -68,9 +68,12 @@ interface Worker extends Session {
 /** Only the first messages of a run are kept. More would take more memory than the run itself. */
 export const MAX_MESSAGES = 100_000;
 
+/** What a part of a run waits for when the run has stopped. */
+const never = (): Promise<never> => new Promise(() => {});
+
 export class Run {
   readonly options: RunOptions;
-  readonly #workload: Generated;
+  readonly #workload: Workload;
   readonly #recorder: Recorder;
   readonly #environment: Environment;
   readonly #clock: ProcessClock;
@@ -83,10 +86,13 @@ export class Run {
   #phase: Status['phase'] = 'starting';
   #workers: readonly Worker[] = [];
   #ok = 0;
+  /** How often the generator's timer has fired, and how late in all. */
+  #wakes = 0;
+  #lateMs = 0;
   /** The counts before the extra operations. */
   #messageCounts: Readonly<MessageCounts> | undefined;
 
-  constructor(options: RunOptions, workload: Generated, environment: Environment) {
+  constructor(options: RunOptions, workload: Workload, environment: Environment) {
     this.options = options;
     this.#environment = environment;
     this.#clock = new ProcessClock(environment.clock);
@@ -134,6 +140,11 @@ export class Run {
     return this.#messageCounts ?? this.#network.counts;
   }
 
+  /** How late the generator's timer fired on average. A busy machine delays the timers of nodes alike. */
+  get lagMs(): number {
+    return this.#lateMs / Math.max(1, this.#wakes);
+  }
+
   /** The times at which each fault was active. */
   get faultIntervals(): readonly FaultInterval[] {
     return this.#nemesis.active.intervals;
@@ -174,8 +185,10 @@ export class Run {
   async #conduct(): Promise<undefined> {
     const { concurrency, recoveryTimeMs } = this.options;
     const random = this.#streams('workload');
-    const generator = this.#workload.generator(this.options, random);
+    const generator = this.#workload.generator(this.options, random, this.#clock);
     await this.#nodes.ready();
+    const setUp = this.#workload.setUp?.(this.options.nodeIds, this.options);
+    if (setUp !== undefined) await this.#setUp(setUp);
     const workers = Array.from({ length: concurrency }, (_, process) => this.#worker(process));
     this.#workers = workers;
 
@@ -183,6 +196,7 @@ export class Run {
     this.#nemesis.start();
     await this.#work(generator, random);
 
+    if (generator.final === undefined) return;
     this.#phase = 'recovering';
     this.#nemesis.heal();
     await this.#nodes.ready();
@@ -192,6 +206,16 @@ export class Run {
     await Promise.all(workers.map(generator.final));
     this.#messageCounts = { ...this.#network.counts };
     await generator.extra?.(workers);
+  }
+
+  async #setUp(request: OutgoingBody): Promise<void> {
+    const refusals = await Promise.all(
+      this.options.nodeIds.map((node) => new Client(this.#network, this.#clock).setUp(node, request)),
+    );
+    const refusal = refusals.find((each) => each !== undefined);
+    if (refusal === undefined) return;
+    this.#stop(refusal);
+    await never();
   }
 
   /**
@@ -213,6 +237,8 @@ export class Run {
     let wakeMs: number | undefined;
     return new Promise((resolve) => {
       const wake = (): void => {
+        this.#wakes++;
+        this.#lateMs += this.#clock.nowMs() - (wakeMs ?? 0);
         wakeMs = undefined;
         proceed();
       };
@@ -251,7 +277,7 @@ export class Run {
     const request = this.#workload.requests[f];
     const completion = await client.ask(node, { type: request?.type ?? f, ...fields }, request);
     // The operation was recorded when the run was cut short, and its client must not go on.
-    if (worker.open === undefined) return new Promise(() => {});
+    if (worker.open === undefined) return never();
     worker.open = undefined;
     worker.isWell = completion.outcome === 'ok';
     if (worker.isWell) this.#ok++;
@@ -280,14 +306,16 @@ export class Run {
     if (node === undefined) throw new Error('a run needs at least one node');
     const ask: Session['ask'] = (f, fields, when) => this.#perform(worker, f, fields, when);
     const client = new Client(this.#network, this.#clock);
-    const worker: Worker = { process, node, client, isWell: true, open: undefined, ask };
+    const crash = (): void => void (worker.isWell = false);
+    const worker: Worker = { process, node, client, isWell: true, open: undefined, ask, crash };
     return worker;
   }
 
   /** As in Maelstrom, a process whose operation did not succeed stays until its worker needs another. */
   #replace(worker: Worker): void {
-    worker.client.close();
     worker.process += this.options.concurrency;
+    if (this.#workload.keepsClients) return;
+    worker.client.close();
     worker.client = new Client(this.#network, this.#clock);
   }
 

@@ -40,7 +40,8 @@ const VALUE_LENGTH = 60;
 /** A string as it is, any other value as JSON; long ones are cut. */
 export function shown(value: unknown): string {
   const text = typeof value === 'string' ? value : value === undefined ? 'nothing' : toJson(value);
-  return cut(text, VALUE_LENGTH);
+  // A terminal would obey control characters.
+  return cut(text, VALUE_LENGTH).replaceAll(/(?![\t\n])\p{Cc}/gu, '\uFFFD');
 }
 
 /** A program and its arguments as one would type them. */

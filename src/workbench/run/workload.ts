@@ -1,14 +1,18 @@
 /** Declares what a run needs to know of a workload: the requests of its clients, and when they send which. */
 import type { OutgoingBody } from '../../common/message.ts';
+import type { Clock } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import type { Expected } from './client.ts';
-import type { RunOptions } from './options.ts';
+import type { RunOptions, WorkloadOptions } from './options.ts';
 import type { Completion, Fields, Invocation, Operation } from './trace.ts';
 
 export interface Workload {
   readonly requests: Readonly<Record<string, Request>>;
   /** The request that every node gets before the first operation. */
-  readonly setUp?: (nodeIds: readonly string[]) => OutgoingBody;
+  readonly setUp?: (nodeIds: readonly string[], options: WorkloadOptions) => OutgoingBody;
+  readonly generator: (options: RunOptions, random: Random, clock: Clock) => Script;
+  /** Whether a client stays on the network after a request without success, so that a late reply does no harm. */
+  readonly keepsClients?: boolean;
   /** The request that every node gets at the end of a planned run. */
   readonly last: string;
   /** Whether the answer to `last` may be incomplete, so that the node is asked again. */
@@ -19,6 +23,8 @@ export interface Workload {
 export interface Request extends Expected {
   /** The type of its body, if that is not the word. The reply's type has `_ok` behind it. */
   readonly type?: string;
+  /** Whether Maelstrom counts it as a part of the operation before it. */
+  readonly isFollowUp?: boolean;
   /**
    * Returns the other fields of its body in a plan; undefined for words that mean nothing. `nth` counts the requests of this
    * kind, `before` has the operations that have ended, and `node` is asked.
@@ -31,17 +37,12 @@ export interface Request extends Expected {
   ) => Fields | undefined;
 }
 
-/** A workload for whole runs. */
-export interface Generated extends Workload {
-  readonly generator: (options: RunOptions, random: Random) => Script;
-}
-
 /** Decides what the clients of one whole run ask. */
 export interface Script {
   /** Lets an idle client do its next operation. */
   readonly next: (session: Session) => Promise<unknown>;
-  /** Lets a client do its final operations, after the cluster has settled. */
-  readonly final: (session: Session) => Promise<unknown>;
+  /** Lets a client do its final operations, after the cluster has settled. Without them, a run ends at its time limit. */
+  readonly final?: (session: Session) => Promise<unknown>;
   /** Does what only the strict check needs, after the messages have been counted. */
   readonly extra?: (sessions: readonly Session[]) => Promise<void>;
 }
@@ -50,6 +51,8 @@ export interface Script {
 export interface Session {
   /** Whether its last request succeeded. If not, a new process sends the next one. */
   readonly isWell: boolean;
+  /** Lets a new process send the next request. */
+  readonly crash: () => void;
   readonly ask: (f: string, fields: Fields, when?: When) => Promise<Completion>;
 }
 

@@ -1,10 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import {
-  checkEveryRead,
-  deltaOf,
-  type Problem,
-} from '../../../src/workbench/challenges/counter/every-read.ts';
+import type { Problem } from '../../../src/workbench/challenges/challenge.ts';
+import { checkEveryRead, deltaOf } from '../../../src/workbench/challenges/counter/every-read.ts';
 import type { Moment, Operation, Outcome } from '../../../src/workbench/run/trace.ts';
 
 /** One event per second. */

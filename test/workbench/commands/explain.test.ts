@@ -210,3 +210,32 @@ test('simulate --bin runs any program in virtual time, the same for the same see
   }
   expect(histories[0]).toBe(histories[1]);
 });
+
+test('a command is explained under its own name, also with the flags of the course', async () => {
+  const course = ['-w', 'g-counter', '--node-count', '3', '--rate', '100', '--nemesis', 'partition'];
+  const { status, stdout } = await explain('python3', '-u', 'programs/memory', ...course);
+  expect(status).toBe(1);
+  expect(stdout).toMatch(/^python3 -u programs\/memory counts wrong/);
+});
+
+test.each([
+  [['--challenge', 'kafka'], '5a'],
+  [['--challenge', '3'], '3a'],
+  [['-w', 'kafka', '--node-count', '2', '--concurrency', '2n'], '5b'],
+])('%j names the stages to judge by, down to %s', async (flags, challenge) => {
+  const { stdout } = await explain(inMemory, '--json', ...flags);
+  expect(parseJson(stdout)).toMatchObject([{ challenge, passed: false }]);
+});
+
+test('two programs are refused, and so is a folder of Go sources with its script', async () => {
+  expect(await explain(inMemory, right)).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('takes one program'),
+  });
+  program('go/run.sh', 'return None');
+  writeFileSync(join(directory.path, 'go/main.go'), '');
+  expect(await explain('go')).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('run go build -C go -o my-node'),
+  });
+});

@@ -66,7 +66,7 @@ test.each([
   [['--nemesis', 'flood'], `--nemesis takes all, ${namesOf(nodesFaults).join(', ')}, not 'flood'`],
   [['--bin', 'bin/g-counter', '--seeds', '3'], '--bin goes with one run of nodes: give each run a --seed'],
   [['--seds', '3'], "Unknown option '--seds' (did you mean --seeds?)"],
-  [['-w', 'echo'], "the workload echo is Maelstrom's; the workbench has g-counter, pn-counter, peers, etcd"],
+  [['-w', 'echo'], 'simulate runs only g-counter, pn-counter, peers, etcd; for echo, use test'],
 ])('%j fails with one line and status 2', (args, complaint) => {
   const stderr = `g-counter-workbench: ${complaint}; see --help\n`;
   expect(simulate(...args)).toEqual({ status: 2, stdout: '', stderr });

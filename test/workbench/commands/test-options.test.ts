@@ -1,12 +1,13 @@
 /** What command lines ask `test` to do, and which it refuses: as Maelstrom v0.2.4 reads them. */
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { UsageError } from '../../../src/common/cli/arguments.ts';
+import { namesOf } from '../../../src/common/sim/faults/fault.ts';
+import { challengeNamed, challengeOf, stageNames } from '../../../src/workbench/challenges/course.ts';
 import { ProgramError, StartError } from '../../../src/workbench/commands/program.ts';
 import { type TestPlan, testPlan } from '../../../src/workbench/commands/test-command.ts';
 import { nodesFaults, type RunOptions } from '../../../src/workbench/run/options.ts';
-import { namesOf } from '../../../src/common/sim/faults/fault.ts';
 import { temporaryDirectory } from '../../support/program.ts';
 
 const faultNames = namesOf(nodesFaults);
@@ -14,6 +15,8 @@ const faultNames = namesOf(nodesFaults);
 const directory = temporaryDirectory();
 
 const node = process.execPath;
+
+const WORKLOADS = 'g-counter, pn-counter, broadcast, unique-ids, echo, kafka, txn-rw-register';
 
 function planOf(...args: string[]): TestPlan {
   const plan = testPlan(['-w', 'g-counter', '--bin', node, ...args]);
@@ -213,10 +216,9 @@ describe('a near miss is told what was meant', () => {
       ['--nemesis', 'partitions'],
       `--nemesis takes all, ${faultNames.join(', ')}, not 'partitions' (did you mean partition?)`,
     ],
-    [['-w', 'gcounter'], "--workload takes g-counter, pn-counter, not 'gcounter' (did you mean g-counter?)"],
-    [['-w', 'echo'], "the workload echo is Maelstrom's; the workbench has g-counter, pn-counter"],
-    [['-w', 'lin-kv'], "the workload lin-kv is Maelstrom's; the workbench has g-counter, pn-counter"],
-    [['-w', 'flood'], "--workload takes g-counter, pn-counter, not 'flood'"],
+    [['-w', 'gcounter'], `--workload takes ${WORKLOADS}, not 'gcounter' (did you mean g-counter?)`],
+    [['-w', 'lin-kv'], `the workload lin-kv is Maelstrom's; the workbench has ${WORKLOADS}`],
+    [['-w', 'flood'], `--workload takes ${WORKLOADS}, not 'flood'`],
   ])('%j', (args, complaint) => {
     expect(() => planOf(...args)).toThrow(new UsageError(complaint));
   });
@@ -349,22 +351,80 @@ describe('the program', () => {
     expect(() => plan('')).toThrow(ProgramError);
   });
 
-  test('a command, or source code, is told how it becomes a program', () => {
-    const script = file('counter.py', 'print()\n');
-    expect(() => plan(`node ${script}`)).toThrow(
-      new ProgramError(
-        `--bin takes one file, not a command: write "#!/bin/sh" and "exec node ${script}" into one, and make it executable`,
-      ),
-    );
-    const source = file('main.go', 'package main\n');
-    expect(() => plan(source)).toThrow(
-      new ProgramError(`${source} is source code: compile it, and give the program that comes out`),
-    );
+  test('a command runs, with the full path of its script, since nodes start elsewhere', () => {
+    const command = {
+      bin: expect.stringMatching(/\/sh$/),
+      nodeArguments: ['-e', resolve('maelstrom.sh'), 'x'],
+    };
+    expect(plan('sh -e maelstrom.sh x')).toMatchObject(command);
+    expect(testPlan(['--challenge', '1', 'sh', '-e', 'maelstrom.sh', '--rate', '3', 'x'])).toMatchObject({
+      ...command,
+      runs: [{ rate: 3 }],
+    });
+  });
+
+  test.each([
+    ['main.go', 'is source code: run go build -o my-node FILE, and give ./my-node'],
+    ['main.rs', 'is source code: compile it, and give the program that comes out'],
+    ['node.jar', 'cannot be started by itself: give a command in its place, such as java -jar FILE'],
+    ['node.py', 'cannot be started by itself: give a command in its place, such as python3 FILE'],
+  ])('%s is told how it becomes a program', (name, advice) => {
+    const source = file(name, 'text\n');
+    expect(() => plan(source)).toThrow(new ProgramError(`${source} ${advice.replace('FILE', source)}`));
+  });
+
+  test('a folder of Go sources is told how to build it', () => {
+    const folder = join(directory, 'go');
+    mkdirSync(folder);
+    writeFileSync(join(folder, 'go.mod'), '');
+    expect(() => plan(folder)).toThrow(`run go build -C ${folder} -o my-node, and give ${folder}/my-node`);
+  });
+});
+
+describe('the course', () => {
+  const runOf = (...args: readonly string[]): RunOptions | undefined =>
+    testPlan([...args, '--seed', '1', '--bin', node])?.runs[0];
+
+  test('--challenge is the same as the command that the course gives', () => {
+    const course = '-w kafka --node-count 2 --concurrency 2n --time-limit 20 --rate 1000';
+    for (const name of ['5b', '5c', '5B', '5', 'kafka'])
+      expect(runOf('--challenge', name)).toEqual(runOf(...course.split(' ')));
+  });
+
+  test.each(stageNames)('the command of %s belongs to its own stage', (name) => {
+    const options = runOf('--challenge', name);
+    expect(options && challengeOf(options)).toBe(challengeNamed(name));
+  });
+
+  test('other flags override those of the course', () => {
+    expect(
+      runOf('--challenge', '3d', '--time-limit', '5', '--topology', 'tree4', '--nodes', 'a,b'),
+    ).toMatchObject({
+      nodeIds: ['a', 'b'],
+      timeLimitMs: 5000,
+      latencyMs: 100,
+      topology: 'tree4',
+    });
+  });
+
+  test('a flag has a meaning only for its workloads', () => {
+    const plan = testPlan(['--challenge', '5a', '--key-count', '3', '--topology', 'line', node]);
+    expect(plan).toMatchObject({ meaningless: ['--topology'], runs: [{ keyCount: 3, maxWritesPerKey: 16 }] });
+  });
+
+  test.each([
+    ['-w txn-rw-register', 'the workbench cannot check strict-serializable: give --consistency-models'],
+    ['--challenge 6c --consistency-models read-committed,serializable', 'cannot check serializable'],
+    ['--challenge 3d -w echo', 'challenge 3d has -w broadcast: leave -w out'],
+    ['--challenge 7', '--challenge takes 1, 2, 3a, 3b, 3c, 3d, 3e, 4, 5a, 5b, 5c, 6a, 6b, 6c, or a workload'],
+    ['--challenge constructor', '--challenge takes 1,'],
+  ])('%s is refused', (args, complaint) => {
+    expect(() => runOf(...args.split(' '))).toThrow(complaint);
   });
 });
 
 test.each([
-  [['--bin', node], '-w is missing: g-counter or pn-counter'],
+  [['--bin', node], '-w is missing, such as -w broadcast; or name a stage, such as --challenge 3b'],
   [['-w', 'g-counter'], '--bin is missing: the program to test'],
 ])('%j is not enough', (args, complaint) => {
   expect(() => testPlan(args)).toThrow(new UsageError(complaint));

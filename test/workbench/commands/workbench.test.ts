@@ -154,7 +154,11 @@ describe('test', () => {
   test.each([
     [[], 2, 'which command? test, explain, simulate, compare, serve or replay; see --help'],
     [['tets'], 2, "unknown command 'tets' (did you mean test?); see --help"],
-    [['test'], 254, '-w is missing: g-counter or pn-counter; see --help'],
+    [
+      ['test'],
+      254,
+      '-w is missing, such as -w broadcast; or name a stage, such as --challenge 3b; see --help',
+    ],
     [[...short, '--bin', 'nope'], 255, 'nope is not found: looked in the current directory and on the PATH'],
     [['compare', node, 'nope'], 2, 'nope is not found: looked in the current directory and on the PATH'],
   ])('%j fails with one line and status %i', async (args, status, complaint) => {

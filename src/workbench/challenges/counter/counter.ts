@@ -4,20 +4,23 @@ import { below } from '../../../common/sim/random.ts';
 import { isBetweenNodes } from '../../hosts/addresses.ts';
 import { wholeNumber } from '../../run/client.ts';
 import { isSlow, type RunOptions } from '../../run/options.ts';
-import type { Fields } from '../../run/trace.ts';
-import type { Generated, Script, Session } from '../../run/workload.ts';
-import type { Challenge } from '../challenge.ts';
+import type { Fields, Operation } from '../../run/trace.ts';
+import type { Script, Session } from '../../run/workload.ts';
+import { type Challenge, failureWarnings, type Review, succeeded, type WholeRun } from '../challenge.ts';
 import { whyWrong } from './causes.ts';
-import { checkEveryRead, deltaOf } from './every-read.ts';
+import { checkEveryRead, deltaOf, sumOf } from './every-read.ts';
 import { checkFinalReads } from './final-reads.ts';
+import { negativeAddWarnings } from './negative-adds.ts';
 
 /** Larger sums would have as many digits as ids. */
 const BITS = 18;
 
-export const counter: Challenge & Generated = {
+export const counter: Challenge = {
   name: '4',
   title: 'a grow-only counter',
   nodes: 3,
+  workloads: ['g-counter', 'pn-counter'],
+  commands: { 4: '--node-count 3 --rate 100 --time-limit 20 --nemesis partition' },
   requests: {
     add: {
       /** Each of the first has a bit of the sum to itself, unless its amount is given, so a wrong sum tells which are missing. */
@@ -98,30 +101,51 @@ export const counter: Challenge & Generated = {
       },
     ],
   },
-  check(trace, level) {
+  *check(trace, level) {
     const { operations } = trace;
-    const [read] =
+    const reads =
       level === 'strict'
         ? checkEveryRead(operations).flatMap(({ kind, operation }) =>
             kind === 'unanswered' ? [] : [operation],
           )
         : checkFinalReads(operations).wrong;
-    if (read === undefined) return undefined;
-    const added = operations
-      .filter(
-        ({ f, outcome, completed }) =>
-          f === 'add' && outcome === 'ok' && completed.index < read.invoked.index,
-      )
-      .reduce((sum, add) => sum + deltaOf(add), 0);
     const sum = operations.reduce((all, add) => all + deltaOf(add), 0);
-    return {
-      operation: read,
-      problem: `${read.node} returned ${Number(read.value)}, but ${added} had been added`,
-      cause: whyWrong(trace, read, sum),
-      isPermanent: Number(read.value) > sum,
-    };
+    for (const read of reads) {
+      const added = succeeded(operations, 'add')
+        .filter(({ completed }) => completed.index < read.invoked.index)
+        .reduce((all, add) => all + deltaOf(add), 0);
+      yield {
+        operation: read,
+        anomaly: 'wrong-sum',
+        problem: `${read.node} returned ${Number(read.value)}, but ${added} had been added`,
+        why: () => whyWrong(trace, read, sum),
+        isPermanent: Number(read.value) > sum,
+      };
+    }
   },
+  review,
 };
+
+/** Words the findings of the same two checkers for a whole run, where adds can be negative and have no bit to themselves. */
+function review({ trace, options }: WholeRun): Review {
+  const operations = trace.operations.filter(({ extra }) => !extra);
+  const { problems, warnings, acceptable, reads } = checkFinalReads(operations);
+  const refused = negativeAddWarnings(operations);
+  // Negative adds that were refused are reported once.
+  const others = operations.filter((each) => refused.length === 0 || deltaOf(each) >= 0);
+  const place = ({ node }: Operation): number => options.nodeIds.indexOf(node);
+  const own = {
+    maelstrom: problems,
+    strict: checkEveryRead(trace.operations, options.workload === 'g-counter', isSlow(options)),
+    maelstromWarnings: warnings,
+    warnings: [...refused, ...failureWarnings(others, ['add', 'read'])],
+    acceptable,
+    finalReads: reads
+      .toSorted((a, b) => place(a) - place(b))
+      .map((read) => ({ node: read.node, value: sumOf(read) ?? null })),
+  };
+  return { own };
+}
 
 /** How often a client asks again on a slow network. */
 const MAX_TRIES = 10;

@@ -10,6 +10,7 @@
  */
 import { formatRanges, includes, type Ranges, shifted, withOptional } from '../../../common/sim/ranges.ts';
 import type { Operation } from '../../run/trace.ts';
+import type { Problem } from '../challenge.ts';
 
 /** What an add adds; 0 for a read. */
 export const deltaOf = ({ fields }: Operation): number => Number(fields['delta'] ?? 0);
@@ -18,11 +19,8 @@ export const deltaOf = ({ fields }: Operation): number => Number(fields['delta']
 export const sumOf = ({ value }: Operation): number | undefined =>
   typeof value === 'number' ? value : undefined;
 
-export interface Problem {
+export interface ReadProblem extends Problem {
   readonly kind: 'misses' | 'exceeds' | 'no sum' | 'goes back' | 'unanswered';
-  readonly operation: Operation;
-  /** One sentence. */
-  readonly text: string;
   /** The values that the read could have returned, as far as adds go; none if it is unanswered. */
   readonly allowed: Ranges;
   /** For a read that goes back: the earlier read, and the least that follows from it. */
@@ -31,8 +29,15 @@ export interface Problem {
   readonly isStale?: boolean;
 }
 
+export const isReadProblem = (problem: Problem | undefined): problem is ReadProblem =>
+  problem !== undefined && 'allowed' in problem;
+
 /** Returns the problems. `growOnly`: no add is negative, so reads must never go back. */
-export function checkEveryRead(operations: readonly Operation[], growOnly = true, isSlow = false): Problem[] {
+export function checkEveryRead(
+  operations: readonly Operation[],
+  growOnly = true,
+  isSlow = false,
+): ReadProblem[] {
   return [
     ...checkReads(operations, growOnly ? new MinimumRead() : undefined),
     ...operations.filter(({ final, extra }) => final && (extra || !isSlow)).flatMap(unanswered),
@@ -51,8 +56,8 @@ interface ReadUnderWay {
 }
 
 /** Goes through the history once, event by event. */
-function checkReads(operations: readonly Operation[], minimum: MinimumRead | undefined): Problem[] {
-  const problems: Problem[] = [];
+function checkReads(operations: readonly Operation[], minimum: MinimumRead | undefined): ReadProblem[] {
+  const problems: ReadProblem[] = [];
   let acknowledged = 0;
   /** The possible sums of the adds whose outcome is unknown. */
   let unknown: Ranges = [[0, 0]];
@@ -116,10 +121,10 @@ function problemWith(
   value: number,
   allowed: Ranges,
   { acknowledged, minimum, minimumSetBy }: ReadUnderWay,
-): Omit<Problem, 'operation'> | undefined {
+): Omit<ReadProblem, 'operation'> | undefined {
   const least = allowed[0]?.[0] ?? acknowledged;
   const most = allowed.at(-1)?.[1] ?? acknowledged;
-  const problem = (kind: Problem['kind'], text: string, isStale = false) => ({
+  const problem = (kind: ReadProblem['kind'], text: string, isStale = false) => ({
     kind,
     text,
     allowed,
@@ -143,7 +148,7 @@ function problemWith(
   return { ...problem('goes back', text, true), earlier: { read: minimumSetBy, atLeast: minimum } };
 }
 
-function unanswered(operation: Operation): Problem[] {
+function unanswered(operation: Operation): ReadProblem[] {
   if (operation.outcome === 'ok') return [];
   const { node, f, error } = operation;
   return [

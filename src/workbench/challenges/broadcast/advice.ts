@@ -1,0 +1,135 @@
+/** Says what to change first in a broadcast that misses the limits of 3d or 3e. */
+import type { Found, Remedies } from '../../causes/causes.ts';
+import { counted, duration } from '../../run/words.ts';
+import type { Spread } from '../challenge.ts';
+import type { Traffic } from './traffic.ts';
+
+export const efficiencyRemedies: Remedies = {
+  'too-many-hops':
+    'Ignore the topology that you are offered, and build a flat tree from node_ids. With one hub that has all others as its ' +
+    'neighbours, no way is longer than two hops. Keep the retries, so that it survives partitions.',
+  'waits-at-nodes':
+    'Send sooner: shorten the interval of the batches, and send to all neighbours at once, without waiting for an answer in between.',
+  'early-retries': 'Wait longer than a round trip before you send a value again, such as 500 ms.',
+  'sends-back': 'Leave out the node that a value came from when you pass it on.',
+  'sends-no-news':
+    'Let nodes confirm what they receive. Send each neighbour only the values that it has not confirmed, and nothing if there ' +
+    'are none.',
+  'too-many-links':
+    'Pass values on along a tree, where each reaches a node once. If the first node sends a value to all, nobody needs to pass it on.',
+  'single-values':
+    'Collect the values for each neighbour, and send them in one message at intervals. Each hop then adds up to one interval ' +
+    'to the latency.',
+  'small-batches':
+    'Send less often, or to fewer neighbours: in a tree, 25 nodes have 24 links. Each hop adds up to one interval to the latency.',
+};
+
+/** The three figures of the course, or the limits that they must stay below. */
+export interface Speed {
+  readonly messagesPerOperation: number;
+  readonly medianMs: number;
+  readonly maxMs: number;
+}
+
+export interface Measured {
+  readonly speed: Speed;
+  readonly stage: string;
+  readonly limits: Speed;
+  readonly traffic: Traffic;
+  readonly slowest: Spread;
+  /** Of one hop. */
+  readonly latencyMs: number;
+  readonly isOverloaded: boolean;
+}
+
+/** More would be a list to work through, where one change alters all other figures. */
+const MAX_ADVICE = 3;
+
+/** Returns advice for the limits that are missed. The ways come first: another topology changes the messages, too. */
+export const adviceOn = (run: Measured): Found[] =>
+  [...onLatency(run), ...onMessages(run)].slice(0, MAX_ADVICE);
+
+const median = (values: readonly number[]): number =>
+  values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
+
+export const waitOf = ({ way }: Spread): number => way.reduce((sum, { waitedMs }) => sum + waitedMs, 0);
+
+function onLatency({ speed, stage, limits, traffic, slowest, latencyMs, isOverloaded }: Measured): Found[] {
+  const isMax = speed.maxMs >= limits.maxMs;
+  if (!isMax && speed.medianMs < limits.medianMs) return [];
+  const spreads = [...traffic.spreads.values()];
+  const [hops, waitMs] = isMax
+    ? [slowest.way.length, waitOf(slowest)]
+    : [median(spreads.map(({ way }) => way.length)), median(spreads.map(waitOf))];
+  const [who, figure, limitMs] = isMax
+    ? ['The slowest value', 'longest', limits.maxMs]
+    : ['A typical value', 'median', limits.medianMs];
+  const limit = `${stage} needs a ${figure} latency below ${duration(limitMs)}`;
+  const way = `${who} took ${counted(hops, 'hop')} to reach all nodes`;
+  const wireMs = hops * latencyMs;
+  if (wireMs >= limitMs)
+    return [
+      { id: 'too-many-hops', evidence: `${way}: ${duration(wireMs)} on the wire alone, and ${limit}.` },
+    ];
+  // On a busy machine, values wait for a core.
+  if (isOverloaded) return [];
+  const evidence = `${way}: ${duration(wireMs)} on the wire, and ${duration(waitMs)} of waiting at nodes. ${limit}.`;
+  // A shorter interval costs messages. Where none are to spare, a shorter way is the one that helps.
+  const isLong =
+    hops > 3 && (waitMs < wireMs || speed.messagesPerOperation >= limits.messagesPerOperation / 2);
+  return [{ id: isLong ? 'too-many-hops' : 'waits-at-nodes', evidence }];
+}
+
+/** A smaller share of the messages is not worth a change. */
+const WORTH = 0.1;
+
+function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: Measured): Found[] {
+  const { messagesPerOperation } = speed;
+  if (messagesPerOperation < limits.messagesPerOperation) return [];
+  const { messages, uses, sentBack, repeatedAfterMs, batches, singles } = traffic;
+  // A message that is not sent needs no reply.
+  const withReplies = (count: number): number => (count * messagesPerOperation) / (messages - uses.reply);
+  const roundTripMs = 2 * latencyMs;
+  // An answer needs a little more than the wire. Without answers, a repeat is no retry.
+  const early = uses.reply === 0 ? [] : repeatedAfterMs.filter((ms) => ms < 1.05 * roundTripMs);
+  const wastes: readonly (readonly [id: string, count: number, what: string])[] = [
+    [
+      'early-retries',
+      early.length,
+      `repeat values after about ${duration(median(early))}, and an answer takes ${duration(roundTripMs)}`,
+    ],
+    ['sends-back', sentBack, 'carry values back to the node that they came from'],
+    [
+      'sends-no-news',
+      uses.empty + uses.repeat - early.length,
+      'are empty, or only repeat what their sender had sent there before',
+    ],
+    ['too-many-links', uses.known - sentBack, 'bring only values that their receiver has from another node'],
+  ];
+  const worthwhile = wastes
+    .filter(([, count]) => withReplies(count) >= WORTH * messagesPerOperation)
+    .toSorted((a, b) => b[1] - a[1]);
+  // On a machine that cannot keep up, answers come late, and a node is right to repeat.
+  const isExcused = (id: string): boolean => id === 'sends-no-news' && isOverloaded && uses.reply > 0;
+  const advice = worthwhile
+    .filter(([id]) => !isExcused(id))
+    .map(([id, count, what]) => ({
+      id,
+      evidence: `${counted(count, 'message')} ${what}. That costs ${withReplies(count).toFixed(1)} of the ${messagesPerOperation.toFixed(1)} messages per operation${uses.reply === 0 ? '' : ', with replies'}.`,
+    }));
+  const left = messagesPerOperation - withReplies(worthwhile.reduce((sum, [, count]) => sum + count, 0));
+  // Where clients hardly get through, the messages per operation say too little about what would be left.
+  if (left < limits.messagesPerOperation || (isOverloaded && advice.length > 0)) return advice;
+  const need = `${stage} needs fewer than ${limits.messagesPerOperation} messages per operation`;
+  const batching =
+    singles >= 0.75 * batches
+      ? {
+          id: 'single-values',
+          evidence: `${Math.round((100 * singles) / batches)} % of the messages that pass values on bring just one that is new, and ${need}.`,
+        }
+      : {
+          id: 'small-batches',
+          evidence: `The batches that bring news cost ${withReplies(uses.new).toFixed(1)} messages per operation, and ${need}.`,
+        };
+  return [...advice, batching];
+}

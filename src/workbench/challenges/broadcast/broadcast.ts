@@ -1,0 +1,124 @@
+/** Challenge 3: every value that a client gives to one node reaches all. */
+import { ending } from '../../causes/endless.ts';
+import { isBetweenNodes } from '../../hosts/addresses.ts';
+import type { Challenge } from '../challenge.ts';
+import { efficiencyRemedies } from './advice.ts';
+import { lostValues } from './checker.ts';
+import { reviewBroadcast } from './efficiency.ts';
+import { neighboursIn } from './topology.ts';
+
+const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 'plans'> = {
+  requests: {
+    // Other numbers in messages are small.
+    broadcast: {
+      fields([value, ...more], nth) {
+        if (value === undefined) return { message: 1001 + nth };
+        return more.length === 0 && /^\d{1,9}$/.test(value) ? { message: Number(value) } : undefined;
+      },
+    },
+    read: {
+      fields: () => ({}),
+      // Go writes an empty list as null, and Maelstrom accepts that.
+      returns: {
+        name: 'messages',
+        valueOf: (json) => (json === null ? [] : Array.isArray(json) ? json : undefined),
+        text: 'a list',
+      },
+      isRead: true,
+    },
+  },
+  last: 'read',
+  setUp: (nodeIds, { topology = 'grid' }) => ({
+    type: 'topology',
+    topology: neighboursIn(topology, nodeIds),
+  }),
+  afterStart: 'rest, broadcast n0',
+  workloads: ['broadcast'],
+  defaults: { topology: 'grid' },
+  generator(_, random) {
+    let values = 0;
+    return {
+      next: ({ ask }) => (random.next() < 0.5 ? ask('broadcast', { message: values++ }) : ask('read', {})),
+      final: ({ ask }) => ask('read', {}, { final: true }),
+    };
+  },
+  check: lostValues,
+  review: reviewBroadcast,
+  remedies: {
+    ...ending,
+    ...efficiencyRemedies,
+    'changes-value': 'Keep and return values as they came: a number stays a number.',
+    forgets:
+      'Add each value to what the node keeps, whoever tells it, also 0. Use a lock if handlers run at once.',
+    'knows-by-number':
+      'Know values by themselves, not by the msg_id of their message: each sender counts its messages on its own.',
+    'tells-nobody': 'Tell the other nodes of each new value. Their names are in the node_ids of init.',
+    'told-once':
+      'Send it again until the other node confirms it: a partition loses messages. Or tell all values at intervals.',
+    'not-passed-on': 'Pass each new value on to all neighbours but the one that it came from.',
+  },
+};
+
+const alone = ['broadcast n0', 'broadcast 0 n0', 'broadcast n0, broadcast n0', 'broadcast n0 + broadcast n0'];
+// As in the course. With fewer nodes, Maelstrom's grid has no circle in which messages could run for ever.
+const among = {
+  ...base,
+  nodes: 5,
+  first: ['broadcast n0', 'broadcast n1', 'broadcast 0 n1', 'broadcast n0 + broadcast n1'],
+};
+const connected = [
+  [
+    'read n1, broadcast n0, broadcast n0, broadcast n1, broadcast n2, broadcast n0 + broadcast n1 + broadcast n2 + broadcast n3 + broadcast n4',
+    'read n1, broadcast n0',
+    'broadcast n0, broadcast n0',
+    'broadcast n0, broadcast n1, broadcast n2',
+    'broadcast n0 + broadcast n1 + broadcast n2',
+  ],
+  'broadcast n0 + broadcast n0',
+] as const;
+
+const FIVE_NODES = '--node-count 5 --time-limit 20 --rate 10';
+const MANY_NODES = '--node-count 25 --time-limit 20 --rate 100 --latency 100';
+
+/** In the last stage, nodes lose each other now and then. */
+export const broadcast: readonly Challenge[] = [
+  {
+    ...base,
+    name: '3a',
+    commands: { '3a': '--node-count 1 --time-limit 20 --rate 10' },
+    title: 'broadcast to one node',
+    nodes: 1,
+    first: alone,
+    plans: {},
+  },
+  {
+    ...among,
+    name: '3b',
+    commands: { '3b': FIVE_NODES, '3d': MANY_NODES, '3e': MANY_NODES },
+    isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
+    title: 'broadcast among five nodes',
+    plans: { required: connected },
+  },
+  {
+    ...among,
+    name: '3c',
+    commands: { '3c': `${FIVE_NODES} --nemesis partition` },
+    isAskedBy: ({ nodeIds, faults }) => nodeIds.length > 1 && faults.size > 0,
+    title: 'broadcast with partitions',
+    plans: {
+      required: [
+        ...connected,
+        // Some try again for a while only.
+        [
+          'partition n0, broadcast n0, broadcast n1, pause 2500',
+          'partition n0, broadcast n0',
+          'partition n0, broadcast n1',
+        ],
+        // Some tell again what a client gave them, but not what they pass on: n2 is two steps away.
+        'partition n2, broadcast n0',
+        'partition n1, broadcast n0 + broadcast n1, heal, broadcast n0',
+      ],
+    },
+    variations: { required: [{ f: 'lose', plan: 'broadcast n1', isHit: isBetweenNodes }] },
+  },
+];

@@ -1,0 +1,87 @@
+/** Names why a read of a small run lacks a value. */
+import type { Message } from '../../../common/message.ts';
+import { isObject } from '../../../common/runtime/json.ts';
+import { callsOf, hasNumber } from '../../causes/calls.ts';
+import type { Found } from '../../causes/causes.ts';
+import { type Missing, whyMissing } from '../../causes/missing.ts';
+import { contentOf, isPeerMessage, type MessageEvent } from '../../causes/peer-messages.ts';
+import type { Operation, Trace } from '../../run/trace.ts';
+import { listed, shown } from '../../run/words.ts';
+
+export const valueOf = ({ fields }: Operation): number => Number(fields['message']);
+export const listOf = ({ value }: Operation): readonly unknown[] => (Array.isArray(value) ? value : []);
+
+export function whyLost({ events, nodeIds }: Trace, read: Operation, add: Operation): Found | undefined {
+  const value = valueOf(add);
+  const includes = (stored: unknown): boolean => has(stored, value);
+  const own = (found: Missing, isStored: boolean): Found | undefined =>
+    isStored ? undefined : whyUntold(found, nodeIds);
+  return whyMissing({
+    events,
+    calls: callsOf(events),
+    read,
+    add,
+    noun: 'value',
+    name: `value ${value}`,
+    includes,
+    own,
+  });
+}
+
+/** Whether something that was sent or stored has the value, also as text or as the name of a field. */
+const has = (json: unknown, value: number): boolean =>
+  hasNumber(json, (number) => number === value) ||
+  (isObject(json) && Object.entries(json).some(([key, each]) => key === String(value) || has(each, value))) ||
+  (Array.isArray(json) && json.some((each) => has(each, value)));
+
+const isArrivalAt =
+  (node: string) =>
+  ({ delivery: { message, receivedMs } }: MessageEvent): boolean =>
+    message.dest === node && receivedMs !== undefined;
+
+/** Follows a value from node to node. */
+function whyUntold(
+  { events, calls, read, add, name, includes }: Missing,
+  nodeIds: readonly string[],
+): Found | undefined {
+  const [from, reader] = [add.node, read.node];
+  const because = (id: string, evidence: string): Found => ({ id, evidence });
+  if (listOf(read).some((each) => String(each) === String(valueOf(add))))
+    return because('changes-value', `${reader} returned ${name} as ${shown(String(valueOf(add)))}: as text.`);
+  const sent = events
+    .slice(add.invoked.index, read.completed.index)
+    .filter(isPeerMessage)
+    .filter((event) => includes(contentOf(event)));
+  const heardBy = (node: string): boolean => sent.some(isArrivalAt(node));
+  if (reader === from || heardBy(reader)) {
+    const arrivals = events.filter((event) => event.kind === 'message').filter(isArrivalAt(reader));
+    const heard = arrivals.find((event) => includes(contentOf(event)))?.delivery.message;
+    const isTwin = ({ src, body }: Message): boolean =>
+      src !== heard?.src && ['type', 'msg_id'].every((field) => body[field] === heard?.body[field]);
+    const twin = arrivals.find(({ delivery }) => isTwin(delivery.message));
+    const teller = reader === from ? 'A client' : heard?.src;
+    if (twin !== undefined && valueOf(add) !== 0 && heard?.body['msg_id'] !== undefined)
+      return because(
+        'knows-by-number',
+        `${teller} told ${reader} of ${name} with msg_id ${shown(heard.body['msg_id'])}, as another sender had numbered another message, and ${reader} does not return it.`,
+      );
+    return because('forgets', `${teller} told ${reader} of ${name}, and ${reader} does not return it.`);
+  }
+  if (sent.length === 0)
+    return calls.length > 0
+      ? undefined
+      : because('tells-nobody', `${from} acknowledged ${name}, and told no other node of it.`);
+  const isLost = ({ delivery: { message } }: (typeof sent)[number]): boolean =>
+    message.dest !== from && !heardBy(message.dest);
+  const lost =
+    sent.find((event) => isLost(event) && event.delivery.message.dest === reader) ?? sent.find(isLost);
+  if (lost !== undefined) {
+    const { src, dest } = lost.delivery.message;
+    return because(
+      'told-once',
+      `${src} told ${dest} of ${name}, the message was lost, and ${src} did not tell it again.`,
+    );
+  }
+  const knowing = nodeIds.filter((node) => node === from || heardBy(node));
+  return because('not-passed-on', `${listed(knowing)} knew ${name}, and nobody told ${reader}.`);
+}

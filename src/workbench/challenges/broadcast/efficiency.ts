@@ -1,0 +1,150 @@
+/** Measures a whole broadcast as 3d and 3e do, and shows where its messages and its time go. */
+import type { RunOptions } from '../../run/options.ts';
+import { counted, cut } from '../../run/words.ts';
+import type { Review, Spread, Table, WholeRun } from '../challenge.ts';
+import { messageTable } from '../message-table.ts';
+import { adviceOn, type Speed, waitOf } from './advice.ts';
+import { valueOf } from './causes.ts';
+import { sightingsIn, stableLatencyOf } from './checker.ts';
+import { type Traffic, trafficIn, type Use } from './traffic.ts';
+
+/** The course's limits. Maelstrom does not check them. */
+const LIMITS: Readonly<Record<string, Speed>> = {
+  '3d': { messagesPerOperation: 30, medianMs: 400, maxMs: 600 },
+  '3e': { messagesPerOperation: 20, medianMs: 1000, maxMs: 2000 },
+};
+
+const FIGURES: readonly (readonly [key: keyof Speed, name: string, write: (value: number) => string])[] = [
+  ['messagesPerOperation', 'messages per operation', (value) => String(Number(value.toFixed(1)))],
+  ['medianMs', 'median stable latency', (ms) => `${ms} ms`],
+  ['maxMs', 'longest stable latency', (ms) => `${ms} ms`],
+];
+
+/** Whether a run is the one that the limits are made for. */
+const hasLimits = ({ nodeIds, rate, latencyMs, faults }: RunOptions): boolean =>
+  nodeIds.length === 25 && rate === 100 && latencyMs === 100 && faults.size === 0;
+
+export function reviewBroadcast(run: WholeRun): Review {
+  const { trace, options, stage: named, messagesPerOperation, isOverloaded } = run;
+  const stable = sightingsIn(trace)
+    .flatMap((sighting) => {
+      const ms = stableLatencyOf(sighting);
+      return ms === undefined ? [] : [{ value: valueOf(sighting.add), ms }];
+    })
+    .toSorted((a, b) => a.ms - b.ms);
+  if (stable.length === 0) return { unknown: 'no read returned a value that was broadcast' };
+  const at = (share: number): number =>
+    stable[Math.min(stable.length - 1, Math.floor(stable.length * share))]?.ms ?? 0;
+  const speed = { messagesPerOperation, medianMs: at(0.5), maxMs: at(1) };
+  const stableLatencyMs = { min: at(0), p50: at(0.5), p95: at(0.95), p99: at(0.99), max: at(1) };
+  const claim = `${counted(stable.length, 'value')}, and none was lost`;
+  if (options.nodeIds.length === 1) return { claim, figures: { stableLatencyMs } };
+
+  const isNamed = named !== undefined && named in LIMITS;
+  const stages = Object.entries(hasLimits(options) ? LIMITS : {}).filter(
+    ([name]) => !isNamed || name === named,
+  );
+  const missedIn = (limits: Speed): typeof FIGURES => FIGURES.filter(([key]) => speed[key] >= limits[key]);
+  const traffic = trafficIn(trace);
+  const spread = stable
+    .toReversed()
+    .map(({ value }) => traffic?.spreads.get(value))
+    .find((each) => each !== undefined);
+  const [stage, limits] = stages.find(([, each]) => missedIn(each).length > 0) ?? [];
+  const missed = isNamed && limits !== undefined ? missedIn(limits) : [];
+  const { latencyMs } = options;
+  return {
+    claim,
+    unmet: {
+      strict: missed
+        .filter(([key]) => !isOverloaded || key === 'messagesPerOperation')
+        .map(
+          ([key, name, write]) =>
+            `${name}: ${write(speed[key])}, and ${named} needs less than ${write(limits?.[key] ?? 0)}`,
+        ),
+    },
+    figures: {
+      stableLatencyMs,
+      meets: Object.fromEntries(stages.map(([name, each]) => [name, missedIn(each).length === 0])),
+      ...(traffic && { messages: traffic.uses }),
+      ...(spread && { slowest: { value: spread.value, way: spread.way } }),
+    },
+    headline: Object.fromEntries(FIGURES.slice(1).map(([key, name, write]) => [name, write(speed[key])])),
+    tables: [
+      speedTable(speed, stages, run, traffic !== undefined),
+      ...(traffic === undefined ? [] : [usesTable(traffic, run)]),
+      ...(spread === undefined ? [] : [wayTable(spread, spread.value === stable.at(-1)?.value)]),
+    ],
+    advice:
+      stage && limits && traffic && spread
+        ? adviceOn({ speed, stage, limits, traffic, slowest: spread, latencyMs, isOverloaded })
+        : [],
+    spread,
+  };
+}
+
+function speedTable(
+  speed: Speed,
+  stages: readonly [string, Speed][],
+  { isOverloaded }: WholeRun,
+  isFollowed: boolean,
+): Table {
+  const verdict = (key: keyof Speed, limits: Speed): string =>
+    speed[key] < limits[key] ? 'met' : isOverloaded && key !== 'messagesPerOperation' ? 'unsure' : 'MISSED';
+  return {
+    head: ['efficiency', 'this run', ...stages.map(([name]) => `${name} needs`)],
+    rows: FIGURES.map(([key, name, write]) => [
+      name,
+      write(speed[key]),
+      ...stages.map(([, limits]) => `< ${write(limits[key])} ${verdict(key, limits).padStart(6)}`),
+    ]),
+    notes: [
+      'A value is stable once no read lacks it. Half of the operations are reads, so a value costs twice the messages per operation.',
+      ...(stages.length === 0
+        ? []
+        : ['The program must also survive partitions: run it with --nemesis partition, too.']),
+      ...(isFollowed
+        ? []
+        : ['Most values cannot be followed to all nodes in the messages, so their ways are not shown.']),
+    ],
+  };
+}
+
+const USES: readonly (readonly [Use, string])[] = [
+  ['new', 'new to the receiver'],
+  ['known', 'known already'],
+  ['reply', 'replies'],
+  ['repeat', 'repeats'],
+  ['empty', 'empty'],
+  ['lost', 'lost'],
+];
+
+const usesTable = ({ messages, uses }: Traffic, run: WholeRun): Table =>
+  messageTable(
+    'where the messages go',
+    USES.filter(([use]) => use !== 'lost' || uses.lost > 0).map(([use, name]) => [name, uses[use]]),
+    messages,
+    run,
+  );
+
+function wayTable(spread: Spread, isSlowest: boolean): Table {
+  const { value, origin, way } = spread;
+  const ms = (time: number): string => `${Math.round(time)} ms`;
+  const totalMs = way.at(-1)?.receivedMs ?? 0;
+  const which = isSlowest ? 'the slowest' : 'the slowest that could be followed';
+  return {
+    head: [`the way of value ${value}`, 'waited', 'on the wire', 'arrived after'],
+    rows: [
+      ...way.map(({ from, to, waitedMs, sentMs, receivedMs }) => [
+        `${cut(from, 16)} → ${cut(to, 16)}`,
+        ms(waitedMs),
+        ms(receivedMs - sentMs),
+        ms(receivedMs),
+      ]),
+      [counted(way.length, 'hop'), ms(waitOf(spread)), ms(totalMs - waitOf(spread)), ms(totalMs)],
+    ],
+    notes: [
+      `This value is ${which}. Its times count from the request to ${origin}. Reads only sample them, so its stable latency is shorter.`,
+    ],
+  };
+}

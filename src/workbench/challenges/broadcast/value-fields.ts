@@ -1,0 +1,136 @@
+/**
+ * Finds out where a program puts broadcast values in its own messages.
+ *
+ * Values are small numbers, and so are sequence numbers and versions. A field holds values if its numbers behave like them: a
+ * node sends only those that it has been given or has received.
+ */
+import type { Body } from '../../../common/message.ts';
+import { isObject } from '../../../common/runtime/json.ts';
+import type { Sent } from '../../causes/messages.ts';
+import { ExactNumber } from '../../hosts/node-lines.ts';
+import type { Operation } from '../../run/trace.ts';
+
+/** The first messages of a run are enough to learn from. */
+const SAMPLE = 4000;
+/** The share of a field's numbers that their sender must have known. */
+const PLAUSIBLE = 0.95;
+const ENVELOPE: ReadonlySet<string> = new Set(['type', 'msg_id', 'in_reply_to']);
+
+type Visit = (field: string, numbers: readonly number[]) => void;
+
+const numberIn = (json: unknown): number =>
+  typeof json === 'number' || json instanceof ExactNumber || (typeof json === 'string' && /^\d+$/.test(json))
+    ? Number(json)
+    : NaN;
+
+/** Visits the numbers in a value. A field's name has `[]` for a list, `{}` for the keys of an object, and `*` for varying keys. */
+function walk(json: unknown, field: string, visit: Visit): void {
+  if (!Number.isNaN(numberIn(json))) visit(field, [numberIn(json)]);
+  else if (Array.isArray(json)) {
+    // A list can have thousands of values, so it is visited at once.
+    if (json.every((each) => typeof each === 'number')) visit(`${field}[]`, json);
+    else for (const each of json) walk(each, `${field}[]`, visit);
+  } else if (isObject(json)) {
+    const keys = Object.keys(json);
+    visit(
+      `${field}{}`,
+      keys.map(numberIn).filter((key) => !Number.isNaN(key)),
+    );
+    for (const key of keys) {
+      const inner = json[key];
+      if (inner !== true) walk(inner, `${field}.${/\d/.test(key) ? '*' : key}`, visit);
+    }
+  }
+}
+
+function visitBody(body: Body, visit: Visit): void {
+  for (const key in body) if (!ENVELOPE.has(key)) walk(body[key], `${String(body['type'])}.${key}`, visit);
+}
+
+/** Calls `onSend` and `onArrive` for the messages in the order of time. `messages` are in the order of sending. */
+export function inOrderOfTime(
+  messages: readonly Sent[],
+  onSend: (sent: Sent) => void,
+  onArrive: (sent: Sent, atMs: number) => void,
+): void {
+  const arrivals = messages
+    .flatMap((sent) => (sent.receivedMs === undefined ? [] : [{ sent, atMs: sent.receivedMs }]))
+    .toSorted((a, b) => a.atMs - b.atMs);
+  let next = 0;
+  const arriveUntil = (timeMs: number, id: number): void => {
+    for (
+      let first = arrivals[next];
+      first && first.atMs <= timeMs && first.sent.id < id;
+      first = arrivals[++next]
+    )
+      onArrive(first.sent, first.atMs);
+  };
+  for (const sent of messages) {
+    arriveUntil(sent.sentMs, sent.id);
+    onSend(sent);
+  }
+  arriveUntil(Infinity, Infinity);
+}
+
+/** Returns a function that lists the broadcast values in a body. `adds` has the request of each value. */
+export function valueReader(
+  messages: readonly Sent[],
+  adds: ReadonlyMap<number, Operation>,
+): (body: Body) => readonly number[] {
+  const sample = messages.slice(0, SAMPLE);
+  const rejected = new Set<string>();
+  // A field that is rejected has made others look plausible, so they are tested again.
+  for (let before = -1; rejected.size > before;) {
+    before = rejected.size;
+    for (const field of implausibleFields(sample, adds, rejected)) rejected.add(field);
+  }
+  return (body) => {
+    const lists: (readonly number[])[] = [];
+    visitBody(body, (field, numbers) => void (rejected.has(field) || lists.push(numbers)));
+    return lists.length === 1 ? (lists[0] ?? []) : lists.flat();
+  };
+}
+
+function implausibleFields(
+  sample: readonly Sent[],
+  adds: ReadonlyMap<number, Operation>,
+  rejected: ReadonlySet<string>,
+): string[] {
+  const heard = new Map<string, Set<number>>();
+  const knows = (node: string, value: number, atMs: number): boolean => {
+    const add = adds.get(value);
+    return (
+      add !== undefined &&
+      add.invoked.timeMs <= atMs &&
+      (add.node === node || heard.get(node)?.has(value) === true)
+    );
+  };
+  const scores = new Map<string, { all: number; known: number; fresh: number }>();
+  inOrderOfTime(
+    sample,
+    ({ src, dest, body, sentMs }) =>
+      visitBody(body, (field, numbers) => {
+        if (rejected.has(field) || numbers.length === 0) return;
+        const score = scores.get(field) ?? { all: 0, known: 0, fresh: 0 };
+        scores.set(field, score);
+        for (const value of numbers) {
+          score.all++;
+          if (knows(src, value, sentMs)) score.known++;
+          if (!knows(dest, value, sentMs)) score.fresh++;
+        }
+      }),
+    ({ dest, body }) => {
+      const values = heard.get(dest) ?? new Set();
+      heard.set(dest, values);
+      visitBody(body, (field, numbers) => {
+        if (!rejected.has(field)) for (const value of numbers) values.add(value);
+      });
+    },
+  );
+  const implausible = [...scores].filter(([, { all, known }]) => known < PLAUSIBLE * all);
+  // A counter that lags behind the values names only values that all know. Lists that do so are acknowledgements, and stay.
+  const idle = [...scores].filter(
+    ([field, { all, fresh }]) => !/[\]}]$/.test(field) && fresh < ((1 - PLAUSIBLE) * all) / 5,
+  );
+  return (implausible.length > 0 ? implausible : idle).map(([field]) => field);
+}

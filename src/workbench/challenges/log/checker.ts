@@ -1,0 +1,231 @@
+/**
+ * Finds what Jepsen's Kafka checker refuses in logs, under its names.
+ *
+ * Offsets can have gaps of any size, so they count by their rank among the offsets of their key that anybody was told of.
+ */
+import { isObject } from '../../../common/runtime/json.ts';
+import { listIn } from '../../causes/messages.ts';
+import { toJson } from '../../hosts/node-lines.ts';
+import { isEqual, mapKey } from '../../run/services.ts';
+import type { Operation, Trace } from '../../run/trace.ts';
+import { shown } from '../../run/words.ts';
+import { succeeded, type Violation } from '../challenge.ts';
+import { whyDropped, whySwapped, whyTwice } from './causes.ts';
+import { entriesOf, type Entry, fromOf, keysIn } from './entries.ts';
+
+/** All that the answers of a run say of one key. Messages stand as keys of maps. */
+interface Log {
+  /** The first message that was named for each offset, and the other way round. */
+  readonly messageAt: Map<number, unknown>;
+  readonly offsetOf: Map<unknown, number>;
+  readonly polled: Set<unknown>;
+  highestPolled: number;
+}
+
+type Logs = Map<string, Log>;
+
+const keyOf = ({ fields }: Operation): string => String(fields['key']);
+
+export function* anomaliesInLog(trace: Trace): Iterable<Violation> {
+  const logs: Logs = new Map();
+  yield* twoAtOnePlace(trace, logs);
+  yield* badPolls(trace, logs);
+  yield* neverPolled(trace, logs);
+  yield* refusedButPolled(trace, logs);
+  yield* sendsOutOfOrder(trace);
+}
+
+/** Fills `logs`. Yields answers that name another message for an offset, or another offset for a message, than an earlier one. */
+function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
+  const reported = new Set<string>();
+  for (const operation of trace.operations) {
+    const { f, node, outcome, fields, value } = operation;
+    if (outcome !== 'ok' || (f !== 'send' && f !== 'poll')) continue;
+    for (const key of f === 'send' ? [keyOf(operation)] : keysIn(operation)) {
+      const log = logs.get(key) ?? {
+        messageAt: new Map(),
+        offsetOf: new Map(),
+        polled: new Set(),
+        highestPolled: -1,
+      };
+      logs.set(key, log);
+      const entries: readonly Entry[] =
+        f === 'send' ? [[Number(value), fields['msg']]] : entriesOf(operation, key);
+      for (const [at, message] of entries) {
+        const name = mapKey(message);
+        if (!log.messageAt.has(at)) log.messageAt.set(at, message);
+        if (!log.offsetOf.has(name)) log.offsetOf.set(name, at);
+        if (f === 'poll') log.polled.add(name);
+        if (f === 'poll') log.highestPolled = Math.max(log.highestPolled, at);
+        const [other, otherAt] = [log.messageAt.get(at), log.offsetOf.get(name)];
+        const isTaken = !isEqual(other, message);
+        if (!isTaken && otherAt === at) continue;
+        // Every later poll would show the same again.
+        if (reported.size === reported.add(`${key} ${at}`).size) continue;
+        const twice = {
+          id: 'stores-twice',
+          evidence: `The log has message ${shown(message)} at both places.`,
+        };
+        yield {
+          operation,
+          anomaly: isTaken ? 'inconsistent-offsets' : 'duplicate',
+          problem: isTaken
+            ? `offset ${at} of key ${shown(key)} had message ${shown(other)}, and then ${shown(message)} at ${node}`
+            : `message ${shown(message)} of key ${shown(key)} had offset ${otherAt}, and then ${at} at ${node}`,
+          why: () => whyTwice(trace) ?? (isTaken ? undefined : twice),
+          isContradiction: true,
+        };
+      }
+    }
+  }
+}
+
+/** Yields polls that go back or leave something out: since the client's last poll, or within their answer (`int-`). */
+function* badPolls({ operations }: Trace, logs: Logs): Iterable<Violation> {
+  const successors = new Map<string, Map<number, number | undefined>>();
+  for (const [key, { messageAt }] of logs) {
+    const offsets = [...messageAt.keys()].toSorted((a, b) => a - b);
+    successors.set(key, new Map(offsets.map((at, rank) => [at, offsets[rank + 1]])));
+  }
+  for (const operation of succeeded(operations, 'poll')) {
+    for (const key of keysIn(operation)) {
+      const { node } = operation;
+      const from = fromOf(operation, key);
+      const got = entriesOf(operation, key).map(([at]) => at);
+      const [first = from] = got;
+      if (first < from) {
+        const problem = `${node} returned offset ${first} of key ${shown(key)}, but was asked from ${from} on`;
+        yield { operation, anomaly: 'nonmonotonic-poll', problem };
+      }
+      if (got.some((at, index) => at <= (got[index - 1] ?? -Infinity))) {
+        const problem = `${node} returned the offsets of key ${shown(key)} in the order ${shown(got.join(', '))}`;
+        yield { operation, anomaly: 'int-nonmonotonic-poll', problem };
+      }
+      // A client that begins at 0 may miss what comes before its first message: no offset is followed from −1.
+      const afterLast = (index: number): number =>
+        successors.get(key)?.get(got[index - 1] ?? from - 1) ?? Infinity;
+      const gaps = got.flatMap((at, index) => (afterLast(index) < at ? [index] : []));
+      for (const index of gaps.slice(0, gaps[0] === 0 ? 2 : 1)) {
+        const skipped = afterLast(index);
+        const evidence = `Offset ${skipped} was taken, but its message was not stored yet when ${node} read the log.`;
+        yield {
+          operation,
+          anomaly: index === 0 ? 'poll-skip' : 'int-poll-skip',
+          problem: `${node} was asked for key ${shown(key)} from offset ${from} on, returned ${shown(got)}, and so skipped ${skipped}`,
+          why: () => ({ id: 'skips-gap', evidence }),
+          isContradiction: true,
+        };
+      }
+    }
+  }
+}
+
+/** Yields acknowledged messages that no poll returned, not even a final one. */
+function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
+  const { operations } = trace;
+  const polls = succeeded(operations, 'poll');
+  const last =
+    polls.findLast(({ final }) => final) ?? operations.findLast(({ f, final }) => f === 'poll' && final);
+  if (last === undefined || polls.length === 0) return;
+  for (const send of succeeded(operations, 'send')) {
+    const { fields, value } = send;
+    const log = logs.get(keyOf(send));
+    if (log === undefined || log.polled.has(fields['msg'])) continue;
+    yield {
+      operation: last,
+      anomaly: Number(value) <= log.highestPolled ? 'lost-write' : 'unseen',
+      problem: `no poll returned message ${shown(fields['msg'])} of key ${keyOf(send)}, which has offset ${shown(value)}`,
+      why: () => whySwapped(polls, send) ?? whyDropped(trace, polls, send) ?? whyTwice(trace),
+    };
+  }
+}
+
+/** Yields the first poll that returns each message whose send was refused for good. */
+function* refusedButPolled({ operations }: Trace, logs: Logs): Iterable<Violation> {
+  const refused = new Map<string, Operation>();
+  for (const send of operations)
+    if (send.f === 'send' && send.outcome === 'fail' && logs.get(keyOf(send))?.polled.has(send.fields['msg']))
+      refused.set(`${keyOf(send)} ${toJson(send.fields['msg'])}`, send);
+  for (const poll of refused.size === 0 ? [] : succeeded(operations, 'poll')) {
+    for (const key of keysIn(poll)) {
+      for (const [, message] of entriesOf(poll, key)) {
+        const name = `${key} ${toJson(message)}`;
+        const send = refused.get(name);
+        if (send === undefined) continue;
+        refused.delete(name);
+        const problem = `${poll.node} returned message ${shown(message)} of key ${key}, which ${send.node} had refused with a definite error`;
+        yield { operation: poll, anomaly: 'G1a', problem, isContradiction: true };
+      }
+    }
+  }
+}
+
+/** Yields sends that got a lower offset than the same client's send before. */
+function* sendsOutOfOrder({ operations }: Trace): Iterable<Violation> {
+  const lastOffsets = new Map<number, Map<string, number>>();
+  for (const operation of operations) {
+    const { f, node, process, outcome, value, fields } = operation;
+    if (outcome !== 'ok') continue;
+    const own = lastOffsets.get(process) ?? new Map<string, number>();
+    lastOffsets.set(process, own);
+    // Jepsen forgets the keys that a client is not assigned to any more.
+    if (f === 'list')
+      for (const key of own.keys()) if (![fields['keys']].flat().includes(key)) own.delete(key);
+    if (f !== 'send') continue;
+    const before = own.get(keyOf(operation)) ?? -Infinity;
+    own.set(keyOf(operation), Number(value));
+    if (Number(value) >= before) continue;
+    const problem = `${node} gave a client offset ${before} of key ${keyOf(operation)}, and then ${Number(value)}`;
+    yield { operation, anomaly: 'nonmonotonic-send', problem, isContradiction: true };
+  }
+}
+
+/** Finds what Maelstrom overlooks: in the end every node returns all messages, and lists return what was committed. */
+export function* overlookedInLog(trace: Trace): Iterable<Violation> {
+  const { operations } = trace;
+  const finals = new Map<string, Operation[]>();
+  for (const poll of succeeded(operations, 'poll')) if (poll.final) listIn(finals, poll.node).push(poll);
+  for (const [node, polls] of finals) {
+    const names = polls.flatMap((poll) =>
+      keysIn(poll).flatMap((key) => entriesOf(poll, key).map(([, message]) => `${key} ${toJson(message)}`)),
+    );
+    const returned = new Set(names);
+    const lost = succeeded(operations, 'send').find(
+      (send) => !returned.has(`${keyOf(send)} ${toJson(send.fields['msg'])}`),
+    );
+    const [operation] = polls;
+    if (lost === undefined || operation === undefined) continue;
+    const problem = `${node} did not return message ${shown(lost.fields['msg'])} of key ${keyOf(lost)}`;
+    yield { operation, anomaly: 'missing-at-node', problem, why: () => whyTwice(trace) };
+  }
+  yield* forgottenCommits(operations);
+}
+
+/** Clients commit side by side, so after the first commit of a key, a list may return any offset that one of them has sent. */
+function* forgottenCommits(operations: readonly Operation[]): Iterable<Violation> {
+  const firstSent = new Map<string, number>();
+  const firstAcknowledged = new Map<string, Operation>();
+  for (const commit of operations.filter(({ f }) => f === 'commit')) {
+    const { offsets } = commit.fields;
+    for (const key of Object.keys(isObject(offsets) ? offsets : {})) {
+      const name = `${key} ${fromOf(commit, key)}`;
+      firstSent.set(name, Math.min(firstSent.get(name) ?? Infinity, commit.invoked.index));
+      if (commit.outcome === 'ok' && !firstAcknowledged.has(key)) firstAcknowledged.set(key, commit);
+    }
+  }
+  for (const list of succeeded(operations, 'list')) {
+    for (const key of [list.fields['keys']].flat().map(String)) {
+      const commit = firstAcknowledged.get(key);
+      if (commit === undefined || commit.completed.index > list.invoked.index) continue;
+      // Without an entry, clients begin at 0.
+      const offset = isObject(list.value) ? Number(list.value[key] ?? 0) : 0;
+      if ((firstSent.get(`${key} ${offset}`) ?? Infinity) < list.completed.index) continue;
+      yield {
+        operation: list,
+        anomaly: 'lost-commit',
+        problem: `${list.node} returned ${shown(list.value)}, but offset ${fromOf(commit, key)} of key ${key} had been committed`,
+        why: () => ({ id: 'forgets-commit', evidence: `${commit.node} had acknowledged the commit.` }),
+      };
+    }
+  }
+}

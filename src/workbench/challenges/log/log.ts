@@ -1,0 +1,210 @@
+/** Challenge 5: logs whose messages keep their offsets. */
+import { isObject } from '../../../common/runtime/json.ts';
+import { isClient } from '../../../common/sim/network.ts';
+import { Messages } from '../../causes/messages.ts';
+import { isService } from '../../hosts/addresses.ts';
+import { wholeNumber } from '../../run/client.ts';
+import { deliveriesIn, type Operation } from '../../run/trace.ts';
+import { counted, cut, grouped, shown } from '../../run/words.ts';
+import { type Challenge, type Review, succeeded, type WholeRun } from '../challenge.ts';
+import { keyDefaults } from '../keys.ts';
+import { messageTable } from '../message-table.ts';
+import { anomaliesInLog, overlookedInLog } from './checker.ts';
+import { entriesOf, fromOf } from './entries.ts';
+import { consumers } from './generator.ts';
+
+const KEYS = ['1', '2'];
+/** `k1` in plans. Maelstrom's keys are numbers as text, and some programs count on that. */
+const keysOf = (words: readonly string[]): readonly string[] | undefined => {
+  const keys = words.map((word) => word.slice(1));
+  return words.every((word) => /^k[12]$/.test(word)) ? keys : undefined;
+};
+
+const offset = wholeNumber('offset');
+const isOffset = (json: unknown): boolean => offset.valueOf(json) !== undefined;
+const isLog = (json: unknown): boolean =>
+  json === null ||
+  (Array.isArray(json) &&
+    json.every((pair) => Array.isArray(pair) && pair.length === 2 && isOffset(pair[0])));
+/** An object whose values all fit. */
+const objectOf =
+  (fits: (json: unknown) => boolean) =>
+  (json: unknown): Readonly<Record<string, unknown>> | undefined =>
+    isObject(json) && Object.values(json).every(fits) ? json : undefined;
+
+/** Clients commit what they have polled. */
+const COMMITTED = 'send k1 n0, poll n0, commit k1 n0';
+/** A poll comes while two messages are on their way. */
+const OVERTAKING = 'send k1 n0, poll n1, send k1 n0 + send k1 n1 + pause 9 + poll n1';
+
+const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 'plans'> = {
+  requests: {
+    send: {
+      fields(words, nth) {
+        const [key = '1', ...more] = keysOf(words) ?? [undefined, ''];
+        return more.length === 0 ? { key, msg: 101 + nth } : undefined;
+      },
+      returns: offset,
+    },
+    // Each client goes on where its last poll ended. The final polls begin at 0.
+    poll: {
+      fields(words, _, before, node) {
+        const sent = KEYS.filter((key) =>
+          before.some(({ f, fields }) => f === 'send' && fields['key'] === key),
+        );
+        const keys = words.length > 0 ? keysOf(words) : sent.length > 0 ? sent : ['1'];
+        return keys && { offsets: Object.fromEntries(keys.map((key) => [key, nextOf(before, key, node)])) };
+      },
+      returns: {
+        name: 'msgs',
+        valueOf: objectOf(isLog),
+        text: 'an object with a list of [offset, message] for each key',
+      },
+    },
+    commit: {
+      type: 'commit_offsets',
+      isFollowUp: true,
+      fields(words, _, before, node) {
+        const keys = words.length === 0 ? ['1'] : keysOf(words);
+        const last = (key: string): number => Math.max(0, nextOf(before, key, node) - 1);
+        return keys && { offsets: Object.fromEntries(keys.map((key) => [key, last(key)])) };
+      },
+    },
+    list: {
+      type: 'list_committed_offsets',
+      fields(words) {
+        const keys = words.length === 0 ? ['1'] : keysOf(words);
+        return keys && { keys };
+      },
+      returns: {
+        name: 'offsets',
+        valueOf: objectOf(isOffset),
+        text: 'an object with a whole number for each key',
+      },
+    },
+  },
+  last: 'poll',
+  // A node may hand out a log in parts.
+  hasMore: (poll) => KEYS.some((key) => entriesOf(poll, key).some(([at]) => at >= fromOf(poll, key))),
+  afterStart: `rest, ${COMMITTED}`,
+  hasManyClients: true,
+  overlooked: 'Maelstrom overlooks the following:',
+  workloads: ['kafka'],
+  defaults: keyDefaults,
+  generator: consumers,
+  check: (trace, level) => (level === 'strict' ? overlookedInLog(trace) : anomaliesInLog(trace)),
+  review,
+  remedies: {
+    'drops-message':
+      'Look at what the store returns, with its types: a list that was written as JSON comes back as a list, and numbers as ' +
+      'numbers.',
+    'stores-twice':
+      'Store each message once. After a refused swap, read again, and swap from what is there then.',
+    'swaps-pair': 'Return each message as [offset, message].',
+    'skips-gap':
+      'End the answer at the first offset without a message: the client asks again from there. Or store the message and its ' +
+      'offset in one step.',
+    'own-logs':
+      'Keep each log in one place: in lin-kv, or at one node for each key, to which the others pass requests on.',
+    'lost-update':
+      'Take offsets with cas: it refuses if the key has changed since the node read it. Then read it again.',
+    'stale-read': 'Use lin-kv for what nodes share: seq-kv may answer from an old state.',
+    'forgets-commit':
+      'Keep the committed offset of each key where all nodes find it, and return it in offsets, by key, as a number.',
+  },
+};
+
+const alone = {
+  first: ['send k1 n0', 'send k1 n0, send k1 n0', 'send k1 n0 + send k1 n0', COMMITTED],
+  required: ['send k1 n0, send k2 n0', 'poll n0, send k1 n0, poll n0, poll n0, send k1 n0, poll n0'],
+};
+const LISTED = 'send k1 n0, send k1 n0, poll n0, commit k1 n0, list n0';
+
+const LOAD = '--concurrency 2n --time-limit 20 --rate 1000';
+
+export const log: readonly Challenge[] = [
+  {
+    ...base,
+    name: '5a',
+    commands: { '5a': `--node-count 1 ${LOAD}` },
+    title: 'a log at one node',
+    nodes: 1,
+    first: alone.first,
+    plans: { required: alone.required, strict: ['send k1 n0', LISTED] },
+  },
+  {
+    ...base,
+    name: '5b',
+    commands: { '5b': `--node-count 2 ${LOAD}`, '5c': `--node-count 2 ${LOAD}` },
+    isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
+    title: 'a log at two nodes',
+    nodes: 2,
+    first: [
+      'send k1 n0',
+      'send k1 n1',
+      'send k1 n0, send k1 n1',
+      'send k1 n0 + send k1 n1',
+      COMMITTED,
+      OVERTAKING,
+    ],
+    plans: {
+      required: [
+        ...alone.required,
+        'send k1 n0 + send k1 n0',
+        'send k1 n0, send k1 n1, send k1 n0',
+        'send k1 n0 + send k1 n1, send k1 n0 + send k1 n1',
+        'send k1 n0 + send k2 n1 + send k2 n0 + send k1 n1',
+        'send k1 n0, poll n1, send k1 n0 + send k1 n1, poll n1',
+      ],
+      strict: ['send k1 n0', LISTED, 'send k1 n0, poll n0, commit k1 n0, list n1'],
+    },
+    variations: {
+      required: [{ f: 'delay', plan: OVERTAKING, isHit: ({ body }) => body['type'] === 'write', hits: 6 }],
+    },
+  },
+];
+
+const nextOf = (before: readonly Operation[], key: string, node: string): number =>
+  Math.max(
+    0,
+    ...succeeded(before, 'poll')
+      .filter((poll) => poll.node === node)
+      .flatMap((poll) => entriesOf(poll, key).map(([at]) => at + 1)),
+  );
+
+const REFUSED = 22;
+/** Rarer kinds of messages share a row. */
+const KINDS_SHOWN = 8;
+
+/** 5c names no limits. It asks for fewer messages, and swaps that are refused cost most. */
+function review(run: WholeRun): Review {
+  const { operations, events } = run.trace;
+  const claim = `${counted(succeeded(operations, 'send').length, 'message')}, each polled at its offset`;
+  const exchanges = new Messages(deliveriesIn(events)).exchanges.filter(
+    ({ request }) => !isClient(request.src) && !isClient(request.dest),
+  );
+  if (exchanges.length === 0) return { claim };
+  const counts = new Map<string, number>();
+  for (const { request, replies } of exchanges) {
+    const kind = `${cut(shown(request.body['type']), 30)} ${isService(request.dest) ? `at ${request.dest}` : 'between nodes'}`;
+    counts.set(kind, (counts.get(kind) ?? 0) + 1 + replies.length);
+  }
+  const kinds = [...counts].toSorted((a, b) => b[1] - a[1]);
+  const sumOf = (some: typeof kinds): number => some.reduce((sum, [, count]) => sum + count, 0);
+  const others = kinds.length > KINDS_SHOWN ? [['others', sumOf(kinds.slice(KINDS_SHOWN))] as const] : [];
+  const table = messageTable(
+    'messages, with their replies',
+    [...kinds.slice(0, KINDS_SHOWN), ...others],
+    sumOf(kinds),
+    run,
+  );
+  const swaps = exchanges.filter(({ request }) => isService(request.dest) && request.body['type'] === 'cas');
+  const refused = swaps.filter(({ replies }) => replies[0]?.body['code'] === REFUSED).length;
+  const note = `${grouped(refused)} of ${counted(swaps.length, 'swap')} were refused: ${Math.round((100 * refused) / swaps.length)} %.`;
+  return {
+    claim,
+    figures: { messages: Object.fromEntries(kinds), swaps: swaps.length, refusedSwaps: refused },
+    headline: { 'refused swaps': `${refused} of ${swaps.length}` },
+    tables: [{ ...table, notes: [...(swaps.length === 0 ? [] : [note]), ...table.notes] }],
+  };
+}

@@ -1,0 +1,229 @@
+/**
+ * Finds what read uncommitted and read committed forbid, by Elle's rules and under Adya's names.
+ *
+ * Each value is written once, so a read names its writer. A transaction that reads one version of a key and writes another puts
+ * the two in order. Read uncommitted forbids circles in that order (G0). Read committed also forbids reading what was aborted
+ * (G1a) or replaced within its transaction (G1b), and circles that include who has read from whom (G1c).
+ */
+import { callsOf } from '../../causes/calls.ts';
+import type { Found } from '../../causes/causes.ts';
+import { listIn } from '../../causes/messages.ts';
+import { isPeerMessage } from '../../causes/peer-messages.ts';
+import { toJson } from '../../hosts/node-lines.ts';
+import { isEqual } from '../../run/services.ts';
+import type { Operation, Trace } from '../../run/trace.ts';
+import { listed, shown } from '../../run/words.ts';
+import { type Challenge, succeeded, type Violation } from '../challenge.ts';
+
+/** A read or a write of a key. */
+export type Part = readonly [f: unknown, key: unknown, value: unknown];
+
+const partsIn = (json: unknown): readonly Part[] => (Array.isArray(json) ? json : []);
+/** Without an answer, only the writes of the request are known. */
+const partsOf = ({ outcome, value, fields }: Operation): readonly Part[] =>
+  outcome === 'ok' ? partsIn(value) : partsIn(fields['txn']).filter(([f]) => f === 'w');
+const nameOf = (key: unknown, value: unknown): string =>
+  typeof key === 'number' && typeof value === 'number' ? `${key} ${value}` : toJson([key, value]);
+
+interface Write {
+  readonly operation: Operation;
+  /** Whether its transaction wrote the key no more. */
+  readonly isLast: boolean;
+}
+
+/** Each write, by key and value. */
+function writesIn(operations: readonly Operation[]): Map<string, Write> {
+  const writes = new Map<string, Write>();
+  for (const operation of operations) {
+    const written = new Set<unknown>();
+    for (const [f, key, value] of partsOf(operation).toReversed()) {
+      if (f !== 'w') continue;
+      writes.set(nameOf(key, value), { operation, isLast: !written.has(key) });
+      written.add(key);
+    }
+  }
+  return writes;
+}
+
+/** What a transaction read before it touched each key itself, and the keys that it wrote. */
+function accessesOf(operation: Operation): {
+  readonly read: Map<unknown, unknown>;
+  readonly written: Set<unknown>;
+} {
+  const [read, written] = [new Map<unknown, unknown>(), new Set<unknown>()];
+  for (const [f, key, value] of partsOf(operation)) {
+    if (f === 'w') written.add(key);
+    else if (!written.has(key) && !read.has(key)) read.set(key, value);
+  }
+  return { read, written };
+}
+
+/** Returns the checker of read committed, or of read uncommitted. */
+export const checkerOf =
+  (isCommitted: boolean): Challenge['check'] =>
+  (trace, level) =>
+    level === 'strict' ? overlookedIn(trace) : anomaliesIn(trace, isCommitted);
+
+function* anomaliesIn({ operations }: Trace, isCommitted: boolean): Iterable<Violation> {
+  const writes = writesIn(operations);
+  const answered = succeeded(operations, 'txn');
+  if (isCommitted) for (const operation of answered) yield* dirtyReads(operation, writes);
+  // For each transaction, those that overwrote it, and those that read from it.
+  const [overwriters, readers] = [new Map<Operation, Operation[]>(), new Map<Operation, Operation[]>()];
+  for (const operation of answered) {
+    const { read, written } = accessesOf(operation);
+    for (const [key, value] of read) {
+      const write = writes.get(nameOf(key, value));
+      if (!write?.isLast || write.operation === operation || write.operation.outcome === 'fail') continue;
+      listIn(readers, write.operation).push(operation);
+      if (written.has(key)) listIn(overwriters, write.operation).push(operation);
+    }
+  }
+  const ofWrites = circlesIn(overwriters);
+  for (const circle of ofWrites) yield* violationOf(circle, 'G0');
+  const reported = new Set(ofWrites.flat());
+  for (const circle of isCommitted ? circlesIn(readers) : [])
+    if (!circle.some((each) => reported.has(each))) yield* violationOf(circle, 'G1c');
+}
+
+function* dirtyReads(operation: Operation, writes: ReadonlyMap<string, Write>): Iterable<Violation> {
+  const { node } = operation;
+  for (const [f, key, value] of partsOf(operation)) {
+    const write = f === 'r' ? writes.get(nameOf(key, value)) : undefined;
+    if (write === undefined || write.operation === operation) continue;
+    const isAborted = write.operation.outcome === 'fail';
+    if (write.isLast && !isAborted) continue;
+    const returned = `${node} returned ${shown(value)} for key ${shown(key)}`;
+    const evidence = `${node} saw a part of what a transaction at ${write.operation.node} wrote.`;
+    const found = isAborted
+      ? {
+          anomaly: 'G1a',
+          problem: `${returned}, from a transaction that ${write.operation.node} had refused`,
+        }
+      : {
+          anomaly: 'G1b',
+          problem: `${returned}, which its transaction had replaced itself`,
+          why: () => ({ id: 'half-applied', evidence }),
+        };
+    yield { operation, ...found, isContradiction: true };
+  }
+}
+
+function* violationOf(circle: readonly Operation[], anomaly: string): Iterable<Violation> {
+  const inOrder = circle.toSorted((a, b) => a.completed.index - b.completed.index);
+  const operation = inOrder.at(-1);
+  if (operation === undefined) return;
+  const evidence = `Each of these comes before the other: ${listed(inOrder.map((each) => shown(partsOf(each))))}.`;
+  yield {
+    operation,
+    anomaly,
+    problem: `no order of the transactions explains what ${operation.node} returned: ${shown(operation.value)}`,
+    why: () => ({ id: 'in-circles', evidence }),
+    isContradiction: true,
+  };
+}
+
+/** Each further circle takes another search of the graph, and proves nothing new. */
+const MAX_CIRCLES = 10;
+
+/** Returns some circles of a graph, each the shortest through one of its members. */
+function circlesIn<T>(next: ReadonlyMap<T, readonly T[]>): T[][] {
+  const circles: T[][] = [];
+  const inCircles = new Set<T>();
+  // Depth first, without recursion: a chain can have thousands of members.
+  const isOnPath = new Map<T, boolean>();
+  for (const root of next.keys()) {
+    const path = isOnPath.has(root) ? [] : [{ member: root, done: 0 }];
+    for (let top = path.at(-1); top !== undefined; top = path.at(-1)) {
+      const other = next.get(top.member)?.[top.done++];
+      isOnPath.set(top.member, other !== undefined);
+      if (other === undefined) path.pop();
+      else if (!isOnPath.has(other)) path.push({ member: other, done: 0 });
+      else if (isOnPath.get(other) && !inCircles.has(other)) {
+        const circle = shortestCircle(next, other);
+        for (const member of circle) inCircles.add(member);
+        if (circles.push(circle) === MAX_CIRCLES) return circles;
+      }
+    }
+  }
+  return circles;
+}
+
+function shortestCircle<T>(next: ReadonlyMap<T, readonly T[]>, start: T): T[] {
+  const cameFrom = new Map<T, T | undefined>([[start, undefined]]);
+  for (const member of cameFrom.keys()) {
+    for (const other of next.get(member) ?? []) {
+      if (!cameFrom.has(other)) cameFrom.set(other, member);
+      if (other !== start) continue;
+      const circle: T[] = [];
+      for (let each: T | undefined = member; each !== undefined; each = cameFrom.get(each)) circle.push(each);
+      return circle;
+    }
+  }
+  return [];
+}
+
+/** Whether any transaction reads what another wrote, or reads a key as empty that another writes. Elle refuses a run without. */
+export function hasDependencies({ operations }: Trace): boolean {
+  const possible = operations.filter(({ outcome }) => outcome !== 'fail');
+  const writes = writesIn(possible);
+  const writers = new Map<unknown, Operation[]>();
+  for (const operation of possible)
+    for (const key of accessesOf(operation).written) listIn(writers, key).push(operation);
+  return possible.some((operation) =>
+    [...accessesOf(operation).read].some(([key, value]) =>
+      value === null
+        ? writers.get(key)?.some((other) => other !== operation)
+        : writes.get(nameOf(key, value))?.isLast,
+    ),
+  );
+}
+
+/** An answer has to be its request with the reads filled in, and in the end, all nodes return the same. */
+function* overlookedIn(trace: Trace): Iterable<Violation> {
+  const answered = succeeded(trace.operations, 'txn');
+  for (const operation of answered) {
+    const asked = partsIn(operation.fields['txn']);
+    const got = partsOf(operation);
+    const isSame = ([f, key, value]: Part, at: number): boolean =>
+      got[at]?.[0] === f && isEqual(got[at]?.[1], key) && (f === 'r' || isEqual(got[at]?.[2], value));
+    if (asked.length === got.length && asked.every(isSame)) continue;
+    yield {
+      operation,
+      anomaly: 'changed-transaction',
+      problem: `${operation.node} answered ${shown(asked)} with ${shown(got)}`,
+      why: () => ({
+        id: 'changes-transaction',
+        evidence: 'The answer has other operations than the request.',
+      }),
+      isContradiction: true,
+    };
+  }
+  const finals = answered.filter(({ final }) => final);
+  const [first] = finals;
+  if (first === undefined) return;
+  const writes = writesIn(answered);
+  const written = new Set(answered.flatMap((operation) => [...accessesOf(operation).written]));
+  for (const operation of finals) {
+    const lost = partsOf(operation).find(
+      ([, key, value]) => written.has(key) && !writes.has(nameOf(key, value)),
+    );
+    if (lost === undefined && isEqual(operation.value, first.value)) continue;
+    const problem =
+      lost === undefined
+        ? `${first.node} returned ${shown(first.value)}, and ${operation.node} ${shown(operation.value)}`
+        : `${operation.node} returned ${shown(lost[2])} for key ${shown(lost[1])}, and nobody had written that`;
+    yield { operation, anomaly: 'divergence', problem, why: () => whyDifferent(trace, lost === undefined) };
+  }
+}
+
+function whyDifferent({ events }: Trace, hasAll: boolean): Found | undefined {
+  if (!events.some(isPeerMessage) && callsOf(events).length === 0)
+    return { id: 'tells-nobody', evidence: 'The nodes told each other nothing.' };
+  return hasAll
+    ? {
+        id: 'last-arrived',
+        evidence: 'Both nodes have both writes, and each keeps the one that reached it last.',
+      }
+    : undefined;
+}

@@ -1,0 +1,137 @@
+/** Challenge 6: transactions that always succeed, also in a partition. */
+import { below } from '../../../common/sim/random.ts';
+import { ending } from '../../causes/endless.ts';
+import { available } from '../../causes/silence.ts';
+import { isBetweenNodes } from '../../hosts/addresses.ts';
+import { counted, listed, shown } from '../../run/words.ts';
+import { type Challenge, succeeded } from '../challenge.ts';
+import { type Access, accesses, keyDefaults } from '../keys.ts';
+import { checkerOf, hasDependencies, type Part } from './checker.ts';
+
+/** `w1 r2`, with a value of its own for each write. */
+function partsFrom(words: readonly string[], nth: number): readonly Part[] | undefined {
+  const parts = words.flatMap((word, at): Part[] => {
+    const [, f, key] = /^([rw])(\d)$/.exec(word) ?? [];
+    return f === undefined ? [] : [[f, Number(key), f === 'r' ? null : 10 * (nth + 1) + at]];
+  });
+  return parts.length === words.length ? parts : undefined;
+}
+
+const isPart = (json: unknown): boolean =>
+  Array.isArray(json) && json.length === 3 && (json[0] === 'r' || json[0] === 'w');
+
+/** Another node is asked while the writes of a transaction are on their way. */
+const HALFWAY = 'txn w1 w1 w2 n0 + pause 3 + txn r1 r2 n1';
+
+const MODELS = ['read-uncommitted', 'read-committed'];
+
+const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 'plans' | 'check'> = {
+  requests: {
+    txn: {
+      fields(words, nth) {
+        const txn = partsFrom(words.length === 0 ? ['r1', 'r2', 'r3'] : words, nth);
+        return txn && { txn };
+      },
+      returns: {
+        name: 'txn',
+        valueOf: (json) => (Array.isArray(json) && json.every(isPart) ? json : undefined),
+        text: 'a list of [“r” or “w”, key, value]',
+      },
+    },
+  },
+  last: 'txn',
+  workloads: ['txn-rw-register'],
+  defaults: { ...keyDefaults, maxTxnLength: 4, consistencyModels: ['strict-serializable'] },
+  refusal({ consistencyModels = [] }) {
+    const model = consistencyModels.find((each) => !MODELS.includes(each));
+    return (
+      model && `the workbench cannot check ${shown(model)}: give --consistency-models ${listed(MODELS, 'or')}`
+    );
+  },
+  generator(options, random) {
+    const nextAccess = accesses(options, random);
+    const nextTxn = (): Access[] =>
+      Array.from({ length: 1 + below(random, options.maxTxnLength ?? 1) }, nextAccess);
+    return { next: ({ ask }) => ask('txn', { txn: nextTxn() }) };
+  },
+  keepsClients: true,
+  review: ({ trace, options }) => ({
+    claim: `${counted(succeeded(trace.operations, 'txn').length, 'transaction')}, ${listed(options.consistencyModels ?? [])}`,
+    unmet: {
+      maelstrom: hasDependencies(trace)
+        ? []
+        : ['empty-transaction-graph: by the answers, no transaction reads a key that another writes'],
+    },
+  }),
+  isAvailable: true,
+  afterStart: 'rest, txn w1 n0',
+  hasManyClients: true,
+  overlooked: 'Maelstrom overlooks the following:',
+  remedies: {
+    ...available,
+    ...ending,
+    'changes-transaction':
+      'Answer with the operations of the request, in their order, with the values that were read in place of null.',
+    'half-applied':
+      'Tell the other nodes all writes of a transaction in one message, the last one for each key, and apply them at once, ' +
+      'under one lock.',
+    'in-circles':
+      'Do one transaction after the other: let each hold a lock from its first operation to its last.',
+    'tells-nobody': 'Tell the other nodes of each write, again until they confirm it.',
+    'last-arrived':
+      'Give each write a version that all nodes compare alike, such as a counter and the name of the node, and keep the highest.',
+  },
+};
+
+const alone = ['txn w1 n0', 'txn r1 w1 r2 n0', 'txn w1 n0, txn r1 w1 n0', 'txn w1 r2 n0 + txn w2 r1 n0'];
+const among = {
+  ...base,
+  nodes: 2,
+  first: [...alone, HALFWAY],
+  plans: {
+    required: [
+      'txn w1 r2 n0 + txn w2 r1 n1',
+      'txn r1 w1 n0 + txn r1 w1 n1, txn r1 w1 n0 + txn r1 w1 n1',
+      'partition n0, txn r1 w1 n0 + txn r1 w1 n1, heal, txn r1 w1 n0',
+      'partition n0, txn w1 w2 n0, txn r1 r2 n1, heal, txn r1 w1 n1',
+    ],
+    strict: [
+      'txn w1 n0',
+      'txn w1 n0, txn w1 n1',
+      'txn w1 n0 + txn w1 n1',
+      'partition n0, txn w1 n0, txn w1 n1',
+    ],
+  },
+  variations: { required: [{ f: 'delay', plan: HALFWAY, isHit: isBetweenNodes }] },
+} as const;
+
+const LOAD = '--concurrency 2n --time-limit 20 --rate 1000 --availability total --consistency-models';
+
+export const transactions: readonly Challenge[] = [
+  {
+    ...base,
+    name: '6a',
+    commands: { '6a': `--node-count 1 ${LOAD} read-uncommitted` },
+    title: 'transactions at one node',
+    nodes: 1,
+    first: alone,
+    plans: { strict: ['txn w1 n0, txn r1 n0', 'txn w1 r2 n0'] },
+    check: checkerOf(false),
+  },
+  {
+    ...among,
+    name: '6b',
+    commands: { '6b': `--node-count 2 ${LOAD} read-uncommitted --nemesis partition` },
+    isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
+    title: 'transactions with read uncommitted',
+    check: checkerOf(false),
+  },
+  {
+    ...among,
+    name: '6c',
+    commands: { '6c': `--node-count 2 ${LOAD} read-committed --nemesis partition` },
+    isAskedBy: ({ consistencyModels = [] }) => consistencyModels.includes('read-committed'),
+    title: 'transactions with read committed',
+    check: checkerOf(true),
+  },
+];

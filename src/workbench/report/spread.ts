@@ -1,0 +1,74 @@
+/** Draws how one value spread: a row for each node, and a line for each hop that brought it somewhere first. */
+import type { Hop, Spread } from '../challenges/challenge.ts';
+import { counted, cut, duration } from '../run/words.ts';
+import { bottomAxis, linear, TIME_AXIS_HEIGHT, timeFrame } from './axes.ts';
+import { drawMarks, element, label, legend, type Picture, px, tooltip } from './svg.ts';
+
+const ROW = 17;
+const TOP = 14;
+
+export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
+  // Each node stands below the one that it had the value from, so lines do not cross.
+  const below = (node: string): string[] => [
+    node,
+    ...hops.filter(({ from }) => from === node).flatMap(({ to }) => below(to)),
+  ];
+  const nodes = below(origin);
+  const endMs = Math.max(1, ...hops.map(({ receivedMs }) => receivedMs));
+  const place = timeFrame({ fromMs: 0, toMs: endMs }, { top: TOP, height: ROW * nodes.length });
+  const frame = { ...place, x: linear([0, 1.06 * endMs], [place.left, place.right], 10) };
+  const rowOf = (node: string): number => TOP + ROW * (nodes.indexOf(node) + 0.5);
+  const draw = (hop: Hop): string => {
+    const { from, to, waitedMs, sentMs, receivedMs } = hop;
+    const [had, sent, arrived] = [sentMs - waitedMs, sentMs, receivedMs].map((ms) => px(frame.x.at(ms)));
+    const isOnWay = way.includes(hop);
+    const look = isOnWay ? 'thick' : 'thin';
+    const end = { x: frame.x.at(receivedMs), y: rowOf(to) };
+    return element(
+      'g',
+      {},
+      tooltip(
+        `${from} → ${to}: waited ${duration(waitedMs)}, then ${duration(receivedMs - sentMs)} on the wire`,
+      ),
+      element('path', {
+        class: `stroke dashed ${look} ${isOnWay ? 'c1' : 'muted-line'}`,
+        d: `M${had} ${px(rowOf(from))}H${sent}`,
+      }),
+      element('path', {
+        class: `stroke ${look} ${isOnWay ? 'c0' : 'muted-line'}`,
+        d: `M${sent} ${px(rowOf(from))}L${arrived} ${px(end.y)}`,
+      }),
+      drawMarks([end], 'dot', isOnWay ? 'c0' : 'muted-line'),
+      isOnWay
+        ? label(end.x + 7, end.y + (hop === way.at(-1) ? 4 : -5), duration(receivedMs), {
+            class: 'halo small strong',
+          })
+        : '',
+    );
+  };
+  const onWay = new Set([origin, ...way.map(({ to }) => to)]);
+  const reached = hops.filter(({ to }) => nodes.includes(to));
+  const legendTop = frame.bottom + TIME_AXIS_HEIGHT + 16;
+  const key = legend(frame.left, legendTop, frame.right, [
+    { text: 'the longest way: on the wire', colour: 'c0', look: 'line', className: 'thick' },
+    { text: 'waiting at a node', colour: 'c1', look: 'line', className: 'thick dashed' },
+    { text: 'other ways', colour: 'muted-line', look: 'line', className: 'thin' },
+  ]);
+  return {
+    name: 'spread',
+    title: 'How the slowest value spread',
+    note: `Value ${value}, from its request to ${origin} until the last node had it: ${counted(way.length, 'hop')} in ${duration(way.at(-1)?.receivedMs ?? 0)}. Only its first arrival at each node is drawn.`,
+    height: legendTop + key.height,
+    drawing: [
+      bottomAxis(frame, 'ms since the request'),
+      ...nodes.map((node) =>
+        label(frame.left - 8, rowOf(node) + 4, cut(node, 12), {
+          class: `end ${onWay.has(node) ? 'strong' : 'muted'}`,
+        }),
+      ),
+      ...reached.filter((hop) => !way.includes(hop)).map(draw),
+      ...way.map(draw),
+      key.drawing,
+    ].join(''),
+  };
+}

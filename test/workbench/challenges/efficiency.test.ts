@@ -1,0 +1,173 @@
+/** A broadcast among 25 nodes is told where its messages and its time go, and advice that helps. */
+import { expect, test } from 'vitest';
+import type { Body } from '../../../src/common/message.ts';
+import { nodeNames } from '../../../src/common/sim/network.ts';
+import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
+import { type Checked, checkRun, paceNotes } from '../../../src/workbench/challenges/results.ts';
+import { type Node, wholeRun } from './nodes.ts';
+
+interface Design {
+  readonly shape?: 'hub' | 'grid' | 'total';
+  /** Without it, each value is sent at once. */
+  readonly batchMs?: number;
+  readonly retryMs?: number;
+  readonly sendsBack?: boolean;
+  /** Whether each batch has all values, confirmed or not. */
+  readonly sendsAll?: boolean;
+  readonly pack?: (values: readonly number[], nth: number) => Body;
+  readonly unpack?: (body: Body) => readonly number[];
+}
+
+const ALL = nodeNames(25);
+
+/** Passes values on until they are confirmed, by a message without in_reply_to. */
+const gossip =
+  (design: Design): Node =>
+  ({ node, clock, tell }) => {
+    const { shape = 'hub', batchMs, retryMs = 1000, sendsBack, sendsAll } = design;
+    const { pack = (values): Body => ({ values }), unpack = (body): number[] => Object(body['values']) } =
+      design;
+    const hub = node === 'n0' ? ALL.slice(1) : ['n0'];
+    const neighbours = shape === 'hub' ? hub : (neighboursIn(shape, ALL)[node] ?? []);
+    const known = new Set<number>();
+    const owed = new Map(neighbours.map((other) => [other, new Set<number>()]));
+    let sent = 0;
+    const insist = (other: string, value: number): void => {
+      if (!owed.get(other)?.has(value)) return;
+      tell(other, { type: 'values', ...pack([value], sent++) });
+      clock.after(retryMs, () => insist(other, value));
+    };
+    const flush = (): void => {
+      for (const [other, values] of owed)
+        if (sendsAll || values.size > 0)
+          tell(other, { type: 'values', ...pack([...(sendsAll ? known : values)], sent++) });
+      clock.after(batchMs ?? 0, flush);
+    };
+    if (batchMs !== undefined) clock.after(batchMs, flush);
+    return (body, src) => {
+      const { type, message } = body;
+      if (type === 'read') return { type: 'read_ok', messages: [...known] };
+      for (const value of type === 'broadcast' ? [Number(message)] : unpack(body)) {
+        if (type === 'got') owed.get(src)?.delete(value);
+        if (known.size === known.add(value).size) continue;
+        for (const other of neighbours.filter((each) => sendsBack || each !== src)) {
+          owed.get(other)?.add(value);
+          if (batchMs === undefined) insist(other, value);
+        }
+      }
+      if (type === 'values') tell(src, { ...body, type: 'got' });
+      return type === 'broadcast' ? { type: 'broadcast_ok' } : undefined;
+    };
+  };
+
+const runOf = (design: Design, flags = {}): Promise<Checked> =>
+  wholeRun('3d', gossip(design), { 'time-limit': '2', 'recovery-time': '2', ...flags });
+const adviceIn = ({ results }: Checked): string[] => results.diagnoses.map(({ id }) => id);
+
+test('a hub needs 24 messages with news and 24 replies for each value, and two hops', async () => {
+  const { results, spread } = await runOf({});
+  const each = 24 * (results.stats['broadcast']?.count ?? 0);
+  expect(results.figures).toMatchObject({
+    meets: { '3d': true, '3e': false },
+    messages: { new: each, reply: each, known: 0, repeat: 0, empty: 0, lost: 0 },
+  });
+  expect(spread?.hops).toHaveLength(24);
+  expect(spread?.way.map(({ from }) => from)).toEqual([spread?.origin, 'n0']);
+  for (const { sentMs, receivedMs } of spread?.way ?? []) expect(receivedMs - sentMs).toBeCloseTo(100, -1);
+});
+
+test.each<[id: string, before: Design, after: Design, figure: 'messages' | 'latency']>([
+  ['too-many-hops', { shape: 'grid' }, {}, 'latency'],
+  ['waits-at-nodes', { batchMs: 700 }, { batchMs: 100 }, 'latency'],
+  ['early-retries', { retryMs: 80 }, {}, 'messages'],
+  ['sends-back', { sendsBack: true }, {}, 'messages'],
+  ['sends-no-news', { batchMs: 30, sendsAll: true }, { batchMs: 30 }, 'messages'],
+  ['single-values', {}, { batchMs: 100 }, 'messages'],
+])('%s comes first where it is true, and following it helps', async (id, before, after, figure) => {
+  const figureOf = ({ results }: Checked): number =>
+    figure === 'messages'
+      ? results.messages.serversPerOperation
+      : Object(results.figures?.['stableLatencyMs']).max;
+  const [first, second] = [await runOf(before), await runOf(after)];
+  expect(adviceIn(first)[0]).toBe(id);
+  expect(adviceIn(second)).not.toContain(id);
+  expect(figureOf(second)).toBeLessThan(0.7 * figureOf(first));
+});
+
+test('a flood over all links is told of its links', async () => {
+  expect(adviceIn(await runOf({ shape: 'total', batchMs: 200 }, { 'time-limit': '1' }))[0]).toBe(
+    'too-many-links',
+  );
+});
+
+test('a node that meets all limits gets no advice', async () => {
+  const run = await runOf({ batchMs: 100 });
+  expect([run.results.figures?.['meets'], adviceIn(run)]).toEqual([{ '3d': true, '3e': true }, []]);
+});
+
+test('with partitions, the limits do not apply', async () => {
+  const run = await runOf({}, { nemesis: 'partition' });
+  expect([run.results.figures?.['meets'], adviceIn(run)]).toEqual([{}, []]);
+});
+
+test.each<[how: string, design: Design]>([
+  ['beside a sequence number', { pack: (values, nth) => ({ values, seq: nth, round: 0 }) }],
+  [
+    'as text',
+    {
+      pack: (values) => ({ values: values.map(String) }),
+      unpack: (body) => Object(body['values']).map(Number),
+    },
+  ],
+  [
+    'as the keys of an object',
+    {
+      pack: (values) => ({ set: Object.fromEntries(values.map((value) => [value, true])) }),
+      unpack: (body) => Object.keys(Object(body['set'])).map(Number),
+    },
+  ],
+])('values are found %s', async (_, design) => {
+  const [plain, packed] = [await runOf({ sendsBack: true }), await runOf({ ...design, sendsBack: true })];
+  expect(packed.results.figures).toEqual(plain.results.figures);
+});
+
+test('values that cannot be found in the messages give figures, and neither ways nor advice', async () => {
+  const run = await runOf({
+    pack: (values) => ({ packed: `v${values.join('v')}` }),
+    unpack: (body) => String(body['packed']).split('v').slice(1).map(Number),
+  });
+  expect([run.tables.length, run.spread, adviceIn(run)]).toEqual([1, undefined, []]);
+  expect(run.tables[0]?.notes).toContainEqual(expect.stringContaining('cannot be followed'));
+});
+
+test('a machine that cannot keep up is named, and the program is not blamed for its times', async () => {
+  const { trace, results: idle } = await runOf({ batchMs: 700 });
+  const described = {
+    options: { ...idle.options, faults: new Set([]) },
+    program: [],
+    check: 'strict',
+    stage: '3d',
+  } as const;
+  const onMachine = (lagMs: number): Checked =>
+    checkRun(trace, { messageCounts: idle.messages, lagMs }, described);
+  expect([onMachine(0).results.valid, paceNotes(onMachine(0).results)]).toEqual([false, []]);
+  const busy = onMachine(40);
+  expect([busy.results.valid, adviceIn(busy)]).toEqual([true, []]);
+  expect(paceNotes(busy.results)).toEqual([expect.stringMatching(/^This machine could not keep up/)]);
+  expect(busy.tables[0]?.rows[1]?.[2]).toBe('< 400 ms unsure');
+});
+
+test('a rate that is not reached is put down to the machine only if its cores were busy', async () => {
+  const { trace, results } = await runOf({});
+  const described = {
+    options: { ...results.options, rate: 200, faults: new Set([]) },
+    program: [],
+    check: 'strict',
+  } as const;
+  const notesAt = (busyShare: number): string[] =>
+    paceNotes(checkRun(trace, { messageCounts: results.messages, lagMs: 0, busyShare }, described).results);
+  expect(notesAt(0.3)).toEqual([
+    expect.stringMatching(/^Clients reached \d+ of 200 operations\/s: each waits/),
+  ]);
+  expect(notesAt(1)).toEqual([expect.stringMatching(/^This machine could not keep up: clients reached/)]);
+});
