@@ -5,12 +5,13 @@
 #   ./maelstrom.sh explain FILE    the smallest run in which a node counts wrong, and why
 #   ./maelstrom.sh                 the standard challenge: 3 nodes, 100 operations/s, 20 s, partitions; the workbench
 #                                  judges every read of it, Maelstrom the final ones
-#   ./maelstrom.sh test -w …       any other run; the arguments go to the engine as they are
+#   ./maelstrom.sh test -w …       any other run, such as a command of the course; the arguments go to the engine as they are
+#   ./maelstrom.sh test --challenge 3d FILE    the course's command for a stage, on the workbench
 #
 # The engine is the first of these that there is: $MAELSTROM (a launcher), $MAELSTROM_JAR, maelstrom on the PATH, the
 # release downloaded to .maelstrom/, a download of it (if java is there), the workbench. ENGINE=maelstrom or
-# ENGINE=workbench decides it. Paths in the arguments are relative to this folder. The workbench's own commands, such as
-# explain, are always for the workbench, with paths relative to the caller.
+# ENGINE=workbench decides it. Paths in the arguments are relative to this folder if --bin is found here, and otherwise to the
+# caller. The workbench's own commands, such as explain, are always for the workbench, with paths relative to the caller.
 set -eu
 unset CDPATH
 
@@ -157,15 +158,30 @@ grep -q '"name": "g-counter"' package.json 2>/dev/null && [ -e src/build/set-up.
 # A ZIP file, or a copy by way of Windows, has lost these permissions.
 [ -x bin/g-counter ] || chmod +x bin/*
 
+workbench=$PWD/bin/g-counter-workbench
+own_command=
+bin=
+previous=
+for word in "$@"; do
+  case $word in
+    --) break ;;
+    # Maelstrom does not have this flag.
+    --challenge | --challenge=*) own_command=yes ;;
+    --bin=*) bin=${word#--bin=} ;;
+  esac
+  [ "$previous" != --bin ] || bin=$word
+  previous=$word
+done
 case ${1:-} in
-  explain | simulate | compare | replay)
-    # Their output can be JSON.
-    set_up >&2
-    workbench=$PWD/bin/g-counter-workbench
-    cd "$caller"
-    exec "$workbench" "$@"
-    ;;
+  explain | simulate | compare | replay) own_command=yes ;;
 esac
+
+if [ -n "$own_command" ]; then
+  # The output can be JSON.
+  set_up >&2
+  cd "$caller"
+  exec "$workbench" "$@"
+fi
 
 case ${ENGINE:-} in
   '' | maelstrom | workbench) ;;
@@ -211,8 +227,10 @@ if [ $# -eq 0 ]; then
   # Maelstrom does not have this flag.
   [ -n "$launcher" ] || set -- "$@" --check strict
 fi
+[ "$launcher" != "$DOWNLOADED" ] || launcher=$PWD/$DOWNLOADED
+[ "${1:-}" != test ] || [ -e "$bin" ] || cd "$caller"
 case $launcher in
-  '') exec bin/g-counter-workbench "$@" ;;
+  '') exec "$workbench" "$@" ;;
   java) exec java -Djava.awt.headless=true -jar "$jar" "$@" ;;
   *) exec "$launcher" "$@" ;;
 esac

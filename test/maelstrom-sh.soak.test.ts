@@ -412,3 +412,19 @@ test.each([
     stderr: `maelstrom.sh: ${complaint}\n`,
   });
 });
+
+test.each([
+  ['test -w kafka --bin ./my-node', 'the caller'],
+  ['test -w kafka --bin=./my-node', 'the caller'],
+  ['test --challenge 5b ./my-node', 'the caller'],
+  ['test -w g-counter --bin bin/g-counter-workbench', 'the checkout'],
+])('%s runs in the folder of %s', (command, whose) => {
+  const path = project(`paths of ${command.replaceAll('/', ' ')}`);
+  writeFileSync(join(path, 'bin/g-counter-workbench'), '#!/bin/sh\necho "$PWD:" "$@"\n');
+  const { stdout } = spawnSync(join(path, 'maelstrom.sh'), command.split(' '), {
+    cwd: directory,
+    encoding: 'utf8',
+    env: { ...process.env, ENGINE: 'workbench' },
+  });
+  expect(stdout).toContain(`${realpathSync(whose === 'the caller' ? directory : path)}: ${command}\n`);
+});
