@@ -18,13 +18,22 @@ export interface Sighting {
   /** The reads that were invoked last, of those with the value and of those without it. */
   lastPresent: Operation | undefined;
   lastAbsent: Operation | undefined;
-  /** The read that was looked at last, if it had the value. */
-  seenBy: Operation | undefined;
+  /** Where the read ended that was looked at last, of those with the value. */
+  seenAt: number;
+}
+
+/** Both checks and the figures need them, and the reads of a long run hold many millions of values. */
+const sightingsByTrace = new WeakMap<Trace, readonly Sighting[]>();
+
+export function sightingsIn(trace: Trace): readonly Sighting[] {
+  const sightings = sightingsByTrace.get(trace) ?? sightingsAmong(trace.operations);
+  sightingsByTrace.set(trace, sightings);
+  return sightings;
 }
 
 /** Takes as long as reading the answers: a value is looked for only until a read lacks it. */
-export function sightingsIn({ operations }: Trace): readonly Sighting[] {
-  // Reads hold millions of values in all, and an array is faster than a map.
+function sightingsAmong(operations: readonly Operation[]): readonly Sighting[] {
+  // An array is faster than a map.
   const byValue: Sighting[] = [];
   const all: Sighting[] = [];
   for (const add of operations) {
@@ -36,7 +45,7 @@ export function sightingsIn({ operations }: Trace): readonly Sighting[] {
         known,
         lastPresent: undefined,
         lastAbsent: undefined,
-        seenBy: undefined,
+        seenAt: -1,
       }),
     );
   }
@@ -46,13 +55,13 @@ export function sightingsIn({ operations }: Trace): readonly Sighting[] {
     for (const value of listOf(read)) {
       const sighting = typeof value === 'number' ? byValue[value] : undefined;
       if (sighting === undefined) continue;
-      sighting.seenBy = read;
+      sighting.seenAt = completed.index;
       sighting.lastPresent ??= read;
       if (sighting.known === undefined || completed.index < sighting.known.index) sighting.known = completed;
     }
     let kept = 0;
     for (const sighting of open) {
-      if (sighting.seenBy === read) open[kept++] = sighting;
+      if (sighting.seenAt === completed.index) open[kept++] = sighting;
       else if (sighting.add.invoked.index < completed.index) sighting.lastAbsent = read;
     }
     open.length = kept;
