@@ -42,6 +42,8 @@ export interface Results {
   /** Only for counters: the sums that Maelstrom accepts of final reads, and what these returned. */
   readonly acceptable?: OwnFindings['acceptable'];
   readonly finalReads?: OwnFindings['finalReads'];
+  /** Only for other workloads: the stage that the run belongs to. */
+  readonly challenge?: string;
   /** Only for other workloads: what a valid run has shown, how often each anomaly was found, and the challenge's figures. */
   readonly claim?: string;
   readonly anomalies?: Readonly<Record<string, number>>;
@@ -139,7 +141,14 @@ export function checkRun(trace: Trace, run: Observed, described: Described): Che
       serversPerOperation: messagesPerOperation,
     },
     ...(own === undefined
-      ? { claim, anomalies: anomaliesIn(violations), figures, headline, pace: { rate, lagMs, isOverloaded } }
+      ? {
+          challenge: challenge.name,
+          claim,
+          anomalies: anomaliesIn(violations),
+          figures,
+          headline,
+          pace: { rate, lagMs, isOverloaded },
+        }
       : { acceptable: own.acceptable, finalReads: own.finalReads }),
     // Figures of a run that was cut short, or is wrong, would mislead.
     diagnoses: verdicts.maelstrom.valid === true ? causesFrom(review.advice ?? [], challenge.remedies) : [],

@@ -83,8 +83,8 @@ export function commandWith(text: string, more: readonly string[]): Command {
 }
 
 /** Nodes run in another directory, where an interpreter would not find its script. */
-const anchored = (word: string): string =>
-  isFile(word) || (/[./]/.test(word) && isDirectory(word)) ? resolve(word) : word;
+const anchored = (word: string, at: number): string =>
+  (/[./]/.test(word) ? isFile(word) || isDirectory(word) : at === 0 && isFile(word)) ? resolve(word) : word;
 
 /**
  * Moves the short options of a command behind `--`, with all its other arguments: `java -jar x.jar --json` becomes

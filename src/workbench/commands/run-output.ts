@@ -5,9 +5,7 @@ import { COLUMNS, fold, wrap } from '../../common/runtime/fold.ts';
 import { formatRanges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
 import type { Check, OwnFindings, Problem, Table } from '../challenges/challenge.ts';
-import { counter } from '../challenges/counter/counter.ts';
 import { isReadProblem } from '../challenges/counter/every-read.ts';
-import { challengeOf } from '../challenges/course.ts';
 import {
   type Checked,
   type FunctionStats,
@@ -52,7 +50,7 @@ export function formatResults(
       reach,
     ),
     ...(smallest === null && valid !== true
-      ? ['', NOT_FOUND, `  ${reached(commandToExplain(program, { challenge: stageOf(results) }), reach)}`]
+      ? ['', NOT_FOUND, `  ${reached(commandToExplain(program, { challenge: results.challenge }), reach)}`]
       : []),
   ].join('\n');
 }
@@ -72,15 +70,6 @@ function causeLines(causes: readonly Cause[], reach: Reach): string[] {
     ];
   });
   return ['', 'Why, and what to try:', ...lines];
-}
-
-/** Undefined for a counter, which `explain` tries first. */
-function stageOf({ options }: Results): string | undefined {
-  const challenge = challengeOf({
-    ...options,
-    faults: new Set(options.faults.length === 0 ? [] : ['partition']),
-  });
-  return challenge === counter ? undefined : challenge.name;
 }
 
 function figures(results: Results): string[] {

@@ -19,19 +19,21 @@ import { findCounterexamples } from './search.ts';
 import { smallestRun } from './smallest-run.ts';
 
 /** Resolves with the run, the causes that its messages show, and the smallest run that fails. */
-export const explainRun = async (
+export async function explainRun(
   run: Checked,
   options: RunOptions,
   hosts: Hosts & { readonly stop?: AbortSignal },
-): Promise<Checked> => ({
-  ...run,
-  results: await withSmallestRun(
-    await withCauses(run, options),
-    hosts,
-    challengeOf(options),
-    run.problems.length > 0,
-  ),
-});
+): Promise<Checked> {
+  const results = await withCauses(run, options);
+  const challenge = challengeOf(options);
+  // A counter with a wrong read may have been lucky. Of other workloads, small runs show no missed limit.
+  const isWrong =
+    results.verdicts.maelstrom.valid !== true || (results.check === 'strict' && run.problems.length > 0);
+  return {
+    ...run,
+    results: challenge === counter || isWrong ? await withSmallestRun(results, hosts, challenge) : results,
+  };
+}
 
 /** Resolves with the results and the causes that the messages show. */
 export async function withCauses({ trace, results }: Checked, options: RunOptions): Promise<Results> {
@@ -57,14 +59,10 @@ const SEARCH_BUDGET_MS = 10_000;
 export async function withSmallestRun(
   results: Results,
   { stop, ...hosts }: Hosts & { readonly stop?: AbortSignal },
-  challenge: Challenge = counter,
-  hasProblems = true,
+  challenge: Challenge,
 ): Promise<Results> {
   const { check, verdicts, program } = results;
   if (verdicts.strict.valid === true || results.valid === 'unknown' || stop?.aborted) return results;
-  // Small runs show neither a missed limit nor, without --check strict, what Maelstrom overlooks.
-  const hasAnomaly = verdicts.maelstrom.valid !== true || (check === 'strict' && hasProblems);
-  if (challenge !== counter && !hasAnomaly) return results;
   const late = new AbortController();
   const timer = systemClock.after(SEARCH_BUDGET_MS, () => late.abort());
   const signals = stop === undefined ? [late.signal] : [late.signal, stop];

@@ -37,7 +37,7 @@ export const stepsHelp = ({ requests }: Workload): string =>
     .map((word) => `${word} n0, `)
     .join(
       '',
-    )}partition n0, isolate-store n0, kill n0, heal, rest, wait, delay-told, lose 1 and delay 1 (a message), with + for what begins together, and *3 for three in a row`;
+    )}partition n0, isolate-store n0, kill n0, heal, rest, pause 50, wait, wait n0, delay-told, lose 1 and delay 1 (a message), with + for what begins together, and *3 for three in a row`;
 
 /** Whether nothing is in the way of the nodes. */
 export const isFaultFree = ({ steps }: Plan): boolean =>

@@ -880,7 +880,7 @@ test('a wrong run whose mistake no small run shows ends with the command that lo
     valid: false,
     verdicts: { ...results.verdicts, strict: { ...results.verdicts.strict, valid: false } },
   };
-  const looked = await withSmallestRun(wrong, { hostsOn: inMemory(shippedNode) });
+  const looked = await withSmallestRun(wrong, { hostsOn: inMemory(shippedNode) }, counter);
   expect(looked.smallest).toBeNull();
   expect(
     formatResults({ results: looked, problems: [] }, { command: './workbench', pageOf: () => undefined }),
@@ -892,7 +892,7 @@ test('a wrong run is not explained by what a second opinion does not find', asyn
   const hosts = { hostsOn: unseenTimers(nodeWith(TellsAtIntervals)), inRealTime: inMemory(shippedNode) };
   expect(results.verdicts.strict.valid).toBe(false);
   const asMaelstrom = { ...results, check: 'maelstrom' } as const;
-  expect((await withSmallestRun(asMaelstrom, hosts)).smallest).toBeNull();
+  expect((await withSmallestRun(asMaelstrom, hosts, counter)).smallest).toBeNull();
 });
 
 test('a right node passes a plan with any number of adds', async () => {
