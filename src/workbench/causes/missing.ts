@@ -194,7 +194,7 @@ function notWritten(missing: Missing, late: Call | undefined): Found | undefined
     const hasWritten = calls.some(
       (call) => call.node === node && isWithin(add, call.at) && call.written !== undefined,
     );
-    // It may store the value in a form that we do not know.
+    // The node may store the value in a form that we do not know.
     return hasWritten
       ? undefined
       : because(

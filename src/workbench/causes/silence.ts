@@ -16,7 +16,7 @@ export const available: Remedies = {
     'Answer without the other nodes, which a partition can keep away for ten seconds. What they have to know can be told later.',
 };
 
-/** Returns what made a program end, or kept it from answering `failed` with success, if it can be told. */
+/** Returns what made a program end, or kept it from answering `failed` with success, if the trace shows it. */
 export function causeOfSilence(trace: Trace, failed: Operation | undefined): Found[] {
   const calls = callsOf(trace.events);
   const cause =

@@ -164,7 +164,7 @@ export const kindsIn = ({ stats }: Results): string[] => Object.keys(stats).filt
 /** Says why a run of any workload but the counter has its verdict, without a full stop. */
 export function reasonFor(check: Check, { verdicts, claim = '', anomalies = {} }: Results): string {
   const { valid, problems } = verdicts[check];
-  if (valid === true) return check === 'strict' ? 'nothing that Maelstrom overlooks was found' : claim;
+  if (valid === true) return check === 'strict' ? 'no further problem was found' : claim;
   if (valid === 'crashed') return 'no verdict, because a node crashed or could not be set up';
   const named = Object.entries(anomalies).map(([name, count]) => `${name} (${grouped(count)})`);
   if (valid === false && check === 'strict') return counted(problems.length, 'problem');

@@ -24,7 +24,7 @@ import { canSeeThreads, Threads, UNSEEN_TIMER_MS } from './linux-idle.ts';
 import { toJson } from './node-lines.ts';
 import type { ProcessHost, StartProcess } from './process-host.ts';
 
-/** A program that always has something to do, so that nothing can be told of it step by step. */
+/** A program that always has something to do, so that lockstep cannot run it. */
 export class NeverIdle extends Error {}
 
 /** How long a program may take for one message. */
@@ -155,7 +155,7 @@ class SteppedProcess implements Host {
       this.#host.deliver(message);
       this.#host.flush();
     };
-    // It finds init when it starts, before a timer of its own can go off.
+    // The process finds init when it starts, before a timer of its own can go off.
     if (!this.#hasStarted) return write();
     this.#turns.waiting.push(() => {
       const { dueMs, virtualMs, isTimeout } = this.#next;
@@ -299,7 +299,7 @@ class SteppedProcess implements Host {
       const isSilent = this.#lastOutputMs === 0 && this.#host.unfinished?.() === undefined;
       const isStarting = isSilent && machineMs() - startedMs < startMs;
       if (untilMs !== undefined && !isStarting) {
-        // What it has written is in the pipe, and read within three turns.
+        // Its output is in the pipe, and read within three turns.
         for (let turn = 0; turn < 3; turn++) await nextTurn();
         return untilMs;
       }

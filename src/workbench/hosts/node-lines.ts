@@ -79,7 +79,7 @@ function firstDocument(line: string): { json: unknown; rest: string } {
     try {
       return { json: parseJson(line), rest: '' };
     } catch {
-      // It may still begin with a document.
+      // The line may still begin with a document.
     }
   }
   return parseFirstJson(CONTROL.test(line) ? line.replaceAll(STRING, escapeControls) : line, exactly);

@@ -187,7 +187,7 @@ function mistakeIn(bin: string): string {
   try {
     bytes = partOf(bin, 'start');
   } catch {
-    // It may have been deleted meanwhile, or may only be run.
+    // The program may have been deleted meanwhile, or may only be run.
     return '';
   }
   const target = targetOf(bytes);

@@ -22,7 +22,7 @@ export interface Choice {
   /** The request and the reply of the first problem. */
   readonly marked: ReadonlySet<Delivery>;
   /** The messages that causes name. */
-  readonly telling: ReadonlySet<Delivery>;
+  readonly cited: ReadonlySet<Delivery>;
   /** The nodes whose messages are shown, if there were too many to show all. */
   readonly only: readonly string[];
 }
@@ -36,10 +36,10 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
   const [problem] = problems;
   const named = new Set(evidence.map(({ id }) => id));
   // Only the first copy of a duplicated message.
-  const telling = new Set(inOrder.filter(({ id }) => named.delete(id)));
+  const cited = new Set(inOrder.filter(({ id }) => named.delete(id)));
   if (problem === undefined) {
-    const shown = inOrder.filter((delivery, i) => i < MAX_MESSAGES || telling.has(delivery));
-    return { shown, marked: new Set(), telling, only: [] };
+    const shown = inOrder.filter((delivery, i) => i < MAX_MESSAGES || cited.has(delivery));
+    return { shown, marked: new Set(), cited, only: [] };
   }
   const { operation } = problem;
   const { suspects = [], value } = isReadProblem(problem) ? detailsOf(problem, operations) : {};
@@ -53,14 +53,14 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
   const end = last === -1 ? candidates.length : last + MESSAGES_AFTER;
   const near = new Set(candidates.slice(Math.max(0, end - MAX_MESSAGES), end));
   const shown = inOrder.filter(
-    (delivery) => near.has(delivery) || marked.has(delivery) || telling.has(delivery),
+    (delivery) => near.has(delivery) || marked.has(delivery) || cited.has(delivery),
   );
-  return { shown, marked, telling, only: isMany ? [...concerned] : [] };
+  return { shown, marked, cited, only: isMany ? [...concerned] : [] };
 }
 
 /** The ids of the messages that show a cause and are in the diagram. */
 export const shownMessages = (view: View): ReadonlySet<number> =>
-  new Set([...chooseMessages(view).telling].map(({ id }) => id));
+  new Set([...chooseMessages(view).cited].map(({ id }) => id));
 
 /** The anchor of a message's arrow in the page. */
 export const messageAnchor = (id: number): string => `message-${id}`;

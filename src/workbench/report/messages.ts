@@ -40,7 +40,7 @@ const CLIENTS = 'clients';
 export function messagesPicture(view: View): Picture {
   const focus = view.problems[0]?.operation;
   const choice = chooseMessages(view);
-  const { marked, telling, shown } = choice;
+  const { marked, cited, shown } = choice;
   const rows = messageRows(shown);
   const lanes = lanesOf(view, shown);
   const bottom = TOP + rows.height;
@@ -65,8 +65,8 @@ export function messagesPicture(view: View): Picture {
         laneOf: (name) => lanes.get(isClient(name) ? CLIENTS : name) ?? LEFT,
         colour: colourOf(placed.delivery.message),
         sender: isClient(placed.delivery.message.src) ? cut(placed.delivery.message.src, 6) : undefined,
-        isLoud: marked.has(placed.delivery) || telling.has(placed.delivery),
-        anchor: telling.has(placed.delivery) ? messageAnchor(placed.delivery.id) : undefined,
+        isLoud: marked.has(placed.delivery) || cited.has(placed.delivery),
+        anchor: cited.has(placed.delivery) ? messageAnchor(placed.delivery.id) : undefined,
       }),
     ),
     label(LEFT - 50, TOP - 18, 'seconds', { class: 'muted end small' }),

@@ -31,8 +31,8 @@ export function firstProblemPicture(view: View): Picture | undefined {
 export function problemsHtml(view: View, picture: Picture | undefined): string {
   const { problems, results } = view;
   const { strict } = results.verdicts;
-  const judged = new Set(problems.map(({ text }) => text));
-  const others = strict.problems.filter((text) => !judged.has(text));
+  const ofOperations = new Set(problems.map(({ text }) => text));
+  const others = strict.problems.filter((text) => !ofOperations.has(text));
   const [first] = problems;
   const look = strict.valid === false ? 'bad' : 'unsure';
   const rest = [...others.slice(EXPLAINED), ...problems.slice(EXPLAINED).map(({ text }) => text)];

@@ -141,8 +141,8 @@ export class RunDirectory {
     for await (const line of createInterface({ input: createReadStream(this.#file(MESSAGES)) })) {
       const within = deliveryIf(line, isWithin(window));
       if (within !== undefined) deliveries.push(within);
-      const telling = within ?? deliveryIf(line, ({ id }) => named.has(id));
-      if (telling !== undefined && named.has(telling.id)) evidence.push(telling);
+      const cited = within ?? deliveryIf(line, ({ id }) => named.has(id));
+      if (cited !== undefined && named.has(cited.id)) evidence.push(cited);
     }
     return { deliveries, evidence };
   }

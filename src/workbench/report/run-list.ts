@@ -68,7 +68,7 @@ ${numberCells(results)}
 }
 
 function verdictCells(results: unknown): string {
-  const { check, verdicts } = judgementIn(results);
+  const { check, verdicts } = verdictsIn(results);
   if (verdicts.maelstrom === undefined && verdicts.strict === undefined) {
     return `<td class="verdict muted" colspan="${checks.length}">unfinished</td>`;
   }
@@ -88,14 +88,14 @@ function verdictCells(results: unknown): string {
     .join('');
 }
 
-interface Judgement {
+interface Verdicts {
   /** Which verdict decides, if there is more than one. */
   readonly check: unknown;
   readonly verdicts: Readonly<Record<Check, Verdict | undefined>>;
 }
 
 /** Reads the verdicts. In results with only one, `valid` and `problems` are about every read. */
-function judgementIn(results: unknown): Judgement {
+function verdictsIn(results: unknown): Verdicts {
   const both = at(results, 'verdicts');
   return {
     check: at(results, 'check'),
@@ -117,7 +117,7 @@ const textsIn = (value: unknown): string[] =>
 /** The figures, or why there are none: a run that never started has a reason, and zeros that say nothing. */
 function numberCells(results: unknown): string {
   if (at(results, 'stats', 'all', 'count') === 0) {
-    const [reason = 'no operations'] = judgementIn(results).verdicts.strict?.problems ?? [];
+    const [reason = 'no operations'] = verdictsIn(results).verdicts.strict?.problems ?? [];
     return `<td class="reason" colspan="${NUMBERS.length}">${escape(cut(sentence(reason, textsIn(at(results, 'options', 'nodeIds'))), TEXT_LENGTH))}</td>`;
   }
   return NUMBERS.map(([heading, digits, path]) => {

@@ -164,7 +164,7 @@ interface CloseUp {
 /** A part of the run with a lane for each client, grouped by node. */
 function closeUp(view: View, window: TimeWindow, top: number): CloseUp {
   const all = lanesOf(view, window);
-  const lanes = mostTelling(view, all);
+  const lanes = mostRelevant(view, all);
   const frame = timeFrame(window, { top, height: LANE * Math.max(1, lanes.length) });
   const drawing = lanes.flatMap(({ node, client, operations }, i) => {
     const y = top + i * LANE;
@@ -200,7 +200,7 @@ function lanesOf({ operations, nodeIds, results }: View, { fromMs, toMs }: TimeW
 }
 
 /** As many lanes as can be looked at: those with offenders first, then those with failures, then any. */
-function mostTelling({ offenders }: View, lanes: readonly Lane[]): Lane[] {
+function mostRelevant({ offenders }: View, lanes: readonly Lane[]): Lane[] {
   const weight = ({ operations }: Lane): number => {
     if (operations.some((operation) => offenders.has(operation))) return 2;
     return operations.some((operation) => operation.outcome !== 'ok') ? 1 : 0;

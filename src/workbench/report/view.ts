@@ -24,7 +24,7 @@ export interface ReportInput {
   /** The problems that the strict check found. */
   readonly problems: readonly Problem[];
   readonly operations: readonly Operation[];
-  /** Those inside `window`. */
+  /** The messages inside `window`. */
   readonly deliveries: readonly Delivery[];
   /** The messages that causes name, wherever they are. */
   readonly evidence: readonly Delivery[];

@@ -15,7 +15,7 @@ export function whyLost({ events, nodeIds }: Trace, read: Operation, add: Operat
   const value = valueOf(add);
   const includes = (stored: unknown): boolean => has(stored, value);
   const own = (found: Missing, isStored: boolean): Found | undefined =>
-    isStored ? undefined : whyUntold(found, nodeIds);
+    isStored ? undefined : whyNotSpread(found, nodeIds);
   return whyMissing({
     events,
     calls: callsOf(events),
@@ -40,7 +40,7 @@ const isArrivalAt =
     message.dest === node && receivedMs !== undefined;
 
 /** Follows a value from node to node. */
-function whyUntold(
+function whyNotSpread(
   { events, calls, read, add, name, includes }: Missing,
   nodeIds: readonly string[],
 ): Found | undefined {
@@ -59,13 +59,13 @@ function whyUntold(
     const isTwin = ({ src, body }: Message): boolean =>
       src !== heard?.src && ['type', 'msg_id'].every((field) => body[field] === heard?.body[field]);
     const twin = arrivals.find(({ delivery }) => isTwin(delivery.message));
-    const teller = reader === from ? 'A client' : heard?.src;
+    const sender = reader === from ? 'A client' : heard?.src;
     if (twin !== undefined && valueOf(add) !== 0 && heard?.body['msg_id'] !== undefined)
       return because(
         'knows-by-number',
-        `${teller} told ${reader} of ${name} with msg_id ${shown(heard.body['msg_id'])}, as another sender had numbered another message, and ${reader} does not return it.`,
+        `${sender} told ${reader} of ${name} with msg_id ${shown(heard.body['msg_id'])}, as another sender had numbered another message, and ${reader} does not return it.`,
       );
-    return because('forgets', `${teller} told ${reader} of ${name}, and ${reader} does not return it.`);
+    return because('forgets', `${sender} told ${reader} of ${name}, and ${reader} does not return it.`);
   }
   if (sent.length === 0)
     return calls.length > 0

@@ -17,7 +17,7 @@ import type { Operation, Trace } from '../../run/trace.ts';
 import { counted, listed, shown } from '../../run/words.ts';
 import { deltaOf } from './every-read.ts';
 
-/** Returns why a read did not return the sum, if it can be told. `sum` is that of all adds. */
+/** Returns why a read did not return the sum, if the trace shows it. `sum` is that of all adds. */
 export function whyWrong(
   { events, operations, isEndless }: Trace,
   read: Operation,
