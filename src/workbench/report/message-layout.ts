@@ -5,9 +5,10 @@
  * takes no more than a few lines, however long it is.
  */
 import type { Message } from '../../common/message.ts';
-import type { Operation } from '../run/history.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
-import { detailsOf, returnedValue } from './problem-details.ts';
+import { isReadProblem } from '../challenges/counter/every-read.ts';
+import type { Operation } from '../run/trace.ts';
+import { detailsOf } from './problem-details.ts';
 import type { View } from './view.ts';
 
 /** More messages would take long to look at. The window of the diagram aims at fewer. */
@@ -21,7 +22,7 @@ export interface Choice {
   /** The request and the reply of the first problem. */
   readonly marked: ReadonlySet<Delivery>;
   /** The messages that causes name. */
-  readonly telling: ReadonlySet<Delivery>;
+  readonly cited: ReadonlySet<Delivery>;
   /** The nodes whose messages are shown, if there were too many to show all. */
   readonly only: readonly string[];
 }
@@ -35,13 +36,14 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
   const [problem] = problems;
   const named = new Set(evidence.map(({ id }) => id));
   // Only the first copy of a duplicated message.
-  const telling = new Set(inOrder.filter(({ id }) => named.delete(id)));
+  const cited = new Set(inOrder.filter(({ id }) => named.delete(id)));
   if (problem === undefined) {
-    const shown = inOrder.filter((delivery, i) => i < MAX_MESSAGES || telling.has(delivery));
-    return { shown, marked: new Set(), telling, only: [] };
+    const shown = inOrder.filter((delivery, i) => i < MAX_MESSAGES || cited.has(delivery));
+    return { shown, marked: new Set(), cited, only: [] };
   }
-  const { operation, suspects } = detailsOf(problem, operations);
-  const marked = messagesOf(operation, inOrder);
+  const { operation } = problem;
+  const { suspects = [], value } = isReadProblem(problem) ? detailsOf(problem, operations) : {};
+  const marked = messagesOf(operation, value, inOrder);
   const concerned = new Set([operation.node, ...[...suspects].map((add) => add.node)]);
   const isMany = inOrder.length > MAX_MESSAGES;
   const candidates = isMany
@@ -51,14 +53,14 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
   const end = last === -1 ? candidates.length : last + MESSAGES_AFTER;
   const near = new Set(candidates.slice(Math.max(0, end - MAX_MESSAGES), end));
   const shown = inOrder.filter(
-    (delivery) => near.has(delivery) || marked.has(delivery) || telling.has(delivery),
+    (delivery) => near.has(delivery) || marked.has(delivery) || cited.has(delivery),
   );
-  return { shown, marked, telling, only: isMany ? [...concerned] : [] };
+  return { shown, marked, cited, only: isMany ? [...concerned] : [] };
 }
 
 /** The ids of the messages that show a cause and are in the diagram. */
 export const shownMessages = (view: View): ReadonlySet<number> =>
-  new Set([...chooseMessages(view).telling].map(({ id }) => id));
+  new Set([...chooseMessages(view).cited].map(({ id }) => id));
 
 /** The anchor of a message's arrow in the page. */
 export const messageAnchor = (id: number): string => `message-${id}`;
@@ -66,14 +68,17 @@ export const messageAnchor = (id: number): string => `message-${id}`;
 /** How far the clock may move between an event of an operation and its message. */
 const TOLERANCE_MS = 5;
 
-/** The request and the reply of an operation, found by time and node: a history does not record messages. */
-function messagesOf(operation: Operation, deliveries: readonly Delivery[]): Set<Delivery> {
+/** The request and the reply of an operation, found by time, node, and the sum that it returned, if any. */
+function messagesOf(
+  operation: Operation,
+  value: number | undefined,
+  deliveries: readonly Delivery[],
+): Set<Delivery> {
   const { f, node, invoked, completed } = operation;
-  const value = returnedValue(operation);
   const near = (a: number, b: number): boolean => Math.abs(a - b) <= TOLERANCE_MS;
   const requests = deliveries.filter(
     ({ sentMs, message: { src, dest, body } }) =>
-      isClient(src) && dest === node && body['type'] === f && near(sentMs, invoked.timeMs),
+      isClient(src) && dest === node && String(body['type']).startsWith(f) && near(sentMs, invoked.timeMs),
   );
   const [best] = requests
     .map((request) => ({ request, reply: replyTo(request.message, deliveries) }))

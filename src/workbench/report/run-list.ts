@@ -4,12 +4,13 @@
  * Another version may have written the results, so it shows the fields that it understands.
  */
 import { isObject } from '../../common/runtime/json.ts';
-import { type Check, checks, type Verdict } from '../run/results.ts';
+import { type Check, checks } from '../challenges/challenge.ts';
+import type { Verdict } from '../challenges/results.ts';
 import { commandLine, counted, cut, duration, grouped } from '../run/words.ts';
 import { sentence } from './format.ts';
-import template from './run-list.html';
 import { checkNames, doubtsInShort, stateOf } from './summary.ts';
 import { escape, fillIn } from './svg.ts';
+import template from './run-list.html';
 
 /** A run as it is found on disk. */
 export interface StoredRun {
@@ -41,7 +42,7 @@ const HEADINGS =
 
 const NOTE =
   'Each run is judged twice. Maelstrom’s check judges the final reads, as Maelstrom does; “every read” judges all of ' +
-  'them. The one that is marked “decides” gives the exit status.';
+  'them, and for other workloads stands for the strict check. The one that is marked “decides” gives the exit status.';
 
 export function runListPage(runs: readonly StoredRun[]): string {
   const newestFirst = runs.toSorted((a, b) => compare(b.timestamp, a.timestamp) || compare(a.test, b.test));
@@ -67,7 +68,7 @@ ${numberCells(results)}
 }
 
 function verdictCells(results: unknown): string {
-  const { check, verdicts } = judgementIn(results);
+  const { check, verdicts } = verdictsIn(results);
   if (verdicts.maelstrom === undefined && verdicts.strict === undefined) {
     return `<td class="verdict muted" colspan="${checks.length}">unfinished</td>`;
   }
@@ -87,14 +88,14 @@ function verdictCells(results: unknown): string {
     .join('');
 }
 
-interface Judgement {
+interface Verdicts {
   /** Which verdict decides, if there is more than one. */
   readonly check: unknown;
   readonly verdicts: Readonly<Record<Check, Verdict | undefined>>;
 }
 
 /** Reads the verdicts. In results with only one, `valid` and `problems` are about every read. */
-function judgementIn(results: unknown): Judgement {
+function verdictsIn(results: unknown): Verdicts {
   const both = at(results, 'verdicts');
   return {
     check: at(results, 'check'),
@@ -116,8 +117,8 @@ const textsIn = (value: unknown): string[] =>
 /** The figures, or why there are none: a run that never started has a reason, and zeros that say nothing. */
 function numberCells(results: unknown): string {
   if (at(results, 'stats', 'all', 'count') === 0) {
-    const [reason = 'no operations'] = judgementIn(results).verdicts.strict?.problems ?? [];
-    return `<td class="reason" colspan="${NUMBERS.length}">${escape(cut(sentence(reason), TEXT_LENGTH))}</td>`;
+    const [reason = 'no operations'] = verdictsIn(results).verdicts.strict?.problems ?? [];
+    return `<td class="reason" colspan="${NUMBERS.length}">${escape(cut(sentence(reason, textsIn(at(results, 'options', 'nodeIds'))), TEXT_LENGTH))}</td>`;
   }
   return NUMBERS.map(([heading, digits, path]) => {
     const value = at(results, ...path);

@@ -4,18 +4,19 @@
  * The upper part shows the whole run with a row for each node, the lower one a part of it with a lane for each
  * client.
  */
-import type { Operation } from '../run/history.ts';
-import { counted, cut, duration, seconds } from '../run/words.ts';
-import { type Frame, TIME_AXIS_HEIGHT, faultStrips, stripsHeight, timeAxis, timeFrame, xOf } from './axes.ts';
-import { signed } from './format.ts';
+import { deltaOf, sumOf } from '../challenges/counter/every-read.ts';
+import type { Operation } from '../run/trace.ts';
+import { counted, cut, seconds } from '../run/words.ts';
+import { faultStrips, type Frame, stripsHeight, TIME_AXIS_HEIGHT, timeAxis, timeFrame, xOf } from './axes.ts';
+import { describeOperation, signed } from './format.ts';
 import {
-  type LegendEntry,
-  type Picture,
   box,
   drawMarks,
   element,
   label,
   legend,
+  type LegendEntry,
+  type Picture,
   px,
   textWidth,
   thinned,
@@ -79,11 +80,13 @@ function closeUpWindow({ operations, problems, whole, results }: View): TimeWind
   return windowAround(focus, operations, { before: 0.7 * most, after: 0.3 * most });
 }
 
-function legendOf({ operations, offenders }: View): LegendEntry[] {
+function legendOf({ operations, offenders, kinds: [first, ...others] }: View): LegendEntry[] {
   const has = (outcome: string): boolean => operations.some((operation) => operation.outcome === outcome);
   return [
-    { text: 'add, ok', colour: 'ok', look: 'area', className: 'fill' },
-    { text: 'read, ok', colour: 'ok-soft', look: 'area', className: 'fill' },
+    { text: `${first}, ok`, colour: 'ok', look: 'area', className: 'fill' },
+    ...(others.length > 0
+      ? [{ text: `${others.join(', ')}, ok`, colour: 'ok-soft', look: 'area', className: 'fill' } as const]
+      : []),
     ...(has('info') ? [{ text: 'unknown', colour: 'info', look: 'area', className: 'fill' } as const] : []),
     ...(has('fail') ? [{ text: 'failed', colour: 'fail', look: 'area', className: 'fill' } as const] : []),
     { text: 'after healing', colour: 'text', look: 'diamond' },
@@ -161,7 +164,7 @@ interface CloseUp {
 /** A part of the run with a lane for each client, grouped by node. */
 function closeUp(view: View, window: TimeWindow, top: number): CloseUp {
   const all = lanesOf(view, window);
-  const lanes = mostTelling(view, all);
+  const lanes = mostRelevant(view, all);
   const frame = timeFrame(window, { top, height: LANE * Math.max(1, lanes.length) });
   const drawing = lanes.flatMap(({ node, client, operations }, i) => {
     const y = top + i * LANE;
@@ -197,7 +200,7 @@ function lanesOf({ operations, nodeIds, results }: View, { fromMs, toMs }: TimeW
 }
 
 /** As many lanes as can be looked at: those with offenders first, then those with failures, then any. */
-function mostTelling({ offenders }: View, lanes: readonly Lane[]): Lane[] {
+function mostRelevant({ offenders }: View, lanes: readonly Lane[]): Lane[] {
   const weight = ({ operations }: Lane): number => {
     if (operations.some((operation) => offenders.has(operation))) return 2;
     return operations.some((operation) => operation.outcome !== 'ok') ? 1 : 0;
@@ -207,7 +210,7 @@ function mostTelling({ offenders }: View, lanes: readonly Lane[]): Lane[] {
 }
 
 function bar(
-  { offenders }: View,
+  { offenders, kinds, isCounter }: View,
   frame: Frame,
   top: number,
   operation: Operation,
@@ -217,14 +220,20 @@ function bar(
   const wrong = offenders.has(operation);
   const x1 = xOf(frame, invoked.timeMs);
   const x2 = Math.max(x1 + 2, xOf(frame, completed.timeMs));
-  const colour = wrong ? 'bad' : outcome === 'ok' ? (f === 'add' ? 'ok' : 'ok-soft') : outcome;
-  const text = f === 'add' ? signed(operation.delta) : outcome === 'ok' ? String(operation.value) : '';
+  const colour = wrong ? 'bad' : outcome === 'ok' ? (f === kinds[0] ? 'ok' : 'ok-soft') : outcome;
+  const sum = f === 'add' ? signed(deltaOf(operation)) : outcome === 'ok' ? String(sumOf(operation)) : '';
+  const text = isCounter ? sum : f;
   const free = next === undefined ? frame.right : xOf(frame, next.invoked.timeMs);
   const isFinal = operation.final;
   const room = isFinal ? 8 : 0;
   const textX = x2 + 3 + room;
   return [
-    box([x1, top + 4], [x2, top + LANE - 4], { class: `fill ${colour}` }, tooltip(describe(operation))),
+    box(
+      [x1, top + 4],
+      [x2, top + LANE - 4],
+      { class: `fill ${colour}` },
+      tooltip(describeOperation(operation)),
+    ),
     isFinal ? drawMarks([{ x: x2 + 6, y: top + LANE / 2 }], 'diamond', 'text') : '',
     textX + textWidth(text, 10.5) <= free
       ? label(textX, top + 13.5, text, { class: wrong ? 'bad' : 'muted small' })
@@ -232,11 +241,4 @@ function bar(
         ? label(x2 - 4, top + 13.5, text, { class: 'inside end' })
         : '',
   ].join('');
-}
-
-function describe(operation: Operation): string {
-  const { f, node, process, invoked, completed, outcome, error } = operation;
-  const what = f === 'add' ? `add ${operation.delta}` : `read ${operation.value ?? ''}`;
-  const took = duration(completed.timeMs - invoked.timeMs);
-  return `${what} on ${node}, process ${process}, from ${seconds(invoked.timeMs)}, ${outcome} after ${took}${error === undefined ? '' : `: ${error}`}`;
 }

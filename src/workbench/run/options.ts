@@ -1,5 +1,4 @@
 /** Declares, draws and shrinks the options of Maelstrom node runs. */
-import type { Workload } from '../../node/maelstrom/counter-node.ts';
 import { kill, pause } from '../../common/sim/faults/crash.ts';
 import { type FaultTable, namesOf, type NodesTargets } from '../../common/sim/faults/fault.ts';
 import { isolateStore } from '../../common/sim/faults/isolate-store.ts';
@@ -29,18 +28,30 @@ export const nodesFaults = {
 } satisfies FaultTable<NodesTargets>;
 type NodesFault = keyof typeof nodesFaults;
 
+/** The options that only some workloads have. */
+export interface WorkloadOptions {
+  readonly topology?: string;
+  /** How many keys are in use at a time. */
+  readonly keyCount?: number;
+  readonly maxTxnLength?: number;
+  /** After so many writes, a fresh key takes the place of the old one. */
+  readonly maxWritesPerKey?: number;
+  readonly consistencyModels?: readonly string[];
+}
+
 /** A run of `test` or `simulate`. */
-export interface RunOptions {
+export interface RunOptions extends WorkloadOptions {
   /** Determines every random choice of the run. */
   readonly seed: number;
-  readonly workload: Workload;
+  /** As Maelstrom's `-w` names it. */
+  readonly workload: string;
   readonly nodeIds: readonly string[];
   /** The number of clients, spread evenly over the nodes. */
   readonly concurrency: number;
   /** Operations per second, of all clients together. */
   readonly rate: number;
   readonly timeLimitMs: number;
-  /** How long the cluster rests between healing and the final reads. */
+  /** How long the cluster settles between healing and the final reads. */
   readonly recoveryTimeMs: number;
   readonly network: NetworkModel;
   /** Mean one-way latency between nodes and services. */
@@ -70,7 +81,7 @@ export function drawOptions(seed: number): RunOptions {
     concurrency: nodeIds.length * draw('clients per node', [1, 1, 2, 5, 10]),
     rate: draw('rate', [10, 30, 100, 300]),
     timeLimitMs: 10_000,
-    // With a rest, late messages arrive before the final reads; without one, the reads follow directly after adds.
+    // With time to settle, late messages arrive before the final reads; without, the reads follow directly after adds.
     recoveryTimeMs: draw('recovery time', [10_000, 0]),
     network: draw('network', networkModels),
     latencyMs: draw('latency', [0, 1, 10, 50, 100]),

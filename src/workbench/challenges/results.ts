@@ -1,0 +1,330 @@
+/**
+ * Sums up a run as verdicts and figures, the content of results.json.
+ *
+ * The names of the fields are part of that format.
+ */
+import type { MessageCounts } from '../../common/sim/network.ts';
+import { type Cause, causesFrom } from '../causes/causes.ts';
+import type { RunOptions } from '../run/options.ts';
+import type { Run } from '../run/run.ts';
+import type { Operation, Trace } from '../run/trace.ts';
+import { counted, duration, grouped, seconds } from '../run/words.ts';
+import {
+  type Check,
+  failureWarnings,
+  type OwnFindings,
+  type Problem,
+  type Spread,
+  type Table,
+  type Violation,
+} from './challenge.ts';
+import { challengeOf } from './course.ts';
+
+/** The content of results.json. */
+export interface Results {
+  /** Whether the program passed: true or false, for scripts. */
+  readonly passed: boolean;
+  /** The verdict of the check that decides. */
+  readonly valid: Verdict['valid'];
+  /** The check that decides. */
+  readonly check: Check;
+  readonly verdicts: Readonly<Record<Check, Verdict>>;
+  /** The program that was tested, and its arguments. */
+  readonly program: readonly string[];
+  /** Of all operations, and of each kind. */
+  readonly stats: { readonly all: FunctionStats } & Readonly<Record<string, FunctionStats>>;
+  readonly availability: { readonly valid: boolean; readonly okFraction: number };
+  readonly messages: MessageCounts & {
+    readonly perOperation: number;
+    /** Between servers, per operation. */
+    readonly serversPerOperation: number;
+  };
+  /** Only for counters: the sums that Maelstrom accepts of final reads, and what these returned. */
+  readonly acceptable?: OwnFindings['acceptable'];
+  readonly finalReads?: OwnFindings['finalReads'];
+  /** Only for other workloads: the stage that the run belongs to. */
+  readonly challenge?: string;
+  /** Only for other workloads: what a valid run has shown, how often each anomaly was found, and the challenge's figures. */
+  readonly claim?: string;
+  readonly anomalies?: Readonly<Record<string, number>>;
+  readonly figures?: Readonly<Record<string, unknown>>;
+  readonly headline?: Readonly<Record<string, string>>;
+  /** Only for other workloads: the operations per second that were reached, and how late the workbench's timers fired. */
+  readonly pace?: { readonly rate: number; readonly lagMs: number; readonly isOverloaded: boolean };
+  /** The causes that were recognised, if the run was searched for any. */
+  readonly diagnoses: readonly Cause[];
+  /** The smallest run that shows what is wrong: null if none was found, absent if none was looked for. */
+  readonly smallest?: SmallestRun | null;
+  readonly options: Omit<RunOptions, 'faults'> & { readonly faults: readonly string[] };
+}
+
+/** The options and the program of a run, and the demands on it. */
+interface Described {
+  readonly options: RunOptions;
+  readonly program: readonly string[];
+  readonly check: Check;
+  /** The share of operations that must succeed, from 0 to 1. */
+  readonly availability?: number | undefined;
+  /** The stage that the user has named. */
+  readonly stage?: string | undefined;
+}
+
+/** A whole run with its verdicts. */
+export interface Checked {
+  readonly trace: Trace;
+  /** The problems that the strict check found. */
+  readonly problems: readonly Problem[];
+  readonly results: Results;
+  readonly tables: readonly Table[];
+  readonly spread: Spread | undefined;
+}
+
+/** What a run has measured beside its trace. */
+interface Observed extends Pick<Run, 'messageCounts' | 'lagMs'> {
+  /** The share of the time in which the machine's cores were busy while clients worked; undefined in virtual time. */
+  readonly busyShare?: number | undefined;
+}
+
+/** A run falls short below this share of its rate. */
+const KEPT_RATE = 0.85;
+/** A machine that is busier has no core to spare. */
+const MAX_BUSY_SHARE = 0.9;
+/** On an idle machine, timers fire about a millisecond late. */
+const MAX_LAG_MS = 5;
+
+export function checkRun(trace: Trace, run: Observed, described: Described): Checked {
+  const { options, program, check, stage, availability: demand = 0 } = described;
+  const { messageCounts, lagMs, busyShare = 0 } = run;
+  const challenge = challengeOf(options);
+  const kinds = Object.keys(challenge.requests);
+  const regular = trace.operations.filter(({ extra }) => !extra);
+  const operations = regular.filter(({ f }) => !challenge.requests[f]?.isFollowUp);
+  const all = functionStats(operations);
+  const perOperation = (count: number): number => (all.count === 0 ? 0 : count / all.count);
+  const okFraction = all.count === 0 ? 1 : all.ok / all.count;
+  const unavailable =
+    okFraction >= demand
+      ? []
+      : [`only ${percent(okFraction)} of all operations succeeded, ${percent(demand)} were demanded`];
+  const rate = (1000 * operations.filter(({ final }) => !final).length) / options.timeLimitMs;
+  const isOverloaded = lagMs > MAX_LAG_MS || (busyShare > MAX_BUSY_SHARE && fallsShort(rate, options));
+  const messagesPerOperation = perOperation(messageCounts.servers);
+  const review = challenge.review({ trace, options, stage, messagesPerOperation, isOverloaded });
+  const { own, claim = '', figures = {}, headline = {}, unmet } = review;
+  const violations = own === undefined ? [...challenge.check(trace, 'required')] : [];
+  const found =
+    own ?? findingsOf(violations, [...challenge.check(trace, 'strict')], failureWarnings(operations, kinds));
+  const shared = [...unavailable, ...(unmet?.maelstrom ?? [])];
+  const verdicts = {
+    maelstrom: maelstroms(trace, found, [...inVain(regular, kinds), ...shared], review.unknown),
+    strict: strict(
+      trace,
+      found,
+      [...inVain(trace.operations, kinds), ...shared, ...(unmet?.strict ?? [])],
+      review.unknown,
+    ),
+  };
+  const results: Results = {
+    passed: verdicts[check].valid === true,
+    valid: verdicts[check].valid,
+    check,
+    verdicts,
+    program,
+    stats: {
+      all,
+      ...Object.fromEntries(kinds.map((f) => [f, functionStats(regular.filter((each) => each.f === f))])),
+    },
+    availability: { valid: okFraction >= demand, okFraction },
+    messages: {
+      ...messageCounts,
+      perOperation: perOperation(messageCounts.all),
+      serversPerOperation: messagesPerOperation,
+    },
+    ...(own === undefined
+      ? {
+          challenge: challenge.name,
+          claim,
+          anomalies: anomaliesIn(violations),
+          figures,
+          headline,
+          pace: { rate, lagMs, isOverloaded },
+        }
+      : { acceptable: own.acceptable, finalReads: own.finalReads }),
+    // Figures of a run that was cut short, or is wrong, would mislead.
+    diagnoses: verdicts.maelstrom.valid === true ? causesFrom(review.advice ?? [], challenge.remedies) : [],
+    options: { ...options, faults: [...options.faults] },
+  };
+  const { tables = [], spread } = trace.stopped === undefined ? review : {};
+  return { trace, problems: found.strict, results, tables, spread };
+}
+
+/** The names of the kinds of operations in a run. */
+export const kindsIn = ({ stats }: Results): string[] => Object.keys(stats).filter((f) => f !== 'all');
+
+/** Says why a run of any workload but the counter has its verdict, without a full stop. */
+export function reasonFor(check: Check, { verdicts, claim = '', anomalies = {} }: Results): string {
+  const { valid, problems } = verdicts[check];
+  if (valid === true) return check === 'strict' ? 'no further problem was found' : claim;
+  if (valid === 'crashed') return 'no verdict, because a node crashed or could not be set up';
+  const named = Object.entries(anomalies).map(([name, count]) => `${name} (${grouped(count)})`);
+  if (valid === false && check === 'strict') return counted(problems.length, 'problem');
+  return valid === false && named.length > 0 ? named.join(', ') : (problems[0] ?? '');
+}
+
+/** A few operations may be missing by chance. */
+const fallsShort = (
+  reached: number,
+  { rate, timeLimitMs }: Pick<RunOptions, 'rate' | 'timeLimitMs'>,
+): boolean => reached < KEPT_RATE * rate - 10_000 / timeLimitMs;
+
+/** Says if a run fell short of its rate or its machine was too busy, and whose doing that was. */
+export function paceNotes({ pace, options, verdicts }: Results): string[] {
+  if (pace === undefined || typeof verdicts.maelstrom.valid !== 'boolean') return [];
+  const isShort = fallsShort(pace.rate, options);
+  const reached = `${Math.round(pace.rate)} of ${options.rate} operations/s`;
+  const sign = isShort
+    ? `clients reached ${reached}`
+    : `timers fired ${duration(pace.lagMs)} late on average`;
+  if (pace.isOverloaded)
+    return [
+      `This machine could not keep up: ${sign}. Either something else keeps it busy, or the run needs more than it has. ` +
+        'Times and timeouts say little about the program then.',
+    ];
+  return isShort ? [`Clients reached ${reached}: each waits for an answer before it asks again.`] : [];
+}
+
+type Findings = Omit<OwnFindings, 'acceptable' | 'finalReads'>;
+
+function findingsOf(
+  required: readonly Violation[],
+  more: readonly Violation[],
+  warnings: string[],
+): Findings {
+  const problemOf = ({ operation, anomaly, problem }: Violation): Problem => ({
+    operation,
+    text: `${anomaly} at ${seconds(operation.completed.timeMs)}: ${problem}`,
+  });
+  const problems = required.map(problemOf);
+  const maelstrom = problems.map(({ text }) => text);
+  // A checker that demands no more at the level `strict` yields the same again.
+  const known = new Set(maelstrom);
+  const others = more.map(problemOf).filter(({ text }) => !known.has(text));
+  return { maelstrom, strict: [...problems, ...others], maelstromWarnings: [], warnings };
+}
+
+function anomaliesIn(violations: readonly Violation[]): Record<string, number> {
+  const counts: Record<string, number> = {};
+  for (const { anomaly } of violations) counts[anomaly] = (counts[anomaly] ?? 0) + 1;
+  return counts;
+}
+
+/** Names the kinds of operations that never succeeded. */
+const inVain = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
+  kinds.flatMap((f) => {
+    const all = operations.filter((operation) => operation.f === f);
+    const hasFailed = all.length > 0 && all.every(({ outcome }) => outcome !== 'ok');
+    return hasFailed ? [`none of ${all.length} ${f} operations succeeded`] : [];
+  });
+
+const percent = (fraction: number): string => `${(100 * fraction).toFixed(2)} %`;
+
+/** A run of a few steps in which a program does something wrong. */
+export interface SmallestRun {
+  /** Its steps, as `explain --plan` takes them. */
+  readonly plan: string;
+  /** One sentence. */
+  readonly problem: string;
+  /** What happened, line by line, for people. */
+  readonly story: readonly string[];
+  /** The cause that it shows, among `diagnoses`, if it is a known one. */
+  readonly diagnosis: string | undefined;
+  /** The command that repeats it. */
+  readonly command: string;
+}
+
+export interface Verdict {
+  /**
+   * `unknown`: nothing was wrong, but the run was cut short or shows too little. `crashed`: a node ended or did not start, for
+   * which Maelstrom gives no verdict but an error.
+   */
+  readonly valid: boolean | 'unknown' | 'crashed';
+  /** Why it is not valid, one sentence each. */
+  readonly problems: readonly string[];
+  /** Why a pass proves less than it seems to, one clause each. */
+  readonly remarks: readonly string[];
+}
+
+/** Maelstrom judges only runs that come to their end, and does not ask whether nodes keep to the protocol. */
+function maelstroms(trace: Trace, found: Findings, unmet: string[], unknown?: string): Verdict {
+  const { stopped, protocolProblems } = trace;
+  if (stopped !== undefined)
+    return {
+      valid: stopped.kind === 'interrupted' ? 'unknown' : 'crashed',
+      problems: [stopped.text],
+      remarks: [],
+    };
+  const problems = [...found.maelstrom, ...unmet];
+  const silences = protocolProblems
+    .filter(({ silenced }) => silenced)
+    .map(({ node, timeMs, text }) => `nothing from ${node} was read after ${seconds(timeMs)}: it ${text}`);
+  const remarks = [...found.maelstromWarnings, ...silences, ...found.warnings];
+  return verdictOf(problems, remarks, unknown);
+}
+
+function strict(
+  trace: Trace,
+  { strict: problems, warnings }: Findings,
+  unmet: string[],
+  unknown?: string,
+): Verdict {
+  const { stopped, protocolProblems } = trace;
+  const breaches = protocolProblems.map(({ node, text }) => `${node} ${text}`);
+  const found = [...breaches, ...problems.map(({ text }) => text)];
+  if (stopped !== undefined) {
+    const valid = stopped.kind !== 'interrupted' || found.length > 0 ? false : 'unknown';
+    return { valid, problems: [stopped.text, ...found], remarks: [] };
+  }
+  return verdictOf([...found, ...unmet], warnings, unknown);
+}
+
+const verdictOf = (problems: string[], remarks: readonly string[], unknown: string | undefined): Verdict =>
+  problems.length === 0 && unknown !== undefined
+    ? { valid: 'unknown', problems: [unknown], remarks: [] }
+    : { valid: problems.length === 0, problems, remarks };
+
+/** Counts and latencies of a set of operations. */
+export interface FunctionStats {
+  readonly count: number;
+  readonly ok: number;
+  readonly fail: number;
+  readonly info: number;
+  /** Of the operations whose outcome is `ok`, in ms. Absent if there are none. */
+  readonly latencyMs?: Quantiles;
+}
+
+export interface Quantiles {
+  readonly p50: number;
+  readonly p95: number;
+  readonly p99: number;
+  readonly max: number;
+}
+
+export function functionStats(operations: readonly Operation[]): FunctionStats {
+  const counts = { ok: 0, fail: 0, info: 0 };
+  const latenciesMs: number[] = [];
+  for (const { outcome, invoked, completed } of operations) {
+    counts[outcome]++;
+    if (outcome === 'ok') latenciesMs.push(completed.timeMs - invoked.timeMs);
+  }
+  const latencyMs = quantiles(latenciesMs);
+  return { count: operations.length, ...counts, ...(latencyMs && { latencyMs }) };
+}
+
+/** By nearest rank: the p-quantile is the smallest value that at least a share p of all values does not exceed. */
+function quantiles(values: readonly number[]): Quantiles | undefined {
+  const sorted = new Float64Array(values).toSorted();
+  const max = sorted.at(-1);
+  if (max === undefined) return undefined;
+  const at = (share: number): number => sorted[Math.ceil(share * sorted.length) - 1] ?? max;
+  return { p50: at(0.5), p95: at(0.95), p99: at(0.99), max };
+}
