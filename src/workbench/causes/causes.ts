@@ -65,12 +65,12 @@ export const remedies = {
   'acknowledged-early': 'Acknowledge an add only when the store, or the other nodes, have confirmed it.',
   'lost-update':
     'Use cas instead of write: it refuses if the key has changed since the node read it. Then read the key again, and add to ' +
-    'what it holds. To create a key, use create_if_not_exists, not a write of 0. Write no total that another node has told.',
+    'what it holds. To create a key, use create_if_not_exists, not a write of 0. Do not write a total that came from another node.',
   'stale-read':
     'For each read, first write a new random value to a key of the node’s own, such as fresh-n0, and wait for write_ok. After ' +
     'that, seq-kv answers this node from a state at least as new as that write.',
   'lock-kept':
-    'Set the lock back in every case, also after an error: with defer, finally or with. Or do without one: if each node has a key ' +
+    'Release the lock in every case, also after an error: with defer, finally or with. Or do without one: if each node has a key ' +
     'of its own, nobody waits.',
   'wrong-amount': 'Add the delta of the request to what the key holds, once.',
   'loses-writes': 'Use seq-kv or lin-kv.',
@@ -78,7 +78,7 @@ export const remedies = {
     'After error 20 (key-does-not-exist), go on with 0: nothing has been counted under that key yet. Create it with cas and ' +
     'create_if_not_exists.',
   'never-answers':
-    'If an error ended the handler, or the loop that reads stdin, mend that. Otherwise, it waits for ever: go on reading stdin ' +
+    'If an error ended the handler, or the loop that reads stdin, fix that. Otherwise, it waits for ever: go on reading stdin ' +
     'while a request waits for the store, with a thread or task for each request, and release each lock, also before an early ' +
     'return.',
   crashes:

@@ -52,7 +52,7 @@ export const uniqueIds: Challenge = {
       'Count the ids of the node in a variable that its handlers change under a lock, and put its name before the count.',
     'begins-anew': 'Put something into each id that differs at each start, such as the time.',
     'shared-ids':
-      'Put the name of the node into each id: two nodes can count, roll dice or read clocks alike.',
+      'Put the name of the node into each id: two nodes can have the same counter, random seed or timestamp.',
   },
 };
 

@@ -41,7 +41,7 @@ export const explainFlags = {
   ),
   check: {
     ...checkFlag,
-    help: 'what a program has to pass: maelstrom, the sum after a rest (default), or strict, also every read and all faults',
+    help: 'what a program has to pass: maelstrom, the right result in the end (default), or strict, also every read and all faults',
   },
   plan: flag.custom('--plan STEPS', 'play only this plan, such as "add n0, read n1"', String),
   json: flag.toggle('--json', 'print the result as JSON'),

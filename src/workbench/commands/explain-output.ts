@@ -48,9 +48,9 @@ function headingOf({ challenge, solved, verdict, counterexamples, passed, name: 
     right:
       passed.length === 0
         ? `${program} passes what Maelstrom asks for.`
-        : `${program} passes: ${counted(passed.length, 'small run')}, and after a rest every node ${hasErrors ? 'that answered ' : ''}returned the sum.`,
+        : `${program} passes: ${counted(passed.length, 'small run')}, and in the end every node ${hasErrors ? 'that answered ' : ''}returned the sum.`,
     wrong: `${program} counts wrong. ${shows}`,
-    broken: `${program} does not get far. ${shows}`,
+    broken: `${program} crashes, hangs or breaks the protocol. ${shows}`,
   }[verdict];
 }
 
@@ -75,11 +75,10 @@ const warnings = {
 
 const elsewhere = (challenge: Challenge): string =>
   challenge === counter ? 'test' : `test --challenge ${challenge.name}`;
-const NEVER_IDLE = 'never rests, so it cannot be run step by step: try ';
-const SLOW =
-  'gave no verdict. The machine may be too busy for the time-outs of the program: try again, or try ';
+const NEVER_IDLE = 'is never idle, so it cannot be run step by step: try ';
+const SLOW = 'gave no verdict. The machine may be too busy for the program’s timeouts: try again, or try ';
 const UNSURE =
-  'This system does not say when a program sleeps, so silence was taken for it. Under load, that can be wrong.';
+  'This system does not show when a program is idle, so a silent one counted as idle. Under load, that can be wrong.';
 
 export function inShort({
   challenge,

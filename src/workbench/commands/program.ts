@@ -46,7 +46,7 @@ function howToRun(file: string): string {
   const runner = RUNNERS[extname(file)];
   if (file.endsWith('.go'))
     return `is source code: run ${commandLine(['go', 'build', '-o', 'my-node', file])}, and give ./my-node`;
-  if (SOURCE.test(file)) return 'is source code: compile it, and give the program that comes out';
+  if (SOURCE.test(file)) return 'is source code: compile it, and give the executable';
   if (runner === undefined || hasShebang(file))
     return `is not executable: ${commandLine(['chmod', '+x', file])}`;
   return `cannot be started by itself: give a command in its place, such as ${runner} ${commandLine([file])}`;

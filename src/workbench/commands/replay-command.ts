@@ -94,7 +94,7 @@ async function replayOne(file: string, fixture: Fixture, options: ConversationOp
 }
 
 function print(file: string, { line, expected, actual }: Difference): void {
-  console.log(`${file}:${line}: the node departs from the fixture`);
+  console.log(`${file}:${line}: the node differs from the fixture`);
   if (expected.length === 0) console.log('  expected nothing more');
   for (const message of expected) console.log(`  expected ${JSON.stringify(message)}`);
   console.log(`  received ${typeof actual === 'string' ? actual : JSON.stringify(actual)}`);

@@ -52,7 +52,7 @@ export const runFlags = (taker: Taker) => {
     }),
     recoveryTimeMs: flag.number(
       '--recovery-time SECONDS',
-      'how long the cluster rests between healing and the final reads',
+      'how long the cluster settles between healing and the final reads',
       { default: 10, unit: 1000, min: 0 },
     ),
     latencyMs: flag.number('--latency MS', 'mean latency between nodes and services, one way', {
@@ -166,7 +166,7 @@ const nemesisFlag = (isMaelstrom: boolean): flag.Flag<Nemesis | undefined> => ({
   }),
   words: {
     ...nodesFaults,
-    all: { help: `all of these, in the hands of an adversary; without other flags at ${WITH_ALL_FAULTS}` },
+    all: { help: `all of these, chosen by an adversary; without other flags at ${WITH_ALL_FAULTS}` },
   },
   write: (nemesis) => (nemesis?.adversary ? 'all' : [...(nemesis?.faults ?? [])].join(',')),
 });

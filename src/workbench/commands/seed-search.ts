@@ -53,7 +53,7 @@ export async function search<Options extends { readonly seed: number }>(
     log(`interrupted while shrinking; the smallest run so far that still fails:\n  ${commandFor(smallest)}`);
     return false;
   }
-  log('shrunk, as far as it still fails:');
+  log('shrunk to the smallest run that still fails:');
   await show(smallest);
   log(`to see it again:\n  ${commandFor(smallest)}`);
   return false;

@@ -103,8 +103,8 @@ export function endOf({ outcome, value, failure, error = '' }: Operation): strin
 const nodeOf = (step: Control): string => ('node' in step ? step.node : '');
 const stepLines: Readonly<Record<Control['f'], (step: Control) => string[]>> = {
   pause: () => [],
-  partition: (step) => [`${nodeOf(step)} and the other nodes lose each other`],
-  'isolate-store': (step) => [`${nodeOf(step)} and the stores lose each other`],
+  partition: (step) => [`${nodeOf(step)} is cut off from the other nodes`],
+  'isolate-store': (step) => [`${nodeOf(step)} is cut off from the stores`],
   kill: (step) => [`${nodeOf(step)} is killed and started again`],
   heal: () => ['all reach each other again'],
   rest: () => [`${duration(REST_STEP_MS)} of rest`],

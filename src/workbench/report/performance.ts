@@ -92,7 +92,7 @@ export function latencyRawPicture({ operations, faults, whole, kinds }: View): P
   return {
     name: 'latency-raw',
     title: 'Latency of each operation',
-    note: 'From the question to the answer, or to giving up; each operation where it began.',
+    note: 'From request to reply, or to the timeout; each operation is drawn where it began.',
     height: legendTop + key.height,
     drawing: plot(frame, faults, y, 'latency, ms') + marks.join('') + key.drawing,
   };

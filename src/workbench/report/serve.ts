@@ -34,7 +34,8 @@ export async function serveRuns(
 ): Promise<RunServer> {
   const server = createServer((request, response) => {
     try {
-      if (!isFor(request, hostNames)) return plain(response, 421, 'this server goes by no such name');
+      if (!isFor(request, hostNames))
+        return plain(response, 421, 'this server does not answer to this host name');
       respond(realpathSync(directory), request, response);
     } catch (error) {
       // Runs may be deleted while they are being read.

@@ -289,7 +289,7 @@ function causeHtml(
   return `<article class="diagnosis"><h3>${escape(id)}${often}</h3>
 <p>${escape(evidence)}</p>
 ${table}<p><b>Try:</b> ${escape(remedy)}</p>
-<p class="where">${isCounter ? 'The manual has the lines that make this mistake, and those that cure it' : 'More in the manual'}: ${escape(docs)}</p></article>`;
+<p class="where">${isCounter ? 'The manual has the lines that make this mistake, and those that fix it' : 'More in the manual'}: ${escape(docs)}</p></article>`;
 }
 
 function rowHtml(

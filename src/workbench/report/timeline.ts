@@ -53,7 +53,7 @@ export function timelinePicture(view: View): Picture {
   return {
     name: 'timeline',
     title: 'Operations',
-    note: `Bars from question to answer. Above, the whole run node by node; ${shown}${omitted}.`,
+    note: `Bars from request to reply. Above, the whole run node by node; ${shown}${omitted}.`,
     height: legendTop + key.height,
     drawing: [
       faultStrips(frame, faults, stripsTop, frame.bottom),

@@ -95,7 +95,7 @@ const MAX_VALUE = 2 ** 63;
 export const wholeNumber = (name: string): Field<number> => ({
   name,
   valueOf: (json) => (isInteger(json) && Math.abs(Number(json)) < MAX_VALUE ? Number(json) : undefined),
-  text: 'a whole number, written without quotes or a point',
+  text: 'an integer, without quotes or a decimal point',
 });
 
 /** The fields that every reply can have. */

@@ -23,7 +23,7 @@ const isOfCourse = ({ name }: { readonly name: string }): boolean => name in sta
 
 const all = pages.flatMap(lessonsIn);
 /**
- * Only one in eight of those of the course: they start five nodes for each run, and challenges.test.ts has them all in memory.
+ * Only one in eight of those of the course: they start five nodes for each run, and ../challenges/course.test.ts has them in memory.
  */
 const lessons = all.filter((lesson, index) => !isOfCourse(lesson) || index % 8 === 0);
 

@@ -71,7 +71,7 @@ test('the first difference is shown with its line', async () => {
   const { status, stdout } = await workbenches.run(['replay', changed, '--', '--store', 'memory']);
   expect(status).toBe(1);
   expect(stdout).toBe(
-    `${changed}:8: the node departs from the fixture\n` +
+    `${changed}:8: the node differs from the fixture\n` +
       '  expected {"src":"n1","dest":"c1","body":{"type":"read_ok","value":1235,"in_reply_to":4}}\n' +
       '  received {"src":"n1","dest":"c1","body":{"type":"read_ok","value":1234,"in_reply_to":4}}\n',
   );
@@ -81,7 +81,7 @@ test('a node that does something else is found out', async () => {
   const args = ['replay', fixture('lost-cas-answer.jsonl'), '--bin', mutant, '--', 'no-barrier'];
   const { status, stdout } = await workbenches.run(args);
   expect(status).toBe(1);
-  expect(stdout).toContain('lost-cas-answer.jsonl:9: the node departs from the fixture');
+  expect(stdout).toContain('lost-cas-answer.jsonl:9: the node differs from the fixture');
 });
 
 test.each([

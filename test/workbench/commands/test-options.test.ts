@@ -365,7 +365,7 @@ describe('the program', () => {
 
   test.each([
     ['main.go', 'is source code: run go build -o my-node FILE, and give ./my-node'],
-    ['main.rs', 'is source code: compile it, and give the program that comes out'],
+    ['main.rs', 'is source code: compile it, and give the executable'],
     ['node.jar', 'cannot be started by itself: give a command in its place, such as java -jar FILE'],
     ['node.py', 'cannot be started by itself: give a command in its place, such as python3 FILE'],
   ])('%s is told how it becomes a program', (name, advice) => {

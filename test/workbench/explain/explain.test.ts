@@ -797,9 +797,9 @@ test.each([
 
 test.each([
   [{ type: 'ok' }, 'its type must be read_ok'],
-  [{ value: '2' }, 'its value must be a whole number, written without quotes or a point'],
-  [{ value: null }, 'its value must be a whole number, written without quotes or a point'],
-  [{ value: new ExactNumber('2.0') }, 'its value must be a whole number, written without quotes or a point'],
+  [{ value: '2' }, 'its value must be an integer, without quotes or a decimal point'],
+  [{ value: null }, 'its value must be an integer, without quotes or a decimal point'],
+  [{ value: new ExactNumber('2.0') }, 'its value must be an integer, without quotes or a decimal point'],
   [{ msg_id: 'x' }, 'its msg_id must be a whole number'],
   [{ node: 'n0' }, 'read_ok has no field node'],
 ])('a reply that does not fit is told what is wrong: %o', async (changes, flaw) => {

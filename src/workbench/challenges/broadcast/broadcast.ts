@@ -51,7 +51,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
     forgets:
       'Add each value to what the node keeps, whoever tells it, also 0. Use a lock if handlers run at once.',
     'knows-by-number':
-      'Know values by themselves, not by the msg_id of their message: each sender counts its messages on its own.',
+      'Recognize a value by the value itself, not by the msg_id of their message: each sender counts its messages on its own.',
     'tells-nobody': 'Tell the other nodes of each new value. Their names are in the node_ids of init.',
     'told-once':
       'Send it again until the other node confirms it: a partition loses messages. Or tell all values at intervals.',

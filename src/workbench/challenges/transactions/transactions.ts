@@ -79,7 +79,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
       'Do one transaction after the other: let each hold a lock from its first operation to its last.',
     'tells-nobody': 'Tell the other nodes of each write, again until they confirm it.',
     'last-arrived':
-      'Give each write a version that all nodes compare alike, such as a counter and the name of the node, and keep the highest.',
+      'Give each write a version that all nodes order in the same way, such as a counter and the name of the node, and keep the highest.',
   },
 };
 
