@@ -21,14 +21,15 @@ x-etcd: &etcd
     timeout: 3s
     start_period: 30s
 
-# What is the same for all members; without the compaction, etcd keeps every total that a counter ever had.
+# What is the same for all members; without the compaction, etcd keeps every entry that the log ever had.
 x-etcd-environment: &etcd-environment
   ETCD_DATA_DIR: /etcd-data
   ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
   ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
   ETCD_INITIAL_CLUSTER: etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380,etcd-3=http://etcd-3:2380
   ETCD_AUTO_COMPACTION_MODE: periodic
-  ETCD_AUTO_COMPACTION_RETENTION: 5m
+  ETCD_AUTO_COMPACTION_RETENTION: 1m
+  ETCD_SNAPSHOT_COUNT: '10000'
   ETCD_QUOTA_BACKEND_BYTES: '2147483648'
 
 x-server: &server

@@ -32,7 +32,7 @@ export interface Entry {
 }
 
 /**
- * The most counters in a batch: the limit of a server on etcd. Even with keys of 256 bytes that all need escapes,
+ * The most counters in a batch: the limit of earlier servers on etcd. Even with keys of 256 bytes that all need escapes,
  * they fill only half of the 64 KiB of a body.
  */
 export const MAX_ENTRIES = 60;

@@ -3,10 +3,8 @@
  * names of parts, such as `-- growth`, it measures only these, and with a number it grows to so many counters instead of a
  * million.
  */
-import type { Operation, Txn, TxnResult } from '../../src/server/store/etcd/etcd.ts';
-import type { EtcdStore } from '../../src/server/store/etcd/etcd-store.ts';
+import type { Txn, TxnResult } from '../../src/server/store/etcd/etcd.ts';
 import { Gateway } from '../../src/server/store/etcd/gateway.ts';
-import { Keyspace } from '../../src/server/store/etcd/keys.ts';
 import { EtcdCluster, hasEtcd } from '../support/etcd-cluster.ts';
 import { atEnd, finish } from '../support/program.ts';
 import { type ServerProcess, startServer } from '../support/server-process.ts';
@@ -16,7 +14,14 @@ import { type Figures, closedLoop, compare, median, print, processorUs, round } 
 import { RedisConnection, hasRedis, startRedisPair } from './redis.ts';
 
 /** Room for a million counters and what is put while they are measured. */
-const ETCD_FLAGS = ['--quota-backend-bytes', String(8 * 2 ** 30), '--auto-compaction-retention', '5m'];
+const ETCD_FLAGS = [
+  '--quota-backend-bytes',
+  String(8 * 2 ** 30),
+  '--auto-compaction-retention',
+  '1m',
+  '--snapshot-count',
+  '10000',
+];
 const COUNTERS = 100;
 const ROUNDS = 3;
 const ROUND_MS = 2000;
@@ -84,25 +89,18 @@ async function swap(endpoint: string, key: string): Promise<number> {
   }
 }
 
-/** Linearizable reads at the store port: of counters with more slots, and of one counter with many readers. */
+/** Linearizable reads at the store port. */
 async function reads({ endpoints, pids }: EtcdCluster): Promise<void> {
-  const stores: EtcdStore[] = [];
-  for (const slots of [1, 3, 10]) {
-    const prefix = `reads-${slots}/`;
-    await putAll(endpoints, entries(prefix, COUNTERS, slots));
-    stores.push(await openStore(gateway, endpoints, prefix));
-  }
-  const [one, three, ten] = stores;
-  const read = (store: EtcdStore | undefined, atOnce: number, key: () => string): Promise<Figures> =>
-    closedLoop({ atOnce, durationMs: ROUND_MS / 2, pids, request: () => store?.read(key()) });
+  await fill(endpoints, 'reads/', COUNTERS);
+  const store = await openStore(gateway, endpoints, 'reads/');
+  const read = (atOnce: number, key: () => string): Promise<Figures> =>
+    closedLoop({ atOnce, durationMs: ROUND_MS / 2, pids, request: () => store.read(key()) });
   const readsPerTxn: number[] = [];
   await compare(ROUNDS, {
-    '64 reads at once, 1 slot per counter': () => read(one, 64, () => anyOf(COUNTERS)),
-    '3 slots': () => read(three, 64, () => anyOf(COUNTERS)),
-    '10 slots': () => read(ten, 64, () => anyOf(COUNTERS)),
+    '64 reads at once': () => read(64, () => anyOf(COUNTERS)),
     '1000 reads of one counter at once': async () => {
       const txnsBefore = gateway.txns;
-      const figures = await read(one, 1000, () => 'key-0');
+      const figures = await read(1000, () => 'key-0');
       readsPerTxn.push(figures.requests / (gateway.txns - txnsBefore));
       return figures;
     },
@@ -135,7 +133,7 @@ async function http({ endpoints, pids }: EtcdCluster): Promise<void> {
 /** How increments fare with more counters, and with more of them in each request. */
 async function growth({ endpoints, pids }: EtcdCluster, counters: number): Promise<void> {
   const startMs = performance.now();
-  await putAll(endpoints, entries('growth/', counters, 1));
+  await fill(endpoints, 'growth/', counters);
   print(`${round(counters)} counters are put in`, `${round((performance.now() - startMs) / 1000)} s`);
   const frontEnd = await FrontEnd.start('growth/', endpoints);
   const among =
@@ -151,38 +149,17 @@ async function growth({ endpoints, pids }: EtcdCluster, counters: number): Promi
   });
 }
 
-function* entries(prefix: string, counters: number, slots: number): Generator<[key: string, value: string]> {
-  const keys = new Keyspace(prefix);
-  for (let counter = 0; counter < counters; counter++) {
-    for (let slot = 1; slot <= slots; slot++) yield [keys.entry(`key-${counter}`, `node-${slot}`), '1'];
+/** Increments each of so many counters once. */
+async function fill(endpoints: readonly string[], prefix: string, counters: number): Promise<void> {
+  const store = await openStore(gateway, endpoints, prefix);
+  for (let from = 0; from < counters; from += FILLED_AT_ONCE) {
+    const length = Math.min(FILLED_AT_ONCE, counters - from);
+    await store.increment(Array.from({ length }, (_, n) => ({ key: `key-${from + n}`, amount: 1 })));
   }
+  await store.close();
 }
 
-/** Etcd's default limit is 128. */
-const PUTS_PER_TXN = 120;
-const TXNS_AT_ONCE = 4;
-
-/** Fills etcd with entries faster than a store would, since nobody else writes yet. */
-async function putAll(
-  endpoints: readonly string[],
-  all: Iterator<[key: string, value: string]>,
-): Promise<void> {
-  const drive = async (endpoint: string): Promise<void> => {
-    for (;;) {
-      const puts: Operation[] = [];
-      while (puts.length < PUTS_PER_TXN) {
-        const { done, value } = all.next();
-        if (done === true) break;
-        puts.push({ put: value[0], value: value[1] });
-      }
-      if (puts.length === 0) return;
-      await gateway.txn(endpoint, { compare: [], success: puts, failure: [] }, TIMEOUT_MS);
-    }
-  };
-  await Promise.all(
-    Array.from({ length: TXNS_AT_ONCE }, (_, n) => drive(endpoints[n % endpoints.length] ?? '')),
-  );
-}
+const FILLED_AT_ONCE = 10_000;
 
 const PARTS: Record<string, (cluster: EtcdCluster, counters: number) => Promise<void>> = {
   increments,

@@ -1,9 +1,10 @@
 /** Real etcd processes that are one cluster on this machine, whose members can be killed and started again. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { type Socket, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { Gateway, type GatewayOptions } from '../../src/server/store/etcd/gateway.ts';
 import { Program, temporaryDirectory } from './program.ts';
 import { listen } from './proxy.ts';
@@ -40,13 +41,13 @@ export class EtcdMember {
   }
 
   /** Starts it, and does not wait until it answers. */
-  spawn(): void {
-    this.#program = new Program('etcd', this.#args);
+  spawn(...more: readonly string[]): void {
+    this.#program = new Program('etcd', [...this.#args, ...more]);
   }
 
   /** Starts it after a kill. Resolves when it knows a leader, which takes a majority. */
-  async start(): Promise<void> {
-    this.spawn();
+  async start(...more: readonly string[]): Promise<void> {
+    this.spawn(...more);
     await this.ready();
   }
 
@@ -65,7 +66,7 @@ export class EtcdMember {
     }
   }
 
-  /** Puts it back to a snapshot, as an operator does, and starts it again. It must be the only member. */
+  /** Puts it back to a snapshot, as an operator does, and starts it again. Other members must have stopped, and do the same. */
   async restore(snapshot: string): Promise<void> {
     await this.kill('SIGTERM');
     const settings = ['--name', '--initial-cluster', '--initial-advertise-peer-urls', '--data-dir'].flatMap(
@@ -79,10 +80,13 @@ export class EtcdMember {
     await this.start();
   }
 
-  /** Saves a snapshot of its data. */
-  save(snapshot: string): void {
-    const args = ['--endpoints', this.endpoint, 'snapshot', 'save', snapshot];
-    execFileSync('etcdctl', args, { env: ETCDCTL, stdio: 'ignore' });
+  /** Saves a snapshot of its data. `access` are the flags of etcdctl for certificates and a user. */
+  async save(snapshot: string, access: readonly string[] = []): Promise<void> {
+    const url = `${this.#gateway.tls === undefined ? 'http' : 'https'}://${this.endpoint}`;
+    // The ways between members lead through this process, which must not block.
+    await promisify(execFile)('etcdctl', ['--endpoints', url, ...access, 'snapshot', 'save', snapshot], {
+      env: ETCDCTL,
+    });
   }
 
   /** Ends its process. SIGKILL is a crash: etcd has no chance to say good-bye. */

@@ -31,15 +31,15 @@ type RandomCompare =
 
 type RandomOperation =
   | { readonly is: 'put'; readonly key: string; readonly value: string; readonly lease: number | undefined }
-  | { readonly is: 'delete'; readonly key: string }
+  | { readonly is: 'delete'; readonly key: string; readonly end: string | undefined }
   | {
       readonly is: 'range';
       readonly key: string;
       readonly end: string | undefined;
       readonly limit: number;
       readonly back: number | undefined;
-    }
-  | { readonly is: 'txn'; readonly txn: RandomTxn };
+      readonly keysOnly: boolean;
+    };
 
 const key = fc.constantFrom('a', 'b', 'c', 'c\0', 'ca', '\ud83e\uddee', '\uffff');
 const value = fc.constantFrom('', '1', '2');
@@ -61,7 +61,7 @@ const maybe = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
 
 const change = fc.oneof(
   { weight: 3, arbitrary: fc.record({ is: fc.constant('put'), key, value, lease: maybe(lease) }) },
-  { weight: 1, arbitrary: fc.record({ is: fc.constant('delete'), key }) },
+  { weight: 1, arbitrary: fc.record({ is: fc.constant('delete'), key, end: maybe(key) }) },
 );
 
 const range = fc.record({
@@ -70,30 +70,21 @@ const range = fc.record({
   end: maybe(key),
   limit: fc.integer({ min: 0, max: 3 }),
   back: maybe(back),
+  keysOnly: fc.boolean(),
 });
 
-/** Transactions that are nested so deep. */
-const txn = (depth: number): fc.Arbitrary<RandomTxn> => {
-  const operation: fc.Arbitrary<RandomOperation> =
-    depth === 0
-      ? fc.oneof(change, range)
-      : fc.oneof(
-          { weight: 2, arbitrary: change },
-          { weight: 2, arbitrary: range },
-          { weight: 1, arbitrary: fc.record({ is: fc.constant('txn'), txn: txn(depth - 1) }) },
-        );
-  const operations = fc.array(operation, { maxLength: 4, size: 'max' });
-  return fc.record({
-    compare: fc.array(compare, { maxLength: 2 }),
-    success: operations,
-    failure: operations,
-  });
-};
+const operations = fc.array(fc.oneof(change, range), { maxLength: 5, size: 'max' });
+
+const txn: fc.Arbitrary<RandomTxn> = fc.record({
+  compare: fc.array(compare, { maxLength: 2 }),
+  success: operations,
+  failure: operations,
+});
 
 /** A sequence of requests. */
 export const program: fc.Arbitrary<readonly Step[]> = fc.array(
   fc.oneof(
-    { weight: 16, arbitrary: fc.record({ does: fc.constant('txn'), txn: txn(2) }) },
+    { weight: 16, arbitrary: fc.record({ does: fc.constant('txn'), txn }) },
     {
       weight: 3,
       arbitrary: fc.record({ does: fc.constantFrom('grant', 'keep alive', 'revoke'), lease }),
@@ -195,9 +186,9 @@ export class ProgramRun {
   }
 
   #operation(random: RandomOperation, revision: number): Operation {
-    if (random.is === 'txn') return { txn: this.#txn(random.txn, revision) };
     const meant = this.#prefix + random.key;
-    if (random.is === 'delete') return { delete: meant };
+    if (random.is === 'delete')
+      return { delete: meant, ...(random.end !== undefined && { rangeEnd: this.#prefix + random.end }) };
     if (random.is === 'put') {
       const of = random.lease;
       return { put: meant, value: random.value, ...(of !== undefined && { lease: this.#lease(of) }) };
@@ -205,6 +196,7 @@ export class ProgramRun {
     return {
       range: meant,
       limit: random.limit,
+      keysOnly: random.keysOnly,
       ...(random.end !== undefined && { rangeEnd: this.#prefix + random.end }),
       ...(random.back !== undefined && { revision: Math.max(1, revision - random.back) }),
     };
@@ -214,9 +206,8 @@ export class ProgramRun {
     return { succeeded, revision, results: results.map((result) => this.#comparableResult(result)) };
   }
 
-  #comparableResult({ found, more, txn: nested }: OperationResult): object {
-    const comparable = { found: found.map((pair) => this.#comparablePair(pair)), more };
-    return nested === undefined ? comparable : { ...comparable, txn: this.#comparable(nested) };
+  #comparableResult({ found, more }: OperationResult): object {
+    return { found: found.map((pair) => this.#comparablePair(pair)), more };
   }
 
   /** Leases have other ids in each etcd, so they are told by which one it was. */

@@ -28,7 +28,7 @@ export function modelUnderTest(settings: EtcdSettings = {}): EtcdUnderTest {
     endpoint: 'model',
     compact: async (revision) => model.compact(revision),
     defragment: async () => model.defragment(),
-    disarm: async () => model.disarmNoSpace(),
+    disarm: async () => void (model.isOutOfSpace = false),
     setCorrupt: async (isCorrupt) => void (model.isCorrupt = isCorrupt),
   };
 }
@@ -48,7 +48,6 @@ export const modelEtcd = (model: EtcdModel): Etcd => ({
     memberId: '1',
     leaderId: '1',
   }),
-  watch: (_, watch) => model.watch(watch),
 });
 
 /** A real etcd of its own. */

@@ -1,7 +1,7 @@
 /** The smallest engine that is a store: counters in memory, where every write takes effect at once. */
 import * as state from '../../src/common/crdt/counter-state.ts';
 import { firstIdentity } from '../../src/common/crdt/replica-id.ts';
-import { ApiError, type StoreErrorCode } from '../../src/server/store/api-error.ts';
+import { ApiError, type ErrorCode } from '../../src/server/store/api-error.ts';
 import { Counters } from '../../src/server/store/counters.ts';
 import { IdempotencyRecords, valuesAfterEach, valuesToKeep } from '../../src/server/store/idempotency.ts';
 import { largestOf, slicesOf } from '../../src/server/store/largest.ts';
@@ -23,7 +23,7 @@ export function memoryStore(limits: StoreLimits, nowMs: () => number): Store {
   return {
     nodeId,
     memory: { scope: 'server', windowMs: limits.windowMs, onceWindowMs: 86_400_000 },
-    async increment(increments, idempotency, permit) {
+    async increment(increments, idempotency) {
       const timeMs = nowMs();
       const record = idempotency && records.get(idempotency.id, timeMs);
       check(
@@ -34,12 +34,12 @@ export function memoryStore(limits: StoreLimits, nowMs: () => number): Store {
       check(idempotency === undefined || !records.isDone(idempotency.id), 'idempotency_key_reused');
       check(idempotency === undefined || records.hasRoomFor(1, timeMs), 'too_many_idempotency_keys');
       const states = new Map<string, state.CounterState>();
-      const values = increments.map(({ key, amount, once }) => {
+      const values = increments.map(({ key, amount, once, maxAmount = Infinity }) => {
         if (once !== undefined && visits.has(`${key} ${once}`)) return stateOf(key).value;
         visits.add(`${key} ${once}`);
         const after = state.incremented(identity, states.get(key) ?? stateOf(key), amount);
         check(after !== undefined, 'overflow');
-        permit?.(key, after.value - stateOf(key).value);
+        check(after.value - stateOf(key).value <= maxAmount, 'forbidden');
         states.set(key, after);
         return after.value;
       });
@@ -79,6 +79,6 @@ export function memoryStore(limits: StoreLimits, nowMs: () => number): Store {
   };
 }
 
-function check(condition: boolean, code: StoreErrorCode): asserts condition {
+function check(condition: boolean, code: ErrorCode): asserts condition {
   if (!condition) throw new ApiError(code, `refused: ${code}`);
 }

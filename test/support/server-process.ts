@@ -144,6 +144,12 @@ export class ServerProcess extends Program {
     return counterFrom(jsonOf(await this.get(`/counter/${encodeURIComponent(key)}`)));
   }
 
+  /** The name of the totals that it adds to. On etcd, only a counter that it has incremented tells. */
+  async replicaId(key: string): Promise<string> {
+    if (!isOnEtcd) return 'node-1';
+    return [...(await this.read(key)).nodes.keys()].filter((name) => name.startsWith('etcd~')).join();
+  }
+
   async sync(key: string, headers: Headers = {}): Promise<ReadonlyMap<string, number>> {
     const answer = await this.get(`/counter/sync/${encodeURIComponent(key)}`, headers);
     return totalsFrom(objectFrom(jsonOf(answer))['nodes']);

@@ -6,6 +6,8 @@ import type { ChangedCounter, Increment, Store } from '../../src/server/store/st
 
 export interface StoreUnderTest {
   readonly store: Store;
+  /** The name of the store's own totals, if that is not its node id. */
+  readonly replicaId?: string;
   /** Lets time pass until `work` is done. */
   run<T>(work: Promise<T>): Promise<T>;
   /** Lets so much time pass. */
@@ -26,6 +28,10 @@ export class StoreClient {
 
   get nodeId(): string {
     return this.store.nodeId;
+  }
+
+  get replicaId(): string {
+    return this.#under.replicaId ?? this.nodeId;
   }
 
   run<T>(work: Promise<T>): Promise<T> {

@@ -8,13 +8,16 @@ export class ChangeRing<Change> {
   /** The change at position p is in slot p mod capacity. */
   readonly #changes: Change[] = [];
   readonly #capacity: number;
-  #position = 0;
+  readonly #start: number;
+  #position: number;
 
-  constructor(capacity: number) {
+  /** `start` is the position before the first change. A ring that replaces another starts past it. */
+  constructor(capacity: number, start = 0) {
+    this.#start = this.#position = start;
     this.#capacity = capacity;
   }
 
-  /** The position of the latest change; 0 before the first. */
+  /** The position of the latest change. */
   get position(): number {
     return this.#position;
   }
@@ -26,7 +29,7 @@ export class ChangeRing<Change> {
 
   /** Whether the ring still has all changes after `position`. */
   remembers(position: number): boolean {
-    return position <= this.#position && position >= this.#position - this.#capacity;
+    return position <= this.#position && position >= Math.max(this.#start, this.#position - this.#capacity);
   }
 
   /** The change at a position, which must be one of the latest. */

@@ -29,7 +29,7 @@ export interface HttpResponse {
 /** The response has not ended in time. */
 export class LateError extends Error {}
 
-export const begin = (request: HttpRequest): ClientRequest =>
+const begin = (request: HttpRequest): ClientRequest =>
   (request.agent instanceof TlsAgent ? tlsRequest : plainRequest)(request);
 
 /** Resolves with any response. Rejects with a LateError, with the system's error, or with an Error if the response breaks off. */

@@ -21,7 +21,7 @@ import type { DiskCliOptions } from './server-options.ts';
 
 /** Locks the data directory and starts the engine. Rejects with an error that says what to do. */
 export async function startDiskEngine(
-  { dataDir, cluster: settings, onceWindowMs, maxVisitors }: DiskCliOptions,
+  { dataDir, cluster: settings }: DiskCliOptions,
   nodeId: string | undefined,
   limits: StoreLimits,
   { host, port, bootId, tls, metrics, info, warn, error, stop }: EngineOptions,
@@ -36,7 +36,7 @@ export async function startDiskEngine(
     ...system,
     files,
     nodeId,
-    limits: { ...limits, onceWindowMs, maxVisitors },
+    limits,
     afterThisTurn,
     warn,
     onFailure: (cause, why) => error(`${why} (${asError(cause).message})`),

@@ -1,11 +1,9 @@
 /** Shares options and connections between the commands `import` and `export`. */
-import { DecodeError } from '../../common/runtime/decode.ts';
-import { systemClock, systemRandom } from '../../common/runtime/system.ts';
-import { Endpoints } from '../store/etcd/endpoints.ts';
-import { EtcdError } from '../store/etcd/etcd.ts';
+import { afterThisTurn, systemClock, systemRandom } from '../../common/runtime/system.ts';
+import { type Connection, Endpoints } from '../store/etcd/endpoints.ts';
 import { Gateway } from '../store/etcd/gateway.ts';
 import { Keyspace } from '../store/etcd/keys.ts';
-import { apiErrorOf } from '../store/etcd/task.ts';
+import { SharedLog } from '../store/etcd/shared-log.ts';
 import { UsageError } from '../../common/cli/arguments.ts';
 import type { Settings } from '../../common/cli/settings.ts';
 import { checkEtcdAtStart } from './etcd-engine.ts';
@@ -21,7 +19,7 @@ export const etcdCommandFlags = (where: 'from' | 'to') => ({
 });
 
 /** The time for which a command waits for an unavailable etcd. */
-export const PATIENCE_MS = 60_000;
+const PATIENCE_MS = 60_000;
 
 /** Reads the flags about etcd. Throws a UsageError. */
 export function etcdCommandFrom(command: string, settings: Settings): EtcdCliOptions {
@@ -30,10 +28,9 @@ export function etcdCommandFrom(command: string, settings: Settings): EtcdCliOpt
   throw new UsageError(`${command} takes --store etcd://HOST:PORT,.../PREFIX or --url http://HOST:PORT`);
 }
 
-export interface ConnectedEtcd {
-  readonly endpoints: Endpoints;
-  readonly keys: Keyspace;
-  close(): void;
+export interface ConnectedEtcd extends Connection {
+  readonly log: SharedLog;
+  close(): Promise<void>;
 }
 
 /** Connects to etcd and checks it, and waits if it does not answer. Rejects with an Error that says what to do. */
@@ -41,17 +38,15 @@ export async function connectEtcd(options: EtcdCliOptions): Promise<ConnectedEtc
   const { endpoints, prefix, gateway, readGateway, timeoutMs } = options;
   const etcd = new Gateway(gateway, readGateway);
   await checkEtcdAtStart(etcd, endpoints, prefix, timeoutMs, say, systemClock.nowMs() + PATIENCE_MS);
-  return {
-    endpoints: new Endpoints({ etcd, endpoints, timeoutMs, clock: systemClock, random: systemRandom }),
+  const system = { clock: systemClock, random: systemRandom };
+  const connection = {
+    endpoints: new Endpoints({ ...system, etcd, endpoints, timeoutMs }),
     keys: new Keyspace(prefix),
-    close: () => etcd.close(),
+    untilMs: () => systemClock.nowMs() + PATIENCE_MS,
   };
+  const log = new SharedLog({ ...connection, ...system, afterThisTurn, patienceMs: PATIENCE_MS, warn: say });
+  return { ...connection, log, close: () => log.close().finally(() => etcd.close()) };
 }
 
 /** Prints a message for a person at a terminal. */
 export const say = (message: string): void => void process.stderr.write(`g-counter-server: ${message}\n`);
-
-/** Converts an error of etcd into one of the API. Returns other errors unchanged. */
-export function inOurWords(error: unknown): unknown {
-  return error instanceof EtcdError || error instanceof DecodeError ? apiErrorOf(error) : error;
-}

@@ -6,6 +6,7 @@ import { asError } from '../../common/runtime/error.ts';
 import { afterThisTurn, systemClock, systemRandom } from '../../common/runtime/system.ts';
 import { type Figure, labelsText } from '../http/metrics.ts';
 import { type EtcdStatistics, EtcdStore } from '../store/etcd/etcd-store.ts';
+import { LogError } from '../store/etcd/follower.ts';
 import { Gateway } from '../store/etcd/gateway.ts';
 import { checkEtcd } from '../store/etcd/startup-checks.ts';
 import type { StoreLimits } from '../store/store.ts';
@@ -40,7 +41,9 @@ export async function startEtcdEngine(
     warn,
     onCommit: (increments, durationMs) => metrics.commit(increments, durationMs),
     onFailure: (why) => {
-      error(`an internal error stops this server: ${asError(why).message}`);
+      error(
+        `${why instanceof LogError ? 'this server stops' : 'an internal error stops this server'}: ${asError(why).message}`,
+      );
       hasFailed = true;
       stop();
     },
@@ -49,10 +52,8 @@ export async function startEtcdEngine(
   return {
     store,
     cluster: undefined,
-    served: Promise.resolve(),
-    get state() {
-      return store.statistics.slot === undefined ? 'joining' : 'serving';
-    },
+    served: store.served,
+    state: 'serving',
     figures: () => etcdFigures(store.statistics),
     details: { etcd: endpoints.join(','), prefix },
     get hasFailed() {
@@ -114,7 +115,7 @@ export const etcdFigures = ({
   {
     name: 'etcd_claims_lost_total',
     type: 'counter',
-    help: 'How often this server was fenced: it had to claim a slot again.',
+    help: 'How often the lease of this server ended, so that it claimed a slot again.',
     value: claimsLost,
   },
   {

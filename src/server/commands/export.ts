@@ -6,13 +6,14 @@ import * as flag from '../../common/cli/flags.ts';
 import { type Environment, helpFlag, helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { LOWER_BOUND } from '../../common/crdt/counter-state.ts';
 import { asError } from '../../common/runtime/error.ts';
-import { systemClock } from '../../common/runtime/system.ts';
 import { snapshotText } from '../store/disk/snapshot.ts';
-import { allCounters } from '../store/etcd/all-counters.ts';
-import { EtcdError } from '../store/etcd/etcd.ts';
+import { asApiError, EtcdError } from '../store/etcd/errors.ts';
+import { NODE_ID } from '../store/etcd/log-state.ts';
+import { earlierTotals } from '../store/etcd/upgrade.ts';
+import { listPage } from '../store/named-counter.ts';
 import type { NamedCounter } from '../store/store.ts';
 import { csvCell, EXPORT_HEADER } from './counts/csv.ts';
-import { PATIENCE_MS, connectEtcd, etcdCommandFlags, etcdCommandFrom, inOurWords } from './etcd-command.ts';
+import { type ConnectedEtcd, connectEtcd, etcdCommandFlags, etcdCommandFrom } from './etcd-command.ts';
 import { HELP_COLUMN } from './server-options.ts';
 import { prefixFlag, remoteServerFrom, urlFlags, withoutVariable } from './url-command.ts';
 
@@ -57,12 +58,36 @@ export async function exportCounters(args: string[], environment: Environment): 
     return print(server.list(prefix), format);
   }
   settings.refuse([urlFlags], 'is given with --url http://HOST:PORT');
-  const options = etcdCommandFrom('export', settings);
-  const etcd = await connectEtcd({ ...options, timeoutMs: Math.max(options.timeoutMs, PAGE_TIMEOUT_MS) });
-  const untilMs = (): number => systemClock.nowMs() + PATIENCE_MS;
-  await print(allCounters(etcd.endpoints, etcd.keys, untilMs, { prefix }), format).finally(() =>
-    etcd.close(),
-  );
+  const etcd = await connectEtcd(etcdCommandFrom('export', settings));
+  try {
+    await print(countersIn(etcd, prefix), format);
+  } finally {
+    await etcd.close();
+  }
+}
+
+const PAGE_COUNTERS = 1000;
+
+/** Yields the counters with a prefix, with what earlier versions have stored. Writes nothing to etcd. */
+async function* countersIn(etcd: ConnectedEtcd, prefix: string): Pages {
+  const { log } = etcd;
+  await log.catchUp();
+  // From here on, the state is this command's own.
+  await log.close();
+  const { state, needsUpgrade } = log;
+  for await (const totals of needsUpgrade ? earlierTotals(etcd, unexpected, { isOfOneMoment: true }) : []) {
+    for (const { message } of state.addTotals(totals).errors) unexpected(message);
+  }
+  for (let after: string | undefined; ;) {
+    const page = listPage(NODE_ID, state.counters, prefix, after, PAGE_COUNTERS);
+    if (page.length === 0) return;
+    after = page.at(-1)?.key;
+    yield page;
+  }
+}
+
+function unexpected(why: string): never {
+  throw new Error(`etcd has unexpected data: ${why}`);
 }
 
 async function print(pages: Pages, format: Format): Promise<void> {
@@ -98,10 +123,7 @@ async function* withLowerBounds(pages: Pages): Pages {
   }
 }
 
-/** The time that etcd has for a page of a large store. */
-const PAGE_TIMEOUT_MS = 10_000;
-
 const reasonOf = (error: unknown): string =>
   error instanceof EtcdError && error.code === 'compacted'
     ? 'etcd was compacted while its counters were read: repeat this, or give it a longer --auto-compaction-retention'
-    : asError(inOurWords(error)).message;
+    : asError(asApiError(error)).message;

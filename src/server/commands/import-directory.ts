@@ -6,7 +6,6 @@
 import { readdir } from 'node:fs/promises';
 import { stderr, stdout } from 'node:process';
 import { carriedOver, carriedOverAs } from '../../common/crdt/carried-over.ts';
-import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { asError } from '../../common/runtime/error.ts';
 import type { Files } from '../../common/runtime/files.ts';
 import { uniqueIntegers } from '../../common/runtime/random.ts';
@@ -15,10 +14,12 @@ import { type Directory, readDirectory } from '../store/disk/directory.ts';
 import { DiskStore } from '../store/disk/disk-store.ts';
 import { lockDirectory } from '../store/disk/lock.ts';
 import { openDirectory } from '../store/disk/system-files.ts';
-import { Merge, piecesOf } from '../store/etcd/merge.ts';
+import type { Total } from '../store/etcd/entry.ts';
+import { asApiError } from '../store/etcd/errors.ts';
+import { appendTotals, upgrade } from '../store/etcd/upgrade.ts';
 import { UsageError } from '../../common/cli/arguments.ts';
 import { dataDirError } from './data-dir-error.ts';
-import { type ConnectedEtcd, connectEtcd, inOurWords, PATIENCE_MS, say } from './etcd-command.ts';
+import { type ConnectedEtcd, connectEtcd, say } from './etcd-command.ts';
 import type { EtcdCliOptions } from './etcd-options.ts';
 import { wasAloneAtFirst } from './import-origin.ts';
 import { Progress } from './progress.ts';
@@ -30,25 +31,26 @@ export async function importDirectory(from: string, options: EtcdCliOptions): Pr
     throw dataDirError(error, from);
   };
   const lock = await lockDirectory(from, uniqueIntegers(systemRandom)().toString(36)).catch(explain);
+  let etcd: ConnectedEtcd | undefined;
   try {
     const files = await openDirectory(from);
     const found = await readDirectory(files, pause).catch(explain);
     if (found === undefined) throw new Error(`${from} is not a data directory: no server has counted in it`);
-    const etcd = await connectEtcd(options);
+    etcd = await connectEtcd(options);
     const directory = await withOwnReplicaId(files, found).catch(explain);
     const name = carriedOverAs(directory.identity) ?? '';
     const total = directory.counters.size;
     const created = await carryOver(directory, name, etcd).catch((error: unknown) => {
-      const { message } = asError(inOurWords(error));
+      const { message } = asError(asApiError(error));
       throw new Error(`${message}; it is safe to repeat the import: everything counts once`, {
         cause: error,
       });
     });
-    etcd.close();
     stdout.write(
       `${from}: ${total} counters are in etcd, ${total - created} were there already; this directory counts there as ${name}\n`,
     );
   } finally {
+    await etcd?.close();
     await lock.release();
   }
 }
@@ -67,7 +69,6 @@ async function checkIsThere(directory: string): Promise<void> {
 const pause = (): Promise<void> => new Promise(afterThisTurn);
 
 const nowMs = (): number => systemClock.nowMs();
-const untilMs = (): number => nowMs() + PATIENCE_MS;
 
 /**
  * Returns the directory under a random replica id. Only that is unique across machines: their directories can have the same node
@@ -103,35 +104,22 @@ async function withOwnReplicaId(files: Files, found: Directory): Promise<Directo
 /** Copies the counters. Resolves with the number of those that were not in etcd yet. */
 async function carryOver(directory: Directory, name: string, etcd: ConnectedEtcd): Promise<number> {
   const { counters, identity } = directory;
-  const origin = { identity, wasAlone: await wasAloneAtFirst(directory, name, etcd, untilMs) };
-  const merge = await Merge.open({ ...etcd, creator: name, nowMs, untilMs });
-  const [startMs, createdBefore] = [nowMs(), merge.created];
+  const obstacle = await upgrade(etcd, etcd.log, { info: say, warn: say });
+  if (obstacle !== undefined) throw new Error(obstacle);
+  const origin = { identity, wasAlone: await wasAloneAtFirst(directory, name, etcd) };
+  const startMs = nowMs();
   let done = 0;
   const progress = new Progress(stderr, () => {
     const perSecond = Math.round((done * 1000) / (nowMs() - startMs));
     return `import: ${done} of ${counters.size} counters, ${perSecond}/s`;
   });
-  try {
-    let batch = new Map<string, GCounter>();
-    let from = 0;
+  function* totals(): Generator<Total> {
     for (const counter of counters.list('')) {
-      for (const totals of piecesOf(carriedOver(origin, counter))) {
-        if (batch.size === BATCH_COUNTERS || batch.has(counter.key)) {
-          await merge.merge(batch);
-          done += from;
-          from = 0;
-          batch = new Map();
-        }
-        batch.set(counter.key, totals);
-      }
-      from++;
+      for (const [holder, total] of carriedOver(origin, counter)) yield [counter.key, holder, total];
+      done++;
     }
-    await merge.merge(batch);
-  } finally {
-    progress.end();
   }
-  return merge.created - createdBefore;
+  const { created, errors } = await appendTotals(etcd.log, totals()).finally(() => progress.end());
+  if (errors[0] !== undefined) throw errors[0];
+  return created;
 }
-
-/** The number of counters that one transaction can create. */
-const BATCH_COUNTERS = 119;

@@ -196,6 +196,8 @@ function startEngine(
     maxNodes: options.maxNodes,
     windowMs: options.idempotencyWindowMs,
     maxIdempotencyRecords: options.maxIdempotencyKeys,
+    onceWindowMs: options.onceWindowMs,
+    maxVisitors: options.maxVisitors,
     viewsPrefixes: options.viewsPrefixes,
   };
   return engine.store === 'disk'

@@ -137,7 +137,7 @@ export const programFlags = {
 
 export interface ServerCliOptions
   extends
-    Omit<ValuesOf<typeof serverFlags>, 'dataDir' | 'onceWindowMs' | 'maxVisitors'>,
+    Omit<ValuesOf<typeof serverFlags>, 'dataDir'>,
     ValuesOf<typeof tlsFlags>,
     ValuesOf<typeof programFlags> {
   readonly engine: EngineCliOptions;
@@ -157,10 +157,7 @@ export interface Secrets {
 /** The options of the chosen store. */
 type EngineCliOptions = DiskCliOptions | ({ readonly store: 'etcd' } & EtcdCliOptions);
 
-export interface DiskCliOptions extends Pick<
-  ValuesOf<typeof serverFlags>,
-  'dataDir' | 'onceWindowMs' | 'maxVisitors'
-> {
+export interface DiskCliOptions extends Pick<ValuesOf<typeof serverFlags>, 'dataDir'> {
   readonly store: 'disk';
   readonly cluster: ClusterCliOptions;
 }
@@ -186,7 +183,7 @@ ${helpOf(serverFlags, HELP_COLUMN)}
 Servers that find each other count together. Each must have a --node-id of its own.
 ${helpOf(clusterFlags, HELP_COLUMN)}
 
-Servers on etcd keep nothing themselves: any number of them count together, and clients may ask any of them. They have
+Servers on etcd need no disks: any number of them count together, and clients may ask any of them. They have
 no peers, and are refused the options of the cluster above and --data-dir.
 ${helpOf({ store: storeFlag, ...etcdFlags }, HELP_COLUMN)}
 
@@ -218,8 +215,8 @@ export function serverSettingsFrom(args: string[], environment: Environment): Se
 
 /** Reads the command line and the environment. Throws a UsageError. */
 export function serverOptionsFrom(args: string[], environment: Environment): ServerCliOptions {
-  const { dataDir, onceWindowMs, maxVisitors, ...common } = serverFlags;
-  const diskFlags = { dataDir, onceWindowMs, maxVisitors };
+  const { dataDir, ...common } = serverFlags;
+  const diskFlags = { dataDir };
   const forDisk = [diskFlags, clusterFlags];
   const settings = serverSettingsFrom(args, environment);
   const options = settings.valuesOf({ ...common, ...tlsFlags, ...programFlags });
@@ -259,7 +256,7 @@ export const limitsOf = (options: ServerCliOptions): Limits => ({
   '--max-connections': options.maxConnections,
   '--max-watchers': options.maxWatchers,
   '--max-idempotency-keys': options.maxIdempotencyKeys,
-  ...(options.engine.store === 'disk' && { '--max-visitors': options.engine.maxVisitors }),
+  '--max-visitors': options.maxVisitors,
 });
 
 function secretsFrom(settings: Settings, hasPeers: boolean): Secrets | undefined {

@@ -14,7 +14,7 @@ import {
   parseAuthority,
 } from '../../common/runtime/authority.ts';
 import { ApiError } from '../store/api-error.ts';
-import type { Permit } from '../store/store.ts';
+import type { Increment } from '../store/store.ts';
 import type { Grant, Permission, RestrictedGrant, Tokens } from './tokens.ts';
 
 export interface Access {
@@ -177,16 +177,21 @@ export function maxAmountOf({ tokens }: Access, { headers }: IncomingMessage): n
 const bearerOf = ({ authorization = '' }: IncomingMessage['headers']): string =>
   /^bearer +(.*)$/i.exec(authorization)?.[1] ?? '';
 
-/** Returns the check of what a token adds to a counter; undefined if it permits everything. */
-export function permitOf(grant: Grant): Permit | undefined {
-  if (grant === 'everything') return undefined;
+/**
+ * Returns the increments, each with the most that the token may add to its counter. Throws an ApiError for a counter that
+ * it may not increment, even by a known visitor: the response shows a value also where nothing is added.
+ */
+export function withMaxAmounts(grant: Grant, increments: readonly Increment[]): readonly Increment[] {
+  if (grant === 'everything') return increments;
   const permissions = incrementsOf(grant);
-  return (key, amount) => {
-    const limits = permissions.filter((each) => permits(each, key)).map(({ maxAmount }) => maxAmount);
-    if (limits.some((limit) => amount <= limit)) return;
-    const by = limits.length === 0 ? '' : ` by more than ${Math.max(...limits)} at a time`;
-    throw new ApiError('forbidden', `this token does not permit incrementing ${JSON.stringify(key)}${by}`);
-  };
+  return increments.map((one) => {
+    const limits = permissions.filter((each) => permits(each, one.key)).map(({ maxAmount }) => maxAmount);
+    if (limits.length === 0) {
+      throw new ApiError('forbidden', `this token does not permit incrementing ${JSON.stringify(one.key)}`);
+    }
+    const maxAmount = Math.max(...limits);
+    return maxAmount < Number.MAX_SAFE_INTEGER ? { ...one, maxAmount } : one;
+  });
 }
 
 const incrementsOf = ({ permissions }: RestrictedGrant): readonly Permission[] =>

@@ -141,7 +141,7 @@ export const merge = route('POST /counter/merge/{key}', {
   },
 });
 
-/** Bounds the work of a request. As many merges can wait for etcd. */
+/** Bounds the work of a request. */
 export const MAX_MERGES = 1000;
 
 const oneMerge = objectOf('a counter', { key, nodes });

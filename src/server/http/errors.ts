@@ -68,7 +68,7 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
       { 'retry-after': '1' },
     ],
     timeout: [408, 'the request took too long to arrive'],
-    too_many_at_once: [413, 'the request is for more counters than the store can increment at once'],
+    too_many_at_once: [413, 'only from earlier versions on etcd: the request is for more than 60 counters'],
     too_many_counters: [409, 'see `--max-counters`'],
     too_many_idempotency_keys: [
       429,

@@ -1,7 +1,7 @@
 /** Declares the routes that increment counters. */
 import { ApiError } from '../store/api-error.ts';
 import type { Counted, Increment, Store } from '../store/store.ts';
-import { badgeQuery, permitOf, returnUrl } from './access.ts';
+import { badgeQuery, returnUrl, withMaxAmounts } from './access.ts';
 import { SHARED_KEY, countJson, shared } from './counter-routes.ts';
 import { storeErrors } from './errors.ts';
 import {
@@ -177,13 +177,11 @@ function countIncrements(
   kind: 'one' | 'many',
   increments: readonly Increment[],
 ): Promise<Counted> {
-  const permit = permitOf(grant);
-  // The response shows a value also where nothing is added.
-  if (permit !== undefined) for (const each of increments) permit(each.key, 0);
+  const permitted = withMaxAmounts(grant, increments);
   if (increments.some((each) => each.once !== undefined)) checkOnce(store);
   const id = idempotencyKeyOf(request, query.idempotency_key);
   const idempotency = id === undefined ? undefined : idempotencyOf(id, grant, kind, increments, store);
-  return store.increment(increments, idempotency, permit);
+  return store.increment(permitted, idempotency);
 }
 
 /** The responses of a route that increments one counter. */

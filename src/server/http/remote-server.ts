@@ -32,7 +32,7 @@ const BACKOFF = { firstMs: 100, longestMs: 2000 };
 /** How long a request is repeated if the server fails, and if it asks to wait. */
 const PATIENCE_MS = { failing: 60_000, busy: 600_000 };
 
-/** Batches start small and double while they take less than this: etcd merges far more slowly than a disk. */
+/** Batches start small and double while they take less than this, so a slow server is not overrun. */
 const QUICK_MS = 1000;
 const FIRST_BATCH = 50;
 

@@ -181,7 +181,7 @@ export const schemas = {
     node_id: nodeId,
     slots: listOf(
       object({
-        slot: text('The name that its holder counts under.'),
+        slot: text('The name of its holder, which responses have as `node_id`.'),
         state: {
           type: 'string',
           enum: ['held', 'free', 'retired'],

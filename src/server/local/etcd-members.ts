@@ -11,8 +11,12 @@ interface EtcdMembersOptions {
   readonly dataDir: string;
 }
 
-/** Without compaction, etcd keeps every past total until its disk quota is full. */
-const FORGETTING = ['--auto-compaction-mode=periodic', '--auto-compaction-retention=5m'];
+/** Without compaction, etcd keeps every deleted entry until its quota is full. By default, it also keeps 100,000 in memory. */
+const FORGETTING = [
+  '--auto-compaction-mode=periodic',
+  '--auto-compaction-retention=1m',
+  '--snapshot-count=10000',
+];
 const QUOTA_BYTES = 2 * 1024 ** 3;
 
 /** Contains little besides PATH, because etcd would read variables such as ETCD_NAME. */

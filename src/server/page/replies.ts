@@ -53,7 +53,7 @@ export const ClusterReply = object({
 });
 export type ClusterReply = ReturnType<typeof ClusterReply>;
 
-/** A name that one server on etcd at a time counts under. */
+/** A name that one server on etcd at a time has. */
 const Slot = object({
   slot: text,
   /** `held`, `free` or `retired`. */

@@ -41,7 +41,7 @@ export type StoreErrorCode =
   | 'removed'
   /** The server has not started, or not joined its cluster. */
   | 'starting'
-  /** The request has more counters than the store can increment at once. */
+  /** Of earlier versions on etcd, whose clients know it: the request has too many counters. */
   | 'too_many_at_once'
   | 'too_many_counters'
   | 'too_many_idempotency_keys'
@@ -95,22 +95,5 @@ type RequestErrorCode =
   | 'unsupported_transfer'
   | 'unsupported_version';
 
-// Every engine throws these errors, in the same words.
-
 export const overflow = (key: string): ApiError =>
   new ApiError('overflow', `the value of ${JSON.stringify(key)} would pass 2^53 - 1`);
-
-export const tooManyNodes = (maxNodes: number): ApiError =>
-  new ApiError('too_many_nodes', `a counter can have totals of at most ${maxNodes} nodes`);
-
-export const idempotencyKeyReused = (): ApiError =>
-  new ApiError('idempotency_key_reused', 'this idempotency key belongs to another request');
-
-export const outcomeIsKnown = (): ApiError =>
-  new ApiError('idempotency_key_reused', 'the client has said that it knows the outcome of this request');
-
-export const tooManyIdempotencyKeys = (): ApiError =>
-  new ApiError(
-    'too_many_idempotency_keys',
-    'too many idempotency keys are remembered; try again later, or without one',
-  );

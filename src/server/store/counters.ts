@@ -1,7 +1,7 @@
 /**
  * Holds a store's counters by key, sorted, with their latest changes.
  *
- * All of them are on the disk. An observer can follow every change synchronously, which the cluster needs.
+ * All of them are stored. An observer can follow every change synchronously, which the cluster needs.
  */
 import {
   type CounterState,
@@ -35,16 +35,26 @@ export const RECENT = 65_536;
 const MAX_PACKED_TOTALS = 8;
 
 export class Counters {
-  /** Only the counters that were looked up: most of a million are read from the disk or a peer once. */
+  /** By default only the counters that were looked up: most of a million are read from the disk or a peer once. */
   readonly #byKey = new Map<string, CompactCounter>();
   readonly #inOrder = new SortedByKey<CompactCounter>();
-  readonly #changes = new ChangeRing<Counter>(RECENT);
+  readonly #changes: ChangeRing<Counter>;
   readonly #layouts = new Layouts();
   /** The readers of counters as they were at some moment. */
   readonly #pasts = new Set<PastCounters>();
+  readonly #indexesAll: boolean;
   #observer: Observer | undefined;
   /** The most totals that any counter has. */
   mostNodes = 0;
+
+  /**
+   * Changes up to the position `start` are unknown. With `indexesAll`, each counter takes more memory, and its first look-up
+   * a fifth of the time.
+   */
+  constructor({ start = 0, indexesAll = false } = {}) {
+    this.#changes = new ChangeRing(RECENT, start);
+    this.#indexesAll = indexesAll;
+  }
 
   get size(): number {
     return this.#inOrder.size;
@@ -142,6 +152,7 @@ export class Counters {
   #create(key: string): CompactCounter {
     const counter = new CompactCounter(key);
     this.#inOrder.add(counter);
+    if (this.#indexesAll) this.#byKey.set(key, counter);
     return counter;
   }
 

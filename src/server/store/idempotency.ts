@@ -15,6 +15,10 @@ export interface IdempotencyRecord {
   readonly values: string;
   /** When the first request arrived, in milliseconds. */
   readonly timeMs: number;
+  /** On etcd: the slot of the server that received it, which a retry at another server repeats. */
+  readonly nodeId?: string;
+  /** On etcd: whether it was taken over from an earlier version. */
+  readonly isEarlier?: boolean;
 }
 
 export interface IdempotencyLimits {
@@ -113,7 +117,7 @@ interface NumberedRecord {
 export class IdempotencyRecords {
   readonly #byId = new Map<string, KeptRecord>();
   readonly #clients = new Map<string, NumberingClient>();
-  readonly #limits: IdempotencyLimits;
+  #limits: IdempotencyLimits;
   /** The ends of a list by age. The Map has that order too, but to find its first entry, V8 passes all deleted ones. */
   #oldest: KeptRecord | undefined;
   #newest: KeptRecord | undefined;
@@ -125,6 +129,10 @@ export class IdempotencyRecords {
 
   get size(): number {
     return this.#byId.size;
+  }
+
+  setLimits(limits: IdempotencyLimits): void {
+    this.#limits = limits;
   }
 
   /** The record of an id whose window has not passed. */
@@ -218,6 +226,21 @@ export class IdempotencyRecords {
   /** The ids of all records, oldest first. */
   ids(): string[] {
     return [...this.#byId.keys()];
+  }
+
+  /** All records, oldest first. To `set` them in this order and then to `restoreDone` gives the same state. */
+  all(): readonly { readonly id: string; readonly record: IdempotencyRecord }[] {
+    return [...this.#byId.values()];
+  }
+
+  /** What each client has said that it knows. The record that said so can have expired before others of the client. */
+  allDone(): (readonly [client: string, done: number])[] {
+    return Array.from(this.#clients, ([name, { done }]) => [name, done]);
+  }
+
+  restoreDone(name: string, done: number): void {
+    const client = this.#clients.get(name);
+    if (client !== undefined) client.done = done;
   }
 
   #isDone(numbered: Numbered | undefined): boolean {

@@ -26,9 +26,9 @@ export interface Store {
    * Adds to all of the counters or to none. A retry (same idempotency key and fingerprint) at any server in the scope
    * of `memory` resolves with the same result and adds nothing. Rejects with `overflow`, `too_many_counters`,
    * `too_many_idempotency_keys`, `idempotency_key_reused`, `read_only` or `unknown_outcome`. Increments with `once` need
-   * an engine with a `memory.onceWindowMs`. Also rejects with what `permit` throws.
+   * an engine with a `memory.onceWindowMs`. Rejects with `forbidden` past a `maxAmount`.
    */
-  increment(increments: readonly Increment[], idempotency?: Idempotency, permit?: Permit): Promise<Counted>;
+  increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted>;
   /**
    * Merges totals by replica id into a counter by taking the larger of each; LOWER_BOUND names a lower bound.
    * Resolves with the merged counter. Rejects with `invalid_nodes`, `overflow`, `too_many_counters`,
@@ -83,17 +83,16 @@ export interface Increment {
   readonly amount: number;
   /** A text for a visitor: further increments of the counter with the same text do not count for some days. */
   readonly once?: string;
+  /**
+   * The most that the request's token may add to this counter in all. The store checks it, because only the store knows
+   * which increments count.
+   */
+  readonly maxAmount?: number;
 }
-
-/**
- * Throws an ApiError if a request may not add so much to a counter in all. The store calls it, because only the store knows
- * which increments count.
- */
-export type Permit = (key: string, amount: number) => void;
 
 /** The result of increments. */
 export interface Counted {
-  /** The node id that counted them. */
+  /** The node id of the server that first received them. */
   readonly nodeId: string;
   /** The value of each counter after its increment, in the order of the increments. */
   readonly values: readonly number[];
@@ -145,12 +144,12 @@ export interface StoreLimits extends IdempotencyLimits, VisitorLimits {
   readonly maxNodes: number;
 }
 
-/** A name that servers count under, one after the other. */
+/** A name that servers on etcd have, one after the other. */
 export interface Slot {
   readonly slot: string;
   /** The address of the server that holds it, if any. */
   readonly heldBy: string | undefined;
-  /** Whether the slot was retired: no server can hold it again. */
+  /** Whether only earlier versions had the name, and can no longer count under it. */
   readonly isRetired: boolean;
 }
 
@@ -163,16 +162,16 @@ export interface Health {
   readonly idempotencyRecords: number;
   /** The visitors that are remembered; undefined for engines that remember none. */
   readonly visitors?: number;
-  /** The length of the write-ahead log in bytes; 0 for engines without one. */
+  /** The length of the log in bytes. */
   readonly logBytes: number;
-  /** Snapshots written since the start; 0 for engines without them. */
+  /** Snapshots written since the start. */
   readonly snapshots: number;
 }
 
 export interface Fault {
   /**
    * In this order: the disk does not store anything; etcd does not respond; etcd is full, so only reads work; etcd is
-   * healthy, but this server holds no slot.
+   * healthy, but what earlier versions have stored there is not taken over.
    */
   readonly code: 'read-only' | 'etcd-unavailable' | 'etcd-full' | 'no-slot';
   readonly message: string;

@@ -35,6 +35,8 @@ const digest = (text: string): string => createHash('sha256').update(text).diges
 export const visitorHash = (key: string, visitor: string): string =>
   digest(key).slice(0, COUNTER_CHARS) + digest(`${key}\0${visitor}`).slice(0, HASH_CHARS);
 
+export const VISITOR_HASH = new RegExp(`^[A-Za-z0-9+/]{${COUNTER_CHARS + HASH_CHARS}}$`);
+
 /** A visit, as the log has it. Several are one text without separators. */
 const visitEntry = (hash: string, timeMs: number): string =>
   hash +
@@ -57,16 +59,27 @@ export function latestVisitMs(entries: string): number {
 const hourOf = (entries: string, at: number): number =>
   Number.parseInt(entries.slice(at + ENTRY_CHARS - HOUR_CHARS, at + ENTRY_CHARS), 36);
 
+const withDefaults = ({
+  onceWindowMs = Infinity,
+  maxVisitors = Infinity,
+  viewsPrefixes = [],
+}: VisitorLimits): Required<VisitorLimits> => ({ onceWindowMs, maxVisitors, viewsPrefixes });
+
 export class Visitors {
   readonly #byCounter = new Map<string, VisitorsOfCounter>();
   readonly #bySize = new SizeHeap();
-  readonly #limits: Required<VisitorLimits>;
+  #limits = withDefaults({});
   #size = 0;
   /** Visits before this hour are forgotten. */
   #fromHour = -Infinity;
 
-  constructor({ onceWindowMs = Infinity, maxVisitors = Infinity, viewsPrefixes = [] }: VisitorLimits) {
-    this.#limits = { onceWindowMs, maxVisitors, viewsPrefixes };
+  constructor(limits: VisitorLimits) {
+    this.setLimits(limits);
+  }
+
+  setLimits(limits: VisitorLimits): void {
+    this.#limits = withDefaults(limits);
+    this.#fromHour = -Infinity;
   }
 
   get size(): number {
@@ -93,7 +106,7 @@ export class Visitors {
       const counter = entries.slice(at, at + COUNTER_CHARS);
       let visitors = this.#byCounter.get(counter);
       if (visitors === undefined)
-        this.#byCounter.set(counter, (visitors = new VisitorsOfCounter(this.#byCounter.size)));
+        this.#byCounter.set(counter, (visitors = new VisitorsOfCounter(counter, this.#byCounter.size)));
       const hash = entries.slice(at + COUNTER_CHARS, at + COUNTER_CHARS + HASH_CHARS);
       this.#size += visitors.add(hash, hourOf(entries, at));
       this.#bySize.update(visitors);
@@ -175,10 +188,14 @@ class SizeHeap {
   }
 }
 
+/** Names break ties, so the order does not depend on history: servers on etcd must all forget the same visitor. */
 const isLarger = (a: VisitorsOfCounter | undefined, b: VisitorsOfCounter | undefined): boolean =>
-  a !== undefined && b !== undefined && a.hours.size > b.hours.size;
+  a !== undefined &&
+  b !== undefined &&
+  (a.hours.size === b.hours.size ? a.name < b.name : a.hours.size > b.hours.size);
 
 class VisitorsOfCounter {
+  readonly name: string;
   /** Its index in the SizeHeap. */
   place: number;
   /** The hours of the visits by hash, earliest first. */
@@ -189,7 +206,8 @@ class VisitorsOfCounter {
   #latestHour = 0;
   #isSorted = true;
 
-  constructor(place: number) {
+  constructor(name: string, place: number) {
+    this.name = name;
     this.place = place;
   }
 

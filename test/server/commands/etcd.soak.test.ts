@@ -99,7 +99,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     };
     await count(1);
     const snapshot = join(temporaryDirectory(), 'snapshot');
-    members[0]?.save(snapshot);
+    await members[0]?.save(snapshot);
     await count(10);
     await members[0]?.restore(snapshot);
     await count(100);
@@ -110,11 +110,11 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     }
   });
 
-  test('writes nothing under a claim that it has lost while it stood still, and says so', async () => {
+  test('counts on when it has lost its slot while it stood still, takes another, and says so', async () => {
     const { etcd, endpoint } = await realEtcdUnderTest();
     const server = await serverOn([endpoint]).serving();
     const leaseOf = async (slot: string): Promise<string | undefined> => {
-      const success = [{ range: `${PREFIX}/live/${slot}` }];
+      const success = [{ range: `${PREFIX}/holder/${slot}` }];
       const { results } = await etcd.txn(endpoint, { compare: [], success, failure: [] }, 5000);
       return results[0]?.found[0]?.lease;
     };
@@ -123,20 +123,12 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     const lateOnes = Array.from({ length: 20 }, (_, n) => incrementOnce(server, 'likes', `late-${n}`));
     await etcd.revokeLease(endpoint, (await leaseOf('node-1')) ?? '', 5000);
     const other = await serverOn([endpoint]).serving();
-    expect((await other.read('likes')).nodes).toEqual(new Map([['node-1', 1]]));
     expect(await other.increment('likes')).toBe(2);
     process.kill(server.pid, 'SIGCONT');
     await Promise.all(lateOnes);
 
-    for (const each of [server, other]) {
-      // The slot has one owner: what the first one had counted, and what the other one has.
-      expect((await each.read('likes')).nodes).toEqual(
-        new Map([
-          ['node-1', 2],
-          ['node-2', 20],
-        ]),
-      );
-    }
+    for (const each of [server, other]) expect(await valueOf(each, 'likes')).toBe(22);
+    await until(() => saidBy(server, 'counting under ').length === 2);
     expect(saidBy(server, 'the claim of ')).toHaveLength(1);
     expect(saidBy(server, 'counting under ')).toEqual(['counting under node-1', 'counting under node-2']);
     expect(saidBy(other, 'counting under ')).toEqual(['counting under node-1']);

@@ -1,7 +1,4 @@
 /** `g-counter-server export`, from a real etcd. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { text } from 'node:stream/consumers';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
@@ -57,30 +54,16 @@ describe(`export from etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect((await run(SERVER, exporting('nothing'))).stdout).toBe('{\n}\n');
   });
 
-  test('says so when etcd is compacted meanwhile, and what it has printed is no JSON', async () => {
+  test('says so when etcd has what no server has put there, and what it has printed is no JSON', async () => {
     const gateway = new Gateway({});
-    for (let at = 0; at < 45_000; at += 100) {
-      const success = Array.from({ length: 100 }, (_, n) => ({
-        put: `large/c/${String(at + n).padStart(8, '0')}-${'x'.repeat(40)}\0node-1`,
-        value: '1',
-      }));
-      await gateway.txn(etcd.endpoint, { compare: [], success, failure: [] }, 10_000);
-    }
-    const child = spawn(SERVER, exporting('large'), { stdio: ['ignore', 'pipe', 'pipe'] });
-    // It waits until somebody reads on.
-    await once(child.stdout, 'readable');
-    const put = { compare: [], success: [{ put: 'large/x', value: '' }], failure: [] };
-    const { revision } = await gateway.txn(etcd.endpoint, put, 10_000);
+    const success = [{ put: 'odd/log/00/0000000000000000', value: 'odd' }];
+    await gateway.txn(etcd.endpoint, { compare: [], success, failure: [] }, 10_000);
     gateway.close();
-    const body = JSON.stringify({ revision: String(revision) });
-    await fetch(`http://${etcd.endpoint}/v3/kv/compaction`, { method: 'POST', body });
-    const closed = once(child, 'close');
-    const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr)]);
-    expect(await closed).toEqual([1, null]);
+    const { status, stdout, stderr } = await run(SERVER, exporting('odd'));
+    expect([status, stdout]).toEqual([1, '']);
     expect(stderr).toMatch(
-      /^g-counter-server: etcd was compacted .*; the output is incomplete and not valid JSON\n$/,
+      /^g-counter-server: odd\/log.* cannot be read: .*; the output is incomplete and not valid JSON\n$/,
     );
-    expect(() => parseJson(stdout)).toThrow(SyntaxError);
   });
 });
 

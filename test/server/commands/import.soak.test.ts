@@ -133,7 +133,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect(await countersOn(front)).toBe(7);
   });
 
-  test('adds directories of the same node id, and servers of that name go on', async () => {
+  test('adds directories of the same node id, and a server of that name goes on', async () => {
     const front = await onEtcd();
     await front.increment('likes', 1);
     const directories = [
@@ -146,7 +146,6 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     }
     expect(await values()).toEqual({ likes: 1111 });
     expect(await front.increment('likes', 1)).toBe(1112);
-    expect((await front.read('likes')).nodes.get('node-1')).toBe(2);
   });
 
   test('keeps a copy of a directory apart from what its original counts later', async () => {
@@ -214,19 +213,18 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     },
   );
 
-  test('retires a slot whose name counts elsewhere too', async () => {
+  test('takes another replica id if a directory has a larger total under that of etcd', async () => {
     const front = await onEtcd();
-    await front.increment('likes', 1);
-    await front.merge('likes', new Map([['node-1', 2]]));
     await front.increment('likes', 3);
-    const slot = [...(await front.read('likes')).nodes.keys()].find((name) => name.includes('~')) ?? '';
-    const directory = await directoryOf((server) => server.merge('likes', new Map([[slot, 10]])));
+    const [own = ''] = (await front.read('likes')).nodes.keys();
+    const directory = await directoryOf((server) => server.merge('likes', new Map([[own, 10]])));
     expect((await importFrom(directory)).status).toBe(0);
-    expect(await front.increment('likes', 1)).toBe(13);
-    expect((await front.read('likes')).nodes.get(slot)).toBe(10);
+    expect(await front.increment('likes', 1)).toBe(11);
+    expect((await front.read('likes')).nodes.get(own)).toBe(10);
   });
 
-  const MANY = Array.from({ length: 900 }, (_, n) => `key-${n}`);
+  /** Enough for several entries of the log. */
+  const MANY = Array.from({ length: 2100 }, (_, n) => `key-${n}-${'x'.repeat(150)}`);
   const addMany = async (server: ServerProcess): Promise<void> => {
     for (let at = 0; at < MANY.length; at += 300) await addTo(MANY.slice(at, at + 300), 7)(server);
   };
@@ -234,7 +232,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
 
   test('killed before or after any transaction and repeated, counts everything once', async () => {
     const directory = await directoryOf(addMany);
-    for (let transaction = 2; transaction <= 14; transaction += 3) {
+    for (let transaction = 2; transaction <= 8; transaction++) {
       storeAt(etcd.endpoint);
       let program: Program | undefined;
       await proxyTo((number) => {
@@ -268,7 +266,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     }
     const { status, stdout } = await importing;
     expect([status, stdout]).toEqual([0, expect.stringContaining(`: ${MANY.length} counters are in etcd,`)]);
-    expect(transactions).toBeGreaterThan(9);
+    expect(transactions).toBeGreaterThan(6);
     expect(await values()).toEqual(Object.fromEntries(MANY.map((key) => [key, 7 + (added.get(key) ?? 0)])));
     expect(await countersOn(front)).toBe(MANY.length);
   });

@@ -7,6 +7,8 @@ import { counterFrom, listFrom, numberFrom, objectFrom } from '../../support/jso
 import { isOnEtcd, jsonOf, startServer } from '../../support/server-process.ts';
 
 const server = await startServer();
+await server.increment('own');
+const own = await server.replicaId('own');
 
 describe('increment', () => {
   test('is answered with the key, the node and the new value', async () => {
@@ -98,7 +100,7 @@ describe('read', () => {
     await server.merge('read', new Map([['node-2', 7]]));
     const answer = await server.get('/counter/read');
     expect(answer.headers).toMatchObject({ 'content-type': 'application/json', 'cache-control': 'no-store' });
-    expect(jsonOf(answer)).toEqual({ key: 'read', value: 12, nodes: { 'node-1': 5, 'node-2': 7 } });
+    expect(jsonOf(answer)).toEqual({ key: 'read', value: 12, nodes: { [own]: 5, 'node-2': 7 } });
   });
 
   test('of a counter that was never incremented is 0 and creates none', async () => {
@@ -122,10 +124,10 @@ describe('sync and merge', () => {
   test('a merge accepts what a sync returns', async () => {
     await server.increment('shown', 5);
     const answer = await server.get('/counter/sync/shown');
-    expect(jsonOf(answer)).toEqual({ key: 'shown', nodes: { 'node-1': 5 } });
+    expect(jsonOf(answer)).toEqual({ key: 'shown', nodes: { [own]: 5 } });
 
-    const nodes = { 'node-1': 5, 'node-2': 2, 'node-3': 0 };
-    const merged = { key: 'shown', value: 7, nodes: { 'node-1': 5, 'node-2': 2 } };
+    const nodes = { [own]: 5, 'node-2': 2, 'node-3': 0 };
+    const merged = { key: 'shown', value: 7, nodes: { [own]: 5, 'node-2': 2 } };
     expect(jsonOf(await server.post('/counter/merge/shown', { nodes }))).toEqual(merged);
     expect(jsonOf(await server.post('/counter/merge/shown', { nodes }))).toEqual(merged);
     expect(jsonOf(await server.get('/counter/shown'))).toEqual(merged);
@@ -168,7 +170,7 @@ test.each(keys)('%j is an ordinary key', async (key) => {
   expect(incremented).toEqual({ key, node_id: 'node-1', new_value: 2 });
   const batch = jsonOf(await server.post('/counters/incr', { increments: [{ key, amount: 3 }] }));
   expect(batch).toEqual({ results: [{ key, node_id: 'node-1', new_value: 5 }] });
-  const counter = { key, value: 11, nodes: new Map(Object.entries({ 'node-1': 5, other: 6 })) };
+  const counter = { key, value: 11, nodes: new Map(Object.entries({ [own]: 5, other: 6 })) };
   expect(await server.merge(key, new Map([['other', 6]]))).toEqual(counter);
   expect(await server.read(key)).toEqual(counter);
   expect(await server.sync(key)).toEqual(counter.nodes);
@@ -200,7 +202,7 @@ describe('concurrent increments', () => {
     };
     await Promise.all(Array.from({ length: clients }, client));
     const sum = clients * increments * 3;
-    expect(await server.read('crowd')).toMatchObject({ value: sum, nodes: new Map([['node-1', sum]]) });
+    expect(await server.read('crowd')).toMatchObject({ value: sum, nodes: new Map([[own, sum]]) });
     expect(values.size).toBe(clients * increments);
     expect(Math.max(...values)).toBe(sum);
   });
@@ -217,9 +219,9 @@ describe('besides counters', () => {
       counters: expect.any(Number),
       idempotency_scope: isOnEtcd ? 'store' : 'server',
       idempotency_window_s: 600,
-      idempotency_numbered: !isOnEtcd,
+      idempotency_numbered: true,
       idempotency_at: nameOfDisk,
-      once_days: isOnEtcd ? 0 : 30,
+      once_days: 30,
     });
   });
 

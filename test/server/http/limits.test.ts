@@ -14,7 +14,11 @@ test('a value of 2^53 - 1 can be reached and not passed', async () => {
   expect(await server.increment('a')).toBe(MAX);
   expect(errorOf(await server.post('/counter/incr/a'))).toBe('409 overflow');
   expect(errorOf(await server.post('/counter/merge/a', { nodes: { other: 1 } }))).toBe('409 overflow');
-  expect(await server.read('a')).toEqual({ key: 'a', value: MAX, nodes: new Map([['node-1', MAX]]) });
+  expect(await server.read('a')).toEqual({
+    key: 'a',
+    value: MAX,
+    nodes: new Map([[await server.replicaId('a'), MAX]]),
+  });
 });
 
 test('of many increments at once that do not all fit, exactly the acknowledged ones are counted', async () => {

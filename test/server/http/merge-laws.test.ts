@@ -87,7 +87,7 @@ test('three servers that merge what the others have agree on exactly the sum', a
       expect(a?.value).toBe(run.sum);
       expect(b).toEqual(a);
       expect(c).toEqual(a);
-      expect([...(a?.nodes.keys() ?? [])].filter((node) => !'abc'.includes(node))).toEqual([]);
+      expect([...(a?.nodes.keys() ?? [])].filter((node) => !/^(?:[abc]|etcd~\w{6})$/.test(node))).toEqual([]);
     }),
     { numRuns: 10 },
   );

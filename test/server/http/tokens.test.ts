@@ -8,7 +8,7 @@ import { objectFrom } from '../../support/json.ts';
 import { textOf } from '../../support/documents.ts';
 import { rowsOf } from '../../support/markdown.ts';
 import { temporaryDirectory } from '../../support/program.ts';
-import { isOnEtcd, startServer } from '../../support/server-process.ts';
+import { startServer } from '../../support/server-process.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -136,10 +136,8 @@ describe('a restricted token', () => {
   test('with limits lets each visitor count once', async () => {
     const like = async (once: string): Promise<unknown> =>
       (await server.post('/counter/incr/hearts%2Fe', { once }, bearing(ofPage))).status;
-    expect([await like('ann'), await like('ann'), await like('bob')]).toEqual(
-      isOnEtcd ? [501, 501, 501] : [200, 200, 200],
-    );
-    expect(await value('hearts/e')).toBe(isOnEtcd ? 0 : 2);
+    expect([await like('ann'), await like('ann'), await like('bob')]).toEqual([200, 200, 200]);
+    expect(await value('hearts/e')).toBe(2);
   });
 
   test.each([
@@ -152,8 +150,8 @@ describe('a restricted token', () => {
     const key = `hearts/${name}`;
     const increments = visits.map((visit) => ({ key, ...visit }));
     const answer = await server.post('/counters/incr', { increments }, bearing(ofPage));
-    expect(answer.status).toBe(isOnEtcd && status === 200 ? 501 : status);
-    expect(await value(key)).toBe(!isOnEtcd && status === 200 ? 1 : 0);
+    expect(answer.status).toBe(status);
+    expect(await value(key)).toBe(status === 200 ? 1 : 0);
   });
 
   test.each([

@@ -7,7 +7,7 @@ import { requestText } from '../../support/connection.ts';
 import { EventStream } from '../../support/event-stream.ts';
 import { counterFrom, listFrom, objectFrom } from '../../support/json.ts';
 import { errorOf } from '../../support/api-error.ts';
-import { isOnEtcd, jsonOf, startServer } from '../../support/server-process.ts';
+import { jsonOf, startServer } from '../../support/server-process.ts';
 
 const server = await startServer();
 
@@ -35,7 +35,7 @@ test('a new watcher gets a reset, and then each change as a whole counter', asyn
   expect(stream.headers).toMatchObject({ 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
   await idAfterReset(stream);
   await server.merge('whole', new Map([['other', 2]]));
-  const nodes = new Map(Object.entries({ 'node-1': 5, other: 2 }));
+  const nodes = new Map(Object.entries({ [await server.replicaId('whole')]: 5, other: 2 }));
   expect(await stream.nextCounter()).toEqual({ key: 'whole', value: 7, nodes });
   await server.increment('whole', 3);
   expect(await stream.nextCounter()).toEqual(await server.read('whole'));
@@ -103,7 +103,7 @@ describe('a watcher that was away', () => {
   });
 
   // On etcd that many changes would take minutes.
-  test.skipIf(isOnEtcd)('too long gets a reset', async () => {
+  test('too long gets a reset', async () => {
     const before = await watch('long');
     const id = await idAfterReset(before);
     // More changes than are remembered.

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
-import type { StoreLimits } from '../../../src/server/store/store.ts';
+import type { Increment, StoreLimits } from '../../../src/server/store/store.ts';
 import { StoreClient, type StoreUnderTest, shownOf } from '../../support/store-client.ts';
 
 export type OpenStore = (limits: StoreLimits) => Promise<StoreUnderTest>;
@@ -17,20 +17,8 @@ const LIMITS: StoreLimits = {
   maxIdempotencyRecords: 1000,
 };
 
-/** How an engine may differ from the others. */
-export interface Differences {
-  /** It raises a value to a lower bound by counting what is missing. Others keep the bound apart. */
-  readonly countsLowerBounds?: boolean;
-  /** It may keep idempotency records for longer than their window. */
-  readonly keepsRecordsLonger?: boolean;
-}
-
 /** Declares the tests of an engine that is opened, empty, by `open`. */
-export function describeStore(
-  engine: string,
-  open: OpenStore,
-  { countsLowerBounds = false, keepsRecordsLonger = false }: Differences = {},
-): void {
+export function describeStore(engine: string, open: OpenStore): void {
   describe(`${engine} as a store`, () => {
     const begin = async (limits: Partial<StoreLimits> = {}): Promise<StoreClient> =>
       new StoreClient(await open({ ...LIMITS, ...limits }));
@@ -40,7 +28,7 @@ export function describeStore(
         const client = await begin();
         expect(await client.add('likes', 3)).toBe(3);
         expect(await client.add('likes', 4)).toBe(7);
-        expect(await client.read('likes')).toEqual([7, { [client.nodeId]: 7 }, 0]);
+        expect(await client.read('likes')).toEqual([7, { [client.replicaId]: 7 }, 0]);
       });
 
       test('of several counters resolves with the value after each', async () => {
@@ -69,6 +57,34 @@ export function describeStore(
         expect(await client.add('likes', MOST - 1)).toBe(MOST - 1);
         expect(await client.add('likes', 2)).toBe('overflow');
         expect(await client.add('likes', 1)).toBe(MOST);
+      });
+
+      test('of a visitor counts once, and a retry says what the first request did', async () => {
+        const client = await begin();
+        const like = async (once: string, id: string): Promise<unknown> => {
+          const request = client.store.increment([{ key: 'likes', amount: 1, once }], {
+            id,
+            fingerprint: once,
+          });
+          return (await client.run(request)).values;
+        };
+        expect([await like('ann', '1'), await like('ann', '2'), await like('bob', '3')]).toEqual([
+          [1],
+          [1],
+          [2],
+        ]);
+        expect(await like('ann', '2')).toEqual([1]);
+      });
+
+      test('adds no more to a counter in all than its token may, apart from known visitors', async () => {
+        const client = await begin();
+        const add = (...all: readonly Partial<Increment>[]): Promise<unknown> =>
+          client.run(
+            client.store.increment(all.map((each) => ({ key: 'likes', amount: 2, maxAmount: 3, ...each }))),
+          );
+        await expect(add({}, {})).rejects.toMatchObject({ code: 'forbidden' });
+        expect(await add({ once: 'ann' })).toMatchObject({ values: [2] });
+        expect(await add({ once: 'ann' }, {})).toMatchObject({ values: [2, 4] });
       });
 
       test('creates no more counters than the limit allows', async () => {
@@ -109,7 +125,7 @@ export function describeStore(
         expect(await client.add('a', 1, 'once')).toBe(1);
       });
 
-      test.skipIf(keepsRecordsLonger)('counts again after the window', async () => {
+      test('counts again after the window', async () => {
         const client = await begin({ windowMs: 1000 });
         await client.add('likes', 1, 'once');
         await client.pass(1001);
@@ -138,12 +154,12 @@ export function describeStore(
         await client.add('likes', 5);
         expect(await client.merge('likes', { b: 7, c: 1 })).toEqual([
           13,
-          { b: 7, c: 1, [client.nodeId]: 5 },
+          { b: 7, c: 1, [client.replicaId]: 5 },
           0,
         ]);
-        expect(await client.merge('likes', { b: 6, c: 2, [client.nodeId]: 4 })).toEqual([
+        expect(await client.merge('likes', { b: 6, c: 2, [client.replicaId]: 4 })).toEqual([
           14,
-          { b: 7, c: 2, [client.nodeId]: 5 },
+          { b: 7, c: 2, [client.replicaId]: 5 },
           0,
         ]);
         expect(await client.value('likes')).toBe(14);
@@ -194,16 +210,14 @@ export function describeStore(
         const client = await begin();
         expect(await client.raiseTo('likes', 10)).toBe(10);
         expect(await client.raiseTo('likes', 4)).toBe(10);
-        const kept = countsLowerBounds ? [10, { [client.nodeId]: 10 }, 0] : [10, {}, 10];
-        expect(await client.read('likes')).toEqual(kept);
+        expect(await client.read('likes')).toEqual([10, {}, 10]);
       });
 
       test('that is ahead of the sum grows with each increment', async () => {
         const client = await begin();
         await client.raiseTo('likes', 10);
         expect(await client.add('likes', 2)).toBe(12);
-        const kept = countsLowerBounds ? [12, { [client.nodeId]: 12 }, 0] : [12, { [client.nodeId]: 2 }, 12];
-        expect(await client.read('likes')).toEqual(kept);
+        expect(await client.read('likes')).toEqual([12, { [client.replicaId]: 2 }, 12]);
       });
     });
 

@@ -101,6 +101,8 @@ export interface EtcdControl {
   endLogins(): void;
   /** Turns the alarm CORRUPT on or off. While it is on, only reads work. */
   setCorrupt(isCorrupt: boolean): void;
+  /** The same for the alarm NOSPACE. */
+  setFull(isFull: boolean): void;
 }
 
 /** The faults of one kind of run, by name. */

@@ -6,13 +6,13 @@
  *   2. no two increments cover the same range of values, and no read is from within such a range;
  *   3. no value exceeds the sum of all requests so far;
  *   4. in the end all servers agree on the acknowledged increments, plus any subset of those with an unknown outcome.
- * clients.ts checks that repeated idempotent requests always get the same answer.
+ * clients.ts checks that repeated idempotent requests always get the same answer, and that visitors count once.
  */
 import { formatRanges, includes, subsetSums } from '../../../common/sim/ranges.ts';
 import type { FinalValues } from '../server-run.ts';
 
 /** Returns the problems, one sentence each. */
-export function judgeEtcd({ operations, final, problems, isExact }: EtcdHistory): string[] {
+export function judgeEtcd({ operations, final, problems }: EtcdHistory): string[] {
   const byKey = new Map<string, EtcdOperation[]>();
   for (const operation of operations) {
     const ofKey = byKey.get(operation.key);
@@ -22,8 +22,8 @@ export function judgeEtcd({ operations, final, problems, isExact }: EtcdHistory)
   return [
     ...problems,
     ...[...byKey].flatMap(([key, ofKey]) => [
-      ...judgeOrder(ofKey, isExact),
-      ...(isExact ? judgeGround(ofKey) : []),
+      ...judgeOrder(ofKey),
+      ...judgeGround(ofKey),
       ...judgeFinal(key, ofKey, final),
     ]),
   ];
@@ -48,7 +48,7 @@ function* told(operations: readonly EtcdOperation[]): Generator<Told> {
 }
 
 /** Walks through the history once, in the order of its events. Of those at the same moment, answers come last. */
-function judgeOrder(operations: readonly EtcdOperation[], isExact: boolean): string[] {
+function judgeOrder(operations: readonly EtcdOperation[]): string[] {
   const problems: string[] = [];
   let shown = 0;
   let asked = 0;
@@ -68,7 +68,6 @@ function judgeOrder(operations: readonly EtcdOperation[], isExact: boolean): str
     });
   }
   for (const { operation, answeredMs, before, after } of told(operations)) {
-    if (operation.f === 'increment' && !isExact) continue;
     let least = 0;
     events.push({ atMs: operation.invokedMs, order: 0, happen: () => (least = shown) });
     events.push({
@@ -188,11 +187,6 @@ export interface OtherOperation extends Common {
 
 /** The record of a run, which the checker judges. */
 export interface EtcdHistory {
-  /**
-   * Whether increments are answered with the exact value after them. They are not if etcd is compacted within
-   * seconds.
-   */
-  readonly isExact: boolean;
   readonly operations: readonly EtcdOperation[];
   /** The values that each server shows at the end, by counter; undefined if it did not answer. */
   readonly final: readonly FinalValues[];

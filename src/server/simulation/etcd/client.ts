@@ -8,15 +8,11 @@ import {
   type Endpoint,
   type Etcd,
   EtcdError,
-  type EtcdErrorCode,
   type Lease,
   type Status,
   type Txn,
   type TxnResult,
-  type Watch,
-  type Watching,
 } from '../../store/etcd/etcd.ts';
-import type { Network } from '../../../common/sim/network.ts';
 import type { Member, Members } from './members.ts';
 import { isReadOnly } from './requests.ts';
 
@@ -24,21 +20,11 @@ interface EtcdClientOptions {
   /** The name of the server. */
   readonly name: string;
   readonly members: Members;
-  readonly network: Network;
   /** The server's own clock, which stands still while it is paused. */
   readonly clock: Clock;
-  /** Whether messages from one to another are lost now. */
-  readonly isBlocked: (src: string, dest: string) => boolean;
   /** Whether the member that is asked answers reads by itself, from the changes that have reached it. */
   readonly isSerializable: boolean;
 }
-
-/** How long a change takes to reach a watch. */
-const WATCH_MS = 5;
-/** How often a watch looks at its member and the connection to it. */
-const FOLLOW_MS = 500;
-/** How long a member misses its leader before it ends its watches. */
-const LEADERLESS_MS = 4000;
 
 export class EtcdClient implements Etcd {
   readonly #options: EtcdClientOptions;
@@ -92,58 +78,6 @@ export class EtcdClient implements Etcd {
   async logIn(endpoint: Endpoint, timeoutMs: number): Promise<void> {
     const { members } = this.#options;
     this.#login = await this.#ask(endpoint, timeoutMs, () => members.logins, { needsLogin: false });
-  }
-
-  /**
-   * Watches at a member. While the connection is cut, nobody tells; a member that is cut off reports nothing, and ends
-   * the watch when it has missed its leader for some seconds.
-   */
-  watch(endpoint: Endpoint, watch: Watch, timeoutMs: number): Watching {
-    const { clock, members, name, isBlocked } = this.#options;
-    const member = members.get(endpoint);
-    const ends = member?.ends;
-    const reports: (() => void)[] = [];
-    let watching: Watching | undefined;
-    let isOver = false;
-    let leaderlessMs = 0;
-    const cancel = (): void => {
-      isOver = true;
-      watching?.cancel();
-    };
-    const end = (code: EtcdErrorCode): void => {
-      cancel();
-      watch.onEnd(new EtcdError(code, `the watch has ended: ${code}`));
-    };
-    const deliver = (): void => {
-      if (isOver || this.#hasEnded || isBlocked(name, endpoint) || isBlocked(endpoint, name)) return;
-      if (member?.isUp !== true || member.ends !== ends) return end('unreachable');
-      if (leaderlessMs >= LEADERLESS_MS) return end('unavailable');
-      for (const each of member.isCut ? [] : reports.splice(0)) if (!isOver) each();
-    };
-    const report = (task: () => void): void => {
-      reports.push(task);
-      clock.after(WATCH_MS, deliver);
-    };
-    const begin = (): void => {
-      if (this.#login !== members.logins) return end('expired');
-      watching = members.model.watch({
-        ...watch,
-        onChanges: (keys, revision) => report(() => watch.onChanges(keys, revision)),
-        onEnd: ({ code }) => report(() => end(code)),
-      });
-    };
-    const follow = (): void => {
-      if (isOver || this.#hasEnded) return;
-      leaderlessMs = member !== undefined && members.hasLeader(member) ? 0 : leaderlessMs + FOLLOW_MS;
-      deliver();
-      clock.after(FOLLOW_MS, follow);
-    };
-    report(begin);
-    clock.after(FOLLOW_MS, follow);
-    clock.after(timeoutMs, () => {
-      if (watching === undefined && !isOver && !this.#hasEnded) end('timeout');
-    });
-    return { cancel };
   }
 
   #ask<T>(

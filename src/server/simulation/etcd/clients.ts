@@ -7,19 +7,28 @@
 import type { Clock } from '../../../common/runtime/clock.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../../store/api-error.ts';
-import type { Counted, Store } from '../../store/store.ts';
+import type { Counted, NamedCounter, Store } from '../../store/store.ts';
 import { below, pick, type Streams } from '../../../common/sim/random.ts';
 import type { EtcdOperation, IncrementOperation, OtherOperation } from './checker.ts';
 import type { Host } from './host.ts';
 
-/** Counters that are only incremented, one that is raised, one whose slots are merged, one that is large, and some that reach 2^53 - 1. */
+/** Counters that are only incremented, one that is raised, one that is merged, one that visitors like, one that is large, and some that reach 2^53 - 1. */
 const PLAIN_KEYS = ['likes', 'views', 'plays'];
 const RAISED_KEY = 'raised';
 const MERGED_KEY = 'merged';
+const LIKED_KEY = 'liked';
 const LARGE_KEY = 'large';
 const FULL_KEYS = ['full-1', 'full-2', 'full-3'];
-export const KEYS: readonly string[] = [...PLAIN_KEYS, RAISED_KEY, MERGED_KEY, LARGE_KEY, ...FULL_KEYS];
+export const KEYS: readonly string[] = [
+  ...PLAIN_KEYS,
+  RAISED_KEY,
+  MERGED_KEY,
+  LIKED_KEY,
+  LARGE_KEY,
+  ...FULL_KEYS,
+];
 
+const VISITORS = 30;
 const MAX_AMOUNT = 5;
 const MAX_TOTAL = 300;
 const LARGE_AMOUNT = 2 ** 49;
@@ -41,6 +50,8 @@ export class Clients {
   readonly problems: string[] = [];
   readonly #options: ClientsOptions;
   readonly #random: Random;
+  /** The request that has counted for each visitor. */
+  readonly #likes = new Map<string, string>();
   #requests = 0;
   #claimed = 0;
   /** How many idempotent requests have no answer yet. */
@@ -62,15 +73,16 @@ export class Clients {
     const choice = random.next();
     const amount = 1 + below(random, MAX_AMOUNT);
     const key = pick(random, PLAIN_KEYS);
-    if (choice < 0.35) this.#incrementOnce([[key, amount]]);
+    if (choice < 0.3) this.#incrementOnce([[key, amount]]);
+    else if (choice < 0.35) this.#incrementOnce([[LIKED_KEY, 1]], `visitor ${below(random, VISITORS)}`);
     else if (choice < 0.45) this.#incrementOnce(PLAIN_KEYS.map((each) => [each, amount]));
-    else if (choice < 0.58) void this.#incrementUnkeyed(this.#anyHost(), key, amount);
+    else if (choice < 0.58) this.#incrementUnkeyed(key, amount);
     else if (choice < 0.83) this.#read(pick(random, KEYS));
     else if (choice < 0.87) this.#fill(amount);
-    else if (choice < 0.9) void this.#change(RAISED_KEY, 'raise', 1 + below(random, MAX_TOTAL), '');
+    else if (choice < 0.9) this.#change(RAISED_KEY, 'raise', 1 + below(random, MAX_TOTAL), '');
     else if (choice < 0.95) this.#incrementOnce([[pick(random, [RAISED_KEY, MERGED_KEY]), amount]]);
-    else if (choice < 0.98) void this.#change(MERGED_KEY, 'merge', 1 + below(random, MAX_TOTAL), 'elsewhere');
-    else if (choice < 0.985) void this.#claimMore(this.#anyHost());
+    else if (choice < 0.98) this.#change(MERGED_KEY, 'merge', 1 + below(random, MAX_TOTAL), 'elsewhere');
+    else if (choice < 0.985) this.#claimMore(this.#anyHost());
     else this.#incrementOnce([[LARGE_KEY, LARGE_AMOUNT + amount]]);
   }
 
@@ -80,24 +92,28 @@ export class Clients {
     const key = pick(this.#random, FULL_KEYS);
     const choice = this.#random.next();
     if (choice < 0.8) this.#incrementOnce([[key, amount]]);
-    else if (choice < 0.9) void this.#change(key, 'raise', Number.MAX_SAFE_INTEGER - rest, '');
-    else void this.#change(key, 'merge', LARGE_AMOUNT * (1 + rest), 'elsewhere');
+    else if (choice < 0.9) this.#change(key, 'raise', Number.MAX_SAFE_INTEGER - rest, '');
+    else this.#change(key, 'merge', LARGE_AMOUNT * (1 + rest), 'elsewhere');
   }
 
-  /** Merges more than a server's slot holds, which makes the server let it go, and then increments there again. */
-  async #claimMore(holder: Host): Promise<void> {
-    const slot = await this.#incrementUnkeyed(holder, MERGED_KEY, 1);
-    this.#claimed += MAX_TOTAL;
-    await this.#change(MERGED_KEY, 'merge', this.#claimed, slot);
-    await this.#incrementUnkeyed(holder, MERGED_KEY, 1);
+  /** Merges more than the store has counted under its own replica id, which makes it take another. */
+  #claimMore(host: Host): void {
+    host.whenServing((store) => {
+      const claim = ({ nodes }: NamedCounter): void => {
+        const own = [...nodes.keys()].filter((name) => name !== 'elsewhere');
+        this.#claimed += MAX_TOTAL;
+        if (own.length > 0) this.#change(MERGED_KEY, 'merge', this.#claimed, pick(this.#random, own));
+      };
+      store.read(MERGED_KEY).then(claim, codeOf);
+    });
   }
 
   /** Increments under an idempotency key until there is an answer. */
-  #incrementOnce(entries: readonly (readonly [key: string, amount: number])[]): void {
+  #incrementOnce(entries: readonly (readonly [key: string, amount: number])[], once?: string): void {
     const random = this.#random;
     const operations = this.#invoke(entries);
     const id = `request ${this.#requests++}`;
-    const increments = entries.map(([key, amount]) => ({ key, amount }));
+    const increments = entries.map(([key, amount]) => ({ key, amount, ...(once !== undefined && { once }) }));
     const idempotency = { id, fingerprint: JSON.stringify(entries) };
     let answer: Counted | undefined;
     let isOver = false;
@@ -113,7 +129,15 @@ export class Clients {
       if (isOver) return;
       answer ??= counted;
       end();
-      for (const [index, operation] of operations.entries()) this.#answer(operation, counted.values[index]);
+      for (const [index, operation] of operations.entries()) {
+        if (counted.hasCounted?.[index] === false) operation.isRefused = true;
+        else this.#answer(operation, counted.values[index]);
+      }
+      if (once !== undefined && counted.hasCounted?.[0] === true) {
+        if (this.#likes.has(once))
+          this.problems.push(`${once} counts in ${this.#likes.get(once)} and in ${id}`);
+        this.#likes.set(once, id);
+      }
       if (random.next() < REPEATED) this.#options.clock.after(random.next() * MAX_RETRY_MS, ask);
     };
     const refused = (error: unknown): void => {
@@ -137,32 +161,24 @@ export class Clients {
     attempt();
   }
 
-  /**
-   * Increments without an idempotency key. Resolves with the slot if there is an answer; otherwise, the outcome is
-   * unknown.
-   */
-  #incrementUnkeyed(host: Host, key: string, amount: number): Promise<string> {
-    return new Promise((resolve) => {
-      host.whenServing((store) => {
-        for (const operation of this.#invoke([[key, amount]])) {
-          store.increment([{ key, amount }]).then(
-            ({ nodeId, values }) => {
-              this.#answer(operation, values[0]);
-              resolve(nodeId);
-            },
-            (error: unknown) => (operation.isRefused = codeOf(error) !== 'unknown_outcome'),
-          );
-        }
-      });
+  /** Increments without an idempotency key. Without an answer, the outcome is unknown. */
+  #incrementUnkeyed(key: string, amount: number): void {
+    this.#anyHost().whenServing((store) => {
+      for (const operation of this.#invoke([[key, amount]])) {
+        store.increment([{ key, amount }]).then(
+          ({ values }) => this.#answer(operation, values[0]),
+          (error: unknown) => (operation.isRefused = codeOf(error) !== 'unknown_outcome'),
+        );
+      }
     });
   }
 
   #read(key: string): void {
-    void this.#other({ key, f: 'read', total: 0, name: '' }, async (store) => (await store.read(key)).value);
+    this.#other({ key, f: 'read', total: 0, name: '' }, async (store) => (await store.read(key)).value);
   }
 
-  #change(key: string, f: 'merge' | 'raise', total: number, name: string): Promise<void> {
-    return this.#other({ key, f, total, name }, async (store) =>
+  #change(key: string, f: 'merge' | 'raise', total: number, name: string): void {
+    this.#other({ key, f, total, name }, async (store) =>
       f === 'raise' ? store.raiseTo(key, total) : (await store.merge(key, new Map([[name, total]]))).value,
     );
   }
@@ -170,20 +186,12 @@ export class Clients {
   #other(
     what: Pick<OtherOperation, 'key' | 'f' | 'total' | 'name'>,
     ask: (store: Store) => Promise<number>,
-  ): Promise<void> {
-    return new Promise((resolve) => {
-      this.#anyHost().whenServing((store) => {
-        const invokedMs = this.#options.clock.nowMs();
-        const operation: OtherOperation = { ...what, invokedMs, answeredMs: undefined, value: undefined };
-        this.operations.push(operation);
-        ask(store).then(
-          (value) => {
-            this.#answer(operation, value);
-            resolve();
-          },
-          (error: unknown) => void codeOf(error),
-        );
-      });
+  ): void {
+    this.#anyHost().whenServing((store) => {
+      const invokedMs = this.#options.clock.nowMs();
+      const operation: OtherOperation = { ...what, invokedMs, answeredMs: undefined, value: undefined };
+      this.operations.push(operation);
+      ask(store).then((value) => this.#answer(operation, value), codeOf);
     });
   }
 

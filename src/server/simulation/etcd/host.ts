@@ -25,7 +25,6 @@ interface HostOptions {
   readonly network: Network;
   readonly clock: Clock;
   readonly streams: Streams;
-  readonly isBlocked: (src: string, dest: string) => boolean;
   /** Called with each process that serves. */
   readonly onServing: (process: Process) => void;
   /** Called with a sentence when the engine of one has failed. */
@@ -62,12 +61,12 @@ export class Host {
   }
 
   start(): void {
-    const { name, members, endpoints, createFrontEnd, network, streams, isBlocked, onServing, onFailure } =
+    const { name, members, endpoints, createFrontEnd, network, streams, onServing, onFailure } =
       this.#options;
     const lifetime = new ProcessClock(this.#options.clock);
     const gate = this.#gate;
     const clock = gate.behind(lifetime);
-    const client = { name, members, network, clock, isBlocked };
+    const client = { name, members, clock };
     const etcd = new EtcdClient({ ...client, isSerializable: false });
     const serializable = new EtcdClient({ ...client, isSerializable: true });
     this.#end = () => {
@@ -118,13 +117,15 @@ interface FrontEndPorts {
   readonly onFailure: (error: unknown) => void;
 }
 
-/** Starts a server. Resolves when it holds a slot. */
+/** Starts a server. Resolves when it has read the log. */
 export type CreateFrontEnd = (ports: FrontEndPorts) => Promise<Store>;
 
 /** The prefix of all servers' keys. */
 export const PREFIX = 'simulated/';
 
 const TIMEOUT_MS = 1000;
+/** About ten entries, so that every run has snapshots, and servers that fall behind them. */
+const MIN_LOG_BYTES = 10_000;
 const LIMITS = { maxCounters: 1000, maxNodes: 1000, windowMs: 600_000, maxIdempotencyRecords: 100_000 };
 
 /** The shipped server. */
@@ -137,6 +138,7 @@ export const shippedFrontEnd: CreateFrontEnd = ({ etcd, endpoints, clock, random
     nodeId: undefined,
     at: 'simulated',
     limits: LIMITS,
+    minLogBytes: MIN_LOG_BYTES,
     clock,
     random,
     afterThisTurn: (task) => void clock.after(0, task),

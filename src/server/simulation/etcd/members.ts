@@ -29,8 +29,6 @@ export class Member {
   isCut = false;
   /** The latest revision that has reached it. */
   revision = 1;
-  /** How often it was killed. */
-  ends = 0;
 
   constructor(name: string) {
     this.name = name;
@@ -100,10 +98,7 @@ export class Members {
   }
 
   kill(name: string): void {
-    this.#change(name, (member) => {
-      member.isUp = false;
-      member.ends++;
-    });
+    this.#change(name, (member) => (member.isUp = false));
     this.#options.network.detach(name);
   }
 
@@ -144,7 +139,7 @@ export class Members {
   }
 
   /** Whether a member knows a leader. */
-  hasLeader(member: Member): boolean {
+  #hasLeader(member: Member): boolean {
     return this.#leader !== undefined && this.#isInMajority(member);
   }
 
@@ -164,11 +159,11 @@ export class Members {
     const apply = (): (() => void) => {
       this.model.expireLeases();
       // Nobody repeats a request that an alarm has refused, except the server itself.
-      if (this.model.isCorrupt) this.#calls.delete(Number(id));
+      if (this.model.isCorrupt || this.model.isOutOfSpace) this.#calls.delete(Number(id));
       return call.apply(member);
     };
     if (call.isLocal) return answer(call.apply(member));
-    if (this.hasLeader(member)) return answer(apply());
+    if (this.#hasLeader(member)) return answer(apply());
     const choice = this.#options.random.next();
     // The next leader may apply a request that reached the others before the last one was lost.
     if (choice < 0.3) answer(call.refuse(noLeader()));

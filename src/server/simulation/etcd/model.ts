@@ -14,11 +14,9 @@ import {
   type Range,
   type Txn,
   type TxnResult,
-  type Watch,
-  type Watching,
 } from '../../store/etcd/etcd.ts';
 import { bytesOf, checkForm, costOf, invalid, isReadOnly } from './requests.ts';
-import { Leases, Revisions, Watches } from './revisions.ts';
+import { Leases, Revisions } from './revisions.ts';
 
 export interface EtcdModelOptions {
   /** The clock of the leases. */
@@ -42,13 +40,13 @@ export class EtcdModel {
   readonly #quotaBytes: number;
   readonly #revisions = new Revisions();
   readonly #leases = new Leases();
-  readonly #watches = new Watches();
-  #isOutOfSpace = false;
+  /** Whether the alarm NOSPACE is on. It comes back with the next put, if there is still no space. */
+  isOutOfSpace = false;
   /** Whether the alarm CORRUPT is on. */
   isCorrupt = false;
   #fileBytes = 0;
-  /** The keys that the transaction under way has changed, in order. */
-  #changed: string[] = [];
+  /** Whether the transaction under way has changed a key. */
+  #hasChanged = false;
 
   constructor(options: EtcdModelOptions) {
     const { nowMs, maxTxnOps = 128, maxRequestBytes = 1.5 * 2 ** 20, quotaBytes = Infinity } = options;
@@ -76,7 +74,7 @@ export class EtcdModel {
   /** Applies a transaction. Throws an EtcdError. */
   txn(txn: Txn): TxnResult {
     const cost = costOf(txn);
-    if (cost > 0 && this.#isOutOfSpace) throw noSpace();
+    if (cost > 0 && this.isOutOfSpace) throw noSpace();
     checkForm(txn, this.#maxTxnOps);
     const mostBytes = this.#maxRequestBytes + (isReadOnly(txn) ? GRPC_OVERHEAD_BYTES : 0);
     if (bytesOf(txn) > mostBytes) throw invalid('request is too large');
@@ -85,7 +83,7 @@ export class EtcdModel {
     const result = this.#apply(this.#choose(txn, this.revision));
     if (!isTooMuch) return result;
     // etcd may notice only after its members have agreed on the transaction. It then applies it, and reports an error.
-    this.#isOutOfSpace = true;
+    this.isOutOfSpace = true;
     throw noSpace();
   }
 
@@ -109,7 +107,7 @@ export class EtcdModel {
 
   /** Grants a lease. Throws an EtcdError. */
   grantLease(ttlSeconds: number): Lease {
-    if (this.#isOutOfSpace) throw noSpace();
+    if (this.isOutOfSpace) throw noSpace();
     if (this.isCorrupt) throw corrupt();
     if (ttlSeconds > MAX_TTL_SECONDS) throw invalid('too large lease TTL');
     return this.#leases.grant(ttlSeconds, this.#nowMs());
@@ -145,21 +143,6 @@ export class EtcdModel {
     return this.#leases.nextExpiryMs;
   }
 
-  /**
-   * Watches keys. It reports past revisions before it returns and later ones as they happen, but only those that
-   * change something in the range. The callbacks must not call the model. If the first revision has been compacted,
-   * it calls `onEnd` before it returns. From revision 0, it reports only later changes.
-   */
-  watch(watch: Watch): Watching {
-    const { fromRevision, onEnd } = watch;
-    if (fromRevision === 0) return this.#watches.add({ ...watch, fromRevision: this.revision + 1 }, []);
-    if (fromRevision >= this.compactRevision) {
-      return this.#watches.add(watch, this.#revisions.changesFrom(fromRevision));
-    }
-    onEnd(compacted());
-    return { cancel: () => {} };
-  }
-
   /** Forgets the states before a revision. Throws an EtcdError. */
   compact(revision: number): void {
     if (revision <= this.compactRevision) throw compacted();
@@ -172,35 +155,16 @@ export class EtcdModel {
     this.#fileBytes = this.#revisions.bytes;
   }
 
-  /** Sets off the alarm NOSPACE, as a member does when it has used up the quota. */
-  raiseNoSpace(): void {
-    this.#isOutOfSpace = true;
-  }
-
-  /** Ends the alarm NOSPACE. It comes back with the next put, if there is still no space. */
-  disarmNoSpace(): void {
-    this.#isOutOfSpace = false;
-  }
-
   #apply(chosen: Chosen): TxnResult {
     this.#check(chosen, this.revision);
-    const { results, succeeded } = this.#results(chosen, () =>
-      this.#changed.length > 0 ? this.revision + 1 : this.revision,
-    );
+    const result = this.#results(chosen, () => this.revision + Number(this.#hasChanged));
     this.#commit();
-    return withRevision({ succeeded, results, revision: this.revision });
+    return result;
   }
 
-  /**
-   * Chooses the branch to apply, also in each nested transaction. All comparisons see the state before the whole
-   * transaction.
-   */
   #choose({ compare, success, failure }: Txn, revision: number): Chosen {
     const succeeded = compare.every((each) => this.#holds(each, revision));
-    const operations = (succeeded ? success : failure).map((operation) =>
-      'txn' in operation ? this.#choose(operation.txn, revision) : operation,
-    );
-    return { succeeded, operations };
+    return { succeeded, operations: succeeded ? success : failure };
   }
 
   #holds(compare: Compare, revision: number): boolean {
@@ -218,8 +182,7 @@ export class EtcdModel {
   }
 
   /** Throws an EtcdError if an operation is impossible. As in etcd, a put's error goes before a range's. */
-  #check(chosen: Chosen, latest: number): void {
-    const all = flat(chosen);
+  #check({ operations: all }: Chosen, latest: number): void {
     for (const operation of all) {
       if (!('put' in operation) || leaseOf(operation.lease) === undefined) continue;
       if (!this.#leases.has(operation.lease ?? '')) throw leaseNotFound();
@@ -235,17 +198,16 @@ export class EtcdModel {
     if (revision < this.compactRevision) throw compacted();
   }
 
-  /** Applies the chosen branches. `now` returns the revision that ranges read, unless they name one. */
+  /** Applies the chosen branch. `now` returns the revision that ranges read, unless they name one. */
   #results({ succeeded, operations }: Chosen, now: () => number): TxnResult {
     const results = operations.map((operation): OperationResult => {
-      if ('operations' in operation) {
-        return { ...nothing, txn: this.#results(operation, now) };
-      }
       if ('range' in operation) {
         return this.#revisions.range(operation, revisionOf(operation) ?? now());
       }
       if ('put' in operation) this.#put(operation.put, operation.value, leaseOf(operation.lease));
-      else this.#delete(operation.delete);
+      else
+        for (const { key } of this.#revisions.pairs(operation.delete, operation.rangeEnd, now()))
+          this.#delete(key);
       return nothing;
     });
     return { succeeded, results, revision: now() };
@@ -254,44 +216,29 @@ export class EtcdModel {
   #put(key: string, value: string, lease: string | undefined): void {
     this.#revisions.put(key, value, lease);
     this.#leases.attach(key, lease);
-    this.#changed.push(key);
+    this.#hasChanged = true;
   }
 
   #delete(key: string): void {
     if (!this.#revisions.delete(key)) return;
     this.#leases.attach(key, undefined);
-    this.#changed.push(key);
+    this.#hasChanged = true;
   }
 
   /** Ends a revision, if anything has changed. */
   #commit(): void {
-    const keys = this.#changed;
-    if (keys.length === 0) return;
-    this.#changed = [];
-    this.#revisions.commit(keys);
+    if (!this.#hasChanged) return;
+    this.#hasChanged = false;
+    this.#revisions.revision++;
     this.#fileBytes = Math.max(this.#fileBytes, this.#revisions.bytes);
-    this.#watches.tell({ revision: this.revision, keys });
   }
 }
 
 /** The chosen branch of a transaction. */
 interface Chosen {
   readonly succeeded: boolean;
-  readonly operations: readonly (Exclude<Operation, { readonly txn: Txn }> | Chosen)[];
+  readonly operations: readonly Operation[];
 }
-
-/** The operations of a branch and of those nested in it. */
-const flat = ({ operations }: Chosen): Exclude<Operation, { readonly txn: Txn }>[] =>
-  operations.flatMap((operation) => ('operations' in operation ? flat(operation) : [operation]));
-
-/** Gives all nested results the same revision: they are one change. */
-const withRevision = ({ succeeded, results, revision }: TxnResult): TxnResult => ({
-  succeeded,
-  revision,
-  results: results.map((result) =>
-    result.txn === undefined ? result : { ...result, txn: withRevision({ ...result.txn, revision }) },
-  ),
-});
 
 const nothing: OperationResult = { found: [], more: false };
 

@@ -69,6 +69,13 @@ export const etcdFaults = {
       return { description: 'the alarm CORRUPT is on', end: () => etcd.setCorrupt(false) };
     },
   },
+  full: {
+    help: 'the alarm NOSPACE is on: etcd refuses puts',
+    begin: ({ etcd }) => {
+      etcd.setFull(true);
+      return { description: 'the alarm NOSPACE is on', end: () => etcd.setFull(false) };
+    },
+  },
   compact: {
     help: 'etcd forgets all past revisions',
     begin: ({ etcd }) => {

@@ -1,10 +1,9 @@
 /**
- * Keeps the versions, watches and leases of etcd's model.
+ * Keeps the versions and leases of etcd's model.
  *
- * A key can be read as it was at any revision since the last compaction. The changes of each revision stay too, for
- * watches that begin in the past.
+ * A key can be read as it was at any revision since the last compaction.
  */
-import type { KeyValue, Lease, Range, Watch, Watching } from '../../store/etcd/etcd.ts';
+import type { KeyValue, Lease, Range } from '../../store/etcd/etcd.ts';
 import { firstIndex, SortedByKey } from '../../store/sorted-by-key.ts';
 
 /** The state of a key from a revision on. */
@@ -12,12 +11,6 @@ interface Version {
   readonly modRevision: number;
   /** Undefined where it was deleted. */
   readonly pair: KeyValue | undefined;
-}
-
-/** The keys that changed at a revision, in the order of their changes. */
-interface Change {
-  readonly revision: number;
-  readonly keys: readonly string[];
 }
 
 /** The approximate size of a version in the backend's file, without its key and value. */
@@ -33,7 +26,6 @@ export class Revisions {
   /** Oldest first. A key without versions is in neither. */
   readonly #versions = new Map<string, Version[]>();
   #keys = new SortedByKey<{ readonly key: string }>();
-  #changes: Change[] = [];
 
   /** The key as it was at a revision; undefined if it was not there. */
   at(key: string, revision: number): KeyValue | undefined {
@@ -46,11 +38,14 @@ export class Revisions {
   }
 
   /** Reads a range at `revision`, whatever revision the range names. */
-  range({ range, rangeEnd, limit = 0 }: Range, revision: number): { found: KeyValue[]; more: boolean } {
+  range(
+    { range, rangeEnd, limit = 0, keysOnly = false }: Range,
+    revision: number,
+  ): { found: KeyValue[]; more: boolean } {
     const found: KeyValue[] = [];
     for (const pair of this.pairs(range, rangeEnd, revision)) {
       if (limit > 0 && found.length === limit) return { found, more: true };
-      found.push(pair);
+      found.push(keysOnly ? { ...pair, value: '' } : pair);
     }
     return { found, more: false };
   }
@@ -69,7 +64,7 @@ export class Revisions {
     }
   }
 
-  /** Puts a key at the next revision. `commit` makes that the latest. */
+  /** Puts a key at the next revision. */
   put(key: string, value: string, lease: string | undefined): void {
     const modRevision = this.revision + 1;
     const before = this.at(key, modRevision);
@@ -86,24 +81,12 @@ export class Revisions {
     });
   }
 
-  /** Deletes a key at the next revision, if it is there. `commit` makes that the latest. */
+  /** Deletes a key at the next revision, if it is there. */
   delete(key: string): boolean {
     const modRevision = this.revision + 1;
     if (this.at(key, modRevision) === undefined) return false;
     this.#add(key, { modRevision, pair: undefined });
     return true;
-  }
-
-  /** Ends the next revision, in which these keys were changed, in this order. */
-  commit(keys: readonly string[]): void {
-    this.revision++;
-    this.#changes.push({ revision: this.revision, keys });
-  }
-
-  /** The changes from a revision on. */
-  changesFrom(revision: number): readonly Change[] {
-    const all = this.#changes;
-    return all.slice(firstIndex(all.length, (index) => (all[index]?.revision ?? 0) >= revision));
   }
 
   /** Forgets the versions that no read at this revision or a later one can see. */
@@ -119,18 +102,9 @@ export class Revisions {
       this.#versions.delete(key);
       hasGone = true;
     }
-    this.#changes = this.changesFrom(revision).map((change) =>
-      change.revision > revision ? change : this.#withoutDropped(change),
-    );
     if (!hasGone) return;
     this.#keys = new SortedByKey();
     for (const key of [...this.#versions.keys()].toSorted()) this.#keys.add({ key });
-  }
-
-  /** A watch from the compacted revision on hears only of keys that were put there and still exist then. */
-  #withoutDropped({ revision, keys }: Change): Change {
-    const isKept = (key: string): boolean => this.at(key, revision)?.modRevision === revision;
-    return { revision, keys: keys.filter(isKept) };
   }
 
   #add(key: string, version: Version): void {
@@ -156,32 +130,6 @@ const isSingle = (rangeEnd: string | undefined): rangeEnd is undefined | '' =>
 
 /** Whether a key is before the end of a range. To etcd, an end of one zero byte is none. */
 const isBefore = (key: string, rangeEnd: string): boolean => rangeEnd === '\0' || key < rangeEnd;
-
-/** The watches of the model. Each hears of every revision that changes something in its range, in order. */
-export class Watches {
-  readonly #watches = new Set<Watch>();
-
-  /** Adds a watch, and reports the changes since its revision to it. */
-  add(watch: Watch, past: readonly Change[]): Watching {
-    const watching = { ...watch };
-    this.#watches.add(watching);
-    for (const change of past) {
-      if (this.#watches.has(watching)) tell(watching, change);
-    }
-    return { cancel: () => void this.#watches.delete(watching) };
-  }
-
-  /** Reports a change to all watches. */
-  tell(change: Change): void {
-    for (const watch of this.#watches) tell(watch, change);
-  }
-}
-
-function tell({ key, rangeEnd, fromRevision, onChanges }: Watch, change: Change): void {
-  if (change.revision < fromRevision) return;
-  const keys = change.keys.filter((changed) => changed >= key && isBefore(changed, rangeEnd));
-  if (keys.length > 0) onChanges(keys, change.revision);
-}
 
 /** A lease that has not ended. */
 interface Held {

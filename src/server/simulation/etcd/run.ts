@@ -5,6 +5,7 @@
  */
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import { ApiError } from '../../store/api-error.ts';
+import { Keyspace } from '../../store/etcd/keys.ts';
 import type { EtcdControl, EtcdTargets } from '../../../common/sim/faults/fault.ts';
 import type { Nemesis } from '../../../common/sim/nemesis.ts';
 import type { Network } from '../../../common/sim/network.ts';
@@ -75,7 +76,6 @@ class EtcdRun implements EtcdControl {
           network: this.#network,
           clock: this.#clock,
           streams: this.#streams,
-          isBlocked: (src, dest) => this.#nemesis.active.isBlocked(src, dest),
           onFailure: (problem) => this.#failures.push(problem),
           onServing: (process) =>
             this.#watchers.set(
@@ -94,7 +94,7 @@ class EtcdRun implements EtcdControl {
   }
 
   async execute(): Promise<ServerRunResults> {
-    const { rate, timeLimitMs, recoveryTimeMs, faults } = this.#options;
+    const { rate, timeLimitMs, recoveryTimeMs } = this.#options;
     for (const host of this.#hosts.values()) host.start();
     this.#nemesis.start();
     const pace = this.#streams('workload');
@@ -104,11 +104,9 @@ class EtcdRun implements EtcdControl {
     // Requests that are not idempotent may still be under way.
     await pause(this.#clock, LAST_MS);
     const final = await Promise.all([...this.#hosts.values()].map((host) => this.#finalValues(host)));
-    // A watch that has broken is opened again after some time.
     await this.#within(recoveryTimeMs, () => this.#blind(final).length === 0);
     const { operations } = this.#clients;
     const history: EtcdHistory = {
-      isExact: !faults.has('compact'),
       operations,
       final,
       problems: [
@@ -170,13 +168,13 @@ class EtcdRun implements EtcdControl {
   }
 
   get heldSlots(): string[] {
-    const { found } = this.#members.model.range({ range: `${PREFIX}live/`, rangeEnd: `${PREFIX}live0` });
-    return found.map(({ key }) => key.slice(`${PREFIX}live/`.length));
+    const { found } = this.#members.model.range(keys.all('holder'));
+    return found.map(({ key }) => keys.nameIn(key));
   }
 
   endLease(slot: string): void {
     const { model } = this.#members;
-    const [held] = model.range({ range: `${PREFIX}live/${slot}` }).found;
+    const [held] = model.range({ range: keys.of('holder', slot) }).found;
     if (held?.lease !== undefined) model.endLease(held.lease);
   }
 
@@ -191,6 +189,10 @@ class EtcdRun implements EtcdControl {
 
   setCorrupt(isCorrupt: boolean): void {
     this.#members.model.isCorrupt = isCorrupt;
+  }
+
+  setFull(isFull: boolean): void {
+    this.#members.model.isOutOfSpace = isFull;
   }
 
   #host(name: string): Host {
@@ -236,6 +238,7 @@ class EtcdRun implements EtcdControl {
   }
 }
 
+const keys = new Keyspace(PREFIX);
 const STEP_MS = 500;
 /** Longer than a server works on a request. */
 const LAST_MS = 15_000;

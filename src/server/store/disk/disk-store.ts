@@ -9,17 +9,7 @@
  */
 import { hash as digest } from 'node:crypto';
 import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
-import {
-  changedParts,
-  type CounterState,
-  incremented,
-  LOWER_BOUND,
-  merged,
-  nodeCount,
-  showsMore,
-  type Totals,
-  zero,
-} from '../../../common/crdt/counter-state.ts';
+import { type CounterState, LOWER_BOUND, type Totals, zero } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import {
   copyOf,
@@ -34,18 +24,12 @@ import { type Clock, pause, type Timer, within } from '../../../common/runtime/c
 import type { Files } from '../../../common/runtime/files.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
-import {
-  ApiError,
-  idempotencyKeyReused,
-  outcomeIsKnown,
-  overflow,
-  tooManyIdempotencyKeys,
-  tooManyNodes,
-} from '../api-error.ts';
+import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
-import { hasCountedFrom, type IdempotencyRecords, valuesAfterEach, valuesToKeep } from '../idempotency.ts';
+import { type IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
+import { increment, type Known, merge, retryOf, withHashes } from '../state-machine.ts';
 import type {
   Changes,
   Counted,
@@ -53,11 +37,10 @@ import type {
   Idempotency,
   Increment,
   NamedCounter,
-  Permit,
   Store,
   StoreLimits,
 } from '../store.ts';
-import { type Visitors, visitorHash } from '../visitors.ts';
+import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
 import { type Batch, GroupCommit, PATIENCE_MS } from './group-commit.ts';
 import { recover, type Recovered } from './recovery.ts';
@@ -105,11 +88,10 @@ export class DiskStore implements Store {
   readonly #visitors: Visitors;
   /** How far the clock of the log is ahead of that of the process. */
   readonly #logAheadMs: number;
-  /** When this run began, by the clock of the log. */
-  readonly #startMs: number;
   readonly #log: WriteAheadLog;
   readonly #snapshotter: Snapshotter;
   readonly #groupCommit: GroupCommit;
+  readonly #known: Known;
   #identity: Identity;
   /** The suffix of the replica id that an earlier run has left. */
   readonly #inheritedSuffix: number | undefined;
@@ -158,7 +140,6 @@ export class DiskStore implements Store {
     this.#idempotencyRecords = found.idempotencyRecords;
     this.#visitors = found.visitors;
     this.#logAheadMs = logAheadMs;
-    this.#startMs = found.nowMs;
     this.#inheritedSuffix = found.isCopy ? undefined : log.identity.suffix;
     this.#log = log;
     const { counters, idempotencyRecords, visitors } = found;
@@ -182,6 +163,18 @@ export class DiskStore implements Store {
       onStall: () => this.#stop(new Error(`no response for ${PATIENCE_MS / 1000} s`), 'does not respond'),
       onResponse: () => this.#resume('the disk responds again'),
     });
+    const [pending, startMs] = [this.#groupCommit, found.nowMs];
+    this.#known = {
+      identity: () => this.#identity,
+      counters: () => pending.counters,
+      stateOf: (key) => pending.stateOf(key),
+      hasVisitor: (hash) => pending.hasVisitor(hash),
+      visitOf: (key, hash) => visitors.entryOf(key, hash, this.#nowMs()),
+      recordOf: (id) => pending.idempotencyRecordOf(id)?.record,
+      isEarlier: ({ timeMs }) => timeMs <= startMs,
+      isDone: (id) => idempotencyRecords.isDone(id),
+      hasRoomForRecord: () => pending.hasRoomForIdempotencyRecord(),
+    };
     if (found.isSnapshotBehind) this.#snapshotter.changed();
   }
 
@@ -235,24 +228,27 @@ export class DiskStore implements Store {
     };
   }
 
-  async increment(
-    increments: readonly Increment[],
-    idempotency?: Idempotency,
-    permit?: Permit,
-  ): Promise<Counted> {
+  async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
     const { nodeId } = this;
-    const earlier = idempotency === undefined ? undefined : this.#earlierResult(idempotency, increments);
-    if (earlier !== undefined) return { nodeId, ...(await earlier) };
+    const retry = idempotency && retryOf(this.#known, increments, idempotency);
+    if (retry !== undefined) {
+      await this.#groupCommit.idempotencyRecordOf(retry.id)?.batch?.committed;
+      return { nodeId, values: retry.values, hasCounted: retry.hasCounted };
+    }
     if (this.refusal !== undefined) throw this.refusal;
-    const { byKey, added, visitors, values, hasCounted } = this.#incremented(increments, permit);
+    const { states, added, visits, values, hasCounted } = increment(
+      this.#known,
+      withHashes(increments),
+      this.#options.limits,
+    );
     const counted = hasCounted.filter(Boolean).length;
     if (counted === 0 && idempotency === undefined) {
       await this.#groupCommit.newestBatch?.committed;
       return { nodeId, values, hasCounted };
     }
     const batch = this.#groupCommit.openBatch();
-    for (const [key, state] of byKey) batch.set(key, state);
-    for (const [hash, entry] of visitors) batch.addVisitor(hash, entry);
+    for (const [key, state] of states) batch.set(key, state);
+    for (const [hash, entry] of visits) batch.addVisitor(hash, entry);
     batch.increments += counted;
     batch.newCounters += added;
     if (idempotency !== undefined) {
@@ -371,116 +367,27 @@ export class DiskStore implements Store {
 
   /** Adds the merged counter to the open batch if it changes. Throws an ApiError. */
   #merge(key: string, parts: GCounter, maxNodes: number): CounterState {
-    const known = this.#groupCommit.stateOf(key);
-    const before = known ?? zero;
-    const hasForgotten = showsMore(this.#identity, before, parts);
-    const identity = hasForgotten ? this.#nextIdentity() : this.#identity;
-    const after = merged(identity, key, before, parts);
-    if (after === undefined) throw overflow(key);
-    const changes = changedParts(identity, before, after);
-    if (changes.size === 0) return after;
-    if (nodeCount(after) > maxNodes && nodeCount(after) > nodeCount(before)) {
-      throw tooManyNodes(maxNodes);
-    }
-    if (known === undefined) this.#checkRoomFor(1);
+    const limits = { maxCounters: this.#options.limits.maxCounters, maxNodes };
+    const { state, changes, isNew, identity } = merge(this.#known, key, parts, limits, () =>
+      this.#nextIdentity(),
+    );
+    if (changes.size === 0) return state;
     const batch = this.#groupCommit.openBatch();
-    if (hasForgotten) {
+    if (identity !== undefined) {
       const [past, present] = [this.#identity, identity].map((each) => replicaIdOf(each.nodeId, each.suffix));
       this.#options.warn(`others hold a larger total for ${past} than this disk: continuing as ${present}`);
       this.#changeIdentity(identity, batch);
     }
-    batch.set(key, after, changes);
-    if (known === undefined) batch.newCounters++;
-    batch.outgrown.push(...outgrow(identity, key, changes.keys()));
-    return after;
+    batch.set(key, state, changes);
+    if (isNew) batch.newCounters++;
+    batch.outgrown.push(...outgrow(this.#identity, key, changes.keys()));
+    return state;
   }
 
   #changeIdentity(identity: Identity, batch: Batch): void {
     this.#identity = identity;
     batch.identity = copyOf(identity);
     this.#identityCommitted = batch.committed;
-  }
-
-  /**
-   * The changed counters after all increments, the visitors who count for the first time, and the value after each
-   * increment. Throws an ApiError if one is impossible.
-   */
-  #incremented(
-    increments: readonly Increment[],
-    permit: Permit | undefined,
-  ): {
-    byKey: Map<string, CounterState>;
-    /** How many of these counters are new. */
-    added: number;
-    /** Their entries by hash. */
-    visitors: Map<string, string>;
-    values: number[];
-    /** Whether each of the increments counts. */
-    hasCounted: boolean[];
-  } {
-    const byKey = new Map<string, CounterState>();
-    const visitors = new Map<string, string>();
-    const values: number[] = [];
-    let added = 0;
-    const hasCounted: boolean[] = [];
-    for (const { key, amount, once } of increments) {
-      const before = byKey.get(key) ?? this.#groupCommit.stateOf(key);
-      if (once !== undefined) {
-        const hash = visitorHash(key, once);
-        if (visitors.has(hash) || this.#groupCommit.hasVisitor(hash)) {
-          values.push(before?.value ?? 0);
-          hasCounted.push(false);
-          continue;
-        }
-        visitors.set(hash, this.#visitors.entryOf(key, hash, this.#nowMs()));
-      }
-      hasCounted.push(true);
-      permit?.(key, (before?.value ?? 0) - (this.#groupCommit.stateOf(key)?.value ?? 0) + amount);
-      if (before === undefined) added++;
-      const after = incremented(this.#identity, before ?? zero, amount);
-      if (after === undefined) throw overflow(key);
-      byKey.set(key, after);
-      values.push(after.value);
-    }
-    if (added > 0) this.#checkRoomFor(added);
-    return { byKey, added, visitors, values, hasCounted };
-  }
-
-  /** The result of an earlier request with this idempotency key, once it is on the disk. Throws an ApiError. */
-  #earlierResult(
-    idempotency: Idempotency,
-    increments: readonly Increment[],
-  ): Promise<Omit<Counted, 'nodeId'>> | undefined {
-    const { id, fingerprint } = idempotency;
-    const earlier = this.#groupCommit.idempotencyRecordOf(id) ?? this.#formerRecordOf(idempotency);
-    if (earlier === undefined) {
-      if (this.#idempotencyRecords.isDone(id)) throw outcomeIsKnown();
-      if (this.#groupCommit.hasRoomForIdempotencyRecord()) return undefined;
-      throw tooManyIdempotencyKeys();
-    }
-    const { record, batch } = earlier;
-    if (record.fingerprint !== fingerprint) throw idempotencyKeyReused();
-    const committed = batch?.committed ?? Promise.resolve();
-    return committed.then(() => ({
-      values: valuesAfterEach(increments, record.values),
-      hasCounted: hasCountedFrom(increments, record.values),
-    }));
-  }
-
-  /** The record of the same request that an earlier version may have stored. One of this run belongs to another token. */
-  #formerRecordOf({ formerId, fingerprint }: Idempotency): ReturnType<GroupCommit['idempotencyRecordOf']> {
-    const found = formerId === undefined ? undefined : this.#groupCommit.idempotencyRecordOf(formerId);
-    return found?.record.fingerprint === fingerprint && found.record.timeMs <= this.#startMs
-      ? found
-      : undefined;
-  }
-
-  /** Throws an ApiError if `added` more counters would be too many. */
-  #checkRoomFor(added: number): void {
-    const { maxCounters } = this.#options.limits;
-    if (!this.#groupCommit.hasRoomForCounters(added, maxCounters)) {
-      throw new ApiError('too_many_counters', `there can be at most ${maxCounters} counters`);
-    }
   }
 
   /** The identity with a new random suffix. */

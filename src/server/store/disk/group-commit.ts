@@ -55,9 +55,9 @@ export class GroupCommit {
     return this.#failure;
   }
 
-  /** Whether there would be at most `max` counters with `added` new ones. */
-  hasRoomForCounters(added: number, max: number): boolean {
-    return this.#options.counters.size + this.#sum(({ newCounters }) => newCounters) + added <= max;
+  /** The number of counters, with the new ones of pending batches. */
+  get counters(): number {
+    return this.#options.counters.size + this.#sum(({ newCounters }) => newCounters);
   }
 
   hasRoomForIdempotencyRecord(): boolean {

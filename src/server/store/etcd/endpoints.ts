@@ -17,10 +17,17 @@ import {
   type Range,
   type Txn,
   type TxnResult,
-  type Watch,
-  type Watching,
   isIndefinite,
 } from './etcd.ts';
+import type { Keyspace } from './keys.ts';
+
+/** The way to the keys of one store. */
+export interface Connection {
+  readonly endpoints: Endpoints;
+  readonly keys: Keyspace;
+  /** Returns the deadline of a request that begins now. */
+  readonly untilMs: () => number;
+}
 
 interface EndpointsOptions {
   readonly etcd: Etcd;
@@ -87,17 +94,14 @@ export class Endpoints {
     return this.#once((etcd, endpoint, timeoutMs) => etcd.revokeLease(endpoint, id, timeoutMs));
   }
 
-  /** Watches at the present endpoint. If that fails, the next watch uses another, or a new login. */
-  watch(watch: Watch): Watching {
-    const { etcd, timeoutMs } = this.#options;
-    const [at, endpoint] = [this.#present, this.#endpoint()];
-    const onEnd = (reason: EtcdError): void => {
-      if (isIndefinite(reason)) this.#leave(at);
-      if (reason.code !== 'expired') return watch.onEnd(reason);
-      const end = (): void => watch.onEnd(reason);
-      etcd.logIn(endpoint, timeoutMs).then(end, end);
-    };
-    return etcd.watch(endpoint, { ...watch, onEnd }, timeoutMs);
+  /** The same endpoints, with at least so much time for each request. */
+  withTimeout(leastMs: number): Endpoints {
+    const patient = new Endpoints({
+      ...this.#options,
+      timeoutMs: Math.max(leastMs, this.#options.timeoutMs),
+    });
+    patient.#present = this.#present;
+    return patient;
   }
 
   /** Waits before a retry, the longer the more failures there were. */

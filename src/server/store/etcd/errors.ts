@@ -3,6 +3,7 @@
  *
  * etcd's words are the same in versions 3.4 to 3.6; the gRPC codes and HTTP statuses around them are not.
  */
+import { ApiError } from '../api-error.ts';
 
 /**
  * What we do after each error. Having asked another member, we do not know whether the first request has taken effect,
@@ -48,6 +49,26 @@ export class EtcdError extends Error {
 
 /** Whether to ask another member. The request can still take effect, so its outcome is open. */
 export const isIndefinite = ({ code }: EtcdError): boolean => REACTIONS[code] === 'ask another member';
+
+const NO_SPACE =
+  'etcd has no space left (alarm NOSPACE): compact it, defragment its members, and disarm the alarm';
+
+const CORRUPT =
+  "etcd refuses changes, because its members' data differ (alarm CORRUPT): replace the member that is wrong, and disarm the alarm";
+
+/** The ApiError for a request that etcd has not executed. */
+export function apiErrorOf(error: EtcdError): ApiError {
+  if (error.code === 'no_space') return new ApiError('no_space', NO_SPACE);
+  if (error.code === 'corrupt') return new ApiError('unavailable', CORRUPT);
+  return new ApiError(
+    'unavailable',
+    isIndefinite(error) ? 'etcd did not answer in time' : `etcd refuses: ${error.message}`,
+  );
+}
+
+/** The same for an EtcdError; any other error as it is. */
+export const asApiError = (error: unknown): unknown =>
+  error instanceof EtcdError ? apiErrorOf(error) : error;
 
 interface Saying {
   readonly says: RegExp;

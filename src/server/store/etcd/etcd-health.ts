@@ -2,9 +2,9 @@
 import { type Clock, within } from '../../../common/runtime/clock.ts';
 import type { Fault } from '../store.ts';
 import type { Endpoints } from './endpoints.ts';
-import { EtcdError, isIndefinite, type Txn } from './etcd.ts';
+import { apiErrorOf, EtcdError, isIndefinite } from './errors.ts';
+import type { Txn } from './etcd.ts';
 import type { Keyspace } from './keys.ts';
-import { apiErrorOf } from './task.ts';
 
 const KEPT_MS = 1000;
 /** Load balancers wait only a few seconds. */
@@ -61,13 +61,13 @@ const faultOf = (error: EtcdError): Fault => ({
  * nothing, because its comparisons contradict each other.
  */
 export function writeProbe(keys: Keyspace): Txn {
-  const key = keys.live('');
+  const key = keys.of('slot', '');
   return {
     compare: [
       { key, isAbsent: true },
       { key, value: 'present' },
     ],
     success: [{ put: key, value: '' }],
-    failure: [{ ...keys.all('c'), limit: 1 }],
+    failure: [{ range: keys.head }],
   };
 }

@@ -1,16 +1,21 @@
 /**
- * Implements the etcd engine: counters shared by servers without disks.
+ * Implements the etcd engine: counters in memory, over a log that servers share.
  *
- * An acknowledged increment is on a majority of etcd's members. Each server counts under a slot that it holds, and
- * the value is the sum over the slots. Reads are linearizable: they include everything that any server acknowledged
- * before they began.
+ * Each server appends its requests to a log in etcd, and applies the entries of all in the same order, as in Tango and
+ * Delos. An acknowledged increment is on a majority of etcd's members. A read first catches up with the log, so it
+ * includes everything that any server acknowledged before it began.
  */
-import { LOWER_BOUND } from '../../../common/crdt/counter-state.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { LOWER_BOUND, zero } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
-import type { Clock } from '../../../common/runtime/clock.ts';
+import { type Clock, pause, within } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
-import { largestAmong } from '../largest.ts';
+import { ApiError } from '../api-error.ts';
+import type { Counters } from '../counters.ts';
+import { largestAmong, slicesOf } from '../largest.ts';
+import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
+import { withHashes } from '../state-machine.ts';
 import type {
   Changes,
   Counted,
@@ -20,23 +25,20 @@ import type {
   IdempotencyMemory,
   Increment,
   NamedCounter,
-  Permit,
   Slot,
   Store,
   StoreLimits,
 } from '../store.ts';
-import { PendingRequests } from './answers.ts';
-import { EtcdChanges } from './changes.ts';
-import { Commits } from './commits.ts';
-import { Endpoints } from './endpoints.ts';
-import { EtcdHealth } from './etcd-health.ts';
-import { type Endpoint, type Etcd, EtcdError, isIndefinite } from './etcd.ts';
-import { fingerprintOf } from './idempotency-record.ts';
+import { type Connection, Endpoints } from './endpoints.ts';
+import { groupsOfParts, type Limits, limitsFrom } from './entry.ts';
+import { asApiError, EtcdError } from './errors.ts';
+import { EtcdHealth, HEALTH_PATIENCE_MS } from './etcd-health.ts';
+import type { Endpoint, Etcd } from './etcd.ts';
 import { Keyspace } from './keys.ts';
-import { checkMerge, MergeQueue } from './merge.ts';
-import { Reads } from './reads.ts';
+import { NODE_ID } from './log-state.ts';
+import { SharedLog, UPGRADING } from './shared-log.ts';
 import { Slots } from './slots.ts';
-import { apiErrorOf, asApiError, PATIENCE_MS, UnexpectedData } from './task.ts';
+import { retire, upgrade } from './upgrade.ts';
 
 export interface EtcdStoreOptions {
   readonly etcd: Etcd;
@@ -45,10 +47,15 @@ export interface EtcdStoreOptions {
   readonly prefix: string;
   /** How long to wait for an endpoint before trying the next. */
   readonly timeoutMs: number;
-  /** The slot to count under, without a `~`; undefined for the lowest free one. */
+  /** How long a request waits before it gets an error. */
+  readonly patienceMs?: number;
+  /** The log is cut only from this length on. */
+  readonly minLogBytes?: number;
+  /** The slot to hold, without a `~`; undefined for the lowest free one. */
   readonly nodeId: string | undefined;
   /** This server's address, such as HOST:PORT, which `GET /slots` shows. */
   readonly at: string;
+  /** They hold for all servers, until one starts with others. */
   readonly limits: StoreLimits;
   readonly clock: Clock;
   readonly random: Random;
@@ -58,9 +65,9 @@ export interface EtcdStoreOptions {
   readonly warn: Log;
   /** Called after each commit, with its number of increments and its duration. */
   readonly onCommit: (increments: number, durationMs: number) => void;
-  /** Called with an unexpected error. The store then stops committing. */
+  /** Called with an error that ends the store once it is open. */
   readonly onFailure: (error: unknown) => void;
-  /** Called after each transaction of reads, with its duration. */
+  /** Called after each transaction that reads have waited for, with its duration. */
   readonly onRead: (durationMs: number) => void;
 }
 
@@ -70,225 +77,242 @@ export interface EtcdStatistics {
   /** The time left on the slot's lease. */
   readonly leaseLeftMs: number;
   readonly claimsLost: number;
-  /** How many commits turned out to be done although their answer was lost. */
+  /** How many commits turned out to be done although an attempt had no answer. */
   readonly answersRecovered: number;
   /** Unanswered writes. */
   readonly waiting: number;
 }
 
-export class EtcdStore implements Store {
-  readonly largest: Store['largest'];
-  readonly #options: EtcdStoreOptions;
-  readonly #endpoints: Endpoints;
-  readonly #keys: Keyspace;
-  readonly #slots: Slots;
-  readonly #commits: Commits;
-  readonly #merges: MergeQueue;
-  readonly #pendingRequests = new PendingRequests();
-  readonly #reads: Reads;
-  readonly #changes: EtcdChanges;
-  readonly #health: EtcdHealth;
-  #nodeId: string;
-  #claimWarning = '';
-  #commitWarning = '';
-  #claimsLost = 0;
-  #answersRecovered = 0;
+const PATIENCE_MS = 10_000;
+/** How often a server looks whether those of earlier versions have stopped. */
+const RETRY_MS = 200;
 
-  /** Resolves when the server holds a slot. Logs what it is waiting for. */
-  static open(options: EtcdStoreOptions): Promise<EtcdStore> {
-    return new Promise((resolve) => {
-      const store: EtcdStore = new EtcdStore(options, () => resolve(store));
-      store.#commits.wake();
-    });
+export class EtcdStore implements Store {
+  /** Resolves when the store accepts increments for the first time. */
+  readonly served: Promise<void>;
+  readonly #options: EtcdStoreOptions;
+  readonly #connection: Connection;
+  readonly #log: SharedLog;
+  readonly #slots: Slots;
+  readonly #health: EtcdHealth;
+  readonly #largest: Store['largest'];
+  /** The names that this server has retired. */
+  readonly #retired = new Set<string>();
+  /** Why the upgrade has to wait. */
+  #obstacle: string | undefined;
+  #needsLimits = true;
+  #isPreparing = true;
+  #isClosed = false;
+  #onServed: () => void = () => {};
+  #onObstacle: () => void = () => {};
+  #onFailure: (error: unknown) => void = () => {};
+
+  /**
+   * Resolves when the server holds a slot and has read the log, or knows that servers of an earlier version are in the way.
+   * Logs what it is waiting for. Rejects if the log cannot be read.
+   */
+  static async open(options: EtcdStoreOptions): Promise<EtcdStore> {
+    const store = new EtcdStore(options);
+    await store.#slots.claim();
+    try {
+      await new Promise<void>((resolve, reject) => {
+        [store.#onObstacle, store.#onFailure] = [resolve, reject];
+        store.#prepare().then(resolve, (error: unknown) => store.#fail(error));
+      });
+    } catch (error) {
+      await store.close();
+      throw error;
+    }
+    store.#onFailure = options.onFailure;
+    return store;
   }
 
-  private constructor(options: EtcdStoreOptions, onClaimed: () => void) {
-    const { etcd, clock, random, afterThisTurn, info, warn, limits, timeoutMs, nodeId, prefix } = options;
+  private constructor(options: EtcdStoreOptions) {
+    const { clock, afterThisTurn, patienceMs = PATIENCE_MS } = options;
     this.#options = options;
-    this.#nodeId = nodeId ?? '';
-    const endpoints = new Endpoints({ etcd, endpoints: options.endpoints, timeoutMs, clock, random });
-    const keys = new Keyspace(prefix);
-    this.#endpoints = endpoints;
-    this.#keys = keys;
-    this.#slots = new Slots({
-      endpoints,
-      keys,
-      slot: nodeId,
-      at: options.at,
-      clock,
-      random,
-      warn,
-      onLost: () => this.#commits.wake(),
-    });
-    this.#commits = new Commits({
-      endpoints,
-      keys,
-      slots: this.#slots,
-      limits,
-      clock,
-      afterThisTurn,
-      observer: {
-        committed: (increments, durationMs) => {
-          this.#commitWarning = '';
-          options.onCommit(increments, durationMs);
-        },
-        commitFailed: (error) => {
-          const reason = error instanceof EtcdError ? apiErrorOf(error).message : '';
-          if (reason !== '' && reason !== this.#commitWarning) warn(`increments fail: ${reason}`);
-          this.#commitWarning = reason;
-        },
-        failed: options.onFailure,
-        claimFailed: (error) => {
-          // While etcd does not respond, the message can change with each attempt.
-          const reason = isIndefinite(error) ? 'no answer' : error.message;
-          const text = isIndefinite(error) ? error.message : apiErrorOf(error).message;
-          if (reason !== this.#claimWarning) warn(`no slot can be claimed, trying again: ${text}`);
-          this.#claimWarning = reason;
-        },
-        claimed: (slot) => {
-          info(`counting under ${slot}`);
-          this.#claimWarning = '';
-          this.#nodeId = slot;
-          onClaimed();
-        },
-        lost: (slot) => {
-          this.#claimsLost++;
-          warn(`the claim of ${slot} is lost: the next claim commits the remaining writes`);
-        },
-        restored: () =>
-          warn(
-            'etcd has gone back to an earlier state, as after restoring a snapshot: what was counted since then is lost, and this server goes on from there',
-          ),
-        recovered: () => this.#answersRecovered++,
+    const [endpoints, keys] = [new Endpoints(options), new Keyspace(options.prefix)];
+    this.#connection = { endpoints, keys, untilMs: () => clock.nowMs() + patienceMs };
+    const shared = { ...options, ...this.#connection, onFailure: (error: unknown) => this.#fail(error) };
+    this.#slots = new Slots(shared);
+    this.#log = new SharedLog({
+      ...shared,
+      patienceMs,
+      slot: () => this.#slots.name,
+      onNeed: (need) => {
+        this.#needsLimits ||= need === 'limits';
+        if (!this.#isPreparing) this.#prepare().catch(shared.onFailure);
       },
     });
-    this.#merges = new MergeQueue({
-      endpoints,
-      keys,
-      clock,
-      maxNodes: limits.maxNodes,
-      room: async () => limits.maxCounters - (await this.#commits.counters()),
-    });
-    this.#reads = new Reads({ endpoints, keys, clock, afterThisTurn, onRead: options.onRead });
-    this.largest = largestAmong((of) => () => this.#reads.all(of));
-    this.#changes = new EtcdChanges(endpoints, keys, clock);
     this.#health = new EtcdHealth(endpoints, keys, clock);
+    const turn = (): Promise<void> => new Promise(afterThisTurn);
+    this.#largest = largestAmong((prefix) => slicesOf(NODE_ID, this.#log.state.counters, prefix, turn));
+    this.served = new Promise((resolve) => (this.#onServed = resolve));
   }
 
   get nodeId(): string {
-    return this.#nodeId;
+    return this.#slots.name;
+  }
+
+  get replicaId(): string {
+    return this.#log.state.replicaId;
   }
 
   get memory(): IdempotencyMemory {
-    return { scope: 'store', windowMs: this.#options.limits.windowMs };
+    const { windowMs, onceWindowMs } = this.#needsLimits
+      ? limitsFrom(this.#options.limits)
+      : this.#log.state.limits;
+    return { scope: 'store', windowMs, freesNumbered: true, onceWindowMs };
   }
 
   get statistics(): EtcdStatistics {
-    return {
-      slot: this.#slots.holding?.slot,
-      leaseLeftMs: this.#slots.leaseLeftMs,
-      claimsLost: this.#claimsLost,
-      answersRecovered: this.#answersRecovered,
-      waiting: this.#commits.unanswered,
-    };
+    const { isHeld, name, leaseLeftMs, claimsLost } = this.#slots;
+    const { answersRecovered, waiting } = this.#log;
+    return { slot: isHeld ? name : undefined, leaseLeftMs, claimsLost, answersRecovered, waiting };
   }
 
-  async increment(
-    increments: readonly Increment[],
-    idempotency?: Idempotency,
-    permit?: Permit,
-  ): Promise<Counted> {
-    if (permit !== undefined) {
-      // Without visitors, every increment counts.
-      const sums = new Map<string, number>();
-      for (const { key, amount } of increments) sums.set(key, (sums.get(key) ?? 0) + amount);
-      for (const [key, sum] of sums) permit(key, sum);
-    }
-    if (idempotency === undefined) return this.#commits.increment(increments, undefined);
-    return this.#pendingRequests.share(idempotency, () => this.#incrementOnce(increments, idempotency));
-  }
-
-  /** Goes on under the former id if an earlier version has a record of this request there. */
-  async #incrementOnce(increments: readonly Increment[], idempotency: Idempotency): Promise<Counted> {
-    const { formerId, fingerprint } = idempotency;
-    if (formerId === undefined) return this.#commits.increment(increments, idempotency);
-    const range = this.#keys.idempotencyRecord(formerId);
-    const [record] = await this.#endpoints
-      .range({ range }, this.#options.clock.nowMs() + PATIENCE_MS)
-      .catch(refused);
-    const isFormer = record !== undefined && fingerprintOf(record) === fingerprint;
-    return this.#commits.increment(increments, isFormer ? { id: formerId, fingerprint } : idempotency);
+  async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
+    this.#checkUpgraded();
+    return this.#log.append({ type: 'increment', increments: withHashes(increments), idempotency });
   }
 
   async merge(key: string, parts: GCounter): Promise<NamedCounter> {
-    const { limits } = this.#options;
-    const before = await this.read(key);
-    const larger = [...parts].filter(
-      ([name, total]) => name !== LOWER_BOUND && total > (before.nodes.get(name) ?? 0),
+    this.#checkUpgraded();
+    // A server of an earlier version can claim any name without a `~`.
+    const names = [...parts.keys()].filter(
+      (name) => name !== LOWER_BOUND && !name.includes('~') && !this.#retired.has(name),
     );
-    checkMerge(key, before, new Map(larger), limits);
-    if (larger.length > 0) await this.#merges.merge(key, new Map(larger));
-    const lowerBound = parts.get(LOWER_BOUND) ?? 0;
-    if (lowerBound > 0) await this.raiseTo(key, lowerBound);
-    return larger.length === 0 && lowerBound <= before.value ? before : this.read(key);
+    await retire(this.#connection, names).catch(refused);
+    for (const name of names) this.#retired.add(name);
+    const [first = [], ...rest] = groupsOfParts(parts);
+    let counter = await this.#log.append({ type: 'merge', key, parts: first });
+    for (const some of rest) counter = await this.#log.append({ type: 'merge', key, parts: some });
+    return counter;
   }
 
   async raiseTo(key: string, lowerBound: number): Promise<number> {
     const { value } = await this.read(key);
-    return lowerBound <= value ? value : this.#commits.raiseTo(key, lowerBound);
+    return lowerBound <= value ? value : (await this.merge(key, new Map([[LOWER_BOUND, lowerBound]]))).value;
   }
 
-  read(key: string): Promise<NamedCounter> {
-    return this.#reads.read(key);
+  async read(key: string): Promise<NamedCounter> {
+    return namedCounter(NODE_ID, key, (await this.#present()).get(key) ?? zero);
   }
 
-  list(prefix: string, after: string | undefined, limit: number): Promise<readonly NamedCounter[]> {
-    return this.#reads.list(prefix, after, limit);
+  async list(prefix: string, after: string | undefined, limit: number): Promise<readonly NamedCounter[]> {
+    return listPage(NODE_ID, await this.#present(), prefix, after, limit);
   }
 
-  async changesAfter(position: number | undefined, prefix: string, limit: number): Promise<Changes> {
-    const revision = Math.max(this.#commits.revision, this.#merges.revision);
-    const changed = await this.#changes.after(position, prefix, limit, revision).catch(refused);
-    if (changed.keys === undefined) return { counters: undefined, position: changed.position };
-    const counters = changed.keys.map(async ([key, changedAt]) => {
-      const { value, nodes, lowerBound } = await this.read(key);
-      return [{ key, value, nodes, lowerBound, changedAt }];
-    });
-    // Like a list, this leaves out counters that cannot be read.
-    const readable = counters.map((counter) =>
-      counter.catch((error: unknown) => {
-        if (error instanceof UnexpectedData) return [];
-        throw error;
-      }),
-    );
-    return { counters: (await Promise.all(readable)).flat(), position: changed.position };
+  async largest(prefix: string, limit: number): Promise<readonly NamedCounter[]> {
+    await this.#present();
+    return this.#largest(prefix, limit);
   }
 
-  async slots(): Promise<readonly Slot[]> {
-    return this.#slots.list(this.#options.clock.nowMs() + PATIENCE_MS).catch(refused);
+  changesAfter(position: number | undefined, prefix: string, limit: number): Promise<Changes> {
+    return Promise.resolve(changesAfter(NODE_ID, this.#log.state.counters, position, prefix, limit));
+  }
+
+  slots(): Promise<readonly Slot[]> {
+    return this.#slots.list().catch(refused);
   }
 
   async health(): Promise<Health> {
-    const noSlot: Fault = { code: 'no-slot', message: 'this server holds no slot to count under' };
-    const [ofEtcd, counters] = await Promise.all([this.#health.fault(), this.#commits.counters()]);
-    const fault = ofEtcd ?? (this.#slots.holding === undefined ? noSlot : undefined);
+    // The probe says what is wrong with etcd.
+    const caughtUp = within(
+      this.#options.clock,
+      HEALTH_PATIENCE_MS,
+      this.#log.catchUp().catch(() => {}),
+      () => {},
+    );
+    const [ofEtcd] = await Promise.all([this.#health.fault(), caughtUp]);
+    const upgrading: Fault = { code: 'no-slot', message: this.#obstacle ?? UPGRADING };
+    const fault = ofEtcd ?? (this.#log.needsUpgrade ? upgrading : undefined);
+    const { counters, records, visitors } = this.#log.state;
     return {
       isWritable: fault === undefined,
       fault,
-      counters,
-      idempotencyRecords: this.#commits.idempotencyRecords,
-      logBytes: 0,
-      snapshots: 0,
+      counters: counters.size,
+      idempotencyRecords: records.size,
+      visitors: visitors.size,
+      logBytes: this.#log.bytes,
+      snapshots: this.#log.snapshots,
     };
   }
 
   /** Commits the waiting writes and frees the slot. Do not use the store afterwards. */
   async close(): Promise<void> {
-    this.#changes.close();
-    await this.#commits.close();
+    this.#isClosed = true;
+    await this.#log.close();
     await this.#slots.release();
   }
+
+  /** The counters with all that was acknowledged before the call. */
+  async #present(): Promise<Counters> {
+    await this.#log.catchUp();
+    this.#checkUpgraded();
+    return this.#log.state.counters;
+  }
+
+  /** Until then, the log lacks increments and idempotency keys that clients know of. */
+  #checkUpgraded(): void {
+    if (this.#log.needsUpgrade) throw new ApiError('unavailable', this.#obstacle ?? UPGRADING);
+  }
+
+  #fail(error: unknown): void {
+    this.#isClosed = true;
+    this.#onFailure(error);
+  }
+
+  /** Reads the log, takes over what earlier versions have stored, and sets the limits. Tries until all that is done. */
+  async #prepare(): Promise<void> {
+    const { clock, warn } = this.#options;
+    const info = (progress: string): void => {
+      this.#obstacle = undefined;
+      this.#options.info(progress);
+    };
+    this.#isPreparing = true;
+    for (let said = ''; !this.#isClosed; await pause(clock, RETRY_MS)) {
+      let why: string | undefined;
+      try {
+        why = this.#obstacle = await upgrade(this.#connection, this.#log, { info, warn });
+        if (why === undefined) await this.#setLimits();
+      } catch (error) {
+        if (!(error instanceof ApiError || error instanceof EtcdError)) throw error;
+        why = `the log in etcd is not ready, trying again: ${error.message}`;
+      }
+      if (why === undefined) break;
+      if (why !== said && !this.#isClosed) warn(why);
+      said = why;
+      if (this.#obstacle !== undefined) this.#onObstacle();
+    }
+    this.#isPreparing = false;
+    if (!this.#isClosed) this.#onServed();
+  }
+
+  async #setLimits(): Promise<void> {
+    const limits = limitsFrom(this.#options.limits);
+    const before = this.#log.state.limits;
+    if (this.#needsLimits && !isDeepStrictEqual(limits, before)) {
+      await this.#log.append({ type: 'limits', limits });
+      const changed = FLAGS.filter(([name]) => !isDeepStrictEqual(limits[name], before[name])).map(
+        ([, flag]) => flag,
+      );
+      const isFirst = isDeepStrictEqual(before, limitsFrom({}));
+      if (!isFirst)
+        this.#options.warn(`this server's ${changed.join(', ')} now holds for all servers on this etcd`);
+    }
+    this.#needsLimits = false;
+  }
 }
+
+const FLAGS: readonly (readonly [keyof Limits, string])[] = [
+  ['maxCounters', '--max-counters'],
+  ['maxNodes', '--max-nodes'],
+  ['windowMs', '--idempotency-window-s'],
+  ['maxIdempotencyRecords', '--max-idempotency-keys'],
+  ['onceWindowMs', '--once-days'],
+  ['maxVisitors', '--max-visitors'],
+  ['viewsPrefixes', '--count-views'],
+];
 
 function refused(error: unknown): never {
   throw asApiError(error);

@@ -9,8 +9,6 @@
  * 2^53.
  */
 
-import type { EtcdError } from './errors.ts';
-
 export { EtcdError, type EtcdErrorCode, isIndefinite } from './errors.ts';
 
 /** An endpoint's host and port. */
@@ -35,12 +33,6 @@ export interface Etcd {
   logIn(endpoint: Endpoint, timeoutMs: number): Promise<void>;
   /** Returns a member's status, without asking the others. Some versions permit it to administrators only. */
   status(endpoint: Endpoint, timeoutMs: number): Promise<Status>;
-  /**
-   * Follows the changes of the keys from `key` to `rangeEnd`, starting at a revision. Calls `onEnd` once, unless the
-   * watch is cancelled first: with `compacted` if etcd no longer has the revision, and with an indefinite error if the
-   * member does not start it in time or loses its leader.
-   */
-  watch(endpoint: Endpoint, watch: Watch, timeoutMs: number): Watching;
 }
 
 export interface Txn {
@@ -59,9 +51,9 @@ export type Compare =
 
 export type Operation =
   | { readonly put: string; readonly value: string; readonly lease?: string }
-  | { readonly delete: string }
-  | Range
-  | { readonly txn: Txn };
+  /** With `rangeEnd`, all keys up to that one. */
+  | { readonly delete: string; readonly rangeEnd?: string }
+  | Range;
 
 export interface Range {
   readonly range: string;
@@ -71,6 +63,8 @@ export interface Range {
   readonly limit?: number;
   /** Reads the state at this revision. `compacted` if etcd no longer has it. */
   readonly revision?: number;
+  /** Returns empty values. */
+  readonly keysOnly?: boolean;
 }
 
 export interface TxnResult {
@@ -86,8 +80,6 @@ export interface OperationResult {
   readonly found: readonly KeyValue[];
   /** Whether a range with a limit left keys out. */
   readonly more: boolean;
-  /** The result of a nested transaction. */
-  readonly txn?: TxnResult;
 }
 
 export interface KeyValue {
@@ -115,18 +107,4 @@ export interface Status {
   /** The member's id and its leader's; the leader's is `0` if it knows none. */
   readonly memberId: string;
   readonly leaderId: string;
-}
-
-export interface Watch {
-  readonly key: string;
-  readonly rangeEnd: string;
-  /** The first revision to report. */
-  readonly fromRevision: number;
-  /** Called with the changed and deleted keys, and the revision up to which all changes have been reported. */
-  readonly onChanges: (keys: readonly string[], revision: number) => void;
-  readonly onEnd: (error: EtcdError) => void;
-}
-
-export interface Watching {
-  cancel(): void;
 }

@@ -34,36 +34,32 @@ function operationJson(operation: Operation): object {
     const { put, value, lease = '0' } = operation;
     return { request_put: { key: keyText(put), value: valueText(value), lease } };
   }
-  if ('delete' in operation) return { request_delete_range: { key: keyText(operation.delete) } };
-  if ('txn' in operation) return { request_txn: txnJson(operation.txn) };
-  const { range, rangeEnd, limit = 0, revision = 0 } = operation;
+  const end = operation.rangeEnd === undefined ? {} : { range_end: keyText(operation.rangeEnd) };
+  if ('delete' in operation) return { request_delete_range: { key: keyText(operation.delete), ...end } };
+  const { range, limit, revision, keysOnly } = operation;
   return {
     request_range: {
       key: keyText(range),
-      ...(rangeEnd === undefined ? {} : { range_end: keyText(rangeEnd) }),
-      limit: String(limit),
-      revision: String(revision),
+      ...end,
+      limit: limit?.toString(),
+      revision: revision?.toString(),
+      keys_only: keysOnly,
     },
   };
 }
 
 /** Throws a DecodeError if the response is invalid. */
-export const txnResultFrom = (json: unknown): TxnResult =>
-  resultFrom(json, number(members(members(json)['header'])['revision']));
-
-/** Decodes a transaction that took effect at `revision`. Nested transactions have no header of their own. */
-function resultFrom(json: unknown, revision: number): TxnResult {
-  const { succeeded = false, responses = [] } = members(json);
+export function txnResultFrom(json: unknown): TxnResult {
+  const { header, succeeded = false, responses = [] } = members(json);
   return {
     succeeded: succeeded === true,
-    revision,
-    results: list(responses).map((response) => operationResultFrom(response, revision)),
+    revision: number(members(header)['revision']),
+    results: list(responses).map(operationResultFrom),
   };
 }
 
-function operationResultFrom(json: unknown, revision: number): OperationResult {
-  const { response_range: range, response_txn: txn } = members(json);
-  if (txn !== undefined) return { found: [], more: false, txn: resultFrom(txn, revision) };
+function operationResultFrom(json: unknown): OperationResult {
+  const { response_range: range } = members(json);
   if (range === undefined) return { found: [], more: false };
   const { kvs = [], more = false } = members(range);
   return { found: list(kvs).map(keyValueFrom), more: more === true };
@@ -81,38 +77,6 @@ function keyValueFrom(json: unknown): KeyValue {
   };
 }
 
-/** Decodes a line of a watch that began at `fromRevision`. Throws a DecodeError if it is invalid. */
-export function watchEventFrom(
-  json: unknown,
-  fromRevision: number,
-): {
-  readonly keys: readonly string[];
-  /** The watch has reported all changes up to this revision. */
-  readonly revision: number;
-  /** Why the watch has ended; undefined if it goes on. */
-  readonly fault: string | undefined;
-} {
-  const { result = {}, error } = members(json);
-  const {
-    header = {},
-    events = [],
-    created = false,
-    canceled = false,
-    compact_revision,
-    cancel_reason = '',
-  } = members(result);
-  const pairs = list(events).map((event) => keyValueFrom(members(event)['kv']));
-  // The header has the member's current revision. A watch that starts in the past has not reported all changes up to it.
-  const present = number(members(header)['revision']);
-  const isBehind = created === true && fromRevision > 0;
-  const reason = number(compact_revision) > 0 ? 'the revision has been compacted' : text(cancel_reason);
-  return {
-    keys: pairs.map(({ key }) => key),
-    revision: pairs.at(-1)?.modRevision ?? (isBehind ? Math.min(present, fromRevision - 1) : present),
-    fault: error === undefined ? (canceled === true ? reason : undefined) : faultIn(json).message,
-  };
-}
-
 /** Throws a DecodeError if the response is invalid. */
 export function statusFrom(json: unknown): Status {
   const { header = {}, version = '', dbSize, leader = '0' } = members(json);
@@ -126,10 +90,6 @@ export function statusFrom(json: unknown): Status {
     leaderId: text(leader),
   };
 }
-
-export const watchJson = (key: string, rangeEnd: string, fromRevision: number): object => ({
-  create_request: { key: keyText(key), range_end: keyText(rangeEnd), start_revision: String(fromRevision) },
-});
 
 /** Returns the gRPC code and the message of an error response. The code is 2 (unknown) if the body has none. */
 export function faultFrom(body: string): { code: number; message: string } {

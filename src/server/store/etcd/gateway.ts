@@ -3,26 +3,16 @@
  *
  * Every version from 3.4 on has the gateway at its client port. Connections are reused.
  */
-import { Agent, type OutgoingHttpHeaders } from 'node:http';
+import { Agent } from 'node:http';
 import { Agent as TlsAgent } from 'node:https';
 import { isDeepStrictEqual } from 'node:util';
 import { parseAuthority } from '../../../common/runtime/authority.ts';
 import { DecodeError, decodeJson, members, text } from '../../../common/runtime/decode.ts';
 import { asError } from '../../../common/runtime/error.ts';
-import { begin, boundedText, exchange, LateError } from '../../../common/runtime/http-exchange.ts';
-import { readLines } from '../../../common/runtime/lines.ts';
+import { exchange, LateError } from '../../../common/runtime/http-exchange.ts';
 import { connectionError, EtcdError, errorOf } from './errors.ts';
-import type { Endpoint, Etcd, Lease, Status, Txn, TxnResult, Watch, Watching } from './etcd.ts';
-import {
-  faultFrom,
-  faultIn,
-  number,
-  statusFrom,
-  txnJson,
-  txnResultFrom,
-  watchEventFrom,
-  watchJson,
-} from './gateway-codec.ts';
+import type { Endpoint, Etcd, Lease, Status, Txn, TxnResult } from './etcd.ts';
+import { faultFrom, faultIn, number, statusFrom, txnJson, txnResultFrom } from './gateway-codec.ts';
 
 export interface GatewayOptions {
   /** Undefined for plain HTTP. */
@@ -104,55 +94,6 @@ export class Gateway implements Etcd {
     return bytes === undefined ? undefined : Number(bytes);
   }
 
-  watch(
-    endpoint: Endpoint,
-    { key, rangeEnd, fromRevision, onChanges, onEnd }: Watch,
-    timeoutMs: number,
-  ): Watching {
-    // Ends the watch when the member has had no leader for some seconds.
-    const asked = begin(this.#request(endpoint, 'POST', '/v3/watch', { 'grpc-metadata-hasleader': 'true' }));
-    let isOver = false;
-    let hasBegun = false;
-    const cancel = (): void => {
-      isOver = true;
-      asked.destroy();
-    };
-    const end = (error: EtcdError): void => {
-      if (isOver) return;
-      cancel();
-      onEnd(error);
-    };
-    AbortSignal.timeout(timeoutMs).addEventListener('abort', () => {
-      if (!hasBegun)
-        end(new EtcdError('timeout', `${endpoint} does not start a watch within ${timeoutMs} ms`));
-    });
-    asked.on('error', (error) => end(this.#connectionError(endpoint, error)));
-    asked.on('close', () => end(new EtcdError('unreachable', 'the connection was closed')));
-    asked.on('response', (response) => {
-      const onLine = (line: string): void => {
-        if (isOver) return;
-        hasBegun = true;
-        try {
-          const event = watchEventFrom(decodeJson(line), fromRevision);
-          if (event.fault !== undefined) end(errorOf(event.fault));
-          else onChanges(event.keys, event.revision);
-        } catch (error) {
-          end(errorFrom(error));
-        }
-      };
-      if (response.statusCode === 200) {
-        readLines(response, onLine, () => end(new EtcdError('unreachable', 'it ended')));
-        return;
-      }
-      boundedText(response, MAX_RESPONSE_BYTES).then(
-        (answer) => end(errorOfResponse(response.statusCode, answer)),
-        (error: unknown) => end(new EtcdError('unreachable', asError(error).message)),
-      );
-    });
-    asked.end(JSON.stringify(watchJson(key, rangeEnd, fromRevision)));
-    return { cancel };
-  }
-
   close(): void {
     this.#agent.destroy();
   }
@@ -192,12 +133,7 @@ export class Gateway implements Etcd {
     }
   }
 
-  #request(
-    endpoint: Endpoint,
-    method: 'GET' | 'POST',
-    path: string,
-    headers: OutgoingHttpHeaders = {},
-  ): Parameters<typeof begin>[0] {
+  #request(endpoint: Endpoint, method: 'GET' | 'POST', path: string): Parameters<typeof exchange>[0] {
     return {
       ...(parseAuthority(endpoint) ?? { host: endpoint }),
       method,
@@ -206,7 +142,6 @@ export class Gateway implements Etcd {
       headers: {
         // Without it, etcd takes the name in its own certificate for the user.
         accept: 'application/json',
-        ...headers,
         ...(this.#token !== undefined && { authorization: this.#token }),
       },
     };

@@ -1,84 +1,75 @@
-/**
- * Names the keys of a store in etcd.
- *
- * Names and counters' keys contain no control characters, so `\0` separates them safely.
- */
-import type { Compare } from './etcd.ts';
+/** Names the keys of a store in etcd. */
 
-/** Keys from `key` up to, not including, `rangeEnd`. */
+/** Keys from `range` up to, not including, `rangeEnd`. */
 interface KeyRange {
   readonly range: string;
   readonly rangeEnd: string;
 }
 
+type Kind =
+  | 'snapshot'
+  | 'slot'
+  | 'holder'
+  | 'imported'
+  | 'live'
+  | 'seq'
+  | 'created'
+  | 'retired'
+  | 'c'
+  | 'idem';
+
 /**
  * The keys below a prefix, which the servers of one store share:
  *
- *   live/SLOT         CLAIM WHERE, of the server that holds the slot, under a lease
- *   seq/SLOT          CLAIM:N, one up for each commit of the claim
- *   retired/NAME      nobody may claim this slot: somebody else counts under its name
- *   created/SLOT      how many counters the holders of the slot have created
+ *   log/LANE/N        an entry of the log. N counts up without gaps; etcd's revisions order the lanes
+ *   skip/LANE/N       put by an operator: if that entry cannot be decoded, it has no effect
+ *   snapshot/ID/N     a piece of the state at one position of the log
+ *   head              names the latest snapshot
+ *   slot/NAME         a slot that a server has held
+ *   holder/NAME       CLAIM WHERE, of the server that holds it, under a lease
  *   imported/NAME     whether the data directory that counts as NAME had no peers at its first import
- *   c/KEY\0SLOT       a total of a counter; the value of the counter is the sum of them
- *   c/KEY\0           there if the counter may be near 2^53 (see groups.ts)
- *   idem/ID           an idempotency record
+ *
+ * Versions without the log have these (see upgrade.ts):
+ *
+ *   live/SLOT         CLAIM WHERE, of the server that holds the slot. It commits only while this key exists
+ *   seq/SLOT          put by each claim and each commit
+ *   created/NAME      put by each merge and each import
+ *   retired/NAME      none of them claims this slot
+ *   c/KEY\0NAME       a total of a counter; without a name, a mark that is no total
+ *   idem/ID           an idempotency record, under a lease
  */
 export class Keyspace {
+  readonly head: string;
   readonly #prefix: string;
 
   /** The prefix must be empty or end in a character that no other store's prefix contains, such as `/`. */
   constructor(prefix: string) {
     this.#prefix = prefix;
+    this.head = `${prefix}head`;
   }
 
-  live = (slot: string): string => `${this.#prefix}live/${slot}`;
-  seq = (slot: string): string => `${this.#prefix}seq/${slot}`;
-  retired = (name: string): string => `${this.#prefix}retired/${name}`;
-  created = (slot: string): string => `${this.#prefix}created/${slot}`;
-  imported = (name: string): string => `${this.#prefix}imported/${name}`;
-  idempotencyRecord = (id: string): string => `${this.#prefix}idem/${id}`;
-  entry = (counter: string, name: string): string => `${this.#prefix}c/${counter}\0${name}`;
-  largeMark = (counter: string): string => this.entry(counter, '');
+  entry(lane: number, number: number, kind: 'log' | 'skip' = 'log'): string {
+    return `${this.#prefix}${kind}/${digits(lane, 2)}/${digits(number)}`;
+  }
 
-  /** All entries of a counter. */
-  entriesOf = (counter: string): KeyRange => ({
-    range: `${this.#prefix}c/${counter}\0`,
-    rangeEnd: `${this.#prefix}c/${counter}\x01`,
-  });
+  piece(snapshot: string, number: number): string {
+    return this.of('snapshot', `${snapshot}/${digits(number, 6)}`);
+  }
+
+  of(kind: Kind, name: string): string {
+    return `${this.#prefix}${kind}/${name}`;
+  }
 
   /** All keys of a kind. */
-  all(kind: 'live' | 'seq' | 'retired' | 'created' | 'c'): KeyRange {
-    return { range: `${this.#prefix}${kind}/`, rangeEnd: `${this.#prefix}${kind}0` };
+  all(kind: Kind): KeyRange {
+    return { range: this.of(kind, ''), rangeEnd: `${this.#prefix}${kind}0` };
   }
 
-  /** Comparisons that hold if no total has changed since: every such write also puts a key of one of these kinds. */
-  noWriteAfter(revision: number): Compare[] {
-    return (['seq', 'created'] as const).map((kind) => {
-      const { range: key, rangeEnd } = this.all(kind);
-      return { key, rangeEnd, notPutAfter: revision };
-    });
+  /** The name in a key of any kind. */
+  nameIn(key: string): string {
+    return key.slice(key.indexOf('/', this.#prefix.length) + 1);
   }
-
-  /** The entries of the counters whose keys begin with `prefix` and, if `after` is given, come after it. */
-  entriesWithPrefix(prefix: string, after: string | undefined): KeyRange {
-    const all = this.all('c');
-    const range = after !== undefined && after >= prefix ? `${all.range}${after}\x01` : all.range + prefix;
-    return { range, rangeEnd: afterPrefix(all.range + prefix) };
-  }
-
-  /** The counter and the name of an entry. */
-  parseEntry(entry: string): { counter: string; name: string } {
-    const [counter = '', name = ''] = entry.slice(this.#prefix.length + 2).split('\0');
-    return { counter, name };
-  }
-
-  /** The last part of a key: a slot or a name. */
-  lastPart = (key: string): string => key.slice(key.indexOf('/', this.#prefix.length) + 1);
 }
 
-/** The first text, in the order of UTF-16 code units, after all those with a prefix, which must not be empty. */
-export function afterPrefix(prefix: string): string {
-  const last = prefix.charCodeAt(prefix.length - 1);
-  const before = prefix.slice(0, -1);
-  return last === 0xffff ? afterPrefix(before) : before + String.fromCharCode(last + 1);
-}
+/** A number as a text that sorts like it. */
+export const digits = (number: number, width = 16): string => String(number).padStart(width, '0');

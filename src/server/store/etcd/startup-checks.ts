@@ -5,10 +5,10 @@
  * that get worse later, while they are cheap to fix.
  */
 import { loggedIn } from './endpoints.ts';
+import { apiErrorOf } from './errors.ts';
 import { type Endpoint, type Etcd, EtcdError, isIndefinite, type Status } from './etcd.ts';
 import { writeProbe } from './etcd-health.ts';
 import { Keyspace } from './keys.ts';
-import { apiErrorOf } from './task.ts';
 
 export interface Finding {
   /** A server must not start after a fatal finding, and waits as long as no member can be asked. */
@@ -70,7 +70,7 @@ export async function checkEtcd(
   if (full !== undefined) warn(full);
   if (revision > MANY_REVISIONS && (await keepsEverything(etcd, endpoint, keys, timeoutMs))) {
     warn(
-      `etcd has kept all of its ${revision} revisions, and fills its quota with them: start its members with --auto-compaction-retention=5m`,
+      `etcd has kept all of its ${revision} revisions, and fills its quota with them: start its members with --auto-compaction-retention=1m`,
     );
   }
   return findings;
@@ -137,7 +137,7 @@ async function keepsEverything(
   keys: Keyspace,
   timeoutMs: number,
 ): Promise<boolean> {
-  const success = [{ range: keys.live(''), revision: 2 }];
+  const success = [{ range: keys.head, revision: 2 }];
   try {
     await etcd.txn(endpoint, { compare: [], success, failure: [] }, timeoutMs);
     return true;

@@ -21,9 +21,8 @@ const other = (
 const read = (invokedMs: number, answeredMs: number, value: number): EtcdOperation =>
   other('read', invokedMs, answeredMs, value);
 
-const judged = (operations: readonly EtcdOperation[], values: readonly number[], isExact = true): string[] =>
+const judged = (operations: readonly EtcdOperation[], values: readonly number[]): string[] =>
   judgeEtcd({
-    isExact,
     operations,
     problems: [],
     final: values.map((value, index) => ({ node: `n${index}`, values: new Map([['likes', value]]) })),
@@ -50,7 +49,6 @@ test('two increments cannot raise the counter over the same ground', () => {
     'the increment by 3 of likes at 0.001 s was told 3, and the increment by 3 of likes at 0.001 s was told 3: they overlap',
   ]);
   expect(judged([increment(1, 9, 3), increment(1, 9, 6)], [6])).toEqual([]);
-  expect(judged([increment(1, 9, 3), increment(1, 9, 3)], [6], false)).toEqual([]);
 });
 
 test('a read cannot be from within an increment', () => {
@@ -71,9 +69,7 @@ test('in the end all servers show the same', () => {
   expect(judged([increment(1, 2, 3)], [3, 0])).toEqual(['the servers do not agree on likes: 3, 0']);
   const operations = [increment(1, 2, 3)];
   const final = [{ node: 'n0', values: undefined }];
-  expect(judgeEtcd({ isExact: true, operations, problems: [], final })).toEqual([
-    'n0 does not answer in the end',
-  ]);
+  expect(judgeEtcd({ operations, problems: [], final })).toEqual(['n0 does not answer in the end']);
 });
 
 test('a merge and a raise show at least their total, and it is there in the end', () => {
@@ -86,5 +82,5 @@ test('a merge and a raise show at least their total, and it is there in the end'
 
 test('what was seen during the run is told first', () => {
   const problems = ['request 1 was answered with 1 and with 2'];
-  expect(judgeEtcd({ isExact: true, operations: [], problems, final: [] })).toEqual(problems);
+  expect(judgeEtcd({ operations: [], problems, final: [] })).toEqual(problems);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { EtcdError, Operation } from '../../../../src/server/store/etcd/etcd.ts';
+import type { Operation } from '../../../../src/server/store/etcd/etcd.ts';
 import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
 import { etcdConformance } from '../../store/etcd/conformance.ts';
 import { modelUnderTest } from '../../../support/etcd-under-test.ts';
@@ -37,30 +37,4 @@ test('the model can be read as a member does that is behind', () => {
   const stale = model.staleTxn(read, revision);
   expect(stale).toMatchObject({ succeeded: true, revision, results: [{ found: [{ value: '1' }] }] });
   expect(() => model.staleTxn(does({ range: 'a', revision: revision + 1 }), revision)).toThrow('future');
-});
-
-test('watches of the model are told at once, a revision at a time, and end where it is compacted', () => {
-  const model = new EtcdModel({ nowMs: () => 0 });
-  const told: [string, number][] = [];
-  const ended: EtcdError[] = [];
-  const watch = {
-    key: 'a',
-    rangeEnd: 'b',
-    fromRevision: 2,
-    onChanges: (keys: readonly string[], revision: number) => told.push([keys.join(' '), revision]),
-    onEnd: (error: EtcdError) => ended.push(error),
-  };
-  model.txn(does({ put: 'a', value: '1' }));
-  const watching = model.watch(watch);
-  model.txn(does({ put: 'b', value: '1' }));
-  model.txn(does({ delete: 'a' }, { put: 'a2', value: '1' }));
-  watching.cancel();
-  model.txn(does({ put: 'a', value: '2' }));
-  expect(told).toEqual([
-    ['a', 2],
-    ['a a2', 4],
-  ]);
-  model.compact(3);
-  model.watch(watch);
-  expect(ended).toMatchObject([{ code: 'compacted' }]);
 });

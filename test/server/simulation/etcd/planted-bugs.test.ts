@@ -14,9 +14,8 @@ import { eachIsFound } from '../../../support/planted-bugs.ts';
 /** Most are found at once in the run of seed 7, which is short. */
 const firstSeeds = {
   ...Object.fromEntries(Object.keys(etcdMutants).map((name) => [name, 7])),
-  'large-not-compared': 12,
-  'patient-watch': 82,
-  'counts-during-alarm': 10,
+  'cut-not-noticed': 2,
+  'unknown-is-refused': 3,
 };
 
 eachIsFound(

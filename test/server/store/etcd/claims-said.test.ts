@@ -21,6 +21,7 @@ test('a server says once that it cannot claim a slot, however its endpoints put 
     endpoints: ['a', 'b', 'c'],
     timeoutMs: 1000,
     clock,
+    afterThisTurn: (task) => void clock.after(0, task),
     random: streams(1)('endpoints'),
     info: (text) => said.push(text),
     warn: (text) => said.push(text),

@@ -6,7 +6,6 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import type { Compare, KeyValue, Operation, Range } from '../../../../src/server/store/etcd/etcd.ts';
 import { Client, codeOf } from '../../../support/etcd-client.ts';
 import type { EtcdSettings, EtcdUnderTest } from '../../../support/etcd-under-test.ts';
-import { describeLeases, describeWatches } from './lasting.ts';
 
 /** Declares the tests of an etcd. `open` starts one with nothing in it. */
 export function etcdConformance(
@@ -238,66 +237,47 @@ export function etcdConformance(
         expect(results[2]?.found[0]?.modRevision).toBe(revision);
       });
 
-      test('that is nested is part of the change, and compares what was before all of it', async () => {
-        const client = begin();
-        const { revision: before } = await client.put('a', '1');
-        const nested = (value: string): Operation => ({
-          txn: {
-            compare: [{ key: client.key('a'), value }],
-            success: [{ range: client.key('a') }, { put: client.key(`was ${value}`), value: '' }],
-            failure: [],
-          },
-        });
-        const { revision, results } = await client.do(
-          { put: client.key('a'), value: '2' },
-          nested('1'),
-          nested('2'),
-        );
-        expect(revision).toBe(before + 1);
-        const [, first, second] = results.map(({ txn }) => txn);
-        expect(first).toMatchObject({ succeeded: true, revision });
-        expect(first?.results[0]?.found[0]).toMatchObject({ value: '2', modRevision: revision });
-        expect(second).toEqual({ succeeded: false, revision, results: [] });
-        expect((await client.pair('was 1')).createRevision).toBe(revision);
-      });
-
-      test('may change a key only once, wherever it says so', async () => {
+      test('may change a key only once', async () => {
         const client = begin();
         const put: Operation = { put: client.key('a'), value: '1' };
-        const deletion: Operation = { delete: client.key('a') };
-        const nested = (success: Operation[], failure: Operation[] = []): Operation => ({
-          txn: { compare: [], success, failure },
-        });
+        const deletion = deletionOf(client.key('a'));
+        const all: Operation = { delete: client.key(''), rangeEnd: client.end };
         for (const operations of [
           [put, put],
           [put, deletion],
           [deletion, put],
-          [put, nested([put])],
-          [nested([put]), nested([], [put])],
-          [nested([deletion]), nested([put])],
+          [put, all],
         ]) {
           expect(await codeOf(client.do(...operations))).toBe('invalid');
         }
-        await client.do(nested([put], [put]), deletionOf(client.key('b')), deletionOf(client.key('b')));
+        await client.do(put, deletionOf(client.key('b')), deletionOf(client.key('b')));
         expect((await client.pair('a')).version).toBe(1);
       });
 
-      test('has at most 128 comparisons and operations a branch, those of a nested one among them', async () => {
+      test('deletes a range at one revision, and reads keys without their values', async () => {
+        const client = begin();
+        const { revision } = await client.do(
+          ...['a', 'b', 'c'].map((key) => ({ put: client.key(key), value: '1' })),
+        );
+        expect((await client.do({ delete: client.key('a'), rangeEnd: client.key('c') })).revision).toBe(
+          revision + 1,
+        );
+        expect(await client.texts({ range: client.key(''), rangeEnd: client.end, keysOnly: true })).toEqual([
+          'c=',
+        ]);
+      });
+
+      test('has at most 128 comparisons and operations a branch', async () => {
         const client = begin();
         const ranges = (count: number): Range[] =>
           Array.from({ length: count }, () => ({ range: client.key('a') }));
         const compares = (count: number): Compare[] =>
           Array.from({ length: count }, () => ({ key: client.key('a'), isAbsent: true }));
-        const nested = (count: number): Operation => ({
-          txn: { compare: [], success: ranges(count), failure: [] },
-        });
         const most = { compare: compares(128), success: ranges(128), failure: ranges(128) };
         expect((await client.raw(most)).results.length).toBe(128);
         for (const more of [{ compare: compares(129) }, { success: ranges(129) }, { failure: ranges(129) }]) {
           expect(await codeOf(client.raw({ ...most, ...more }))).toBe('invalid');
         }
-        expect((await client.do(...ranges(27), nested(100))).results.length).toBe(28);
-        expect(await codeOf(client.do(...ranges(27), nested(101)))).toBe('invalid');
       });
 
       test('is refused when it is too large, or has an empty key', async () => {
@@ -327,8 +307,58 @@ export function etcdConformance(
       });
     });
 
-    describeLeases(begin);
-    describeWatches(begin);
+    describe('a lease', () => {
+      test('takes its keys with it, at one revision', async () => {
+        const client = begin();
+        const { id } = await client.grantLease(60);
+        const { revision } = await client.do(
+          { put: client.key('b'), value: '1', lease: id },
+          { put: client.key('a'), value: '1', lease: id },
+          { put: client.key('c'), value: '1' },
+        );
+        expect((await client.pair('a')).lease).toBe(id);
+        expect((await client.pair('c')).lease).toBeUndefined();
+        await client.revokeLease(id);
+        const { revision: after } = await client.do();
+        expect(after).toBe(revision + 1);
+        expect(await client.texts({ range: client.key(''), rangeEnd: client.end })).toEqual(['c=1']);
+      });
+
+      test('has no hold on keys that were put anew without it or under another, or deleted', async () => {
+        const client = begin();
+        const [{ id }, { id: other }] = [await client.grantLease(60), await client.grantLease(60)];
+        for (const key of ['a', 'b', 'c']) await client.do({ put: client.key(key), value: '1', lease: id });
+        await client.put('a', '2');
+        await client.do({ put: client.key('b'), value: '2', lease: other });
+        await client.do({ delete: client.key('c') });
+        const { revision } = await client.put('c', '2');
+        await client.revokeLease(id);
+        expect((await client.do()).revision).toBe(revision);
+        await client.revokeLease(other);
+        expect(await client.texts({ range: client.key(''), rangeEnd: client.end })).toEqual(['a=2', 'c=2']);
+      });
+
+      test('lasts at least two seconds, and is renewed for as long as it was granted', async () => {
+        const client = begin();
+        const { id, ttlSeconds } = await client.grantLease(1);
+        expect(ttlSeconds).toBe(2);
+        await client.revokeLease(id);
+        const long = await client.grantLease(600);
+        expect(long.ttlSeconds).toBe(600);
+        expect(await client.keepLeaseAlive(long.id)).toEqual(long);
+        expect(await codeOf(client.grantLease(9_000_000_001))).toBe('invalid');
+      });
+
+      test('that has gone is not found, and not renewed', async () => {
+        const client = begin();
+        const { id } = await client.grantLease(60);
+        await client.revokeLease(id);
+        expect(await codeOf(client.revokeLease(id))).toBe('not_found');
+        expect(await client.keepLeaseAlive(id)).toEqual({ id, ttlSeconds: 0 });
+        const put = client.do({ put: client.key('a'), value: '1', lease: id });
+        expect(await codeOf(put)).toBe('not_found');
+      });
+    });
 
     test('a status has a version, a size and a leader', async () => {
       const { version, dbBytes, memberId, leaderId } = await begin().status();

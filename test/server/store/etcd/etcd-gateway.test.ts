@@ -9,7 +9,6 @@ import { EtcdAccess, securedArguments, securedWay } from '../../../support/etcd-
 import { Client, codeOf } from '../../../support/etcd-client.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd-cluster.ts';
 import { type EtcdUnderTest, maintain, realEtcdUnderTest } from '../../../support/etcd-under-test.ts';
-import { eventually } from '../../../support/eventually.ts';
 import { etcdConformance } from './conformance.ts';
 
 test('without a CA of its own, etcds:// speaks TLS too, so that no password goes out in the clear', async () => {
@@ -80,14 +79,11 @@ describe.skipIf(!hasEtcd)(`a real etcd${etcdSuffix}`, () => {
 
     test('a user who may is served', async () => {
       const client = clientOf({ name: 'root', password: 'secret' });
-      const { revision } = await client.put('a', '1');
+      await client.put('a', '1');
       expect(await client.texts({ range: client.key('a') })).toEqual(['a=1']);
       const { id } = await client.grantLease(60);
       expect((await client.keepLeaseAlive(id)).ttlSeconds).toBe(60);
       expect((await client.status()).version).toMatch(/^3\./);
-      const told = client.watch(revision);
-      await eventually(() => expect(told.keys).toEqual(['a']));
-      told.cancel();
     });
 
     test.each([

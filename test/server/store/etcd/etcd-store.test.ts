@@ -1,11 +1,11 @@
 /** The etcd engine over a real etcd. */
-import { beforeAll, describe, expect, test } from 'vitest';
+import { setTimeout as pass } from 'node:timers/promises';
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { EtcdError, type Txn, type TxnResult } from '../../../../src/server/store/etcd/etcd.ts';
 import type { EtcdStore, EtcdStoreOptions } from '../../../../src/server/store/etcd/etcd-store.ts';
 import { Gateway } from '../../../../src/server/store/etcd/gateway.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd-cluster.ts';
 import { openEtcdStore } from '../../../support/etcd-store.ts';
-import { until } from '../../../support/eventually.ts';
 import { freePort } from '../../../support/servers.ts';
 import { describeStore } from '../conformance.ts';
 import { atEnd } from '../../../support/program.ts';
@@ -20,13 +20,17 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
     process = await EtcdCluster.start(1);
   });
 
-  const open = (settings: Partial<EtcdStoreOptions> = {}): Promise<EtcdStore> =>
-    openEtcdStore({
+  const open = async (settings: Partial<EtcdStoreOptions> = {}): Promise<EtcdStore> => {
+    const store = await openEtcdStore({
       etcd: gateway,
       endpoints: [process.endpoint],
       prefix: `test-${++prefixes}/`,
       ...settings,
     });
+    // An idle store reads the log ten times a second.
+    onTestFinished(() => store.close());
+    return store;
+  };
 
   /** Several servers on the same counters. */
   const openSeveral = (count: number, settings: Partial<EtcdStoreOptions> = {}): Promise<EtcdStore[]> => {
@@ -36,15 +40,10 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
 
   const valueAt = async (store: EtcdStore, key: string): Promise<number> => (await store.read(key)).value;
 
-  describeStore(
-    'etcd',
-    async (limits) => ({
-      store: await open({ limits }),
-      run: (work) => work,
-      pass: (durationMs) => new Promise((resolve) => void setTimeout(resolve, durationMs)),
-    }),
-    { countsLowerBounds: true, keepsRecordsLonger: true },
-  );
+  describeStore('etcd', async (limits) => {
+    const store = await open({ limits });
+    return { store, replicaId: store.replicaId, run: (work) => work, pass };
+  });
 
   test('servers on the same counters hold different slots, and each read has what any of them has acknowledged', async () => {
     const servers = await openSeveral(3);
@@ -70,38 +69,23 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
     const servers = await openSeveral(3);
     for (let round = 0; round < 20; round++) {
       const idempotency = { id: `request-${round}`, fingerprint: 'the same' };
-      // Others raise the counter at the same time, so forecasts are wrong.
       const others = servers.map((server) => server.increment([{ key: 'likes', amount: 100 }]));
       const same = servers.map((server) => server.increment([{ key: 'likes', amount: 1 }], idempotency));
       const answers = await Promise.all(same);
       await Promise.all(others);
       expect(new Set(answers.map(({ nodeId, values }) => `${nodeId} ${values.join()}`)).size).toBe(1);
+      const [{ nodeId, values } = {}] = answers;
       for (const server of servers) {
-        expect(await server.increment([{ key: 'likes', amount: 1 }], idempotency)).toEqual(answers[0]);
+        expect(await server.increment([{ key: 'likes', amount: 1 }], idempotency)).toMatchObject({
+          nodeId,
+          values,
+        });
       }
     }
     expect(await valueAt(servers[0] ?? (await open()), 'likes')).toBe(20 * (3 * 100 + 1));
   });
 
-  test('a server whose claim is lost claims a slot anew, and what it had not committed is counted once', async () => {
-    const prefix = `test-${++prefixes}/`;
-    const [server, other] = [await open({ prefix }), await open({ prefix })];
-    const leaseOf = async (slot: string): Promise<string | undefined> => {
-      const success = [{ range: `${prefix}live/${slot}` }];
-      const { results } = await gateway.txn(process.endpoint, { compare: [], success, failure: [] }, 5000);
-      return results[0]?.found[0]?.lease;
-    };
-    for (let round = 0; round < 10; round++) {
-      const lease = await until(() => leaseOf(server.nodeId));
-      const work = Array.from({ length: 20 }, () => server.increment([{ key: 'likes', amount: 1 }]));
-      await gateway.revokeLease(process.endpoint, lease, 5000);
-      await Promise.all(work);
-    }
-    expect(await valueAt(other, 'likes')).toBe(200);
-    expect(server.statistics.claimsLost).toBeGreaterThan(0);
-  });
-
-  test('whatever answers are lost, increments are counted once', async () => {
+  test('whatever answers are lost, increments are counted once, also while snapshots cut the log', async () => {
     /** Loses every third answer, and sends every fifth transaction a second time. */
     class Lossy extends Gateway {
       #count = 0;
@@ -115,13 +99,12 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
       }
     }
     const lossy = new Lossy({});
-    const servers = await openSeveral(2, { etcd: lossy });
+    const servers = await openSeveral(2, { etcd: lossy, minLogBytes: 4000 });
     let expected = 0;
     for (let round = 0; round < 10; round++) {
       const work = servers.flatMap((server, n) =>
         ['a', 'b'].map((key) => {
-          const idempotency = n === 0 ? { id: `${key}-${round}`, fingerprint: key } : undefined;
-          return server.increment([{ key, amount: 1 }], idempotency);
+          return server.increment([{ key, amount: 1 }], { id: `${n}-${key}-${round}`, fingerprint: key });
         }),
       );
       expected += 2;
@@ -131,46 +114,25 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
     expect(servers.some(({ statistics }) => statistics.answersRecovered > 0)).toBe(true);
   });
 
-  test('a merge that shows more for a slot than its holder has counted retires the slot', async () => {
-    const server = await open();
-    const { nodeId } = server;
-    await server.increment([{ key: 'likes', amount: 5 }]);
-    expect(
-      await server.merge(
-        'likes',
-        new Map([
-          [nodeId, 5],
-          ['elsewhere', 3],
-        ]),
-      ),
-    ).toMatchObject({ value: 8 });
-    expect(server.nodeId).toBe(nodeId);
-    expect((await server.merge('likes', new Map([[nodeId, 9]]))).value).toBe(12);
-    await server.increment([{ key: 'likes', amount: 1 }]);
-    expect(server.nodeId).not.toBe(nodeId);
-    const { value, nodes } = await server.read('likes');
-    expect([value, nodes.get(nodeId), nodes.get(server.nodeId)]).toEqual([13, 9, 1]);
-  });
-
   test('another endpoint is asked where one does not answer', async () => {
     const nobody = `127.0.0.1:${await freePort()}`;
     const server = await open({ endpoints: [nobody, process.endpoint] });
     expect(await server.increment([{ key: 'likes', amount: 1 }])).toMatchObject({ values: [1] });
   });
 
-  test('more counters than a transaction holds are refused, and the most that it holds are not', async () => {
-    const server = await open();
-    const some = (count: number) => Array.from({ length: count }, (_, n) => ({ key: `key-${n}`, amount: 1 }));
-    expect((await server.increment(some(60), { id: 'once', fingerprint: 'x' })).values).toHaveLength(60);
-    await expect(server.increment(some(61))).rejects.toMatchObject({ code: 'too_many_at_once' });
+  test('a request can have thousands of counters, and a merge more totals than fit into a value of etcd', async () => {
+    const server = await open({
+      limits: { maxCounters: 10_000, maxNodes: 10_000, windowMs: 1000, maxIdempotencyRecords: 1 },
+    });
+    const increments = Array.from({ length: 5000 }, (_, n) => ({ key: `key-${n}`, amount: 1 }));
+    expect((await server.increment(increments, { id: 'once', fingerprint: 'x' })).values).toHaveLength(5000);
+    const totals = new Map(Array.from({ length: 7000 }, (_, n) => [`${'€'.repeat(80)}~${n}`, 1]));
+    expect((await server.merge('wide', totals)).value).toBe(7000);
   });
 
   test.each([
     ['compacted', { range: 'x', revision: 1 }],
-    [
-      'invalid',
-      { txn: { compare: [], success: Array.from({ length: 200 }, () => ({ range: 'x' })), failure: [] } },
-    ],
+    ['invalid', { range: '' }],
     ['not_found', { put: 'x', value: '', lease: '12345' }],
   ] as const)('the gateway tells %s from other errors', async (code, operation) => {
     await gateway.txn(

@@ -4,7 +4,11 @@ import { modelUnderTest } from '../../../support/etcd-under-test.ts';
 
 test('what etcd refuses for want of space is counted if it is acknowledged, and only then', async () => {
   const underTest = modelUnderTest({ quotaBytes: 50_000 });
-  const store = await openEtcdStore({ etcd: underTest.etcd, endpoints: [underTest.endpoint] });
+  const store = await openEtcdStore({
+    etcd: underTest.etcd,
+    endpoints: [underTest.endpoint],
+    minLogBytes: 10_000,
+  });
   let acknowledged = 0;
   /** Resolves with the error, if it is refused. */
   const add = async (amount: number): Promise<unknown> => {

@@ -24,7 +24,7 @@ test('a server that may not write below its prefix must not start, although ever
     throw new EtcdError('unauthenticated', 'permission denied');
   };
   expect(await check({ txn })).toEqual([{ is: 'fatal', message: 'etcd at a refuses: permission denied' }]);
-  expect(asked).toMatchObject([{ success: [{ put: 'counters/live/' }] }]);
+  expect(asked).toMatchObject([{ success: [{ put: 'counters/slot/' }] }]);
 });
 
 test('etcd that does not answer this time is none that refuses', async () => {

@@ -1,0 +1,143 @@
+/**
+ * Takes over what versions without the log have stored in etcd.
+ *
+ * Their totals merge into the log under the same names, so this can be repeated, by several servers at once, after an
+ * interruption, or after such a server has run again. Their keys stay: only an operator deletes counts.
+ */
+import { nodesOf, zero } from '../../../common/crdt/counter-state.ts';
+import { as, object } from '../../../common/runtime/codec.ts';
+import { DecodeError, decodeJson, text } from '../../../common/runtime/decode.ts';
+import type { Log } from '../../../common/runtime/log.ts';
+import type { Connection } from './endpoints.ts';
+import { groupsOf, type Total } from './entry.ts';
+import { type KeyValue, MAX_OPERATIONS, type Range } from './etcd.ts';
+import { NODE_ID, type Stored } from './log-state.ts';
+import type { SharedLog } from './shared-log.ts';
+import { addressIn } from './slots.ts';
+
+/** For each page, etcd walks through all keys that follow, so few large pages are faster. */
+const PAGE = 20_000;
+/** The time that etcd has for such a page. */
+const PAGE_TIMEOUT_MS = 10_000;
+
+const EarlierRecord = object({ fingerprint: as('f', text), values: as('v', text), nodeId: as('s', text) });
+
+/**
+ * Brings the log up to date with what earlier versions have stored. Resolves with why it cannot, while one of their servers
+ * holds a slot. Rejects with an EtcdError or an ApiError.
+ */
+export async function upgrade(
+  connection: Connection,
+  log: SharedLog,
+  { info, warn }: { readonly info: Log; readonly warn: Log },
+): Promise<string | undefined> {
+  const { endpoints, keys, untilMs } = connection;
+  for (await log.catchUp(); log.needsUpgrade; await log.catchUp()) {
+    // Whatever they write after this revision keeps `needsUpgrade` set, so the pages need not be of one moment.
+    const { results, revision } = await endpoints.ranges([keys.all('live'), keys.all('seq')], untilMs());
+    const [holders = [], slots = []] = results.map(({ found }) => found);
+    if (holders.length > 0) {
+      const names = holders.map(({ key, value }) => `${keys.nameIn(key)} at ${addressIn(value)}`).join(', ');
+      return `servers of an earlier version hold slots (${names}), and cannot share counters with this one: stop them`;
+    }
+    info('taking over the counters of an earlier version');
+    await retire(
+      connection,
+      slots.map(({ key }) => keys.nameIn(key)),
+    );
+    const skip = (why: string): void => warn(`${why}: it is not taken over, and stays in etcd`);
+    let [totals, records] = [0, 0];
+    for await (const page of earlierTotals(connection, skip)) {
+      const { counters } = log.state;
+      const lacking = page.filter(
+        ([key, name, total]) =>
+          total > (nodesOf({ nodeId: NODE_ID }, counters.get(key) ?? zero).get(name) ?? 0),
+      );
+      for (const { message } of (await appendTotals(log, lacking)).errors) skip(message);
+      info(`taken over so far: ${(totals += page.length)} totals`);
+    }
+    for await (const page of pagesOf(connection, keys.all('idem'))) {
+      const found = page.flatMap(({ key, value }) => {
+        try {
+          return { id: keys.nameIn(key), ...EarlierRecord(decodeJson(value)) };
+        } catch (error) {
+          if (!(error instanceof DecodeError)) throw error;
+          skip(`${key} is no idempotency record`);
+          return [];
+        }
+      });
+      // JSON takes up to six characters for each of the packed values.
+      for (const group of groupsOf(
+        found,
+        ({ id, values, nodeId }) => id.length + 6 * values.length + nodeId.length + 80,
+      )) {
+        await log.append({ type: 'records', records: group });
+      }
+      records += found.length;
+    }
+    await log.append({ type: 'upgraded', revision });
+    info(`taken over: ${totals} totals and ${records} idempotency keys`);
+  }
+  return undefined;
+}
+
+/**
+ * Keeps servers of earlier versions from counting under names whose totals are in the log. If the log has a larger total
+ * than they see, it would swallow their increments. Rejects with an EtcdError.
+ */
+export async function retire(
+  { endpoints, keys, untilMs }: Connection,
+  names: readonly string[],
+): Promise<void> {
+  for (let from = 0; from < names.length; from += MAX_OPERATIONS) {
+    const success = names
+      .slice(from, from + MAX_OPERATIONS)
+      .map((name) => ({ put: keys.of('retired', name), value: '' }));
+    await endpoints.txnUntil({ compare: [], success, failure: [] }, untilMs());
+  }
+}
+
+/** Merges totals into the log, whatever the limits. Rejects with an ApiError. */
+export async function appendTotals(log: SharedLog, all: Iterable<Total>): Promise<Stored> {
+  let sum: Stored = { created: 0, errors: [] };
+  for (const totals of groupsOf(all, ([key, name]) => key.length + name.length + 20)) {
+    const { created, errors } = await log.append({ type: 'totals', totals });
+    sum = { created: sum.created + created, errors: [...sum.errors, ...errors] };
+  }
+  return sum;
+}
+
+/** Yields the totals of earlier versions, page by page. Calls `skip` for a value that is no total. Throws an EtcdError. */
+export async function* earlierTotals(
+  connection: Connection,
+  skip: (why: string) => void,
+  { isOfOneMoment = false } = {},
+): AsyncGenerator<Total[], void, void> {
+  const { keys } = connection;
+  for await (const page of pagesOf(connection, keys.all('c'), isOfOneMoment)) {
+    const totals: Total[] = [];
+    for (const { key, value } of page) {
+      const [counter = '', name = ''] = keys.nameIn(key).split('\0');
+      if (name === '') continue;
+      if (/^\d+$/.test(value) && Number.isSafeInteger(Number(value)))
+        totals.push([counter, name, Number(value)]);
+      else skip(`${JSON.stringify(counter)} has an entry ${JSON.stringify(name)} that is no total`);
+    }
+    yield totals;
+  }
+}
+
+async function* pagesOf(
+  { endpoints, untilMs }: Connection,
+  all: Range,
+  isOfOneMoment = false,
+): AsyncGenerator<readonly KeyValue[], void, void> {
+  const patient = endpoints.withTimeout(PAGE_TIMEOUT_MS);
+  for (let next: Range = { ...all, limit: PAGE }; ;) {
+    const { results, revision } = await patient.ranges([next], untilMs());
+    const { found = [], more = false } = results[0] ?? {};
+    yield found;
+    if (!more) return;
+    next = { ...(isOfOneMoment && { revision }), ...next, range: `${found.at(-1)?.key}\0` };
+  }
+}

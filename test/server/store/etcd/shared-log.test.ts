@@ -1,0 +1,265 @@
+/** Servers that share a log, on the model of etcd in virtual time. */
+import { describe, expect, test } from 'vitest';
+import { appends, EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd-site.ts';
+import { describeStore } from '../conformance.ts';
+
+/** A snapshot after every entry. */
+const SNAPSHOTS = { minLogBytes: 1 };
+
+describeStore('etcd with snapshots', async (limits) => {
+  const site = new EtcdSite();
+  const { store } = await site.open({ ...SNAPSHOTS, limits });
+  return {
+    store,
+    replicaId: store.replicaId,
+    run: (work) => site.clock.run(work),
+    pass: (ms) => site.pass(ms),
+  };
+});
+
+async function count({ client }: SiteServer, times: number): Promise<void> {
+  for (let n = 0; n < times; n++) await client.add('other');
+}
+
+describe('snapshots', () => {
+  test('keep the log short, and a server that starts has all from them', async () => {
+    const site = new EtcdSite();
+    const first = await site.open({ minLogBytes: 10_000 });
+    await first.client.add('likes', 5, 'key');
+    await count(first, 200);
+    expect(site.all('log').length).toBeLessThan(30);
+    expect(new Set(site.all('snapshot').map(({ key }) => key.split('/')[1])).size).toBeLessThanOrEqual(3);
+    const { client } = await site.open();
+    expect([await client.add('likes', 5, 'key'), await client.add('other')]).toEqual([5, 201]);
+  });
+
+  test('that a server has fallen behind reset its watchers, and refuse none of its increments', async () => {
+    const site = new EtcdSite();
+    const [busy, late] = [await site.open(SNAPSHOTS), await site.open()];
+    const position = await late.client.position();
+    late.fate = () => 'no request';
+    const added = late.store.increment([{ key: 'likes', amount: 1 }]);
+    await count(busy, 20);
+    late.fate = () => 'whole';
+    expect((await site.clock.run(added)).values).toEqual([1]);
+    expect([await late.client.value('other'), await late.client.changes(position)]).toEqual([20, undefined]);
+  });
+
+  test('that have taken in an entry whose answer was lost leave unknown only increments without a key', async () => {
+    const site = new EtcdSite();
+    const [busy, late] = [await site.open(SNAPSHOTS), await site.open()];
+    late.fate = (txn) => {
+      if (!appends(txn)) return 'whole';
+      late.fate = () => 'no request';
+      return 'no answer';
+    };
+    const both = Promise.allSettled([
+      late.store.increment([{ key: 'likes', amount: 1 }]),
+      late.store.increment([{ key: 'likes', amount: 10 }], { id: 'key', fingerprint: '' }),
+    ]);
+    await site.pass(50);
+    await count(busy, 20);
+    late.fate = () => 'whole';
+    const startMs = site.clock.nowMs();
+    expect(await site.clock.run(both)).toMatchObject([
+      { reason: { code: 'unknown_outcome' } },
+      { value: { values: [11] } },
+    ]);
+    expect(site.clock.nowMs() - startMs).toBeLessThan(2000);
+    expect(await busy.client.value('likes')).toBe(11);
+  });
+
+  test.each([
+    ['differs', '["counters",[]]', 'it differs from what was written'],
+    ['is missing', undefined, 'a piece is missing'],
+  ])('whose piece %s keep a server from starting', async (_, value, why) => {
+    const site = new EtcdSite();
+    await count(await site.open(SNAPSHOTS), 1);
+    await site.pass(100);
+    await count(await site.open(SNAPSHOTS), 1);
+    await site.pass(100);
+    site.put({ [site.all('snapshot').at(-1)?.key ?? '']: value });
+    await expect(site.open()).rejects.toThrow(`in etcd cannot be read: ${why}. Restore etcd from a backup`);
+  });
+});
+
+test('forty servers that increment at once get values that follow each other', async () => {
+  const site = new EtcdSite();
+  const servers: SiteServer[] = [];
+  while (servers.length < 40) servers.push(await site.open());
+  const values = servers.map(async ({ store }) => {
+    const own: number[] = [];
+    while (own.length < 5) own.push(...(await store.increment([{ key: 'likes', amount: 1 }])).values);
+    return own;
+  });
+  expect((await site.clock.run(Promise.all(values))).flat().toSorted((a, b) => a - b)).toEqual(
+    Array.from({ length: 200 }, (_, n) => n + 1),
+  );
+});
+
+test('equal increments that wait together take little room in the log', async () => {
+  const site = new EtcdSite();
+  const { client } = await site.open();
+  const values = await Promise.all(Array.from({ length: 1000 }, () => client.add('likes')));
+  expect(new Set(values).size).toBe(1000);
+  expect(site.all('log').at(-1)?.value.length).toBeLessThan(100);
+});
+
+test('without etcd, a request that was sent is unknown after 10 s, and one that was not never counts', async () => {
+  const site = new EtcdSite();
+  const server = await site.open();
+  let unsent: Promise<unknown> | undefined;
+  server.fate = (txn) => {
+    if (!appends(txn)) return 'whole';
+    unsent ??= server.store.increment([{ key: 'likes', amount: 10 }]).catch((error: unknown) => error);
+    return 'no answer';
+  };
+  expect(await server.client.add('likes', 1)).toBe('unknown_outcome');
+  await site.pass(100);
+  expect(await unsent).toMatchObject({ code: 'unavailable' });
+  server.fate = () => 'whole';
+  expect(await server.client.value('likes')).toBe(1);
+});
+
+test('no more than 20,000 requests wait', async () => {
+  const site = new EtcdSite();
+  const { store, client } = await site.open();
+  const all = Array.from({ length: 20_010 }, () => store.increment([{ key: 'likes', amount: 1 }]));
+  const refused = (await site.clock.run(Promise.allSettled(all))).filter(
+    ({ status }) => status === 'rejected',
+  );
+  expect(refused).toMatchObject(
+    Array.from({ length: 10 }, () => ({ reason: { code: 'too_many_requests' } })),
+  );
+  expect(await client.value('likes')).toBe(20_000);
+});
+
+test('while etcd is full, a retry gets its answer', async () => {
+  const site = new EtcdSite();
+  const { client } = await site.open();
+  await client.add('likes', 5, 'key');
+  site.model.isOutOfSpace = true;
+  expect([await client.add('likes', 5, 'key'), await client.add('likes', 5, 'new')]).toEqual([5, 'no_space']);
+});
+
+test('the limits of the server that started last hold for all, and it says so', async () => {
+  const site = new EtcdSite();
+  const first = await site.open();
+  const second = await site.open({ limits: { ...LIMITS, maxCounters: 1, windowMs: 5000 } });
+  expect([await first.client.add('a'), await first.client.add('b')]).toEqual([1, 'too_many_counters']);
+  expect(first.store.memory.windowMs).toBe(5000);
+  expect(second.said.at(-1)).toContain('--max-counters, --idempotency-window-s');
+});
+
+test('a server that was idle for long does not expire the keys of one that has just started', async () => {
+  const site = new EtcdSite();
+  const limits = { ...LIMITS, windowMs: 5000 };
+  const idle = await site.open({ limits });
+  await site.pass(20_000);
+  const fresh = await site.open({ limits });
+  // Its first entry is made before it sees the key, its second afterwards.
+  idle.fate = () => 'no request';
+  const unaware = idle.store.increment([{ key: 'other', amount: 1 }]);
+  await site.pass(10);
+  await fresh.client.add('other');
+  await fresh.client.add('likes', 1, 'key');
+  idle.fate = () => 'whole';
+  await site.clock.run(unaware);
+  expect(await idle.client.add('likes', 1, 'key')).toBe(1);
+  await site.pass(5001);
+  expect(await idle.client.add('likes', 1, 'key')).toBe(2);
+});
+
+test('a merge with a larger total under the replica id of the store makes all servers take another', async () => {
+  const site = new EtcdSite();
+  const [first, second] = [await site.open(), await site.open()];
+  await first.client.add('likes', 5);
+  const before = first.store.replicaId;
+  await first.client.merge('likes', { [before]: 9 });
+  await second.client.add('likes');
+  expect(await first.client.read('likes')).toEqual([10, { [before]: 9, [second.store.replicaId]: 1 }, 0]);
+});
+
+test.each([{}, SNAPSHOTS])(
+  'servers go on from an earlier state of etcd, and say so (%j)',
+  async (settings) => {
+    const site = new EtcdSite();
+    const [first, second] = [await site.open(settings), await site.open(settings)];
+    await first.client.add('likes', 1);
+    await site.pass(100);
+    const restore = site.backUp();
+    await second.client.add('likes', 10);
+    await site.pass(200);
+    restore();
+    expect([await first.client.add('likes', 100), await second.client.add('likes', 1000)]).toEqual([
+      101, 1101,
+    ]);
+    for (const { said } of [first, second]) {
+      expect(said.filter((line) => line.startsWith('etcd has gone back to an earlier state'))).toHaveLength(
+        1,
+      );
+    }
+  },
+);
+
+describe('an entry', () => {
+  const SECOND = '00/0000000000000001';
+
+  test.each([
+    '',
+    '[1]',
+    '[1,"w",1,"",0,1,0,[[[["likes",-1]]]]]',
+    '[1,"w",1,"",0,1,0,[5]]',
+    '[1,"w",1,"",0,1,0,[{"type":"reset"}]]',
+  ])('that cannot be decoded stops all servers until an operator skips it: %j', async (value) => {
+    const site = new EtcdSite();
+    const { client, said } = await site.open();
+    site.put({ [`log/${SECOND}`]: value });
+    expect(await client.add('likes')).toMatch(/^(?:unavailable|unknown_outcome)$/);
+    const remedy = `To go on without it, run: etcdctl put skip/${SECOND} yes`;
+    expect(said.at(-1)).toContain(remedy);
+    await expect(site.open()).rejects.toThrow(remedy);
+    site.put({ [`skip/${SECOND}`]: 'yes' });
+    expect(await (await site.open()).client.add('likes')).toBe(1);
+  });
+
+  test('of a later format is never skipped', async () => {
+    const site = new EtcdSite();
+    await site.open();
+    site.put({ [`log/${SECOND}`]: '[2]', [`skip/${SECOND}`]: 'yes' });
+    await expect(site.open()).rejects.toThrow('it is of format 2 and this version knows 1: use a newer one');
+  });
+
+  test('that is missing keeps a server from starting', async () => {
+    const site = new EtcdSite();
+    await count(await site.open(), 3);
+    site.put({ [`log/${SECOND}`]: undefined });
+    await expect(site.open()).rejects.toThrow(`log/${SECOND} in etcd cannot be read: it is missing`);
+  });
+
+  test('whose writer has had other outcomes stops a server that runs, and one that starts says so', async () => {
+    const site = new EtcdSite();
+    const { said } = await site.open();
+    site.put({ [`log/${SECOND}`]: '[1,"w",1,"node-9",0,1,12345,[[["likes"]]]]' });
+    await site.pass(200);
+    expect(said.at(-1)).toMatch(/^stopped: node-9, which wrote .* other outcomes .*: restart all servers/);
+    const again = await site.open();
+    expect(again.said.at(-1)).toContain('its answers may have been wrong');
+    expect(await again.client.add('likes')).toBe(2);
+  });
+});
+
+test('a server whose lease has ended counts on, and claims a slot again', async () => {
+  const site = new EtcdSite();
+  const { client, store } = await site.open();
+  site.model.endLease(site.all('holder')[0]?.lease ?? '');
+  const other = await site.open({ at: 'there:8080' });
+  expect(await client.add('likes')).toBe(1);
+  await site.pass(4000);
+  expect(store.statistics).toMatchObject({ slot: 'node-2', claimsLost: 1 });
+  await site.clock.run(other.store.close());
+  expect(await site.clock.run(store.slots())).toEqual([
+    { slot: 'node-1', heldBy: undefined, isRetired: false },
+    { slot: 'node-2', heldBy: 'here:8080', isRetired: false },
+  ]);
+});

@@ -1,0 +1,111 @@
+/** Taking over the keys of earlier versions, in virtual time. commands/etcd-upgrade.soak.test.ts runs those versions. */
+import { expect, test } from 'vitest';
+import { packIntegers } from '../../../../src/server/store/packed-integers.ts';
+import { appends, EtcdSite, LIMITS } from '../../../support/etcd-site.ts';
+
+const record = (fingerprint: string, value: number): string =>
+  JSON.stringify({ f: fingerprint, s: 'node-2', o: '', v: packIntegers([value]) });
+
+function siteWith(values: Readonly<Record<string, string>>): EtcdSite {
+  const site = new EtcdSite();
+  site.put({ 'seq/node-1': 'claim:7', 'seq/node-2': 'claim:9', ...values });
+  return site;
+}
+
+test('totals keep their names, whatever the limits, and a retry gets the answer of the earlier version', async () => {
+  const site = siteWith({
+    'c/a\0': '',
+    'c/a\0node-1': '3',
+    'c/a\0node-2': '4',
+    'c/🧮/b\0node-1': '1',
+    'idem/a/b': record('[["a",4]]', 7),
+  });
+  const { client, store } = await site.open({ limits: { ...LIMITS, maxCounters: 1, maxNodes: 1 } });
+  expect(await client.read('a')).toEqual([7, { 'node-1': 3, 'node-2': 4 }, 0]);
+  expect([await client.add('🧮/b'), await client.add('a')]).toEqual([2, 8]);
+  const retry = store.increment([{ key: 'a', amount: 4 }], { id: 'a/b', fingerprint: '[["a",4]]' });
+  expect(await client.run(retry)).toMatchObject({ nodeId: 'node-2', values: [7] });
+});
+
+test('under its former id, only a record of an earlier version answers a retry', async () => {
+  const { client, store } = await siteWith({ 'c/a\0node-2': '7', 'idem/old': record('same', 7) }).open();
+  const add = async (id: string, formerId?: string): Promise<unknown> =>
+    (await client.run(store.increment([{ key: 'a', amount: 1 }], { id, formerId, fingerprint: 'same' })))
+      .values;
+  expect([await add('token\told', 'old'), await add('new'), await add('token\tnew', 'new')]).toEqual([
+    [7],
+    [8],
+    [9],
+  ]);
+});
+
+test('an upgrade that is interrupted after any entry is completed by the next server', async () => {
+  const keys = Array.from({ length: 1500 }, (_, n) => `${'x'.repeat(200)}-${n}`);
+  for (let entries = 1; entries <= 5; entries++) {
+    const site = siteWith({
+      ...Object.fromEntries(keys.map((key) => [`c/${key}\0node-1`, '2'])),
+      'idem/key': record('[["a",1]]', 1),
+    });
+    let left = entries;
+    const interrupted = site.open({ minLogBytes: 200_000 }, (txn) => {
+      if (left === 0) return 'no request';
+      return !appends(txn) || --left > 0 ? 'whole' : 'no answer';
+    });
+    await site.pass(1000);
+    expect(left).toBe(0);
+    const { client } = await site.open();
+    // The first one comes back, and does the rest again.
+    left = Infinity;
+    await interrupted;
+    const all = await client.largest('', 2000);
+    expect([
+      all.length,
+      all.every(([, value]) => value === 2),
+      await client.add('a', 1, 'key'),
+      await client.value('a'),
+    ]).toEqual([1500, true, 1, 0]);
+  }
+});
+
+test('nothing is counted or read while an earlier server holds a slot, and what it has counted is there afterwards', async () => {
+  const site = new EtcdSite();
+  const { client, store } = await site.open();
+  await client.add('a', 1);
+  site.put({ 'live/node-1': 'claim old:8080', 'seq/node-1': 'claim:1', 'c/a\0node-1': '10' });
+  expect(await client.add('a', 100)).toBe('unavailable');
+  await site.pass(500);
+  const message = expect.stringContaining('node-1 at old:8080');
+  await expect(client.value('a')).rejects.toMatchObject({ code: 'unavailable', message });
+  expect((await client.run(store.health())).fault).toEqual({ code: 'no-slot', message });
+  site.put({ 'live/node-1': undefined });
+  await site.pass(500);
+  expect(await client.add('a', 1000)).toBe(1011);
+});
+
+test('earlier versions cannot count on under names whose totals are in the log', async () => {
+  const site = siteWith({ 'c/a\0node-1': '3' });
+  const { client } = await site.open();
+  await client.merge('a', { 'node-3': 50, 'node-4~k3f9qz': 1 });
+  expect(site.all('retired').map(({ key }) => key)).toEqual([
+    'retired/node-1',
+    'retired/node-2',
+    'retired/node-3',
+  ]);
+});
+
+test.each(['x', '', '-1', '1.5', '9007199254740991', '9007199254740992'])(
+  'a total %j is left in etcd with a warning',
+  async (value) => {
+    const { client, said } = await siteWith({
+      'c/a\0node-1': '3',
+      'c/a\0node-2': value,
+      'c/b\0node-1': '1',
+      'idem/odd': '{}',
+    }).open();
+    expect([await client.value('a'), await client.value('b')]).toEqual([3, 1]);
+    expect(said.filter((line) => line.endsWith('it is not taken over, and stays in etcd'))).toEqual([
+      expect.stringContaining('"a"'),
+      expect.stringContaining('idem/odd'),
+    ]);
+  },
+);
