@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { etcdSuffix, hasEtcd } from '../support/etcd-cluster.ts';
 
-const SECONDS = 40;
+const SECONDS = 30;
 
 test.skipIf(!hasEtcd)(
   `servers on etcd count exactly and tell watchers, whatever fails${etcdSuffix}`,

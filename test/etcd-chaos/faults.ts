@@ -8,6 +8,8 @@ import { Gateway } from '../../src/server/store/etcd/gateway.ts';
 import { below, pick } from '../../src/common/sim/random.ts';
 import type { EtcdAccess } from '../support/etcd-access.ts';
 import type { EtcdCluster, EtcdMember } from '../support/etcd-cluster.ts';
+import { eventually, until } from '../support/eventually.ts';
+import { ask } from '../support/load.ts';
 import type { LinkState } from '../support/proxy.ts';
 import type { Figures } from './figures.ts';
 import type { FrontEnd } from './front-end.ts';
@@ -48,13 +50,14 @@ export class Faults {
     const startMs = performance.now();
     const passed = (): number => performance.now() - startMs;
     let hasLostAll = false;
-    for (let round = 0; passed() < durationMs; round++) {
+    for (let round = 0; round < 4 || passed() < durationMs; round++) {
       await pass(this.#between({ least: 1000, most: 4000 }));
       // Every run has these, however short it is.
       if (round === 0) await this.#killMember(await this.#leader());
       else if (round === 1) await this.#isolateMember(await this.#leader());
+      else if (round % 8 === 2) await this.#useUpQuota(await this.#leader());
       // A server that starts with the old password would end.
-      else if (round % 8 === 2) await this.#changePassword();
+      else if (round % 8 === 3) await this.#changePassword();
       else if (!hasLostAll && passed() > durationMs / 2) {
         hasLostAll = true;
         await this.#killAll();
@@ -115,6 +118,23 @@ export class Faults {
       const mend = await this.#etcd.isolate(this.#etcd.members.indexOf(member));
       await pass(this.#between({ least: 2000, most: 12_000 }));
       mend();
+    });
+  }
+
+  /** A member starts with a quota that its database has passed. It gets the usual one when all front ends have noticed. */
+  #useUpQuota(member: EtcdMember): Promise<void> {
+    return this.#figures.during('a full quota', `${member.name} has no space left`, async () => {
+      await member.kill();
+      await member.start('--quota-backend-bytes=1');
+      for (const frontEnd of this.#frontEnds) {
+        await until(async () =>
+          (await ask(frontEnd, { method: 'GET', path: '/health' }, 5000)).body.includes('etcd-full'),
+        );
+      }
+      await pass(this.#between({ least: 500, most: 2000 }));
+      await member.kill();
+      await member.start();
+      await eventually(() => this.#access.disarm());
     });
   }
 

@@ -2,16 +2,17 @@
  * Runs servers on etcd in chaos: `npm run prove -- etcd [SECONDS] [SEED]`, 60 s and a new seed by default.
  *
  * Three members of etcd and three front ends, as processes, serve 64 clients, while members and front ends are killed, stand
- * still, and are cut off from each other, and while passwords change. etcd demands certificates and logins, which soon expire.
+ * still, and are cut off from each other, while passwords change and the quota is used up. etcd demands certificates and logins, which soon expire.
  * Each read must show all that was acknowledged before it and nothing that was not asked for, a retry must get the answer
- * that there was, and in the end each counter must be exact. Exits with 0 if so, and with 1 as soon as it is not.
+ * that there was, and in the end each counter must be exact, also after etcd is restored from a snapshot. Exits with 0 if so, and with 1 as soon as it is not.
  */
+import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
 import { streams } from '../../src/common/sim/random.ts';
-import { EtcdAccess, securedArguments, securedWay } from '../support/etcd-access.ts';
+import { EtcdAccess, rootFlags, securedArguments, securedWay } from '../support/etcd-access.ts';
 import { EtcdCluster, hasEtcd } from '../support/etcd-cluster.ts';
 import { Load, Violation } from '../support/load.ts';
-import { endAll } from '../support/program.ts';
+import { endAll, temporaryDirectory } from '../support/program.ts';
 import { Faults } from './faults.ts';
 import { Figures } from './figures.ts';
 import { FrontEnd } from './front-end.ts';
@@ -24,7 +25,12 @@ const PROGRESS_MS = 5000;
 /** How long clients may wait for their last answers when all is whole again. */
 const PATIENCE_MS = 60_000;
 /** As operators are told to start it. */
-const ETCD_ARGUMENTS = ['--auto-compaction-retention=5m', '--logger=zap', '--log-level=error'];
+const ETCD_ARGUMENTS = [
+  '--auto-compaction-retention=1m',
+  '--snapshot-count=10000',
+  '--logger=zap',
+  '--log-level=error',
+];
 
 /** Rejects if the work takes longer than it should. */
 async function within<T>(work: Promise<T>, durationMs: number, what: string): Promise<T> {
@@ -38,6 +44,29 @@ async function within<T>(work: Promise<T>, durationMs: number, what: string): Pr
     giveUp.abort();
     late.catch(() => {});
   }
+}
+
+/** Restores etcd under the running front ends. What they counted after the snapshot is gone, and they count on from there. */
+async function restore(etcd: EtcdCluster, frontEnds: readonly FrontEnd[]): Promise<void> {
+  const snapshot = join(temporaryDirectory(), 'snapshot');
+  const count = async (): Promise<Load> => {
+    const load = new Load({
+      name: 'later',
+      clients: 16,
+      targets: () => frontEnds,
+      keys: ['later-1', 'later-2'],
+    });
+    await load.more(100);
+    await load.end();
+    return load;
+  };
+  await etcd.members[0]?.save(snapshot, rootFlags);
+  await count();
+  await Promise.all(etcd.members.map((member) => member.kill()));
+  await Promise.all(etcd.members.map((member) => member.restore(snapshot)));
+  // The same counters and idempotency keys begin anew.
+  const again = await count();
+  for (const frontEnd of frontEnds) await again.check(frontEnd);
 }
 
 async function chaos(etcd: EtcdCluster, durationMs: number, seed: number): Promise<string[]> {
@@ -63,6 +92,8 @@ async function chaos(etcd: EtcdCluster, durationMs: number, seed: number): Promi
     clearInterval(progress);
     unwatch();
   }
+  for (const frontEnd of frontEnds) await load.check(frontEnd);
+  await restore(etcd, frontEnds);
   for (const frontEnd of frontEnds) await load.check(frontEnd);
   await Promise.all(frontEnds.map((frontEnd) => frontEnd.end()));
   const said = frontEnds.flatMap(({ name, said: lines }) =>

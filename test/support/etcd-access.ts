@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import type { GatewayOptions } from '../../src/server/store/etcd/gateway.ts';
-import { objectFrom } from './json.ts';
+import { listFrom, objectFrom } from './json.ts';
 import { temporaryDirectory } from './program.ts';
 
 /** A certificate that is its own CA. It has no common name, which etcd would take for a user. */
@@ -25,6 +25,14 @@ export const securedArguments: readonly string[] = [
   `--key-file=${KEY}`,
   `--auth-token=jwt,priv-key=${KEY},sign-method=HS256,ttl=3s`,
   '--bcrypt-cost=4',
+];
+
+/** The flags with which etcdctl is its administrator. */
+export const rootFlags: readonly string[] = [
+  `--cacert=${CERTIFICATE}`,
+  `--cert=${CERTIFICATE}`,
+  `--key=${KEY}`,
+  '--user=root:first',
 ];
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
@@ -73,13 +81,20 @@ export class EtcdAccess {
     }
   }
 
+  /** Ends all alarms. */
+  async disarm(): Promise<void> {
+    const { alarms = [] } = await this.#asRoot('maintenance/alarm', { action: 'GET' });
+    for (const alarm of listFrom(alarms))
+      await this.#asRoot('maintenance/alarm', { ...objectFrom(alarm), action: 'DEACTIVATE' });
+  }
+
   #write(password: string): void {
     writeFileSync(this.#userFile, `app:${password}\n`);
   }
 
-  async #asRoot(path: string, body: object): Promise<void> {
+  async #asRoot(path: string, body: object): Promise<Readonly<Record<string, unknown>>> {
     const { token } = await this.#ask('auth/authenticate', { name: 'root', password: 'first' });
-    await this.#ask(path, body, { authorization: String(token) });
+    return this.#ask(path, body, { authorization: String(token) });
   }
 
   /** Asks the first member. */

@@ -76,6 +76,8 @@ interface Tally {
 
 export interface LoadOptions {
   readonly clients: number;
+  /** Begins the idempotency keys, which must differ from those of another load on the same servers. */
+  readonly name?: string;
   /** Where they may go at the moment. */
   readonly targets: () => readonly Target[];
   readonly keys?: readonly string[];
@@ -106,12 +108,12 @@ export class Load {
   readonly #clients: readonly Client[];
 
   constructor(options: LoadOptions) {
-    const { clients, keys = KEYS, random = () => systemRandom } = options;
+    const { clients, name = 'client', keys = KEYS, random = () => systemRandom } = options;
     this.options = options;
     this.#tallies = new Map(keys.map((key) => [key, { asked: 0, acknowledged: 0, shown: 0 }]));
     this.#clients = Array.from(
       { length: clients },
-      (_, n) => new Client(`client-${n}`, this, random(`client ${n}`)),
+      (_, n) => new Client(`${name}-${n}`, this, random(`client ${n}`)),
     );
     this.work = Promise.all(this.#clients.map((client) => client.run()));
     this.work.catch(() => {});

@@ -14,9 +14,14 @@ export const RELEASES = ['7c94479', '0d50b57', 'd001218'] as const;
 export type Release = (typeof RELEASES)[number];
 export type ClientRelease = Exclude<Release, '7c94479'>;
 
+/** Those that keep a key in etcd for each total, and no log. */
+export const ETCD_RELEASES = ['0d50b57', 'd001218', 'ee53c80'] as const;
+
+export type EtcdRelease = (typeof ETCD_RELEASES)[number];
+
 const BUILT = 'dist/test/releases';
 
-export const hasReleases = RELEASES.every(
+export const hasReleases = [...RELEASES, ...ETCD_RELEASES].every(
   (commit) => spawnSync('git', ['cat-file', '-e', `${commit}:src`]).status === 0,
 );
 
@@ -26,7 +31,7 @@ export const releasesSuffix = hasReleases
   : ' (skipped: git does not have their commits, as in a shallow clone)';
 
 /** Builds a release unless that has been done. Returns its directory. */
-function built(commit: Release): string {
+function built(commit: Release | EtcdRelease): string {
   const directory = resolve(BUILT, commit);
   if (existsSync(directory)) return directory;
   mkdirSync(BUILT, { recursive: true });
@@ -46,7 +51,8 @@ function built(commit: Release): string {
 }
 
 /** The server of a release, for the setting `launcher`. */
-export const launcherOf = (commit: Release): string => join(built(commit), 'bin/g-counter-server');
+export const launcherOf = (commit: Release | EtcdRelease): string =>
+  join(built(commit), 'bin/g-counter-server');
 
 /** The client of a release, which has all that a test uses of today's. */
 export function clientOf(commit: ClientRelease): typeof CounterClient {

@@ -1,0 +1,38 @@
+// Merges a JSON export into a server of any version, with the names of its totals. To repeat it does no harm.
+//
+//   [TOKEN=...] node merge-export.mjs counters.json http://HOST:PORT
+import { readFileSync } from 'node:fs';
+import * as http from 'node:http';
+import * as https from 'node:https';
+import { text } from 'node:stream/consumers';
+
+const [file = '', address = ''] = process.argv.slice(2);
+if (!URL.canParse(address)) fail('usage: node merge-export.mjs counters.json http://HOST:PORT');
+const url = new URL(address);
+const { request } = url.protocol === 'https:' ? https : http;
+const { TOKEN } = process.env;
+const headers = { 'content-type': 'application/json', ...(TOKEN && { authorization: `Bearer ${TOKEN}` }) };
+
+try {
+  const counters = Object.entries(JSON.parse(readFileSync(file, 'utf8')));
+  // An export has the lower bound under the empty name.
+  for (const [key, { '': floor, ...nodes }] of counters) {
+    const path = `${url.pathname.replace(/\/$/, '')}/counter/merge/${encodeURIComponent(key)}`;
+    const response = await new Promise((resolve, reject) => {
+      request(url, { method: 'POST', path, headers }, resolve)
+        .on('error', reject)
+        .end(JSON.stringify({ nodes, floor }));
+    });
+    const body = await text(response);
+    if (response.statusCode !== 200) fail(`${key}: ${body.trim()}; it is safe to repeat this`);
+  }
+  console.log(`merged ${counters.length} counters`);
+} catch (error) {
+  fail(`${String(error)}; it is safe to repeat this`);
+}
+
+/** @param {string} why */
+function fail(why) {
+  console.error(why);
+  process.exit(1);
+}

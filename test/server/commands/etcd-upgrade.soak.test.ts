@@ -1,0 +1,150 @@
+/** The upgrade from releases without the log, and the way back, as docs/etcd.md describes them, on a real etcd. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd-cluster.ts';
+import { eventually, until } from '../../support/eventually.ts';
+import { Load } from '../../support/load.ts';
+import { run, temporaryDirectory } from '../../support/program.ts';
+import {
+  ETCD_RELEASES,
+  type EtcdRelease,
+  hasReleases,
+  launcherOf,
+  releasesSuffix,
+} from '../../support/releases.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import { freePort } from '../../support/servers.ts';
+
+const KEYS = ['a', 'b', 'c', 'd'];
+
+describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${releasesSuffix}`, () => {
+  let etcd: EtcdCluster;
+  beforeAll(async () => void (etcd = await EtcdCluster.start(1)));
+
+  const storeOf = (prefix: string): string[] => ['--store', `etcd://${etcd.endpoint}/${prefix}`];
+
+  /** A server of a release, or of this version, that may not serve yet. */
+  const start = (prefix: string, release?: EtcdRelease, port = 0): ServerProcess =>
+    new ServerProcess({
+      isBare: true,
+      args: ['--port', String(port), ...storeOf(prefix)],
+      ...(release && { launcher: launcherOf(release) }),
+    });
+
+  const refuses = (server: ServerProcess): Promise<unknown> =>
+    until(() => server.stderr.includes('servers of an earlier version hold slots'));
+
+  const stop = (...servers: readonly ServerProcess[]): Promise<unknown> =>
+    Promise.all(servers.map((server) => server.kill('SIGTERM')));
+
+  const add = (server: ServerProcess, amount: number, id = String(amount)): Promise<number> =>
+    eventually(() => server.increment('likes', amount, { 'idempotency-key': id }));
+
+  test.each(ETCD_RELEASES)(
+    'from %s under load counts what was acknowledged, and answers retries alike',
+    async (release) => {
+      const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
+      const old = await Promise.all(ports.slice(0, 2).map((port) => start(release, release, port).serving()));
+      const load = new Load({ clients: 16, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
+      await load.more(50);
+      const fresh = ports.slice(2).map((port) => start(release, undefined, port));
+      await Promise.all(fresh.map(refuses));
+      await load.more(50);
+      await stop(...old);
+      await load.more(100);
+      await load.end();
+      for (const server of fresh) {
+        await server.serving();
+        for (const key of KEYS) expect((await server.read(key)).value).toBe(load.acknowledged(key));
+      }
+      await stop(...fresh);
+    },
+  );
+
+  // Each step starts a server, or stops the one that runs. `o` is old, `n` and `m` are new.
+  test.each(['onom', 'nooo', 'oono', 'nnoomo', 'nomoo', 'onnnoo'])(
+    'loses nothing in the order %s',
+    async (steps) => {
+      const running = new Map<string, ServerProcess>();
+      let acknowledged = 0;
+      for (const [index, name] of [
+        ...steps.split(''),
+        ...(steps.split('o').length % 2 === 0 ? ['o'] : []),
+        'last',
+      ].entries()) {
+        const known = running.get(name);
+        if (running.delete(name)) await known?.kill('SIGTERM');
+        else running.set(name, start(steps, name === 'o' ? 'ee53c80' : undefined));
+        const old = await running.get('o')?.serving();
+        for (const [each, server] of running) {
+          if (old !== undefined && each !== 'o') {
+            await refuses(server);
+            continue;
+          }
+          await add(await server.serving(), 10 ** index, `${index} ${each}`);
+          acknowledged += 10 ** index;
+        }
+      }
+      for (const server of running.values()) expect((await server.read('likes')).value).toBe(acknowledged);
+      await stop(...running.values());
+    },
+  );
+
+  test('loses nothing of an old server that starts after its keys were deleted', async () => {
+    const old = await start('deleted', 'ee53c80').serving();
+    await add(old, 100);
+    await stop(old);
+    const fresh = await start('deleted').serving();
+    const gateway = new Gateway({});
+    await gateway.txn(
+      etcd.endpoint,
+      { compare: [], success: [{ delete: 'deleted/c/', rangeEnd: 'deleted/c0' }], failure: [] },
+      60_000,
+    );
+    gateway.close();
+    const late = await old.restart();
+    await add(late, 1);
+    expect((await fresh.post('/counter/incr/likes')).status).toBe(503);
+    expect((await fresh.get('/health')).status).toBe(503);
+    await stop(late);
+    expect(await add(fresh, 10)).toBe(111);
+    await stop(fresh);
+  });
+
+  test.each(ETCD_RELEASES)('has a way back to %s, and forth again', async (release) => {
+    const prefix = `back-${release}`;
+    const exported = async (): Promise<string> =>
+      (await run('bin/g-counter-server', ['export', ...storeOf(prefix)])).stdout;
+    let old = await start(prefix, release).serving();
+    await add(old, 1);
+    expect(await exported()).toBe('{\n  "likes": {"node-1": 1}\n}\n');
+    await stop(old);
+    let fresh = await start(prefix).serving();
+    await add(fresh, 10);
+    await fresh.increment('a/🧮', 5);
+    await fresh.post('/sync', { count: 7 });
+    await stop(fresh);
+    const file = join(temporaryDirectory(), 'counters.json');
+    writeFileSync(file, await exported());
+    old = await old.restart();
+    for (let times = 0; times < 2; times++) {
+      const merged = await run(process.execPath, [
+        'docs/merge-export.mjs',
+        file,
+        `http://127.0.0.1:${old.port}`,
+      ]);
+      expect(merged).toMatchObject({ status: 0, stdout: 'merged 3 counters\n' });
+    }
+    expect([await add(old, 100), await old.increment('a/🧮'), await old.increment('default')]).toEqual([
+      111, 6, 8,
+    ]);
+    await stop(old);
+    fresh = await fresh.restart();
+    expect([await add(fresh, 1000), await fresh.increment('a/🧮'), await fresh.increment('default')]).toEqual(
+      [1111, 7, 9],
+    );
+    await stop(fresh);
+  });
+});
