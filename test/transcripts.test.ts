@@ -95,6 +95,7 @@ const foreignFlags = [
   '--quota-backend-bytes',
   '--read-only',
   '--security-opt',
+  '--snapshot-count',
   '--tag',
   '--volume',
   '--write-out',
