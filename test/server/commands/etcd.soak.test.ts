@@ -8,7 +8,7 @@ import { maintain, realEtcdUnderTest } from '../../support/etcd-under-test.ts';
 import { eventually, until } from '../../support/eventually.ts';
 import { objectFrom } from '../../support/json.ts';
 import { Link, portOf } from '../../support/proxy.ts';
-import { endAll, temporaryDirectory } from '../../support/program.ts';
+import { endAll, run, temporaryDirectory } from '../../support/program.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 
 const PREFIX = 'counters';
@@ -132,6 +132,18 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(saidBy(server, 'the claim of ')).toHaveLength(1);
     expect(saidBy(server, 'counting under ')).toEqual(['counting under node-1', 'counting under node-2']);
     expect(saidBy(other, 'counting under ')).toEqual(['counting under node-1']);
+  });
+
+  test('ends at an entry that it cannot decode, and starts after the command that it names', async () => {
+    const { etcd, endpoint } = await realEtcdUnderTest();
+    const server = await serverOn([endpoint]).serving();
+    await server.increment('likes');
+    const success = [{ put: `${PREFIX}/log/01/0000000000000000`, value: 'odd' }];
+    await etcd.txn(endpoint, { compare: [], success, failure: [] }, 60_000);
+    expect([(await server.exit).status, (await server.again().exit).status]).toEqual([1, 1]);
+    const [, command = ''] = saidBy(server, 'this server stops: ').join().split('run: etcdctl ');
+    expect((await run('etcdctl', ['--endpoints', endpoint, ...command.split(' ')])).status).toBe(0);
+    expect(await (await server.restart()).increment('likes')).toBe(2);
   });
 
   test('ends with one line where its password is wrong, and serves with the right one', async () => {

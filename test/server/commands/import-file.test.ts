@@ -195,7 +195,7 @@ describe('any keys survive an import and an export', () => {
     await importing(server, '/a,5\n/b,6', '--source', 'node-1');
     await server.increment('/a');
     expect([...(await server.sync('/a'))]).toEqual([
-      ['node-1', 1],
+      [expect.stringMatching(/^etcd~\w{6}$/), 1],
       ['node-1~imported', 5],
     ]);
     const { stdout } = await run(SERVER, ['export', ...store(), '--format', 'csv', '--prefix', '/a']);
