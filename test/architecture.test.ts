@@ -14,7 +14,7 @@ import {
   processesInFewPlaces,
   socketsInFewPlaces,
   statusesInHttp,
-} from './support/architecture-rules.ts';
+} from './support/docs/architecture-rules.ts';
 
 const sources: SourceFile[] = readdirSync('src', { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.ts'))

@@ -31,12 +31,20 @@ import { etcdFaults } from '../src/server/simulation/etcd/options.ts';
 import { nodesFaults } from '../src/workbench/run/options.ts';
 import { peersFaults } from '../src/server/simulation/peers/options.ts';
 import { namesOf } from '../src/common/sim/faults/fault.ts';
-import { importsAtTop } from './support/architecture-rules.ts';
-import { sectionsOf } from './support/diagnosis-programs.ts';
-import { allText, type Documents, documents, filesBelow, sorted, textOf } from './support/documents.ts';
+import { importsAtTop } from './support/docs/architecture-rules.ts';
+import { sectionsOf } from './support/docs/diagnosis-programs.ts';
+import { allText, type Documents, documents, filesBelow, sorted, textOf } from './support/docs/documents.ts';
 import { objectFrom } from './support/json.ts';
-import { anchorsOf, blocksOf, linksOf, proseOf, rowsOf, sentencesOf, spansOf } from './support/markdown.ts';
-import { normalized, outputPattern, transcriptFrom } from './support/transcript.ts';
+import {
+  anchorsOf,
+  blocksOf,
+  linksOf,
+  proseOf,
+  rowsOf,
+  sentencesOf,
+  spansOf,
+} from './support/docs/markdown.ts';
+import { normalized, outputPattern, transcriptFrom } from './support/docs/transcript.ts';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 

@@ -1,11 +1,11 @@
 /** Forms and beacons of pages in Chromium, as docs/http-api.md has them, to a server of another origin. */
 import type { Browser } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { chromiumSuffix, hasChromium, launchChromium, servePages } from './support/chromium.ts';
-import { textOf } from './support/documents.ts';
+import { chromiumSuffix, hasChromium, launchChromium, servePages } from './support/http/chromium.ts';
+import { textOf } from './support/docs/documents.ts';
 import { eventually } from './support/eventually.ts';
-import { blocksOf } from './support/markdown.ts';
-import { startServer } from './support/server-process.ts';
+import { blocksOf } from './support/docs/markdown.ts';
+import { startServer } from './support/process/server-process.ts';
 
 const example = blocksOf(textOf('docs/http-api.md')).find(({ lines }) => lines.join().includes('<form'));
 

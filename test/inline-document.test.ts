@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { inlineDocument } from '../src/build/inline-document.mjs';
 import page from '../src/server/page/page.html';
-import { temporaryDirectory } from './support/program.ts';
+import { temporaryDirectory } from './support/process/program.ts';
 
 function inlined(files: Record<string, string>): Promise<string> {
   const directory = temporaryDirectory();

@@ -4,12 +4,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { chromiumSuffix, hasChromium, launchChromium, servePages } from './support/chromium.ts';
-import { textOf } from './support/documents.ts';
+import { chromiumSuffix, hasChromium, launchChromium, servePages } from './support/http/chromium.ts';
+import { textOf } from './support/docs/documents.ts';
 import { eventually } from './support/eventually.ts';
-import { blocksOf } from './support/markdown.ts';
-import { temporaryDirectory } from './support/program.ts';
-import { type ServerProcess, startServer } from './support/server-process.ts';
+import { blocksOf } from './support/docs/markdown.ts';
+import { temporaryDirectory } from './support/process/program.ts';
+import { type ServerProcess, startServer } from './support/process/server-process.ts';
 
 /** Over plain HTTP, where browsers withhold much of what pages of `localhost` have. */
 const ORIGIN = 'http://www.example.org';

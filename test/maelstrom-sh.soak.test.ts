@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { temporaryDirectory } from './support/program.ts';
+import { temporaryDirectory } from './support/process/program.ts';
 
 const directory = temporaryDirectory();
 

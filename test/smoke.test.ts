@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { CounterClient } from '../src/client/client.ts';
-import { run, temporaryDirectory } from './support/program.ts';
-import { startServer } from './support/server-process.ts';
+import { run, temporaryDirectory } from './support/process/program.ts';
+import { startServer } from './support/process/server-process.ts';
 
 test.concurrent('the node answers a recorded conversation over stdin', async () => {
   const exit = await run('bin/g-counter-workbench', ['replay', 'test/fixtures/lost-cas-answer.jsonl']);

@@ -9,14 +9,14 @@ import { clusterFlags } from '../src/server/commands/cluster-options.ts';
 import { etcdFlags, storeFlag } from '../src/server/commands/etcd-options.ts';
 import { programFlags, serverFlags } from '../src/server/commands/server-options.ts';
 import { tlsFlags } from '../src/server/commands/tls-files.ts';
-import { programsIn } from './support/diagnosis-programs.ts';
-import { allText, documents, filesBelow, sorted, textOf } from './support/documents.ts';
-import { blocksOf, rowsOf, spansOf } from './support/markdown.ts';
-import { rareMetrics } from './support/rare-metrics.ts';
-import { startServer } from './support/server-process.ts';
+import { programsIn } from './support/docs/diagnosis-programs.ts';
+import { allText, documents, filesBelow, sorted, textOf } from './support/docs/documents.ts';
+import { blocksOf, rowsOf, spansOf } from './support/docs/markdown.ts';
+import { rareMetrics } from './support/http/rare-metrics.ts';
+import { startServer } from './support/process/server-process.ts';
 import { bySuite } from './support/suite.ts';
-import { normalized, outputPattern, type Transcript, transcriptFrom } from './support/transcript.ts';
-import { Program, temporaryDirectory } from './support/program.ts';
+import { normalized, outputPattern, type Transcript, transcriptFrom } from './support/docs/transcript.ts';
+import { Program, temporaryDirectory } from './support/process/program.ts';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 

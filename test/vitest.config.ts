@@ -84,7 +84,7 @@ export default defineConfig(({ mode }) => ({
     dir: 'test',
     include: files.filter(suites[mode] ?? isOrdinary),
     setupFiles: './test/support/setup.ts',
-    ...(mode === 'api' && { globalSetup: './test/support/on-etcd.ts' }),
+    ...(mode === 'api' && { globalSetup: './test/support/etcd/on-etcd.ts' }),
     // Ends only what hangs. It is far more than a test needs, since no test is to fail on a machine that is busy.
     testTimeout: mode === 'soak' ? 900_000 : 300_000,
     hookTimeout: 300_000,

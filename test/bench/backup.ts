@@ -4,8 +4,8 @@
 import { spawnSync } from 'node:child_process';
 import { openSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { finish, run, temporaryDirectory } from '../support/program.ts';
-import { startServer } from '../support/server-process.ts';
+import { finish, run, temporaryDirectory } from '../support/process/program.ts';
+import { startServer } from '../support/process/server-process.ts';
 import { fill, honestIncrements, megabytes } from './counters.ts';
 import { print, round } from './measure.ts';
 

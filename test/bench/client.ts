@@ -9,8 +9,8 @@ import { Redis } from 'ioredis';
 import { CounterClient } from '../../src/client/client.ts';
 import { nodeFetch } from '../../src/client/node.ts';
 import { parseJson } from '../../src/common/runtime/json.ts';
-import { atEnd, finish } from '../support/program.ts';
-import { startServer } from '../support/server-process.ts';
+import { atEnd, finish } from '../support/process/program.ts';
+import { startServer } from '../support/process/server-process.ts';
 import { type Figures, closedLoop, compare } from './measure.ts';
 import { hasRedis, startRedis } from './redis.ts';
 

@@ -6,9 +6,9 @@ import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as pass } from 'node:timers/promises';
 import { eventually } from '../support/eventually.ts';
-import { endAll, finish } from '../support/program.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
-import { addressOf, together } from '../support/servers.ts';
+import { endAll, finish } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+import { addressOf, together } from '../support/process/servers.ts';
 import { anyAmong, fill, load } from './counters.ts';
 import { type Figures, inTurns, latencies, median, medians, print, rates, ratios, round } from './measure.ts';
 

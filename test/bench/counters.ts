@@ -1,8 +1,8 @@
 /** What servers of counters are asked over HTTP to measure them. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as pass } from 'node:timers/promises';
-import { Connection, requestText } from '../support/connection.ts';
-import type { ServerProcess } from '../support/server-process.ts';
+import { Connection, requestText } from '../support/http/connection.ts';
+import type { ServerProcess } from '../support/process/server-process.ts';
 import { type Figures, closedLoop, latencies } from './measure.ts';
 
 /** Sends requests on so many connections, on each the next one after the answer to the last. */

@@ -11,7 +11,7 @@ import { drawOptions, type RunOptions } from '../../src/workbench/run/options.ts
 import { functionStats } from '../../src/workbench/challenges/results.ts';
 import { simulate } from '../../src/workbench/explain/simulation.ts';
 import { type NetworkModel, networkModels } from '../../src/common/sim/network.ts';
-import { challenge, combinedNode, shippedNode } from '../support/run-options.ts';
+import { challenge, combinedNode, shippedNode } from '../support/workbench/run-options.ts';
 
 const DESIGNS: readonly (readonly [name: string, createNode: CreateNode])[] = [
   ['per-node', shippedNode],

@@ -3,8 +3,8 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { Gateway } from '../../src/server/store/etcd/gateway.ts';
 import type { Etcd } from '../../src/server/store/etcd/etcd.ts';
 import type { EtcdStore } from '../../src/server/store/etcd/etcd-store.ts';
-import { openEtcdStore } from '../support/etcd-store.ts';
-import { atEnd, endAll } from '../support/program.ts';
+import { openEtcdStore } from '../support/etcd/etcd-store.ts';
+import { atEnd, endAll } from '../support/process/program.ts';
 import { type Figures, closedLoop, processorUs } from './measure.ts';
 
 /** Opens a store whose keys are below a prefix. */

@@ -5,9 +5,9 @@
  */
 import type { Txn, TxnResult } from '../../src/server/store/etcd/etcd.ts';
 import { Gateway } from '../../src/server/store/etcd/gateway.ts';
-import { EtcdCluster, hasEtcd } from '../support/etcd-cluster.ts';
-import { atEnd, finish } from '../support/program.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
+import { EtcdCluster, hasEtcd } from '../support/etcd/etcd-cluster.ts';
+import { atEnd, finish } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { increment, load } from './counters.ts';
 import { FRONT_END, FrontEnd, anyOf, openStore, runFrontEnd, together } from './etcd-front-end.ts';
 import { type Figures, closedLoop, compare, median, print, processorUs, round } from './measure.ts';

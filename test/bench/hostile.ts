@@ -4,9 +4,9 @@
  */
 import { type Socket, connect } from 'node:net';
 import { setTimeout as pass } from 'node:timers/promises';
-import { Connection, requestText } from '../support/connection.ts';
-import { finish } from '../support/program.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
+import { Connection, requestText } from '../support/http/connection.ts';
+import { finish } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { batch, fill, honestIncrements, megabytes } from './counters.ts';
 import { print, round } from './measure.ts';
 

@@ -1,8 +1,8 @@
 /** How the time of an import grows with the rows of a file: `npm run bench -- import [ROWS...]`. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { finish, run, temporaryDirectory } from '../support/program.ts';
-import { startServer } from '../support/server-process.ts';
+import { finish, run, temporaryDirectory } from '../support/process/program.ts';
+import { startServer } from '../support/process/server-process.ts';
 import { print, round } from './measure.ts';
 
 /** Resolves with the seconds that a command takes. */

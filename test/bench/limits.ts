@@ -5,10 +5,10 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
-import { Connection, requestText } from '../support/connection.ts';
+import { Connection, requestText } from '../support/http/connection.ts';
 import { eventually } from '../support/eventually.ts';
-import { endAll, finish } from '../support/program.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
+import { endAll, finish } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { anyAmong, batch, fill, load, megabytes, metric } from './counters.ts';
 import { type Figures, inTurns, median, print, ratio, ratios, round } from './measure.ts';
 

@@ -4,9 +4,9 @@
  * front of the peer. Several launchers take turns.
  */
 import { setTimeout as pass } from 'node:timers/promises';
-import { endAll, finish } from '../support/program.ts';
-import { Link } from '../support/proxy.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
+import { endAll, finish } from '../support/process/program.ts';
+import { Link } from '../support/http/proxy.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { inTurns, median, print } from './measure.ts';
 
 const ROUNDS = 4;

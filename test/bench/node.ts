@@ -10,7 +10,7 @@ import { once } from 'node:events';
 import { createWriteStream, readFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { finish, temporaryDirectory } from '../support/program.ts';
+import { finish, temporaryDirectory } from '../support/process/program.ts';
 import { inTurns, median, ratios } from './measure.ts';
 
 const ROUNDS = 7;

@@ -1,8 +1,8 @@
 /** Redis as a competitor, which syncs every write before it answers, and a client that speaks just enough RESP. */
 import { spawnSync } from 'node:child_process';
 import { type Socket, connect } from 'node:net';
-import { Program, temporaryDirectory } from '../support/program.ts';
-import { freePort } from '../support/servers.ts';
+import { Program, temporaryDirectory } from '../support/process/program.ts';
+import { freePort } from '../support/process/servers.ts';
 
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 

@@ -3,8 +3,8 @@
  * next request after the response to the last.
  */
 import { execFileSync } from 'node:child_process';
-import { endAll, finish } from '../support/program.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
+import { endAll, finish } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { anyAmong, batch, fill, load, megabytes, metric } from './counters.ts';
 import { type Figures, inTurns, median, medians, print, ratio, round } from './measure.ts';
 import { hasRedis, startRedis } from './redis.ts';

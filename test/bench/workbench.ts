@@ -8,7 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { RunOptions } from '../../src/workbench/run/options.ts';
 import { simulate } from '../../src/workbench/explain/simulation.ts';
-import { challenge, shippedNode } from '../support/run-options.ts';
+import { challenge, shippedNode } from '../support/workbench/run-options.ts';
 
 const MEASURE_MS = 4000;
 

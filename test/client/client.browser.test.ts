@@ -2,9 +2,9 @@
 import { build } from 'esbuild';
 import type { Browser, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { chromiumSuffix, hasChromium, launchChromium, servePages } from '../support/chromium.ts';
-import { ClientSite } from '../support/client-site.ts';
-import { type Outside, TOKEN } from '../support/outside.ts';
+import { chromiumSuffix, hasChromium, launchChromium, servePages } from '../support/http/chromium.ts';
+import { ClientSite } from './client-site.ts';
+import { type Outside, TOKEN } from '../support/process/outside.ts';
 import { testScenarios } from './run-scenarios.ts';
 
 let browser: Browser;

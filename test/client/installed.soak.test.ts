@@ -5,8 +5,8 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { temporaryDirectory } from '../support/program.ts';
-import { startServer } from '../support/server-process.ts';
+import { temporaryDirectory } from '../support/process/program.ts';
+import { startServer } from '../support/process/server-process.ts';
 
 const directory = temporaryDirectory();
 const repository = join(directory, 'repository');

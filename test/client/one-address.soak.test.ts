@@ -6,9 +6,9 @@ import { CounterClient, CounterError } from '../../src/client/client.ts';
 import { systemRandom } from '../../src/common/runtime/system.ts';
 import { pick } from '../../src/common/sim/random.ts';
 import { eventually } from '../support/eventually.ts';
-import { listen } from '../support/proxy.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
-import { freePort } from '../support/servers.ts';
+import { listen } from '../support/http/proxy.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+import { freePort } from '../support/process/servers.ts';
 
 const KILLS = 20;
 const CLIENTS = 8;

@@ -10,9 +10,9 @@ import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
-import { allText, filesBelow, textOf } from '../support/documents.ts';
+import { allText, filesBelow, textOf } from '../support/docs/documents.ts';
 import { listFrom, objectFrom, textFrom } from '../support/json.ts';
-import { temporaryDirectory } from '../support/program.ts';
+import { temporaryDirectory } from '../support/process/program.ts';
 
 const directory = temporaryDirectory();
 const project = join(directory, 'project');

@@ -1,6 +1,6 @@
 /** What the page of client.browser.test.ts loads: the client, and the scenarios with a world outside that the test lends them. */
 import { CounterClient } from '../../src/client/client.ts';
-import type { Outside } from '../support/outside.ts';
+import type { Outside } from '../support/process/outside.ts';
 import { scenarios } from './scenarios.ts';
 
 /** Exposed by the test. */

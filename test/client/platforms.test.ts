@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { CounterClient, type ClientOptions } from '../../src/client/client.ts';
 import { onAbort } from '../../src/client/abort.ts';
-import { textOf } from '../support/documents.ts';
+import { textOf } from '../support/docs/documents.ts';
 import { objectFrom } from '../support/json.ts';
 
 type Fetch = NonNullable<ClientOptions['fetch']>;

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Pool } from '../../src/client/pool.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
-import { FakePlatform } from '../support/fake-server.ts';
+import { FakePlatform } from './fake-server.ts';
 
 test.each<[string, (abort: AbortController, pool: Pool) => void, number]>([
   ['as long as it should', () => {}, 5000],

@@ -5,7 +5,7 @@ import { Pool } from '../../src/client/pool.ts';
 import { pages, readJson } from '../../src/client/reader.ts';
 import { watchCounters } from '../../src/client/watch.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
-import { FakePlatform } from '../support/fake-server.ts';
+import { FakePlatform } from './fake-server.ts';
 
 const TEXT = JSON.stringify({ counters: [{ key: 'a', value: 1 }], next_cursor: null });
 

@@ -3,8 +3,8 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { type Counter, CounterClient } from '../../src/client/client.ts';
 import { until } from '../support/eventually.ts';
 import { counterFrom, listFrom, objectFrom } from '../support/json.ts';
-import { atEnd } from '../support/program.ts';
-import { type Asked, type Fate, Proxy } from '../support/proxy.ts';
+import { atEnd } from '../support/process/program.ts';
+import { type Asked, type Fate, Proxy } from '../support/http/proxy.ts';
 import {
   type ClientRelease,
   RELEASES,
@@ -13,8 +13,8 @@ import {
   hasReleases,
   launcherOf,
   releasesSuffix,
-} from '../support/releases.ts';
-import { type ServerProcess, type Settings, jsonOf, startServer } from '../support/server-process.ts';
+} from '../support/process/releases.ts';
+import { type ServerProcess, type Settings, jsonOf, startServer } from '../support/process/server-process.ts';
 
 type ClientVersion = ClientRelease | 'today';
 type Version = Release | 'today';

@@ -1,6 +1,6 @@
 /** Tests all scenarios of the client, in Node or in a browser, on each kind of servers. */
 import { beforeAll, describe, expect, test } from 'vitest';
-import { ClientSite, kinds, setups } from '../support/client-site.ts';
+import { ClientSite, kinds, setups } from './client-site.ts';
 import { scenarios } from './scenarios.ts';
 
 export interface Runner {

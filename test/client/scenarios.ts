@@ -4,7 +4,7 @@
  */
 import { type Counter, CounterClient, CounterError } from '../../src/client/client.ts';
 import { until } from '../support/eventually.ts';
-import { type Outside, TOKEN } from '../support/outside.ts';
+import { type Outside, TOKEN } from '../support/process/outside.ts';
 
 export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<void>>> = {
   'each increment counts once, whatever is lost or comes twice while servers are killed': (outside) =>

@@ -5,7 +5,7 @@ import { type Limits, Pool } from '../../src/client/pool.ts';
 import { Sender } from '../../src/client/sender.ts';
 import { IdempotencyRecords } from '../../src/server/store/idempotency.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
-import { FakePlatform, FakeServer, type FakeSettings, FakeStore, type Fate } from '../support/fake-server.ts';
+import { FakePlatform, FakeServer, type FakeSettings, FakeStore, type Fate } from './fake-server.ts';
 
 interface Options {
   readonly servers?: readonly FakeSettings[];

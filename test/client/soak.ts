@@ -3,9 +3,9 @@
  * again: `npm run prove -- client [INCREMENTS] [KILLS]`, 100,000 and 50 by default, on one server, on a cluster, and on etcd if
  * it is installed. Exits with 0 if every counter is exact, and with 1 as soon as one is not.
  */
-import { ClientSite, type Kind, kinds, setups } from '../support/client-site.ts';
+import { ClientSite, type Kind, kinds, setups } from './client-site.ts';
 import { countsOnce } from './scenarios.ts';
-import { endAll, finish } from '../support/program.ts';
+import { endAll, finish } from '../support/process/program.ts';
 
 const KEYS = Array.from({ length: 100 }, (_, n) => `key-${n}`);
 

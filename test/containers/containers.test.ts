@@ -6,9 +6,9 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
-import { BASE, Container, Load, docker, ensureBase, obstacle } from '../support/containers.ts';
+import { BASE, Container, Load, docker, ensureBase, obstacle } from '../support/process/containers.ts';
 import { eventually, until } from '../support/eventually.ts';
-import { freeBasePort } from '../support/servers.ts';
+import { freeBasePort } from '../support/process/servers.ts';
 
 const missing = obstacle();
 const suffix = missing === undefined ? '' : ` (skipped: ${missing})`;

@@ -14,9 +14,9 @@ import {
   ensureImage,
   missingPrograms,
   obstacle,
-} from '../support/containers.ts';
+} from '../support/process/containers.ts';
 import { eventually, until } from '../support/eventually.ts';
-import { freeBasePort } from '../support/servers.ts';
+import { freeBasePort } from '../support/process/servers.ts';
 
 const absent = missingPrograms(['etcd', 'etcdctl', 'haproxy']);
 const missing = obstacle() ?? (absent.length > 0 ? `there is no ${absent.join(', ')}` : undefined);

@@ -1,5 +1,5 @@
 /** Looks for seeds of `story.ts` in which a server loses something: `npm run prove -- crashes [SEEDS] [FIRST]`. */
-import { finish } from '../support/program.ts';
+import { finish } from '../support/process/program.ts';
 import { deaths, playStory } from './story.ts';
 
 async function main(seeds = '100000', first = '1'): Promise<void> {

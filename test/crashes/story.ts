@@ -8,9 +8,9 @@
 import type { Random } from '../../src/common/runtime/random.ts';
 import { below, pick, streams } from '../../src/common/sim/random.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
-import { type Choose, DiskError, everything, MemoryFiles, nothing } from '../support/memory-files.ts';
-import { Clients } from '../support/random-clients.ts';
-import { SimDiskStore } from '../support/sim-disk-store.ts';
+import { type Choose, DiskError, everything, MemoryFiles, nothing } from '../support/store/memory-files.ts';
+import { Clients } from './random-clients.ts';
+import { SimDiskStore } from '../support/store/sim-disk-store.ts';
 
 const RUNS = 5;
 const ACTIONS = 16;

@@ -3,10 +3,10 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { temporaryDirectory } from '../support/program.ts';
-import { rareMetrics } from '../support/rare-metrics.ts';
-import { CLUSTER } from '../support/servers.ts';
-import { startServer } from '../support/server-process.ts';
+import { temporaryDirectory } from '../support/process/program.ts';
+import { rareMetrics } from '../support/http/rare-metrics.ts';
+import { CLUSTER } from '../support/process/servers.ts';
+import { startServer } from '../support/process/server-process.ts';
 
 const server = await startServer({ args: CLUSTER });
 await server.increment('measured');

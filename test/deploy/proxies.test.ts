@@ -7,10 +7,10 @@ import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { eventually, until } from '../support/eventually.ts';
-import { freePort } from '../support/servers.ts';
-import { Program, temporaryDirectory } from '../support/program.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
-import { tlsFixture } from '../support/tls.ts';
+import { freePort } from '../support/process/servers.ts';
+import { Program, temporaryDirectory } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+import { tlsFixture } from '../support/process/tls.ts';
 
 const HOST = 'count.example.org';
 const TOKEN = 'the-token-of-the-server';

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { etcdSuffix, hasEtcd } from '../support/etcd-cluster.ts';
+import { etcdSuffix, hasEtcd } from '../support/etcd/etcd-cluster.ts';
 
 const SECONDS = 30;
 

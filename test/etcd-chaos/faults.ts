@@ -6,11 +6,11 @@ import { setTimeout as pass } from 'node:timers/promises';
 import { type Random, drawn } from '../../src/common/runtime/random.ts';
 import { Gateway } from '../../src/server/store/etcd/gateway.ts';
 import { below, pick } from '../../src/common/sim/random.ts';
-import type { EtcdAccess } from '../support/etcd-access.ts';
-import type { EtcdCluster, EtcdMember } from '../support/etcd-cluster.ts';
+import type { EtcdAccess } from '../support/etcd/etcd-access.ts';
+import type { EtcdCluster, EtcdMember } from '../support/etcd/etcd-cluster.ts';
 import { eventually, until } from '../support/eventually.ts';
-import { ask } from '../support/load.ts';
-import type { LinkState } from '../support/proxy.ts';
+import { ask } from '../support/http/load.ts';
+import type { LinkState } from '../support/http/proxy.ts';
 import type { Figures } from './figures.ts';
 import type { FrontEnd } from './front-end.ts';
 

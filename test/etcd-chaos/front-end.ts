@@ -1,9 +1,9 @@
 /** A front end that crashes, stands still and is cut off. It comes back to its port, and reaches each member of etcd by a link. */
-import type { EtcdAccess } from '../support/etcd-access.ts';
-import type { EtcdCluster } from '../support/etcd-cluster.ts';
-import { Link, type LinkState, portOf } from '../support/proxy.ts';
-import { ServerProcess } from '../support/server-process.ts';
-import { freePort } from '../support/servers.ts';
+import type { EtcdAccess } from '../support/etcd/etcd-access.ts';
+import type { EtcdCluster } from '../support/etcd/etcd-cluster.ts';
+import { Link, type LinkState, portOf } from '../support/http/proxy.ts';
+import { ServerProcess } from '../support/process/server-process.ts';
+import { freePort } from '../support/process/servers.ts';
 
 /** Answers are asked for again within seconds: etcd need not keep all of them for ten minutes. */
 const ARGUMENTS = ['--idempotency-window-s', '120'];

@@ -9,10 +9,10 @@
 import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
 import { streams } from '../../src/common/sim/random.ts';
-import { EtcdAccess, rootFlags, securedArguments, securedWay } from '../support/etcd-access.ts';
-import { EtcdCluster, hasEtcd } from '../support/etcd-cluster.ts';
-import { Load, Violation } from '../support/load.ts';
-import { endAll, temporaryDirectory } from '../support/program.ts';
+import { EtcdAccess, rootFlags, securedArguments, securedWay } from '../support/etcd/etcd-access.ts';
+import { EtcdCluster, hasEtcd } from '../support/etcd/etcd-cluster.ts';
+import { Load, Violation } from '../support/http/load.ts';
+import { endAll, temporaryDirectory } from '../support/process/program.ts';
 import { Faults } from './faults.ts';
 import { Figures } from './figures.ts';
 import { FrontEnd } from './front-end.ts';

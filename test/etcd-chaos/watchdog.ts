@@ -4,8 +4,8 @@
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { CounterClient } from '../../src/client/client.ts';
-import type { EtcdCluster } from '../support/etcd-cluster.ts';
-import { Violation, ask } from '../support/load.ts';
+import type { EtcdCluster } from '../support/etcd/etcd-cluster.ts';
+import { Violation, ask } from '../support/http/load.ts';
 import type { Figures } from './figures.ts';
 import type { FrontEnd } from './front-end.ts';
 

@@ -6,10 +6,10 @@
 import { setTimeout as pass } from 'node:timers/promises';
 import { systemRandom } from '../../src/common/runtime/system.ts';
 import { below } from '../../src/common/sim/random.ts';
-import { Load } from '../support/load.ts';
-import { finish } from '../support/program.ts';
-import { startServer } from '../support/server-process.ts';
-import { freePort } from '../support/servers.ts';
+import { Load } from '../support/http/load.ts';
+import { finish } from '../support/process/program.ts';
+import { startServer } from '../support/process/server-process.ts';
+import { freePort } from '../support/process/servers.ts';
 
 const CLIENTS = 64;
 /** How long, at most, a server lives beyond the load that it is given in any case. Snapshots come within a second. */

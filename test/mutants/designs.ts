@@ -4,7 +4,7 @@
 import type { CreateNode } from '../../src/workbench/hosts/host.ts';
 import type { RunOptions } from '../../src/workbench/run/options.ts';
 import { simulate } from '../../src/workbench/explain/simulation.ts';
-import { challenge, shippedNode } from '../support/run-options.ts';
+import { challenge, shippedNode } from '../support/workbench/run-options.ts';
 import { AskNodes, BroadcastAdds, GossipTotals } from './gossip.ts';
 import { mutantNamed, nodeWith } from './node.ts';
 import { type MutantOptions, PlainCounter } from './plain.ts';

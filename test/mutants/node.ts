@@ -7,7 +7,7 @@ import type { Message } from '../../src/common/message.ts';
 import { MaelstromNode, type NodeOptions } from '../../src/node/maelstrom/node.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { CreateNode } from '../../src/workbench/hosts/host.ts';
-import { withoutPromises } from '../support/promised-counter.ts';
+import { withoutPromises } from '../node/counter/promised-counter.ts';
 import { askingMutants } from './asking.ts';
 import { combinedMutants } from './combined.ts';
 import { hastyMutants } from './hasty.ts';

@@ -8,7 +8,7 @@ import type { StoredCounter } from '../../src/node/counter/stored-counter.ts';
 import type { Cluster, Handler } from '../../src/node/maelstrom/node.ts';
 import type { Clock } from '../../src/common/runtime/clock.ts';
 import { type Random, uniqueIntegers } from '../../src/common/runtime/random.ts';
-import type { PromisedCounter } from '../support/promised-counter.ts';
+import type { PromisedCounter } from '../node/counter/promised-counter.ts';
 
 export interface MutantOptions extends Cluster {
   readonly store: KeyValueStore;

@@ -13,7 +13,7 @@ import {
   startNode,
   told,
   toNode,
-} from '../support/node-process.ts';
+} from '../support/process/node-process.ts';
 
 describe('init', () => {
   test('gets a reply with nothing but what the protocol allows', async () => {

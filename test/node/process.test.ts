@@ -1,8 +1,8 @@
 /** How the node starts, ends and complains, with the real binary. */
 import { expect, test } from 'vitest';
 import { LinearizableKv } from '../../src/workbench/run/services.ts';
-import { Program } from '../support/program.ts';
-import { add, errorCode, init, messageFrom, read, startNode } from '../support/node-process.ts';
+import { Program } from '../support/process/program.ts';
+import { add, errorCode, init, messageFrom, read, startNode } from '../support/process/node-process.ts';
 
 test('when stdin ends, open requests fail and it exits with 0, long before any deadline', async () => {
   const node = startNode('--rpc-timeout-ms', '1000000', '--deadline-ms', '1000000');

@@ -15,7 +15,7 @@ import {
   startNode,
   told,
   toNode,
-} from '../support/node-process.ts';
+} from '../support/process/node-process.ts';
 
 describe('requests', () => {
   test('add and read get replies that are whole lines without extra keys', async () => {

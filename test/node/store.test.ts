@@ -4,7 +4,16 @@ import { nodeFlags } from '../../src/node/options.ts';
 import type { Message } from '../../src/common/message.ts';
 import { parseJson } from '../../src/common/runtime/json.ts';
 import { LinearizableKv } from '../../src/workbench/run/services.ts';
-import { add, addOk, init, read, readOk, replyTo, startNode, toNode } from '../support/node-process.ts';
+import {
+  add,
+  addOk,
+  init,
+  read,
+  readOk,
+  replyTo,
+  startNode,
+  toNode,
+} from '../support/process/node-process.ts';
 
 test('replies delivered twice change nothing', async () => {
   const node = startNode();

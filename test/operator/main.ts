@@ -3,7 +3,7 @@
  * `npm run prove -- operator [LENGTH]` plays every one of up to so many steps, 4 by default. `operator 4 1/2` plays the first
  * half, for machines with two cores. Exits with 1 if an increment is lost or counted twice.
  */
-import { finish } from '../support/program.ts';
+import { finish } from '../support/process/program.ts';
 import { play } from './play.ts';
 import { sequences, type Step, stepsFrom, textOf } from './steps.ts';
 

@@ -5,10 +5,10 @@
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { eventually } from '../support/eventually.ts';
-import { Load } from '../support/load.ts';
-import { finish } from '../support/program.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
-import { freePort } from '../support/servers.ts';
+import { Load } from '../support/http/load.ts';
+import { finish } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+import { freePort } from '../support/process/servers.ts';
 
 const CLIENTS = 32;
 /** How long all servers work between two upgrades. */

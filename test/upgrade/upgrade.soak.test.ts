@@ -1,10 +1,10 @@
 /** The steps of the manual for an upgrade, from each earlier release that has clusters, while clients count. */
 import { expect, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
-import { Load } from '../support/load.ts';
-import { hasReleases, launcherOf, releasesSuffix } from '../support/releases.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
-import { freePort } from '../support/servers.ts';
+import { Load } from '../support/http/load.ts';
+import { hasReleases, launcherOf, releasesSuffix } from '../support/process/releases.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+import { freePort } from '../support/process/servers.ts';
 
 const MORE = 200;
 

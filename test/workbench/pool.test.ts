@@ -5,8 +5,8 @@ import { beforeAll, expect, test } from 'vitest';
 import type { Clock } from '../../src/common/runtime/clock.ts';
 import { type SeedSearch, simulateSeeds } from '../../src/workbench/commands/seed-search.ts';
 import { eventually } from '../support/eventually.ts';
-import { TestScreen } from '../support/screen.ts';
-import { temporaryDirectory } from '../support/program.ts';
+import { TestScreen } from '../support/process/screen.ts';
+import { temporaryDirectory } from '../support/process/program.ts';
 
 const program = join(temporaryDirectory(), 'thread.cjs');
 beforeAll(() => {

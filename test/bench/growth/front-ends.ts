@@ -1,6 +1,6 @@
 /** How many increments more front ends on one etcd answer, each in a process of its own, and what each increment costs. */
-import { EtcdCluster, hasEtcd } from '../../support/etcd-cluster.ts';
-import { endAll } from '../../support/program.ts';
+import { EtcdCluster, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
+import { endAll } from '../../support/process/program.ts';
 import { type Figures, inTurns, medians } from '../measure.ts';
 import { FrontEnd, together } from '../etcd-front-end.ts';
 import type { Line, Plot } from './plot.ts';

@@ -3,7 +3,7 @@
  * these. Prints a table of each plot, and draws it for the documents.
  */
 import { writeFileSync } from 'node:fs';
-import { finish } from '../../support/program.ts';
+import { finish } from '../../support/process/program.ts';
 import { FRONT_END, runFrontEnd } from '../etcd-front-end.ts';
 import { clusterGrowth } from './cluster.ts';
 import { frontEndsGrowth } from './front-ends.ts';

@@ -2,7 +2,7 @@
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { functionStats, type Quantiles } from '../../../src/workbench/challenges/results.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';
-import { challenge, combinedNode, shippedNode } from '../../support/run-options.ts';
+import { challenge, combinedNode, shippedNode } from '../../support/workbench/run-options.ts';
 import type { Line, Plot } from './plot.ts';
 
 /** A node to be measured beside others. */

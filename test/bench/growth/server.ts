@@ -6,9 +6,9 @@ import { backupOf, restoreBackup } from '../../../src/server/store/disk/backup.t
 import { openDirectory } from '../../../src/server/store/disk/system-files.ts';
 import { IdempotencyRecords } from '../../../src/server/store/idempotency.ts';
 import { Visitors } from '../../../src/server/store/visitors.ts';
-import { Connection, requestText } from '../../support/connection.ts';
-import { endAll, temporaryDirectory } from '../../support/program.ts';
-import { type ServerProcess, startServer } from '../../support/server-process.ts';
+import { Connection, requestText } from '../../support/http/connection.ts';
+import { endAll, temporaryDirectory } from '../../support/process/program.ts';
+import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { anyAmong, fill, load, megabytes } from '../counters.ts';
 import { inTurns, median, processorUs } from '../measure.ts';
 import type { Line, Plot } from './plot.ts';

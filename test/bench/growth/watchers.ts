@@ -1,8 +1,8 @@
 /** What an increment costs a server that more clients watch, and how late they hear of it. */
 import { type Socket, connect } from 'node:net';
 import { setTimeout as pass } from 'node:timers/promises';
-import { Connection, requestText } from '../../support/connection.ts';
-import { type ServerProcess, startServer } from '../../support/server-process.ts';
+import { Connection, requestText } from '../../support/http/connection.ts';
+import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { anyAmong, increment, load } from '../counters.ts';
 import { latencies } from '../measure.ts';
 import type { Plot, Point } from './plot.ts';

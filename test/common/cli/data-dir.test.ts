@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { serverOptionsFrom } from '../../../src/server/commands/server-options.ts';
-import { temporaryDirectory } from '../../support/program.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 
 let here = '';
 function enterNewDirectory(): void {

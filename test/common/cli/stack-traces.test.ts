@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { temporaryDirectory } from '../../support/program.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 
 /** Makes the first write to stdout throw, wherever it is. */
 const BROKEN_STDOUT = `data:text/javascript,${encodeURIComponent(

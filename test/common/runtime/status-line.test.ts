@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { StatusLine } from '../../../src/common/runtime/status-line.ts';
-import { TestScreen } from '../../support/screen.ts';
+import { TestScreen } from '../../support/process/screen.ts';
 
 test('a status takes the place of the one before', () => {
   const screen = new TestScreen(40);

@@ -7,8 +7,8 @@ import { gTotal } from '../../../src/common/crdt/g-counter.ts';
 import { silent } from '../../../src/common/runtime/log.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { DistantStore, ROUND_TRIP_MS } from '../../support/distant-store.ts';
-import { promised, type PromisedCounter } from '../../support/promised-counter.ts';
+import { DistantStore, ROUND_TRIP_MS } from './distant-store.ts';
+import { promised, type PromisedCounter } from './promised-counter.ts';
 
 const RETRY_MS = 300;
 const DEADLINE_MS = 1000;

@@ -6,7 +6,7 @@ import type { ResponseBody, RequestBody } from '../../../src/server/cluster/mess
 import { MAX_MESSAGE_BYTES } from '../../../src/server/cluster/net/http-transport.ts';
 import type { GCounter } from '../../../src/common/crdt/g-counter.ts';
 import { LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
-import { MemoryReplica, Side, overText, leafOfKey } from '../../support/memory-replica.ts';
+import { MemoryReplica, Side, overText, leafOfKey } from '../../support/cluster/memory-replica.ts';
 
 class Interrupted extends Error {}
 

@@ -1,6 +1,6 @@
 /** What the log of a server says of others that come. */
 import { expect, test } from 'vitest';
-import { everybodyElse, peersOf, SimCluster, type SimServer } from '../../support/sim-cluster.ts';
+import { everybodyElse, peersOf, SimCluster, type SimServer } from '../../support/cluster/sim-cluster.ts';
 
 const about = (server: SimServer, nodeId: string): string[] =>
   server.logs.filter((line) => line.includes(nodeId) && !line.includes('does not answer'));

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Remembered } from '../../../src/server/cluster/cluster.ts';
 import { ClusterFile } from '../../../src/server/cluster/cluster-file.ts';
-import { DiskError, MemoryFiles, everything, nothing } from '../../support/memory-files.ts';
+import { DiskError, MemoryFiles, everything, nothing } from '../../support/store/memory-files.ts';
 
 const remembered: Remembered = {
   peers: ['10.0.0.1:8080', 'b:8080'],

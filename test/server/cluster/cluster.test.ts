@@ -7,7 +7,7 @@ import {
   SimCluster,
   everybodyElse,
   peersOf,
-} from '../../support/sim-cluster.ts';
+} from '../../support/cluster/sim-cluster.ts';
 
 /** Somebody of a list that is long enough. */
 function at<T>(list: readonly T[], index: number): T {

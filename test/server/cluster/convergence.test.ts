@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Random } from '../../../src/common/runtime/random.ts';
 import { below, pick } from '../../../src/common/sim/random.ts';
-import { type SimServer, SimCluster, everybodyElse, peersOf } from '../../support/sim-cluster.ts';
+import { type SimServer, SimCluster, everybodyElse, peersOf } from '../../support/cluster/sim-cluster.ts';
 import { bySuite } from '../../support/suite.ts';
 
 const SERVERS = 4;

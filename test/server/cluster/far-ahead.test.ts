@@ -10,7 +10,7 @@ import {
   SimCluster,
   everybodyElse,
   peersOf,
-} from '../../support/sim-cluster.ts';
+} from '../../support/cluster/sim-cluster.ts';
 
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;

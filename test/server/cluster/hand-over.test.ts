@@ -1,7 +1,7 @@
 /** What a server hands over when it leaves, and what it says of what it could not. */
 import { describe, expect, test } from 'vitest';
-import { MemoryReplica } from '../../support/memory-replica.ts';
-import { type ServerSetup, type SimServer, SimCluster } from '../../support/sim-cluster.ts';
+import { MemoryReplica } from '../../support/cluster/memory-replica.ts';
+import { type ServerSetup, type SimServer, SimCluster } from '../../support/cluster/sim-cluster.ts';
 
 const SEEDS = [1, 2, 3];
 const HAND_OVER_MS = 8000;

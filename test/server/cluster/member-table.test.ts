@@ -1,7 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { encodeRequest } from '../../../src/server/cluster/messages.ts';
 import { Keyring } from '../../../src/server/cluster/hmac.ts';
-import { KEY, type SimServer, SimCluster, everybodyElse, peersOf } from '../../support/sim-cluster.ts';
+import {
+  KEY,
+  type SimServer,
+  SimCluster,
+  everybodyElse,
+  peersOf,
+} from '../../support/cluster/sim-cluster.ts';
 
 const requestsTo = (sim: SimCluster, { address }: SimServer): number =>
   sim.requests.filter(({ to }) => to === address).length;

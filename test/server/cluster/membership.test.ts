@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type SimServer, SimCluster, everybodyElse, peersOf } from '../../support/sim-cluster.ts';
+import { type SimServer, SimCluster, everybodyElse, peersOf } from '../../support/cluster/sim-cluster.ts';
 
 /** As many servers as that, by position. */
 async function clusterOf(count: number, seed = 1): Promise<{ sim: SimCluster; all: SimServer[]; one: One }> {

@@ -4,7 +4,7 @@ import { MerkleIndex, REMEMBERED } from '../../../src/server/cluster/merkle-inde
 import { LEAVES } from '../../../src/server/cluster/merkle-tree.ts';
 import { LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
 import type { GCounter } from '../../../src/common/crdt/g-counter.ts';
-import { leafOfKey, MemoryReplica, Side } from '../../support/memory-replica.ts';
+import { leafOfKey, MemoryReplica, Side } from '../../support/cluster/memory-replica.ts';
 
 type Contents = readonly (readonly [key: string, parts: GCounter])[];
 

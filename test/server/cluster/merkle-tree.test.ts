@@ -11,7 +11,7 @@ import {
   LEVELS,
   MerkleTree,
 } from '../../../src/server/cluster/merkle-tree.ts';
-import { leafOfKey } from '../../support/memory-replica.ts';
+import { leafOfKey } from '../../support/cluster/memory-replica.ts';
 
 const hash: fc.Arbitrary<Hash> = fc.record({ high: fc.integer(), low: fc.integer() });
 const change = fc.tuple(fc.nat(LEAVES - 1), hash);

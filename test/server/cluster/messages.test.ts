@@ -15,8 +15,8 @@ import { MAX_REMOVALS } from '../../../src/server/cluster/removals.ts';
 import { replicaIdOf } from '../../../src/common/crdt/replica-id.ts';
 import { DecodeError } from '../../../src/common/runtime/decode.ts';
 import { isObject, parseJson } from '../../../src/common/runtime/json.ts';
-import { SENDER } from '../../support/memory-replica.ts';
-import { answer, changedAt, placesIn, request } from '../../support/random-messages.ts';
+import { SENDER } from '../../support/cluster/memory-replica.ts';
+import { answer, changedAt, placesIn, request } from '../../support/cluster/random-messages.ts';
 
 const DIGEST = 'AAAAAAAA';
 const from = SENDER;

@@ -6,7 +6,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { Address } from '../../../src/server/cluster/address.ts';
 import type { Member } from '../../../src/server/cluster/member.ts';
 import { Replication } from '../../../src/server/cluster/replication.ts';
-import { type SimServer, SimCluster } from '../../support/sim-cluster.ts';
+import { type SimServer, SimCluster } from '../../support/cluster/sim-cluster.ts';
 
 const SEEDS = [1, 2, 3, 4, 5];
 const WITHIN_MS = 5000;

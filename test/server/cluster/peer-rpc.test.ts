@@ -6,7 +6,7 @@ import { encodeResponse, encodeRequest } from '../../../src/server/cluster/messa
 import { PeerRpc, RpcError } from '../../../src/server/cluster/peer-rpc.ts';
 import type { RequestBody, Sender } from '../../../src/server/cluster/messages.ts';
 import { Keyring } from '../../../src/server/cluster/hmac.ts';
-import { SENDER } from '../../support/memory-replica.ts';
+import { SENDER } from '../../support/cluster/memory-replica.ts';
 
 const KEY = 'a key of the cluster';
 const keyring = new Keyring([KEY]);

@@ -3,7 +3,7 @@ import { MemberTable } from '../../../src/server/cluster/member-table.ts';
 import { MerkleTree } from '../../../src/server/cluster/merkle-tree.ts';
 import { Replication } from '../../../src/server/cluster/replication.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { MemoryReplica } from '../../support/memory-replica.ts';
+import { MemoryReplica } from '../../support/cluster/memory-replica.ts';
 
 test('a server that has just started compares with a peer that has no counters, should that fail to', async () => {
   const clock = new VirtualClock();

@@ -13,8 +13,8 @@ import { PeerRpc, UntrustedPeerError } from '../../../src/server/cluster/peer-rp
 import { NewerVersionError } from '../../../src/common/runtime/decode.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { listFrom, objectFrom, textFrom } from '../../support/json.ts';
-import { MemoryFiles } from '../../support/memory-files.ts';
-import { SENDER } from '../../support/memory-replica.ts';
+import { MemoryFiles } from '../../support/store/memory-files.ts';
+import { SENDER } from '../../support/cluster/memory-replica.ts';
 
 const recorded = objectFrom(parseJson(readFileSync('test/fixtures/peer-messages-7c94479.json', 'utf8')));
 const keyring = new Keyring([textFrom(recorded['key'])]);

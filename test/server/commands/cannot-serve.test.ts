@@ -7,8 +7,8 @@ import { dataDirError } from '../../../src/server/commands/data-dir-error.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { openDirectory } from '../../../src/server/store/disk/system-files.ts';
 import { objectFrom } from '../../support/json.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { startServer, unserved } from '../../support/server-process.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { startServer, unserved } from '../../support/process/server-process.ts';
 
 describe('what keeps it from serving is said in one line, with status 1', () => {
   test('a port that is taken', async () => {

@@ -6,15 +6,15 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd-cluster.ts';
-import { maintain } from '../../support/etcd-under-test.ts';
-import { EventStream } from '../../support/event-stream.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
+import { maintain } from '../../support/etcd/etcd-under-test.ts';
+import { EventStream } from '../../support/http/event-stream.ts';
 import { eventually } from '../../support/eventually.ts';
 import { objectFrom } from '../../support/json.ts';
-import { atEnd, endAll, temporaryDirectory } from '../../support/program.ts';
-import { Proxy, portOf } from '../../support/proxy.ts';
-import { ServerProcess } from '../../support/server-process.ts';
-import { tlsFixture } from '../../support/tls.ts';
+import { atEnd, endAll, temporaryDirectory } from '../../support/process/program.ts';
+import { Proxy, portOf } from '../../support/http/proxy.ts';
+import { ServerProcess } from '../../support/process/server-process.ts';
+import { tlsFixture } from '../../support/process/tls.ts';
 
 afterEach(endAll);
 

@@ -3,19 +3,19 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd-cluster.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { eventually, until } from '../../support/eventually.ts';
-import { Load } from '../../support/load.ts';
-import { run, temporaryDirectory } from '../../support/program.ts';
+import { Load } from '../../support/http/load.ts';
+import { run, temporaryDirectory } from '../../support/process/program.ts';
 import {
   ETCD_RELEASES,
   type EtcdRelease,
   hasReleases,
   launcherOf,
   releasesSuffix,
-} from '../../support/releases.ts';
-import { ServerProcess } from '../../support/server-process.ts';
-import { freePort } from '../../support/servers.ts';
+} from '../../support/process/releases.ts';
+import { ServerProcess } from '../../support/process/server-process.ts';
+import { freePort } from '../../support/process/servers.ts';
 
 const KEYS = ['a', 'b', 'c', 'd'];
 

@@ -3,13 +3,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd-cluster.ts';
-import { maintain, realEtcdUnderTest } from '../../support/etcd-under-test.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
+import { maintain, realEtcdUnderTest } from '../../support/etcd/etcd-under-test.ts';
 import { eventually, until } from '../../support/eventually.ts';
 import { objectFrom } from '../../support/json.ts';
-import { Link, portOf } from '../../support/proxy.ts';
-import { endAll, run, temporaryDirectory } from '../../support/program.ts';
-import { ServerProcess } from '../../support/server-process.ts';
+import { Link, portOf } from '../../support/http/proxy.ts';
+import { endAll, run, temporaryDirectory } from '../../support/process/program.ts';
+import { ServerProcess } from '../../support/process/server-process.ts';
 
 const PREFIX = 'counters';
 

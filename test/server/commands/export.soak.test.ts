@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd-cluster.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { listFrom, objectFrom, textFrom } from '../../support/json.ts';
-import { run, temporaryDirectory } from '../../support/program.ts';
-import { jsonOf, startServer } from '../../support/server-process.ts';
+import { run, temporaryDirectory } from '../../support/process/program.ts';
+import { jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const SERVER = 'bin/g-counter-server';
 

@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
-import { startServer } from '../../support/server-process.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 test.each([64, 128])(
   'with %i, idle connections leave enough to count and to start again',

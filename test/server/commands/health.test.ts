@@ -3,14 +3,20 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { serverArgumentsIn } from '../../../src/server/commands/health.ts';
 import { until } from '../../support/eventually.ts';
-import { type Exit, run } from '../../support/program.ts';
-import { nobody } from '../../support/servers.ts';
-import { startServer } from '../../support/server-process.ts';
-import { Certificate } from '../../support/tls.ts';
+import { type Exit, run } from '../../support/process/program.ts';
+import { nobody } from '../../support/process/servers.ts';
+import { startServer } from '../../support/process/server-process.ts';
+import { Certificate } from '../../support/process/tls.ts';
 
 const health = (...args: string[]): Promise<Exit> => run('bin/g-counter-server', ['health', ...args]);
 
-async function expectHealthy(args: readonly string[]): Promise<void> {
+test.for([
+  ['', () => []],
+  [' over TLS', () => new Certificate('first').args],
+  [' on another address (Linux only)', () => ['--host', '127.0.0.2']],
+] as const)('asks the server that has the same options%s', async ([name, argsOf], { skip }) => {
+  skip(name.includes('Linux') && process.platform !== 'linux');
+  const args = argsOf();
   const { port } = await startServer({ args });
   // The command gives up after 3 s, as a container's check should. On a busy machine that says nothing.
   const exit = await until(async () => {
@@ -18,17 +24,7 @@ async function expectHealthy(args: readonly string[]): Promise<void> {
     return !asked.stderr.includes('no response') && asked;
   });
   expect(exit).toMatchObject({ status: 0, stdout: expect.stringMatching(/^\{"status":"ok",/), stderr: '' });
-}
-
-test('asks the server that has the same options', () => expectHealthy([]));
-
-test('asks the server that has the same options over TLS', () =>
-  expectHealthy(new Certificate('first').args));
-
-test.runIf(process.platform === 'linux')(
-  'asks the server that has the same options on another address (Linux only)',
-  () => expectHealthy(['--host', '127.0.0.2']),
-);
+});
 
 test('exits with 1 and a line where no server answers', async () => {
   const [, port = ''] = (await nobody()).split(':');

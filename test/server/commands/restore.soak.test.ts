@@ -14,9 +14,9 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
-import { Load } from '../../support/load.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { type ServerProcess, startServer } from '../../support/server-process.ts';
+import { Load } from '../../support/http/load.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
 /** The bytes of a backup. */
 const backup = async (server: ServerProcess): Promise<Buffer> =>

@@ -8,7 +8,7 @@ import {
   serverHelp,
   serverOptionsFrom,
 } from '../../../src/server/commands/server-options.ts';
-import { temporaryDirectory } from '../../support/program.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 
 type Variables = Readonly<Record<string, string>>;
 

@@ -7,10 +7,10 @@ import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { serverHelp } from '../../../src/server/commands/server-options.ts';
 import { objectFrom } from '../../support/json.ts';
-import { errorOf } from '../../support/api-error.ts';
-import { nobody } from '../../support/servers.ts';
-import { run, temporaryDirectory } from '../../support/program.ts';
-import { ServerProcess, startServer, unserved } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { nobody } from '../../support/process/servers.ts';
+import { run, temporaryDirectory } from '../../support/process/program.ts';
+import { ServerProcess, startServer, unserved } from '../../support/process/server-process.ts';
 
 describe('--help and --version', () => {
   test.each(['--help', '--version'])('%s can be cut short', (flag) => {

@@ -8,9 +8,9 @@ import { UsageError } from '../../../src/common/cli/arguments.ts';
 import { serverOptionsFrom } from '../../../src/server/commands/server-options.ts';
 import { tlsFrom } from '../../../src/server/commands/tls-files.ts';
 import { eventually, until } from '../../support/eventually.ts';
-import { type ServerProcess, startServer, unserved } from '../../support/server-process.ts';
-import { freePort } from '../../support/servers.ts';
-import { Certificate, TlsClient, tlsFixture } from '../../support/tls.ts';
+import { type ServerProcess, startServer, unserved } from '../../support/process/server-process.ts';
+import { freePort } from '../../support/process/servers.ts';
+import { Certificate, TlsClient, tlsFixture } from '../../support/process/tls.ts';
 
 const messages = ({ notes }: ServerProcess): string[] => notes.map(({ message }) => String(message));
 

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { restrictedTokensFrom } from '../../../src/server/commands/tokens-file.ts';
 import { serverOptionsFrom } from '../../../src/server/commands/server-options.ts';
-import { errorOf } from '../../support/api-error.ts';
+import { errorOf } from '../../support/http/api-error.ts';
 import { until } from '../../support/eventually.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { addressOf, network, peersOf, together } from '../../support/servers.ts';
-import { type ServerProcess, startServer } from '../../support/server-process.ts';
-import { Certificate } from '../../support/tls.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { addressOf, network, peersOf, together } from '../../support/process/servers.ts';
+import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { Certificate } from '../../support/process/tls.ts';
 
 const FULL = 'the-token-of-the-server';
 

@@ -2,9 +2,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { errorOf } from '../../support/api-error.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { type HttpResponse, type ServerProcess, startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { type HttpResponse, type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
 type Headers = Readonly<Record<string, string>>;
 

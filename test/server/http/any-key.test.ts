@@ -4,10 +4,10 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CounterClient } from '../../../src/client/client.ts';
 import { nameFault } from '../../../src/common/crdt/names.ts';
-import { chromiumSuffix, hasChromium, launchChromium } from '../../support/chromium.ts';
-import { EventStream } from '../../support/event-stream.ts';
-import { Program, temporaryDirectory } from '../../support/program.ts';
-import { startServer } from '../../support/server-process.ts';
+import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
+import { EventStream } from '../../support/http/event-stream.ts';
+import { Program, temporaryDirectory } from '../../support/process/program.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 /** Pieces that mean something to JSON, XML, URLs, event streams, regular expressions or text decoders. */
 const PIECES = [

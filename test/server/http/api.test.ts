@@ -1,10 +1,10 @@
 /** The HTTP interface, as it is documented, spoken with the real server. */
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { errorOf } from '../../support/api-error.ts';
-import { Connection, requestText } from '../../support/connection.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { Connection, requestText } from '../../support/http/connection.ts';
 import { counterFrom, listFrom, numberFrom, objectFrom } from '../../support/json.ts';
-import { isOnEtcd, jsonOf, startServer } from '../../support/server-process.ts';
+import { isOnEtcd, jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 await server.increment('own');

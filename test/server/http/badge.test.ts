@@ -2,8 +2,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { badgeSvg, fitted } from '../../../src/server/http/badge-svg.ts';
-import { errorOf } from '../../support/api-error.ts';
-import { startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer({ args: ['--count-views', 'readme/'] });
 

@@ -1,9 +1,9 @@
 /** POST /counters/incr: several increments that count together or not at all. */
 import { expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { errorOf } from '../../support/api-error.ts';
+import { errorOf } from '../../support/http/api-error.ts';
 import { listFrom, numberFrom, objectFrom } from '../../support/json.ts';
-import { type HttpResponse, jsonOf, startServer } from '../../support/server-process.ts';
+import { type HttpResponse, jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 

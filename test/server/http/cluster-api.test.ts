@@ -1,9 +1,9 @@
 /** An operator's decisions about a cluster, and the disk that must keep them. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { Connection, type Reply, requestText } from '../../support/connection.ts';
-import { type HttpServerFixture, openHttpServer } from '../../support/http-server.ts';
-import { memoryStore } from '../../support/memory-store.ts';
-import { SimCluster, type SimServer } from '../../support/sim-cluster.ts';
+import { Connection, type Reply, requestText } from '../../support/http/connection.ts';
+import { type HttpServerFixture, openHttpServer } from '../../support/http/http-server.ts';
+import { memoryStore } from '../../support/store/memory-store.ts';
+import { SimCluster, type SimServer } from '../../support/cluster/sim-cluster.ts';
 
 const limits = { maxCounters: 10, maxNodes: 10, windowMs: 1000, maxIdempotencyRecords: 10 };
 

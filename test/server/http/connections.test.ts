@@ -1,10 +1,10 @@
 /** Clients that speak no proper HTTP, or too slowly, or not at all. */
 import { type Socket, connect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
-import { Connection, exchange, requestText } from '../../support/connection.ts';
+import { Connection, exchange, requestText } from '../../support/http/connection.ts';
 import { eventually } from '../../support/eventually.ts';
-import { type HttpServerFixture, openHttpServer, openStore } from '../../support/http-server.ts';
-import { lastResponse, errorOf } from '../../support/api-error.ts';
+import { type HttpServerFixture, openHttpServer, openStore } from '../../support/http/http-server.ts';
+import { lastResponse, errorOf } from '../../support/http/api-error.ts';
 
 const sockets: Socket[] = [];
 const closing: (() => Promise<void>)[] = [];

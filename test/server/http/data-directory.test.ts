@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { objectFrom } from '../../support/json.ts';
-import { errorOf } from '../../support/api-error.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { ServerProcess, type Settings, startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { ServerProcess, type Settings, startServer } from '../../support/process/server-process.ts';
 
 /** Starts a server that is to end by itself, with one error, and returns what that says. */
 async function refused(settings: Settings): Promise<string> {

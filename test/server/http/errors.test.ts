@@ -1,8 +1,8 @@
 /** What the server refuses: always with one JSON error, and nothing has changed. */
 import { describe, expect, test } from 'vitest';
-import { exchange, requestText } from '../../support/connection.ts';
-import { errorOf, lastResponse } from '../../support/api-error.ts';
-import { type HttpResponse, jsonOf, startServer } from '../../support/server-process.ts';
+import { exchange, requestText } from '../../support/http/connection.ts';
+import { errorOf, lastResponse } from '../../support/http/api-error.ts';
+import { type HttpResponse, jsonOf, startServer } from '../../support/process/server-process.ts';
 
 /** Is only ever asked what it refuses, and so has no counters when all is done. */
 const server = await startServer();

@@ -1,7 +1,7 @@
 /** Forms and beacons: increments that a page sends without a script, or on its way out. */
 import { describe, expect, test } from 'vitest';
-import { errorOf } from '../../support/api-error.ts';
-import { type HttpResponse, startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { type HttpResponse, startServer } from '../../support/process/server-process.ts';
 
 const FRIEND = 'https://friend.example';
 const FORM = 'application/x-www-form-urlencoded';

@@ -4,8 +4,8 @@ import { connect } from 'node:net';
 import { expect, test } from 'vitest';
 import type { Random } from '../../../src/common/runtime/random.ts';
 import { below, streams } from '../../../src/common/sim/random.ts';
-import { MODEL, modelRequest, orderlyRequest, unrulyRequest } from '../../support/random-requests.ts';
-import { type ServerProcess, startServer } from '../../support/server-process.ts';
+import { MODEL, modelRequest, orderlyRequest, unrulyRequest } from './random-requests.ts';
+import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { bySuite } from '../../support/suite.ts';
 
 const REQUESTS = bySuite({ test: 2000, soak: 60_000 });

@@ -1,8 +1,8 @@
 /** What changes a count is honoured or refused, never ignored. What changes nothing is never refused. */
 import { describe, expect, test } from 'vitest';
-import { errorOf } from '../../support/api-error.ts';
-import { textOf } from '../../support/documents.ts';
-import { startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { textOf } from '../../support/docs/documents.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer({
   args: ['--count-views', 'views/', '--count-views', 'readme/', '--allow-origin', 'https://a.example'].concat(

@@ -2,11 +2,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { errorOf, lastResponse } from '../../support/api-error.ts';
-import { exchange, requestText } from '../../support/connection.ts';
-import { openHttpServer } from '../../support/http-server.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { type HttpResponse, startServer } from '../../support/server-process.ts';
+import { errorOf, lastResponse } from '../../support/http/api-error.ts';
+import { exchange, requestText } from '../../support/http/connection.ts';
+import { openHttpServer } from '../../support/http/http-server.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { type HttpResponse, startServer } from '../../support/process/server-process.ts';
 
 const [alone, named] = await Promise.all([
   startServer(),

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { objectFrom } from '../../support/json.ts';
-import { type HttpResponse, jsonOf, startServer } from '../../support/server-process.ts';
+import { type HttpResponse, jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 

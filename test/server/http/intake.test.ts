@@ -5,7 +5,7 @@ import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { Connections } from '../../../src/server/http/connections.ts';
 import { afterThisTurn } from '../../../src/common/runtime/system.ts';
-import { requestText } from '../../support/connection.ts';
+import { requestText } from '../../support/http/connection.ts';
 
 /** A connection of which the test decides what arrives, and when the client reads what was sent. */
 class Wire extends Duplex {

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { startServer } from '../../support/server-process.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 /** A program that gets the URL of the server, increments `k` by 2, then without a body, reads it, and prints each response. */
 interface Client {

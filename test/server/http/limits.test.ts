@@ -1,7 +1,7 @@
 /** As many counters, nodes and increments as there can be, and one more. */
 import { expect, test } from 'vitest';
-import { errorOf } from '../../support/api-error.ts';
-import { startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer({ args: ['--max-counters', '5', '--max-nodes', '3'] });
 for (const key of ['a', 'b', 'c', 'd']) await server.increment(key);

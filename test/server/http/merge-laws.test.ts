@@ -2,7 +2,7 @@
 import { deepEqual, equal, ok } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type ServerProcess, isOnEtcd, startServer } from '../../support/server-process.ts';
+import { type ServerProcess, isOnEtcd, startServer } from '../../support/process/server-process.ts';
 
 type Nodes = ReadonlyMap<string, number>;
 

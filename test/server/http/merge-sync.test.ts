@@ -1,7 +1,7 @@
 /** What a server says of a counter, it takes: the answer to a sync is a body to merge, as it stands. */
 import { describe, expect, test } from 'vitest';
-import { errorOf } from '../../support/api-error.ts';
-import { type ServerProcess, jsonOf, startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { type ServerProcess, jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const [server, other] = await Promise.all([startServer(), startServer({ args: ['--node-id', 'other'] })]);
 

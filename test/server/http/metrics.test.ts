@@ -12,9 +12,9 @@ import { certificateFigures } from '../../../src/server/commands/tls-files.ts';
 import { clusterFigures } from '../../../src/server/http/server-routes.ts';
 import { labelsText, LAG_EVERY_MS, measureLag, Metrics } from '../../../src/server/http/metrics.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { errorOf } from '../../support/api-error.ts';
-import { startServer } from '../../support/server-process.ts';
-import { tlsFixture } from '../../support/tls.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { startServer } from '../../support/process/server-process.ts';
+import { tlsFixture } from '../../support/process/tls.ts';
 
 const server = await startServer();
 

@@ -1,8 +1,8 @@
 /** Requests as people type them: one that is nearly right counts nothing, and says what to send. */
 import { describe, expect, test } from 'vitest';
-import { errorOf } from '../../support/api-error.ts';
-import { exchangeBytes } from '../../support/connection.ts';
-import { startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { exchangeBytes } from '../../support/http/connection.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer({ env: { TOKEN: 'secret' } });
 

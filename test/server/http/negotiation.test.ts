@@ -1,7 +1,7 @@
 /** Which type of response a client gets: JSON, unless it prefers another. */
 import { expect, test } from 'vitest';
 import { preferred } from '../../../src/server/http/negotiation.ts';
-import { startServer } from '../../support/server-process.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 const ORIGIN = 'https://friend.example';
 const server = await startServer({ args: ['--allow-origin', ORIGIN] });

@@ -1,8 +1,8 @@
 /** Increments that count once for each visitor, wherever a request says who it is. */
 import { describe, expect, test } from 'vitest';
-import { errorOf } from '../../support/api-error.ts';
-import { hasReleases, launcherOf, releasesSuffix } from '../../support/releases.ts';
-import { type HttpResponse, type ServerProcess, startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { hasReleases, launcherOf, releasesSuffix } from '../../support/process/releases.ts';
+import { type HttpResponse, type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 const JSON_TYPE = { 'content-type': 'application/json' };

@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Counter, counterFrom, listFrom, objectFrom } from '../../support/json.ts';
-import { jsonOf, startServer } from '../../support/server-process.ts';
+import { jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 

@@ -3,7 +3,7 @@ import { type IncomingMessage, createServer, request } from 'node:http';
 import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { CounterClient } from '../../../src/client/client.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { startServer } from '../../support/server-process.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 const PREFIX = '/gc';
 

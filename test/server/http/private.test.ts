@@ -3,9 +3,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { routes } from '../../../src/server/http/routes.ts';
-import { errorOf } from '../../support/api-error.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { type HttpResponse, startServer, unserved } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { type HttpResponse, startServer, unserved } from '../../support/process/server-process.ts';
 
 const FULL = 'the-token-of-the-server';
 const bearing = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });

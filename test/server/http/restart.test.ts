@@ -1,8 +1,8 @@
 /** Servers that are killed, and what they know when they are there again. */
 import { expect, test } from 'vitest';
-import { Load } from '../../support/load.ts';
-import { ServerProcess, startServer } from '../../support/server-process.ts';
-import { freePort } from '../../support/servers.ts';
+import { Load } from '../../support/http/load.ts';
+import { ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { freePort } from '../../support/process/servers.ts';
 import { bySuite } from '../../support/suite.ts';
 
 const KILLS = bySuite({ test: 2, soak: 30 });

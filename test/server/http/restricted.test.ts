@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { errorOf, lastResponse } from '../../support/api-error.ts';
-import { EventStream } from '../../support/event-stream.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { type ServerProcess, startServer } from '../../support/server-process.ts';
+import { errorOf, lastResponse } from '../../support/http/api-error.ts';
+import { EventStream } from '../../support/http/event-stream.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
 const LINES = ['page increment:3 likes/', 'other increment likes/', 'shop increment orders/'];

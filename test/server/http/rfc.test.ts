@@ -1,9 +1,9 @@
 /** Requests are what RFC 9110 and RFC 9112 say they are, also where Node takes them for something else. */
 import { describe, expect, test } from 'vitest';
 import { gzipSync } from 'node:zlib';
-import { errorOf, lastResponse } from '../../support/api-error.ts';
-import { exchange } from '../../support/connection.ts';
-import { startServer } from '../../support/server-process.ts';
+import { errorOf, lastResponse } from '../../support/http/api-error.ts';
+import { exchange } from '../../support/http/connection.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 

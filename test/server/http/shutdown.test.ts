@@ -2,10 +2,10 @@
 import { type Socket, connect } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
-import { Connection, ConnectionClosed, requestText } from '../../support/connection.ts';
-import { Load } from '../../support/load.ts';
-import { type ServerProcess, startServer } from '../../support/server-process.ts';
-import { freePort } from '../../support/servers.ts';
+import { Connection, ConnectionClosed, requestText } from '../../support/http/connection.ts';
+import { Load } from '../../support/http/load.ts';
+import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { freePort } from '../../support/process/servers.ts';
 
 const sockets: Socket[] = [];
 afterEach(() => {

@@ -2,10 +2,10 @@
 import { afterEach, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { Tokens } from '../../../src/server/http/tokens.ts';
-import { lastResponse } from '../../support/api-error.ts';
-import { apiDocument } from '../../support/api-document.ts';
-import { Connection, type Reply, exchange, requestText } from '../../support/connection.ts';
-import { type HttpServerFixture, openHttpServer, openStore } from '../../support/http-server.ts';
+import { lastResponse } from '../../support/http/api-error.ts';
+import { apiDocument } from '../../support/http/api-document.ts';
+import { Connection, type Reply, exchange, requestText } from '../../support/http/connection.ts';
+import { type HttpServerFixture, openHttpServer, openStore } from '../../support/http/http-server.ts';
 
 let fixture: HttpServerFixture;
 afterEach(async () => {

@@ -2,13 +2,13 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { errorOf } from '../../support/api-error.ts';
+import { errorOf } from '../../support/http/api-error.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { objectFrom } from '../../support/json.ts';
-import { textOf } from '../../support/documents.ts';
-import { rowsOf } from '../../support/markdown.ts';
-import { temporaryDirectory } from '../../support/program.ts';
-import { startServer } from '../../support/server-process.ts';
+import { textOf } from '../../support/docs/documents.ts';
+import { rowsOf } from '../../support/docs/markdown.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 type Headers = Readonly<Record<string, string>>;
 

@@ -4,9 +4,9 @@ import { afterEach, expect, test } from 'vitest';
 import { systemClock } from '../../../src/common/runtime/system.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { Turns } from '../../../src/server/http/turns.ts';
-import { Connection, requestText } from '../../support/connection.ts';
+import { Connection, requestText } from '../../support/http/connection.ts';
 import { eventually } from '../../support/eventually.ts';
-import { openHttpServer, openStore } from '../../support/http-server.ts';
+import { openHttpServer, openStore } from '../../support/http/http-server.ts';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {

@@ -3,11 +3,11 @@ import { connect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { eventually } from '../../support/eventually.ts';
-import { requestText } from '../../support/connection.ts';
-import { EventStream } from '../../support/event-stream.ts';
+import { requestText } from '../../support/http/connection.ts';
+import { EventStream } from '../../support/http/event-stream.ts';
 import { counterFrom, listFrom, objectFrom } from '../../support/json.ts';
-import { errorOf } from '../../support/api-error.ts';
-import { jsonOf, startServer } from '../../support/server-process.ts';
+import { errorOf } from '../../support/http/api-error.ts';
+import { jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 

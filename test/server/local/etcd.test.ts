@@ -1,11 +1,11 @@
 /** Servers on an etcd of this machine, started and stopped together. */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { etcdSuffix, hasEtcd } from '../../support/etcd-cluster.ts';
+import { etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { eventually, until } from '../../support/eventually.ts';
 import { numberFrom, objectFrom } from '../../support/json.ts';
-import { freeBasePort } from '../../support/servers.ts';
-import { Program, run, temporaryDirectory } from '../../support/program.ts';
+import { freeBasePort } from '../../support/process/servers.ts';
+import { Program, run, temporaryDirectory } from '../../support/process/program.ts';
 
 const PROGRAM = 'dist/g-counter-etcd.cjs';
 

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
 import { numberFrom, objectFrom } from '../../support/json.ts';
-import { freeBasePort, isFree } from '../../support/servers.ts';
-import { Program, run, temporaryDirectory } from '../../support/program.ts';
+import { freeBasePort, isFree } from '../../support/process/servers.ts';
+import { Program, run, temporaryDirectory } from '../../support/process/program.ts';
 
 const PROGRAM = 'dist/g-counter-cluster.cjs';
 

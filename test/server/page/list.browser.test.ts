@@ -1,9 +1,9 @@
 /** The list of counters on the server's page: its order, and long keys. */
 import type { Browser, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { chromiumSuffix, hasChromium, launchChromium } from '../../support/chromium.ts';
+import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { eventually } from '../../support/eventually.ts';
-import { startServer } from '../../support/server-process.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
   let browser: Browser;

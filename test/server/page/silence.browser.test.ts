@@ -1,7 +1,7 @@
 /** The page after its connection has died without a word, as while a laptop sleeps. */
 import { expect, test } from 'vitest';
-import { chromiumSuffix, hasChromium, launchChromium } from '../../support/chromium.ts';
-import { startServer } from '../../support/server-process.ts';
+import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 test.skipIf(!hasChromium)(
   `connects again when it has heard nothing, and shows what has changed${chromiumSuffix}`,

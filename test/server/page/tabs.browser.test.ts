@@ -1,8 +1,8 @@
 /** The page in many tabs of one browser, which has six connections to a server for all of them. */
 import type { Browser, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { chromiumSuffix, hasChromium, launchChromium } from '../../support/chromium.ts';
-import { startServer } from '../../support/server-process.ts';
+import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 describe.skipIf(!hasChromium)(`eight tabs${chromiumSuffix}`, () => {
   let browser: Browser;

@@ -5,7 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import { LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
 import type { Increment, StoreLimits } from '../../../src/server/store/store.ts';
-import { StoreClient, type StoreUnderTest, shownOf } from '../../support/store-client.ts';
+import { StoreClient, type StoreUnderTest, shownOf } from './store-client.ts';
 
 export type OpenStore = (limits: StoreLimits) => Promise<StoreUnderTest>;
 

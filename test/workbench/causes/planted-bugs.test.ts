@@ -1,8 +1,8 @@
 /** What is recognised in simulated runs of planted bugs. */
 import { expect, test } from 'vitest';
 import type { RunOptions } from '../../../src/workbench/run/options.ts';
-import { diagnosed } from '../../support/diagnosed.ts';
-import { challenge } from '../../support/run-options.ts';
+import { diagnosed } from './diagnosed.ts';
+import { challenge } from '../../support/workbench/run-options.ts';
 import { designNodes } from '../../mutants/designs.ts';
 import { mutantNamed } from '../../mutants/node.ts';
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Messages } from '../../../src/workbench/causes/messages.ts';
 import { protocolCauses, type Sending } from '../../../src/workbench/causes/protocol.ts';
 import type { Delivery } from '../../../src/common/sim/network.ts';
-import { delivery } from '../../support/report-runs.ts';
+import { delivery } from '../../support/workbench/report-runs.ts';
 
 /** Returns the causes in a run of one node. */
 const causesIn = (deliveries: readonly Delivery[], outputs: Sending['outputs'] = []) =>

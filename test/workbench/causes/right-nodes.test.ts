@@ -5,8 +5,8 @@ import { drawOptions } from '../../../src/workbench/run/options.ts';
 import { designNodes } from '../../mutants/designs.ts';
 import { nodeWith } from '../../mutants/node.ts';
 import { RetryingCounter } from '../../mutants/retrying.ts';
-import { diagnosed } from '../../support/diagnosed.ts';
-import { combinedNode, shippedNode } from '../../support/run-options.ts';
+import { diagnosed } from './diagnosed.ts';
+import { combinedNode, shippedNode } from '../../support/workbench/run-options.ts';
 import { bySuite } from '../../support/suite.ts';
 
 const SEEDS = bySuite({ test: 3, soak: 40 });

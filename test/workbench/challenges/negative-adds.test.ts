@@ -8,7 +8,7 @@ import {
   watchNegativeAdds,
 } from '../../../src/workbench/challenges/counter/negative-adds.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';
-import { shippedNode, shippedPnNode, standard } from '../../support/run-options.ts';
+import { shippedNode, shippedPnNode, standard } from '../../support/workbench/run-options.ts';
 
 const add = (delta: number, outcome: Outcome): Operation => ({
   process: 0,

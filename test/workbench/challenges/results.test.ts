@@ -1,7 +1,7 @@
 /** Which operations each check judges, and when a pass says that it proves little. */
 import { expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../src/workbench/run/trace.ts';
-import { add, inputOf, read } from '../../support/report-runs.ts';
+import { add, inputOf, read } from '../../support/workbench/report-runs.ts';
 
 const resultsOf = (operations: readonly Operation[]) => inputOf(operations).results;
 

@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { programsIn } from '../../support/diagnosis-programs.ts';
-import { textOf } from '../../support/documents.ts';
-import { WorkbenchDirectory } from '../../support/workbench-process.ts';
+import { programsIn } from '../../support/docs/diagnosis-programs.ts';
+import { textOf } from '../../support/docs/documents.ts';
+import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
 const workbench = new WorkbenchDirectory();
 afterAll(() => workbench.remove());

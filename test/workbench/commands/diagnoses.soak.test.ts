@@ -3,10 +3,10 @@ import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { lessonsIn, programsIn } from '../../support/diagnosis-programs.ts';
-import { textOf } from '../../support/documents.ts';
+import { lessonsIn, programsIn } from '../../support/docs/diagnosis-programs.ts';
+import { textOf } from '../../support/docs/documents.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
-import { WorkbenchDirectory } from '../../support/workbench-process.ts';
+import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
 const pages = ['docs/diagnoses.md', 'docs/course.md'].map(textOf);
 

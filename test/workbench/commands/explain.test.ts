@@ -5,7 +5,7 @@ import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { canSeeThreads } from '../../../src/workbench/hosts/linux-idle.ts';
 import { programHosts } from '../../../src/workbench/hosts/program-hosts.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
-import { WorkbenchDirectory } from '../../support/workbench-process.ts';
+import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { WorkbenchDirectory } from '../../support/workbench-process.ts';
+import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
 const directory = new WorkbenchDirectory();
 

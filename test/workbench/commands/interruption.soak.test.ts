@@ -4,7 +4,12 @@ import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { commandLine } from '../../../src/workbench/run/words.ts';
-import { WorkbenchDirectory, answerInit, readJsonLines, unfolded } from '../../support/workbench-process.ts';
+import {
+  WorkbenchDirectory,
+  answerInit,
+  readJsonLines,
+  unfolded,
+} from '../../support/process/workbench-process.ts';
 
 const directory = new WorkbenchDirectory();
 

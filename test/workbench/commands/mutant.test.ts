@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { temporaryDirectory } from '../../support/program.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 
 const directory = temporaryDirectory();
 

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { systemClock } from '../../../src/common/runtime/system.ts';
 import { processHosts } from '../../../src/workbench/hosts/process-host.ts';
 import { commandLine } from '../../../src/workbench/run/words.ts';
-import { WorkbenchDirectory, answerInit } from '../../support/workbench-process.ts';
+import { WorkbenchDirectory, answerInit } from '../../support/process/workbench-process.ts';
 
 const workbenches = new WorkbenchDirectory();
 

@@ -4,9 +4,9 @@ import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { type ProcessRunOptions, runProcesses } from '../../../src/workbench/commands/process-run.ts';
-import { TestScreen } from '../../support/screen.ts';
-import { standard } from '../../support/run-options.ts';
-import { temporaryDirectory } from '../../support/program.ts';
+import { TestScreen } from '../../support/process/screen.ts';
+import { standard } from '../../support/workbench/run-options.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 
 const bin = resolve('bin/g-counter');
 const home = process.cwd();

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import { WorkbenchDirectory } from '../../support/workbench-process.ts';
+import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
 const workbenches = new WorkbenchDirectory();
 

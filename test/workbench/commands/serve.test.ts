@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { UsageError } from '../../../src/common/cli/arguments.ts';
 import { serveCommand } from '../../../src/workbench/commands/serve-command.ts';
-import { lastResponse } from '../../support/api-error.ts';
-import { exchangeBytes } from '../../support/connection.ts';
+import { lastResponse } from '../../support/http/api-error.ts';
+import { exchangeBytes } from '../../support/http/connection.ts';
 import { eventually } from '../../support/eventually.ts';
-import { temporaryDirectory } from '../../support/program.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 
 const timestamp = '20261122T102838.041Z';
 let directory: string;

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { nodesFaults } from '../../../src/workbench/run/options.ts';
 import { namesOf } from '../../../src/common/sim/faults/fault.ts';
-import { temporaryDirectory } from '../../support/program.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 
 const directory = temporaryDirectory();
 

@@ -8,7 +8,7 @@ import { challengeNamed, challengeOf, stageNames } from '../../../src/workbench/
 import { ProgramError, StartError } from '../../../src/workbench/commands/program.ts';
 import { type TestPlan, testPlan } from '../../../src/workbench/commands/test-command.ts';
 import { nodesFaults, type RunOptions } from '../../../src/workbench/run/options.ts';
-import { temporaryDirectory } from '../../support/program.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 
 const faultNames = namesOf(nodesFaults);
 

@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { machineMs } from '../../../src/common/runtime/system.ts';
 import { canSeeThreads, Threads, UNSEEN_TIMER_MS } from '../../../src/workbench/hosts/linux-idle.ts';
 import { until } from '../../support/eventually.ts';
-import { Program } from '../../support/program.ts';
+import { Program } from '../../support/process/program.ts';
 
 /** Longer than any test, so no timer goes off. */
 const SECONDS = 1000;

@@ -5,8 +5,8 @@ import { join, resolve } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { commandLine } from '../../../src/workbench/run/words.ts';
-import type { Exit } from '../../support/program.ts';
-import { WorkbenchDirectory, readJsonLines, unfolded } from '../../support/workbench-process.ts';
+import type { Exit } from '../../support/process/program.ts';
+import { WorkbenchDirectory, readJsonLines, unfolded } from '../../support/process/workbench-process.ts';
 
 const workbenches = new WorkbenchDirectory();
 const directory = workbenches.path;

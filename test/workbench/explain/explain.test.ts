@@ -24,7 +24,7 @@ import {
   type MutantOptions,
   PlainCounter,
 } from '../../mutants/plain.ts';
-import { combinedNode, shippedNode, standard } from '../../support/run-options.ts';
+import { combinedNode, shippedNode, standard } from '../../support/workbench/run-options.ts';
 
 const nodeNamed = (name: string): CreateNode => designNodes[name] ?? mutantNamed(name);
 const slowed = (clock: Clock, times: number): Clock => ({

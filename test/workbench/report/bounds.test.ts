@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { checkEveryRead } from '../../../src/workbench/challenges/counter/every-read.ts';
 import type { Operation } from '../../../src/workbench/run/trace.ts';
 import { boundsOf } from '../../../src/workbench/report/value.ts';
-import { add, read } from '../../support/report-runs.ts';
+import { add, read } from '../../support/workbench/report-runs.ts';
 
 test('the bounds are the sum of acknowledged adds, and that of all adds that have not failed', () => {
   const { steps } = boundsOf([

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Cause } from '../../../src/workbench/causes/causes.ts';
 import { report } from '../../../src/workbench/report/report.ts';
 import type { ReportInput } from '../../../src/workbench/report/view.ts';
-import { add, delivery, inputOf, read } from '../../support/report-runs.ts';
+import { add, delivery, inputOf, read } from '../../support/workbench/report-runs.ts';
 
 const stale: Cause = {
   id: 'stale-read',

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { checkEveryRead } from '../../../src/workbench/challenges/counter/every-read.ts';
 import { diagramWindow } from '../../../src/workbench/report/view.ts';
-import { picture, visible } from '../../support/report-pictures.ts';
-import { add, delivery, inputOf, longHistory, read } from '../../support/report-runs.ts';
+import { picture, visible } from './report-pictures.ts';
+import { add, delivery, inputOf, longHistory, read } from '../../support/workbench/report-runs.ts';
 
 describe('messages', () => {
   const window = { fromMs: 0, toMs: 20 };

@@ -2,8 +2,15 @@ import { describe, expect, test } from 'vitest';
 import { report } from '../../../src/workbench/report/report.ts';
 import type { ReportInput } from '../../../src/workbench/report/view.ts';
 import { INTERRUPTED, type Operation, type ProtocolProblem } from '../../../src/workbench/run/trace.ts';
-import { picture, visible } from '../../support/report-pictures.ts';
-import { add, delivery, inputOf, longHistory, read, unanswered } from '../../support/report-runs.ts';
+import { picture, visible } from './report-pictures.ts';
+import {
+  add,
+  delivery,
+  inputOf,
+  longHistory,
+  read,
+  unanswered,
+} from '../../support/workbench/report-runs.ts';
 
 const missing = [add(0, 1, 3), add(2, 3, 4, { node: 'n2' }), read(4, 5, 3)];
 /** An add that may have happened at any time. */

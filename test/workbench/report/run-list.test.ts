@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { runListPage, type StoredRun } from '../../../src/workbench/report/run-list.ts';
-import { add, inputOf, read, unanswered } from '../../support/report-runs.ts';
+import { add, inputOf, read, unanswered } from '../../support/workbench/report-runs.ts';
 
 const run = (timestamp: string, of: Partial<StoredRun> = {}): StoredRun => ({
   test: 'g-counter',

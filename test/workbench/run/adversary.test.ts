@@ -6,7 +6,7 @@ import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { hastyMutants, ShippedCounter } from '../../mutants/hasty.ts';
 import { mutantNamed, nodeWith } from '../../mutants/node.ts';
-import { shippedNode, shippedPnNode } from '../../support/run-options.ts';
+import { shippedNode, shippedPnNode } from '../../support/workbench/run-options.ts';
 
 const SEEDS = 2;
 

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { designs, passes, situations } from '../../mutants/designs.ts';
-import { shippedNode } from '../../support/run-options.ts';
+import { shippedNode } from '../../support/workbench/run-options.ts';
 
 const RUNS = 3;
 

@@ -7,7 +7,7 @@ import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { shrink } from '../../../src/workbench/commands/seed-search.ts';
 import { askingMutants } from '../../mutants/asking.ts';
 import { mutantNamed, mutants, pnMutants } from '../../mutants/node.ts';
-import { eachIsFound } from '../../support/planted-bugs.ts';
+import { eachIsFound } from '../../support/workbench/planted-bugs.ts';
 
 /** Where the search begins for what is found late. */
 const firstSeeds = { 'drop-on-timeout': 8, 'repeat-barriers': 137, 'one-total': 9 };

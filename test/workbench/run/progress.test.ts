@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { describeStatus, showProgress } from '../../../src/workbench/commands/progress.ts';
 import type { Status } from '../../../src/workbench/run/run.ts';
-import { TestScreen } from '../../support/screen.ts';
+import { TestScreen } from '../../support/process/screen.ts';
 
 const status: Status = {
   phase: 'working',

@@ -9,7 +9,7 @@ import { receiveLine } from '../../../src/workbench/hosts/node-lines.ts';
 import { drawOptions, type RunOptions } from '../../../src/workbench/run/options.ts';
 import { Run } from '../../../src/workbench/run/run.ts';
 import type { Operation, Trace } from '../../../src/workbench/run/trace.ts';
-import { shippedNode, standard } from '../../support/run-options.ts';
+import { shippedNode, standard } from '../../support/workbench/run-options.ts';
 
 const calm: RunOptions = { ...standard, faults: new Set(), network: 'maelstrom' };
 

@@ -8,7 +8,12 @@ import { nodeNames } from '../../../src/common/sim/network.ts';
 import { AskingCounter } from '../../mutants/asking.ts';
 import { nodeWith } from '../../mutants/node.ts';
 import { RetryingCounter } from '../../mutants/retrying.ts';
-import { combinedNode, combinedPnNode, shippedNode, shippedPnNode } from '../../support/run-options.ts';
+import {
+  combinedNode,
+  combinedPnNode,
+  shippedNode,
+  shippedPnNode,
+} from '../../support/workbench/run-options.ts';
 import { bySuite } from '../../support/suite.ts';
 
 const MANY = bySuite({ test: 10, soak: 50 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { sideBySide } from '../../../src/workbench/commands/run-output.ts';
-import { add, inputOf, read } from '../../support/report-runs.ts';
+import { add, inputOf, read } from '../../support/workbench/report-runs.ts';
 
 /** Figures as wide as they get: clients wait five seconds at most. */
 const { results } = inputOf([add(0, 5000, 3), read(0, 5000, 99, { final: true })]);

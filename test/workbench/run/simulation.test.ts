@@ -3,7 +3,7 @@ import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import type { RunOptions } from '../../../src/workbench/run/options.ts';
 import { mutantNamed, nodeWith } from '../../mutants/node.ts';
 import { PlainCounter, plainMutants } from '../../mutants/plain.ts';
-import { shippedNode, standard } from '../../support/run-options.ts';
+import { shippedNode, standard } from '../../support/workbench/run-options.ts';
 
 const slow = { ...standard, concurrency: 30, latencyMs: 50, latencyDistribution: 'exponential' } as const;
 

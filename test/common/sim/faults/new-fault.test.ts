@@ -19,7 +19,7 @@ import { simulatePeers } from '../../../../src/server/simulation/peers/run.ts';
 import type { FaultKind, FaultTable } from '../../../../src/common/sim/faults/fault.ts';
 import type { FaultInterval } from '../../../../src/common/sim/nemesis.ts';
 import type { ServerRunResults } from '../../../../src/server/simulation/server-run.ts';
-import { shippedNode } from '../../../support/run-options.ts';
+import { shippedNode } from '../../../support/workbench/run-options.ts';
 
 const idle: FaultKind = { help: '', begin: () => ({ description: 'nothing happens' }) };
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { RunOptions } from '../../../../src/workbench/run/options.ts';
 import { simulate } from '../../../../src/workbench/explain/simulation.ts';
 import { mutantNamed } from '../../../mutants/node.ts';
-import { shippedNode, standard } from '../../../support/run-options.ts';
+import { shippedNode, standard } from '../../../support/workbench/run-options.ts';
 
 const pauses: RunOptions = { ...standard, faults: new Set(['pause-store']) };
 

@@ -8,8 +8,8 @@ import { isObject } from '../../../../src/common/runtime/json.ts';
 import { silent } from '../../../../src/common/runtime/log.ts';
 import { streams } from '../../../../src/common/sim/random.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { DistantStore } from '../../../support/distant-store.ts';
-import { promised, type PromisedCounter } from '../../../support/promised-counter.ts';
+import { DistantStore } from '../distant-store.ts';
+import { promised, type PromisedCounter } from '../promised-counter.ts';
 
 const DEADLINE_MS = 4000;
 const ROUND_TRIP_MS = 50;

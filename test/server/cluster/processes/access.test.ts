@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { encodeRequest } from '../../../../src/server/cluster/messages.ts';
 import { Keyring } from '../../../../src/server/cluster/hmac.ts';
 import { networkInterfaces } from 'node:os';
-import { startServer } from '../../../support/server-process.ts';
-import { nobody } from '../../../support/servers.ts';
+import { startServer } from '../../../support/process/server-process.ts';
+import { nobody } from '../../../support/process/servers.ts';
 
 const TOKEN = 'a token of some length';
 

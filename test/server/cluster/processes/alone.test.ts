@@ -2,14 +2,21 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { listFrom, objectFrom, textFrom } from '../../../support/json.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { endAll } from '../../../support/program.ts';
+import { endAll } from '../../../support/process/program.ts';
 import {
   type HttpResponse,
   type ServerProcess,
   jsonOf,
   startServer,
-} from '../../../support/server-process.ts';
-import { addressOf, beaconHeard, deaf, freeUdpPort, nobody, together } from '../../../support/servers.ts';
+} from '../../../support/process/server-process.ts';
+import {
+  addressOf,
+  beaconHeard,
+  deaf,
+  freeUdpPort,
+  nobody,
+  together,
+} from '../../../support/process/servers.ts';
 
 afterEach(endAll);
 

@@ -6,11 +6,11 @@ import { expect, test } from 'vitest';
 import type { Random } from '../../../../src/common/runtime/random.ts';
 import { below, pick, shuffled, streams } from '../../../../src/common/sim/random.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { Load } from '../../../support/load.ts';
-import { temporaryDirectory } from '../../../support/program.ts';
-import { Link, type LinkState } from '../../../support/proxy.ts';
-import { type ServerProcess, startServer } from '../../../support/server-process.ts';
-import { freePort } from '../../../support/servers.ts';
+import { Load } from '../../../support/http/load.ts';
+import { temporaryDirectory } from '../../../support/process/program.ts';
+import { Link, type LinkState } from '../../../support/http/proxy.ts';
+import { type ServerProcess, startServer } from '../../../support/process/server-process.ts';
+import { freePort } from '../../../support/process/servers.ts';
 
 let servers: readonly RestartingServer[] = [];
 

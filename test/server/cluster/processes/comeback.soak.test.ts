@@ -1,8 +1,8 @@
 /** Servers of a cluster that are gone for a while, with or without their disk. */
 import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { endAll } from '../../../support/program.ts';
-import { type ServerProcess, startServer } from '../../../support/server-process.ts';
+import { endAll } from '../../../support/process/program.ts';
+import { type ServerProcess, startServer } from '../../../support/process/server-process.ts';
 import { eventually } from '../../../support/eventually.ts';
 import {
   CLUSTER,
@@ -15,7 +15,7 @@ import {
   peersOf,
   together,
   trio,
-} from '../../../support/servers.ts';
+} from '../../../support/process/servers.ts';
 
 afterEach(endAll);
 

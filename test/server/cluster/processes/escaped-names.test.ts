@@ -3,10 +3,10 @@
  * that keeps or carries them.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { endAll } from '../../../support/program.ts';
-import { type ServerProcess } from '../../../support/server-process.ts';
+import { endAll } from '../../../support/process/program.ts';
+import { type ServerProcess } from '../../../support/process/server-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { deaf, network, together } from '../../../support/servers.ts';
+import { deaf, network, together } from '../../../support/process/servers.ts';
 
 afterEach(endAll);
 

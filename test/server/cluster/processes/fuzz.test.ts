@@ -8,10 +8,10 @@ import { decodeResponse, encodeRequest } from '../../../../src/server/cluster/me
 import type { ResponseBody, RequestBody } from '../../../../src/server/cluster/messages.ts';
 import { Keyring } from '../../../../src/server/cluster/hmac.ts';
 import { below, pick, streams } from '../../../../src/common/sim/random.ts';
-import { changedAt, placesIn, requestBody } from '../../../support/random-messages.ts';
-import { Connection, requestText } from '../../../support/connection.ts';
+import { changedAt, placesIn, requestBody } from '../../../support/cluster/random-messages.ts';
+import { Connection, requestText } from '../../../support/http/connection.ts';
 import { eventually, until } from '../../../support/eventually.ts';
-import { nobody } from '../../../support/servers.ts';
+import { nobody } from '../../../support/process/servers.ts';
 import { bySuite } from '../../../support/suite.ts';
 import {
   type Recorded,
@@ -24,7 +24,7 @@ import {
   keyring,
   setUpAttack,
   stateOf,
-} from '../../../support/attack-fixture.ts';
+} from './attack-fixture.ts';
 
 const DATAGRAMS = bySuite({ test: 1000, soak: 30_000 });
 const REQUESTS = bySuite({ test: 800, soak: 30_000 });

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { Program, atEnd, endAll, run, temporaryDirectory } from '../../../support/program.ts';
+import { Program, atEnd, endAll, run, temporaryDirectory } from '../../../support/process/program.ts';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { listFrom, numberFrom, objectFrom, textFrom } from '../../../support/json.ts';

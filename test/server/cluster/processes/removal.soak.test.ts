@@ -1,9 +1,9 @@
 /** Servers that somebody has taken out of their cluster. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { errorOf } from '../../../support/api-error.ts';
+import { errorOf } from '../../../support/http/api-error.ts';
 import { objectFrom } from '../../../support/json.ts';
-import { endAll } from '../../../support/program.ts';
-import { type ServerProcess, jsonOf } from '../../../support/server-process.ts';
+import { endAll } from '../../../support/process/program.ts';
+import { type ServerProcess, jsonOf } from '../../../support/process/server-process.ts';
 import { eventually } from '../../../support/eventually.ts';
 import {
   add,
@@ -15,7 +15,7 @@ import {
   peersOf,
   together,
   trio,
-} from '../../../support/servers.ts';
+} from '../../../support/process/servers.ts';
 
 afterEach(endAll);
 

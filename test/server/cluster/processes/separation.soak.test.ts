@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
 import { objectFrom } from '../../../support/json.ts';
-import { errorOf } from '../../../support/api-error.ts';
-import { endAll, temporaryDirectory } from '../../../support/program.ts';
-import { ServerProcess, type Settings, startServer } from '../../../support/server-process.ts';
+import { errorOf } from '../../../support/http/api-error.ts';
+import { endAll, temporaryDirectory } from '../../../support/process/program.ts';
+import { ServerProcess, type Settings, startServer } from '../../../support/process/server-process.ts';
 import { eventually } from '../../../support/eventually.ts';
 import {
   add,
@@ -19,7 +19,7 @@ import {
   network,
   peersOf,
   together,
-} from '../../../support/servers.ts';
+} from '../../../support/process/servers.ts';
 
 afterEach(endAll);
 

@@ -1,9 +1,9 @@
 /** Three servers as one: what somebody sees who asks any of them. */
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { objectFrom } from '../../../support/json.ts';
-import { errorOf } from '../../../support/api-error.ts';
-import { endAll } from '../../../support/program.ts';
-import { type ServerProcess, jsonOf } from '../../../support/server-process.ts';
+import { errorOf } from '../../../support/http/api-error.ts';
+import { endAll } from '../../../support/process/program.ts';
+import { type ServerProcess, jsonOf } from '../../../support/process/server-process.ts';
 import { eventually } from '../../../support/eventually.ts';
 import {
   type Start,
@@ -18,7 +18,7 @@ import {
   othersOf,
   peersOf,
   together,
-} from '../../../support/servers.ts';
+} from '../../../support/process/servers.ts';
 
 interface Three {
   readonly a: ServerProcess;

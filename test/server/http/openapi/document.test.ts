@@ -6,7 +6,7 @@ import { key as keyShape } from '../../../../src/server/http/route.ts';
 import { routes } from '../../../../src/server/http/routes.ts';
 import type { Shape } from '../../../../src/server/http/shape.ts';
 import { ApiError } from '../../../../src/server/store/api-error.ts';
-import { apiDocument, documentedOperations, validateBy } from '../../../support/api-document.ts';
+import { apiDocument, documentedOperations, validateBy } from '../../../support/http/api-document.ts';
 import { objectFrom } from '../../../support/json.ts';
 
 test('the document is valid by the schema of OpenAPI 3.1', async () => {

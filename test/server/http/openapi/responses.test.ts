@@ -1,17 +1,17 @@
 /** Every response of the OpenAPI document is given by the server, and it gives no other. */
 import { describe, expect, test } from 'vitest';
-import { firstResponse } from '../../../support/api-error.ts';
+import { firstResponse } from '../../../support/http/api-error.ts';
 import {
   type DocumentedOperation,
   documentedAs,
   documentedOperations,
   documentedResponses,
-} from '../../../support/api-document.ts';
-import { exchangeBytes, requestText } from '../../../support/connection.ts';
-import { EventStream } from '../../../support/event-stream.ts';
-import { openHttpServer } from '../../../support/http-server.ts';
+} from '../../../support/http/api-document.ts';
+import { exchangeBytes, requestText } from '../../../support/http/connection.ts';
+import { EventStream } from '../../../support/http/event-stream.ts';
+import { openHttpServer } from '../../../support/http/http-server.ts';
 import { listFrom, objectFrom, textFrom } from '../../../support/json.ts';
-import type { SimCluster } from '../../../support/sim-cluster.ts';
+import type { SimCluster } from '../../../support/cluster/sim-cluster.ts';
 import {
   type Request,
   type Situation,

@@ -5,8 +5,8 @@ import type { ServerOptions, Timeouts } from '../../../../src/server/http/server
 import { Tokens } from '../../../../src/server/http/tokens.ts';
 import { ApiError, type ErrorCode } from '../../../../src/server/store/api-error.ts';
 import type { Store, StoreLimits } from '../../../../src/server/store/store.ts';
-import { memoryStore } from '../../../support/memory-store.ts';
-import { SimCluster, type SimServer } from '../../../support/sim-cluster.ts';
+import { memoryStore } from '../../../support/store/memory-store.ts';
+import { SimCluster, type SimServer } from '../../../support/cluster/sim-cluster.ts';
 
 export interface Request {
   readonly method: string;

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import { temporaryDirectory } from '../../../support/program.ts';
+import { temporaryDirectory } from '../../../support/process/program.ts';
 
 test('the server that is built from the files that Docker is given is the one that is built here', () => {
   const context = temporaryDirectory();

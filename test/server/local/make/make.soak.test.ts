@@ -4,8 +4,8 @@ import { type Server, createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { freeBasePort, isFree } from '../../../support/servers.ts';
-import { type Exit, run, temporaryDirectory } from '../../../support/program.ts';
+import { freeBasePort, isFree } from '../../../support/process/servers.ts';
+import { type Exit, run, temporaryDirectory } from '../../../support/process/program.ts';
 
 const PROGRAM = resolve('dist/g-counter-make.cjs');
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Operation } from '../../../../src/server/store/etcd/etcd.ts';
 import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
 import { etcdConformance } from '../../store/etcd/conformance.ts';
-import { modelUnderTest } from '../../../support/etcd-under-test.ts';
+import { modelUnderTest } from '../../../support/etcd/etcd-under-test.ts';
 
 etcdConformance('the model', modelUnderTest);
 

@@ -9,7 +9,7 @@ import {
 import { simulateEtcd } from '../../../../src/server/simulation/etcd/run.ts';
 import { shrink } from '../../../../src/workbench/commands/seed-search.ts';
 import { etcdMutants } from '../../../mutants/etcd.ts';
-import { eachIsFound } from '../../../support/planted-bugs.ts';
+import { eachIsFound } from '../../../support/workbench/planted-bugs.ts';
 
 /** Most are found at once in the run of seed 7, which is short. */
 const firstSeeds = {

@@ -9,7 +9,7 @@ import { shippedPeer } from '../../../../src/server/simulation/peers/peer.ts';
 import { simulatePeers } from '../../../../src/server/simulation/peers/run.ts';
 import { shrink } from '../../../../src/workbench/commands/seed-search.ts';
 import { peersMutants } from '../../../mutants/peers.ts';
-import { eachIsFound } from '../../../support/planted-bugs.ts';
+import { eachIsFound } from '../../../support/workbench/planted-bugs.ts';
 
 /** Most are found at once in the run of seed 17, which is short. */
 const firstSeeds = {

@@ -5,8 +5,8 @@ import { describe, expect, test } from 'vitest';
 import { restoreBackup, RestoreError } from '../../../../src/server/store/disk/backup.ts';
 import { encodeFrame } from '../../../../src/server/store/disk/frame.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { MemoryFiles } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+import { MemoryFiles } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 async function* inPieces(bytes: Buffer, length = 1000): AsyncGenerator<Buffer> {
   for (let at = 0; at < bytes.length; at += length) yield bytes.subarray(at, at + length);

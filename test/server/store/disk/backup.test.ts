@@ -3,8 +3,8 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type GCounter, merge } from '../../../../src/common/crdt/g-counter.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { MemoryFiles } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+import { MemoryFiles } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 type Step = 'count' | 'show' | 'learn' | 'back up' | 'restart' | 'restore';
 

@@ -8,9 +8,9 @@ import {
   type DirectoryContent,
   fullDirectory,
   look,
-} from '../../../support/data-directory.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
-import { MemoryFiles } from '../../../support/memory-files.ts';
+} from '../../../support/store/data-directory.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+import { MemoryFiles } from '../../../support/store/memory-files.ts';
 
 let full = new MemoryFiles();
 let after: DirectoryContent | undefined;

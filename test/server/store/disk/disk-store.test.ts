@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
-import { DiskError, MemoryFiles, nothing } from '../../../support/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 
 const LOG = 'counters-000001.log';
 

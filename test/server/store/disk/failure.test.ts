@@ -4,8 +4,8 @@ import { pause } from '../../../../src/common/runtime/clock.ts';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
 import { ApiError } from '../../../../src/server/store/api-error.ts';
 import { below, streams } from '../../../../src/common/sim/random.ts';
-import { DiskError, everything, MemoryFiles, nothing } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+import { DiskError, everything, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 const LOG = 'counters-000001.log';
 

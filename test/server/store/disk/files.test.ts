@@ -6,8 +6,14 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { Files } from '../../../../src/common/runtime/files.ts';
 import { openDirectory } from '../../../../src/server/store/disk/system-files.ts';
-import { type Choose, DiskError, MemoryFiles, everything, nothing } from '../../../support/memory-files.ts';
-import { temporaryDirectory } from '../../../support/program.ts';
+import {
+  type Choose,
+  DiskError,
+  MemoryFiles,
+  everything,
+  nothing,
+} from '../../../support/store/memory-files.ts';
+import { temporaryDirectory } from '../../../support/process/program.ts';
 
 const temporary = temporaryDirectory();
 let directories = 0;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { MemoryFiles, nothing } from '../../../support/memory-files.ts';
-import { EPOCH_MS, SimDiskStore, WINDOW_MS } from '../../../support/sim-disk-store.ts';
+import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { EPOCH_MS, SimDiskStore, WINDOW_MS } from '../../../support/store/sim-disk-store.ts';
 
 const LOG = 'counters-000001.log';
 

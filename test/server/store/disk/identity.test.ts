@@ -4,8 +4,8 @@ import { carriedOverAs } from '../../../../src/common/crdt/carried-over.ts';
 import { hasRandomSuffix } from '../../../../src/common/crdt/replica-id.ts';
 import { encodeFrame } from '../../../../src/server/store/disk/frame.ts';
 import { encodeRecord } from '../../../../src/server/store/disk/record.ts';
-import { DiskError, MemoryFiles, nothing } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 const LOG = 'counters-000001.log';
 

@@ -1,8 +1,8 @@
 /** Increments that count once for each visitor, over crashes and for as many visitors as the limit allows. */
 import { expect, test } from 'vitest';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
-import { MemoryFiles, nothing } from '../../../support/memory-files.ts';
-import { SimDiskStore, type SimDiskStoreOptions } from '../../../support/sim-disk-store.ts';
+import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { SimDiskStore, type SimDiskStoreOptions } from '../../../support/store/sim-disk-store.ts';
 
 const DAY_MS = 86_400_000;
 

@@ -1,8 +1,8 @@
 /** Files that are closed, whatever fails: from Node 25 on, a forgotten open file ends the process. */
 import { expect, test } from 'vitest';
 import type { AppendFile } from '../../../../src/common/runtime/files.ts';
-import { DiskError, MemoryFiles } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+import { DiskError, MemoryFiles } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 class CountedFiles extends MemoryFiles {
   readonly opened = new Set<AppendFile>();

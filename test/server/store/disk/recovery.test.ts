@@ -9,9 +9,9 @@ import {
   OLDER,
   read,
   SNAPSHOT,
-} from '../../../support/data-directory.ts';
-import { MemoryFiles } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+} from '../../../support/store/data-directory.ts';
+import { MemoryFiles } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 let full = new MemoryFiles();
 let before: DirectoryContent | undefined;

@@ -6,9 +6,15 @@ import { expect, test } from 'vitest';
 import { firstIdentity } from '../../../../src/common/crdt/replica-id.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
 import { emptyLog, WriteAheadLog } from '../../../../src/server/store/disk/write-ahead-log.ts';
-import { look } from '../../../support/data-directory.ts';
-import { type Choose, DiskError, everything, MemoryFiles, nothing } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+import { look } from '../../../support/store/data-directory.ts';
+import {
+  type Choose,
+  DiskError,
+  everything,
+  MemoryFiles,
+  nothing,
+} from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 test('a start fails if any part of a long log cannot be synced', async () => {
   const files = new MemoryFiles();

@@ -1,8 +1,8 @@
 /** How often a log that has become long is cut; crash.test.ts proves that nothing is lost meanwhile. */
 import { expect, test } from 'vitest';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { MemoryFiles, nothing } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 /** More than a log has to be long to be cut. */
 const LONG = 'x'.repeat(16 * 2 ** 20);

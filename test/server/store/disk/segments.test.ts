@@ -1,9 +1,9 @@
 /** Segments: that the log continues early in the next one, and that segments which do not belong together are refused. */
 import { beforeAll, describe, expect, test } from 'vitest';
-import { copyOf } from '../../../support/directory-7c94479.ts';
-import { look } from '../../../support/data-directory.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
-import { DiskError, MemoryFiles, nothing } from '../../../support/memory-files.ts';
+import { copyOf } from './directory-7c94479.ts';
+import { look } from '../../../support/store/data-directory.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 
 const [FIRST, SECOND, THIRD] = ['counters-000001.log', 'counters-000002.log', 'counters-000003.log'];
 /** Segments take no further record from 2000 bytes on, and the snapshot below never comes. */

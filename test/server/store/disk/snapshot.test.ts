@@ -11,7 +11,7 @@ import {
   snapshotSlices,
   writeTemporarySnapshot,
 } from '../../../../src/server/store/disk/snapshot.ts';
-import { MemoryFiles } from '../../../support/memory-files.ts';
+import { MemoryFiles } from '../../../support/store/memory-files.ts';
 
 type Contents = readonly (readonly [key: string, nodes: GCounter])[];
 

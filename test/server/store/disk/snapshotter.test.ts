@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
-import { DiskError, MemoryFiles, everything } from '../../../support/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+import { DiskError, MemoryFiles, everything } from '../../../support/store/memory-files.ts';
 
 const snapshotOf = ({ files }: SimDiskStore): unknown => parseJson(files.bytes('counters.json').toString());
 

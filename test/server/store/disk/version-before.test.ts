@@ -2,9 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { nodesOf } from '../../../../src/common/crdt/counter-state.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { copyOf, expectedOf, type FixtureName, originalOf } from '../../../support/directory-7c94479.ts';
-import type { MemoryFiles } from '../../../support/memory-files.ts';
-import { SimDiskStore } from '../../../support/sim-disk-store.ts';
+import { copyOf, expectedOf, type FixtureName, originalOf } from './directory-7c94479.ts';
+import type { MemoryFiles } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 const names: readonly FixtureName[] = ['lone', 'member'];
 const ways = { original: originalOf, copy: copyOf };

@@ -3,8 +3,8 @@ import { EtcdError } from '../../../../src/server/store/etcd/etcd.ts';
 import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
 import { streams } from '../../../../src/common/sim/random.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { openEtcdStore } from '../../../support/etcd-store.ts';
-import { modelEtcd } from '../../../support/etcd-under-test.ts';
+import { openEtcdStore } from '../../../support/etcd/etcd-store.ts';
+import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
 test('a server says once that it cannot claim a slot, however its endpoints put it', async () => {
   const clock = new VirtualClock();

@@ -4,8 +4,8 @@
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Compare, KeyValue, Operation, Range } from '../../../../src/server/store/etcd/etcd.ts';
-import { Client, codeOf } from '../../../support/etcd-client.ts';
-import type { EtcdSettings, EtcdUnderTest } from '../../../support/etcd-under-test.ts';
+import { Client, codeOf } from '../../../support/etcd/etcd-client.ts';
+import type { EtcdSettings, EtcdUnderTest } from '../../../support/etcd/etcd-under-test.ts';
 
 /** Declares the tests of an etcd. `open` starts one with nothing in it. */
 export function etcdConformance(

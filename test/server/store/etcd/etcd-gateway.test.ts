@@ -5,10 +5,10 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { serverOptionsFrom } from '../../../../src/server/commands/server-options.ts';
 import { loggedIn } from '../../../../src/server/store/etcd/endpoints.ts';
 import { Gateway, type GatewayOptions } from '../../../../src/server/store/etcd/gateway.ts';
-import { EtcdAccess, securedArguments, securedWay } from '../../../support/etcd-access.ts';
-import { Client, codeOf } from '../../../support/etcd-client.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd-cluster.ts';
-import { type EtcdUnderTest, maintain, realEtcdUnderTest } from '../../../support/etcd-under-test.ts';
+import { EtcdAccess, securedArguments, securedWay } from '../../../support/etcd/etcd-access.ts';
+import { Client, codeOf } from '../../../support/etcd/etcd-client.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { type EtcdUnderTest, maintain, realEtcdUnderTest } from '../../../support/etcd/etcd-under-test.ts';
 import { etcdConformance } from './conformance.ts';
 
 test('without a CA of its own, etcds:// speaks TLS too, so that no password goes out in the clear', async () => {

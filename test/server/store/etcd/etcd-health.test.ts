@@ -6,7 +6,7 @@ import { Keyspace } from '../../../../src/server/store/etcd/keys.ts';
 import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
 import { streams } from '../../../../src/common/sim/random.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { modelEtcd } from '../../../support/etcd-under-test.ts';
+import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
 const clock = new VirtualClock();
 

@@ -1,9 +1,13 @@
 /** The model of etcd does what a real one does, whatever is asked of it. */
 import * as fc from 'fast-check';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { etcdSuffix, hasEtcd } from '../../../support/etcd-cluster.ts';
-import { ProgramRun, beginning, program } from '../../../support/etcd-programs.ts';
-import { type EtcdUnderTest, modelUnderTest, realEtcdUnderTest } from '../../../support/etcd-under-test.ts';
+import { etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { ProgramRun, beginning, program } from './etcd-programs.ts';
+import {
+  type EtcdUnderTest,
+  modelUnderTest,
+  realEtcdUnderTest,
+} from '../../../support/etcd/etcd-under-test.ts';
 import { bySuite } from '../../../support/suite.ts';
 
 /** So few that random transactions go past it. */

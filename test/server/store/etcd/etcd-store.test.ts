@@ -4,11 +4,11 @@ import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { EtcdError, type Txn, type TxnResult } from '../../../../src/server/store/etcd/etcd.ts';
 import type { EtcdStore, EtcdStoreOptions } from '../../../../src/server/store/etcd/etcd-store.ts';
 import { Gateway } from '../../../../src/server/store/etcd/gateway.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd-cluster.ts';
-import { openEtcdStore } from '../../../support/etcd-store.ts';
-import { freePort } from '../../../support/servers.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { openEtcdStore } from '../../../support/etcd/etcd-store.ts';
+import { freePort } from '../../../support/process/servers.ts';
 import { describeStore } from '../conformance.ts';
-import { atEnd } from '../../../support/program.ts';
+import { atEnd } from '../../../support/process/program.ts';
 
 describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
   let process: EtcdCluster;

@@ -11,7 +11,7 @@ import {
 } from '../../../../src/server/store/etcd/entry.ts';
 import { LogState, type Outcome } from '../../../../src/server/store/etcd/log-state.ts';
 import { withHashes } from '../../../../src/server/store/state-machine.ts';
-import { shownOf } from '../../../support/store-client.ts';
+import { shownOf } from '../store-client.ts';
 
 const HOUR_MS = 3_600_000;
 const upTo = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max });

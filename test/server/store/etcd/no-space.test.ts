@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { openEtcdStore } from '../../../support/etcd-store.ts';
-import { modelUnderTest } from '../../../support/etcd-under-test.ts';
+import { openEtcdStore } from '../../../support/etcd/etcd-store.ts';
+import { modelUnderTest } from '../../../support/etcd/etcd-under-test.ts';
 
 test('what etcd refuses for want of space is counted if it is acknowledged, and only then', async () => {
   const underTest = modelUnderTest({ quotaBytes: 50_000 });

@@ -1,6 +1,6 @@
 /** Servers that share a log, on the model of etcd in virtual time. */
 import { describe, expect, test } from 'vitest';
-import { appends, EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd-site.ts';
+import { appends, EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 import { describeStore } from '../conformance.ts';
 
 /** A snapshot after every entry. */

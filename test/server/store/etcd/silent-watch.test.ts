@@ -3,10 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { systemRandom } from '../../../../src/common/runtime/system.ts';
 import type { EtcdStore } from '../../../../src/server/store/etcd/etcd-store.ts';
 import { Gateway } from '../../../../src/server/store/etcd/gateway.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd-cluster.ts';
-import { openEtcdStore } from '../../../support/etcd-store.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { openEtcdStore } from '../../../support/etcd/etcd-store.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { atEnd } from '../../../support/program.ts';
+import { atEnd } from '../../../support/process/program.ts';
 
 describe.skipIf(!hasEtcd)(`a watcher on etcd${etcdSuffix}`, () => {
   const gateway = new Gateway({});

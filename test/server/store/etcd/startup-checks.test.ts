@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { type Etcd, EtcdError, type Txn } from '../../../../src/server/store/etcd/etcd.ts';
 import { checkEtcd, type Finding } from '../../../../src/server/store/etcd/startup-checks.ts';
 import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
-import { modelEtcd } from '../../../support/etcd-under-test.ts';
+import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
 const model = new EtcdModel({ nowMs: () => 0 });
 

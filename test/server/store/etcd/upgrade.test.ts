@@ -1,7 +1,7 @@
 /** Taking over the keys of earlier versions, in virtual time. commands/etcd-upgrade.soak.test.ts runs those versions. */
 import { expect, test } from 'vitest';
 import { packIntegers } from '../../../../src/server/store/packed-integers.ts';
-import { appends, EtcdSite, LIMITS } from '../../../support/etcd-site.ts';
+import { appends, EtcdSite, LIMITS } from '../../../support/etcd/etcd-site.ts';
 
 const record = (fingerprint: string, value: number): string =>
   JSON.stringify({ f: fingerprint, s: 'node-2', o: '', v: packIntegers([value]) });

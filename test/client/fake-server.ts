@@ -1,0 +1,239 @@
+/**
+ * Servers as the client sees them, in virtual time: they count by idempotency key as the real ones do, and each request meets
+ * the fate that a test has for it.
+ */
+import type { HttpResponse, Platform } from '../../src/client/platform.ts';
+import { parseJson } from '../../src/common/runtime/json.ts';
+import { streams } from '../../src/common/sim/random.ts';
+import type { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
+import { listFrom, numberFrom, objectFrom, textFrom } from '../support/json.ts';
+
+/**
+ * What becomes of a request: it is answered; it is done and its answer is lost; it never arrives; nothing listens, as Node
+ * says it; it is done and never answered; or it is answered like this.
+ */
+export type Fate = 'whole' | 'no answer' | 'no request' | 'no connection' | 'silence' | Refusal;
+
+export interface Refusal {
+  readonly status: number;
+  /** None for what no such server sends. */
+  readonly code?: string;
+  readonly message?: string;
+  /** In seconds, or a date, of which the virtual clock begins with the first of 1970. */
+  readonly retryAfterS?: number | string;
+}
+
+/** A request to increment. */
+export interface Asked {
+  readonly atMs: number;
+  readonly id: string;
+  readonly keys: readonly string[];
+  readonly isKeptAlive: boolean;
+}
+
+export interface FakeSettings {
+  readonly scope?: 'server' | 'store';
+  /** NaN if it does not say. */
+  readonly windowS?: number;
+  /** What idempotency keys call it, twelve characters. */
+  readonly name?: string;
+  /** Whether it says that it frees the records of numbered requests. */
+  readonly isNumbered?: boolean;
+  /** The most that a request may add to a counter, which it says unless it is of an earlier version. */
+  readonly maxAmount?: number;
+  readonly isSilentOnAmounts?: boolean;
+  /** Those with the same store count together. */
+  readonly store?: FakeStore;
+}
+
+/** Counters, and the answers under idempotency keys. */
+export class FakeStore {
+  readonly values = new Map<string, number>();
+  readonly visitors = new Set<string>();
+  readonly answers = new Map<string, { readonly atMs: number; readonly text: string }>();
+}
+
+export class FakeServer {
+  readonly url: string;
+  readonly store: FakeStore;
+  /** All requests to increment, done or not. */
+  readonly asked: Asked[] = [];
+  /** Health is as this says: another one can mean that the server is away, too. */
+  health: Fate = 'whole';
+  /** Of the next requests to increment; those after them are answered. */
+  readonly fates: Fate[] = [];
+  /** The server that the next request to its address reaches: it can stand for several. */
+  reached: () => FakeServer = () => this;
+  readonly #clock: VirtualClock;
+  readonly #settings: FakeSettings;
+
+  constructor(name: string, clock: VirtualClock, settings: FakeSettings = {}) {
+    this.url = `http://${name}`;
+    this.store = settings.store ?? new FakeStore();
+    this.#clock = clock;
+    this.#settings = settings;
+  }
+
+  value(key: string): number {
+    return this.store.values.get(key) ?? 0;
+  }
+
+  async take(path: string, init: RequestInit): Promise<HttpResponse> {
+    const fate = path === '/health' ? this.health : this.#fateOf(path, init);
+    await this.#pass(1);
+    if (fate === 'no request') throw new TypeError('the request was lost');
+    if (fate === 'no connection') throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } });
+    if (typeof fate === 'object') return refused(fate);
+    const { name } = this.#settings;
+    const [, named = name] =
+      /;at=(.{12});/.exec(new Headers(init.headers).get('idempotency-key') ?? '') ?? [];
+    if (named !== name) return refused({ status: 421, code: 'other_server' });
+    if (path !== '/health' && this.#isTooMuch(path, init)) return refused({ status: 403, code: 'forbidden' });
+    const text = path === '/health' ? this.#healthText() : this.#increment(path, init);
+    if (fate === 'no answer') throw new TypeError('the connection broke');
+    if (fate === 'silence') await aborted(init.signal);
+    return response(200, text);
+  }
+
+  #fateOf(path: string, init: RequestInit): Fate {
+    const { id, increments } = requestFrom(path, init);
+    const keys = increments.map(({ key }) => key);
+    this.asked.push({ atMs: this.#clock.nowMs(), id, keys, isKeptAlive: init.keepalive ?? false });
+    return this.fates.shift() ?? 'whole';
+  }
+
+  #isTooMuch(path: string, init: RequestInit): boolean {
+    const sums = new Map<string, number>();
+    const visits = new Set<string>();
+    for (const { key, amount, once } of requestFrom(path, init).increments) {
+      const visit = JSON.stringify([key, once]);
+      if (once === undefined || !visits.has(visit)) sums.set(key, (sums.get(key) ?? 0) + amount);
+      visits.add(visit);
+    }
+    return Math.max(...sums.values()) > (this.#settings.maxAmount ?? Infinity);
+  }
+
+  #healthText(): string {
+    const {
+      scope = 'server',
+      windowS = 600,
+      isNumbered,
+      name,
+      maxAmount,
+      isSilentOnAmounts,
+    } = this.#settings;
+    return JSON.stringify({
+      status: 'ok',
+      idempotency_scope: scope,
+      idempotency_window_s: Number.isNaN(windowS) ? undefined : windowS,
+      idempotency_numbered: isNumbered,
+      idempotency_at: name,
+      max_amount: isSilentOnAmounts ? undefined : (maxAmount ?? Number.MAX_SAFE_INTEGER),
+    });
+  }
+
+  #increment(path: string, init: RequestInit): string {
+    const { id, increments } = requestFrom(path, init);
+    const { values, answers, visitors } = this.store;
+    const atMs = this.#clock.nowMs();
+    const earlier = answers.get(id);
+    const windowMs = 1000 * (this.#settings.windowS ?? 600);
+    if (earlier !== undefined && atMs - earlier.atMs < windowMs) return earlier.text;
+    const results = increments.map(({ key, amount, once }) => {
+      const visitor = JSON.stringify([key, once]);
+      if (once === undefined || !visitors.has(visitor)) values.set(key, this.value(key) + amount);
+      visitors.add(visitor);
+      return { key, node_id: 'node-1', new_value: this.value(key) };
+    });
+    const text = JSON.stringify(init.body ? { results } : results[0]);
+    if (id !== '') answers.set(id, { atMs, text });
+    return text;
+  }
+
+  #pass(durationMs: number): Promise<void> {
+    return new Promise((resolve) => void this.#clock.after(durationMs, resolve));
+  }
+}
+
+/** The platform of a client that reaches these servers. */
+export class FakePlatform implements Platform {
+  hasPreflights = false;
+  /** Called when the page goes. */
+  pageHide: () => void = () => {};
+  readonly #clock: VirtualClock;
+  readonly #servers: readonly FakeServer[];
+  readonly #random = streams(1)('client');
+
+  constructor(clock: VirtualClock, servers: readonly FakeServer[]) {
+    this.#clock = clock;
+    this.#servers = servers;
+  }
+
+  async request(url: string, init: RequestInit): Promise<HttpResponse> {
+    const server = this.#servers.find((each) => url.startsWith(`${each.url}/`));
+    if (server === undefined) throw new TypeError(`there is nothing at ${url}`);
+    return server.reached().take(url.slice(server.url.length), init);
+  }
+
+  nowMs(): number {
+    return this.#clock.nowMs();
+  }
+
+  untilMs(date: string): number {
+    return Date.parse(date) - this.nowMs();
+  }
+
+  after(delayMs: number, task: () => void): () => void {
+    // As the real one: neither Infinity nor NaN ever comes.
+    const timer = delayMs < 2 ** 31 ? this.#clock.after(delayMs, task) : undefined;
+    return () => timer?.cancel();
+  }
+
+  random(): number {
+    return this.#random.next();
+  }
+
+  uniqueId(): string {
+    return 'client';
+  }
+
+  onPageHide(task: () => void): () => void {
+    this.pageHide = task;
+    return () => (this.pageHide = () => {});
+  }
+}
+
+interface IncrementRequest {
+  readonly id: string;
+  readonly increments: readonly { readonly key: string; readonly amount: number; readonly once: unknown }[];
+}
+
+function requestFrom(path: string, { headers, body }: RequestInit): IncrementRequest {
+  const id = new Headers(headers).get('idempotency-key') ?? '';
+  const [, one] = /^\/counter\/incr\/([^?]+)$/.exec(path) ?? [];
+  if (one !== undefined)
+    return { id, increments: [{ key: decodeURIComponent(one), amount: 1, once: undefined }] };
+  const increments = listFrom(objectFrom(parseJson(textFrom(body)))['increments']).map((each) => {
+    const { key, amount, once } = objectFrom(each);
+    return { key: textFrom(key), amount: numberFrom(amount), once };
+  });
+  return { id, increments };
+}
+
+function refused({ status, code, message = 'no', retryAfterS }: Refusal): HttpResponse {
+  const text = code === undefined ? 'no' : JSON.stringify({ error: { code, message } });
+  return response(status, text, retryAfterS === undefined ? {} : { 'retry-after': `${retryAfterS}` });
+}
+
+const response = (status: number, text: string, headers: Record<string, string> = {}): HttpResponse => ({
+  status,
+  headers: new Headers(headers),
+  body: null,
+  text: async () => text,
+});
+
+/** Rejects when the client gives up. */
+const aborted = (signal: AbortSignal | null | undefined): Promise<never> =>
+  new Promise((_, reject) => {
+    signal?.addEventListener('abort', () => reject(new TypeError('aborted')));
+  });

@@ -1,0 +1,112 @@
+/** The access to an etcd that demands certificates and has users, whose logins soon expire. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { Agent, request } from 'node:https';
+import type { IncomingMessage } from 'node:http';
+import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import type { GatewayOptions } from '../../../src/server/store/etcd/gateway.ts';
+import { listFrom, objectFrom } from '../json.ts';
+import { temporaryDirectory } from '../process/program.ts';
+
+/** A certificate that is its own CA. It has no common name, which etcd would take for a user. */
+const CERTIFICATE = 'test/support/etcd/etcd-tls.pem';
+const KEY = 'test/support/etcd/etcd-tls.key';
+const PREFIX = 'counters/';
+const [cert = '', key] = [CERTIFICATE, KEY].map((path) => readFileSync(path, 'utf8'));
+
+/** The way to such an etcd. */
+export const securedWay: GatewayOptions = { tls: { ca: cert, cert, key } };
+
+/** What its members are started with. */
+export const securedArguments: readonly string[] = [
+  '--client-cert-auth',
+  `--trusted-ca-file=${CERTIFICATE}`,
+  `--cert-file=${CERTIFICATE}`,
+  `--key-file=${KEY}`,
+  `--auth-token=jwt,priv-key=${KEY},sign-method=HS256,ttl=3s`,
+  '--bcrypt-cost=4',
+];
+
+/** The flags with which etcdctl is its administrator. */
+export const rootFlags: readonly string[] = [
+  `--cacert=${CERTIFICATE}`,
+  `--cert=${CERTIFICATE}`,
+  `--key=${KEY}`,
+  '--user=root:first',
+];
+
+const base64 = (text: string): string => Buffer.from(text).toString('base64');
+
+/** Changes the users of etcd, and has the file with the user of the servers. */
+export class EtcdAccess {
+  /** For servers, besides the members. */
+  readonly arguments: readonly string[];
+  readonly #endpoints: readonly string[];
+  readonly #userFile = join(temporaryDirectory(), 'user');
+  readonly #agent = new Agent({ ca: cert, cert, key });
+  #changes = 0;
+
+  constructor(endpoints: readonly string[]) {
+    this.#endpoints = endpoints;
+    const files = { ca: CERTIFICATE, cert: CERTIFICATE, key: KEY, 'user-file': this.#userFile };
+    this.arguments = Object.entries(files).flatMap(([name, path]) => [`--etcd-${name}`, path]);
+  }
+
+  /** The location of the counters, by the addresses of members. */
+  storeAt = (members: readonly string[]): string => `etcds://${members.join()}/${PREFIX}`;
+
+  /** Adds the users, and demands logins from then on. */
+  async enable(): Promise<void> {
+    for (const name of ['root', 'app']) {
+      await this.#ask('auth/user/add', { name, password: 'first' });
+      await this.#ask('auth/role/add', { name });
+      await this.#ask('auth/user/grant', { user: name, role: name });
+    }
+    const perm = { permType: 'READWRITE', key: base64(PREFIX), range_end: base64(`${PREFIX.slice(0, -1)}0`) };
+    await this.#ask('auth/role/grant', { name: 'app', perm });
+    await this.#ask('auth/enable', {});
+    this.#write('first');
+  }
+
+  /** Adds a user and changes the password of the servers. Resolves with what tells them the new one. */
+  async change(): Promise<() => void> {
+    const password = `password ${++this.#changes}`;
+    try {
+      await this.#asRoot('auth/user/add', { name: `user-${this.#changes}`, password });
+      await this.#asRoot('auth/user/changepw', { name: 'app', password });
+      return () => this.#write(password);
+    } catch {
+      // etcd may be choosing a leader.
+      return this.change();
+    }
+  }
+
+  /** Ends all alarms. */
+  async disarm(): Promise<void> {
+    const { alarms = [] } = await this.#asRoot('maintenance/alarm', { action: 'GET' });
+    for (const alarm of listFrom(alarms))
+      await this.#asRoot('maintenance/alarm', { ...objectFrom(alarm), action: 'DEACTIVATE' });
+  }
+
+  #write(password: string): void {
+    writeFileSync(this.#userFile, `app:${password}\n`);
+  }
+
+  async #asRoot(path: string, body: object): Promise<Readonly<Record<string, unknown>>> {
+    const { token } = await this.#ask('auth/authenticate', { name: 'root', password: 'first' });
+    return this.#ask(path, body, { authorization: String(token) });
+  }
+
+  /** Asks the first member. */
+  async #ask(path: string, body: object, headers = {}): Promise<Readonly<Record<string, unknown>>> {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const url = `https://${this.#endpoints[0]}/v3/${path}`;
+      request(url, { method: 'POST', agent: this.#agent, headers }, resolve)
+        .on('error', reject)
+        .end(JSON.stringify(body));
+    });
+    const answer = objectFrom(await json(response));
+    if (response.statusCode !== 200) throw new Error(`${path}: ${JSON.stringify(answer)}`);
+    return answer;
+  }
+}

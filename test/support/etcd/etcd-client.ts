@@ -1,0 +1,101 @@
+/** What a test asks of an etcd, by keys below a prefix. */
+import { loggedIn } from '../../../src/server/store/etcd/endpoints.ts';
+import {
+  type Compare,
+  type Endpoint,
+  type Etcd,
+  EtcdError,
+  type KeyValue,
+  type Lease,
+  type Operation,
+  type OperationResult,
+  type Range,
+  type Status,
+  type Txn,
+  type TxnResult,
+} from '../../../src/server/store/etcd/etcd.ts';
+import type { EtcdUnderTest } from './etcd-under-test.ts';
+
+const TIMEOUT_MS = 10_000;
+
+/** The code of the error with which something is refused; undefined if it is not. */
+export const codeOf = (work: Promise<unknown>): Promise<string | undefined> =>
+  work.then(
+    () => undefined,
+    (error: unknown) => (error instanceof EtcdError ? error.code : `no EtcdError: ${String(error)}`),
+  );
+
+/** An etcd, by keys below a prefix. */
+export class Client {
+  readonly #etcd: EtcdUnderTest;
+  readonly #prefix: string;
+  /** The first key that is not below the prefix. */
+  readonly end: string;
+
+  constructor(etcd: EtcdUnderTest, prefix: string) {
+    this.#etcd = etcd;
+    this.#prefix = prefix;
+    this.end = prefix.replace(/\/$/, '0');
+  }
+
+  key(key: string): string {
+    return this.#prefix + key;
+  }
+
+  #ask<T>(ask: (etcd: Etcd, endpoint: Endpoint) => Promise<T>): Promise<T> {
+    return loggedIn(this.#etcd.etcd, this.#etcd.endpoint, TIMEOUT_MS, ask);
+  }
+
+  raw(txn: Txn): Promise<TxnResult> {
+    return this.#ask((etcd, endpoint) => etcd.txn(endpoint, txn, TIMEOUT_MS));
+  }
+
+  do(...success: readonly Operation[]): Promise<TxnResult> {
+    return this.raw({ compare: [], success, failure: [] });
+  }
+
+  put(key: string, value: string): Promise<TxnResult> {
+    return this.do({ put: this.key(key), value });
+  }
+
+  async holds(compare: Compare): Promise<boolean> {
+    return (await this.raw({ compare: [compare], success: [], failure: [] })).succeeded;
+  }
+
+  async range(range: Range): Promise<OperationResult> {
+    const { results } = await this.do(range);
+    return results[0] ?? { found: [], more: false };
+  }
+
+  /** What a range finds, without the prefix. */
+  async texts(range: Range): Promise<string[]> {
+    const { found } = await this.range(range);
+    return found.map(({ key, value }) => `${key.slice(this.#prefix.length)}=${value}`);
+  }
+
+  async pair(key: string): Promise<KeyValue> {
+    const { found } = await this.range({ range: this.key(key) });
+    if (found[0] === undefined) throw new Error(`${key} is not there`);
+    return found[0];
+  }
+
+  grantLease(ttlSeconds: number): Promise<Lease> {
+    return this.#ask((etcd, endpoint) => etcd.grantLease(endpoint, ttlSeconds, TIMEOUT_MS));
+  }
+
+  keepLeaseAlive(id: string): Promise<Lease> {
+    return this.#ask((etcd, endpoint) => etcd.keepLeaseAlive(endpoint, id, TIMEOUT_MS));
+  }
+
+  revokeLease(id: string): Promise<void> {
+    return this.#ask((etcd, endpoint) => etcd.revokeLease(endpoint, id, TIMEOUT_MS));
+  }
+
+  status(): Promise<Status> {
+    return this.#ask((etcd, endpoint) => etcd.status(endpoint, TIMEOUT_MS));
+  }
+
+  compact(revision: number): Promise<void> {
+    return this.#etcd.compact(revision);
+  }
+}

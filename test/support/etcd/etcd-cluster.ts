@@ -1,0 +1,227 @@
+/** Real etcd processes that are one cluster on this machine, whose members can be killed and started again. */
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { type Socket, connect, createServer } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as pass } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { Gateway, type GatewayOptions } from '../../../src/server/store/etcd/gateway.ts';
+import { Program, temporaryDirectory } from '../process/program.ts';
+import { listen } from '../http/proxy.ts';
+import { freePort } from '../process/servers.ts';
+
+export const hasEtcd = spawnSync('etcd', ['--version']).status === 0;
+
+/** What to add to the name of a test that needs etcd. */
+export const etcdSuffix = hasEtcd ? '' : ' (skipped: etcd is not installed)';
+
+const POLL_MS = 20;
+const ETCDCTL = { PATH: process.env['PATH'], ETCDCTL_API: '3' };
+
+/** A member. Its ports and its data stay the same when it is started again. */
+export class EtcdMember {
+  readonly name: string;
+  /** Where clients reach it: host and port. */
+  readonly endpoint: string;
+  readonly #args: readonly string[];
+  /** The way to it, for a look whether it is ready. */
+  readonly #gateway: GatewayOptions;
+  #program: Program | undefined;
+
+  constructor(name: string, endpoint: string, args: readonly string[], gateway: GatewayOptions) {
+    this.#gateway = gateway;
+    this.name = name;
+    this.endpoint = endpoint;
+    this.#args = args;
+  }
+
+  /** The id of its process; undefined while it has none. */
+  get pid(): number | undefined {
+    return this.#program?.isRunning === true ? this.#program.pid : undefined;
+  }
+
+  /** Starts it, and does not wait until it answers. */
+  spawn(...more: readonly string[]): void {
+    this.#program = new Program('etcd', [...this.#args, ...more]);
+  }
+
+  /** Starts it after a kill. Resolves when it knows a leader, which takes a majority. */
+  async start(...more: readonly string[]): Promise<void> {
+    this.spawn(...more);
+    await this.ready();
+  }
+
+  /** Resolves when it knows a leader. Rejects if its process ends before. */
+  async ready(): Promise<void> {
+    const gateway = new Gateway(this.#gateway);
+    try {
+      for (;;) {
+        const { leaderId } = await gateway.status(this.endpoint, 1000).catch(() => ({ leaderId: '0' }));
+        if (leaderId !== '0') return;
+        if (this.pid === undefined) throw new Error(`etcd ${this.name} has ended`);
+        await pass(POLL_MS);
+      }
+    } finally {
+      gateway.close();
+    }
+  }
+
+  /** Puts it back to a snapshot, as an operator does, and starts it again. Other members must have stopped, and do the same. */
+  async restore(snapshot: string): Promise<void> {
+    await this.kill('SIGTERM');
+    const settings = ['--name', '--initial-cluster', '--initial-advertise-peer-urls', '--data-dir'].flatMap(
+      (flag) => [flag, this.#args[this.#args.indexOf(flag) + 1] ?? ''],
+    );
+    rmSync(settings.at(-1) ?? '', { recursive: true });
+    execFileSync('etcdctl', ['snapshot', 'restore', snapshot, ...settings], {
+      env: ETCDCTL,
+      stdio: 'ignore',
+    });
+    await this.start();
+  }
+
+  /** Saves a snapshot of its data. `access` are the flags of etcdctl for certificates and a user. */
+  async save(snapshot: string, access: readonly string[] = []): Promise<void> {
+    const url = `${this.#gateway.tls === undefined ? 'http' : 'https'}://${this.endpoint}`;
+    // The ways between members lead through this process, which must not block.
+    await promisify(execFile)('etcdctl', ['--endpoints', url, ...access, 'snapshot', 'save', snapshot], {
+      env: ETCDCTL,
+    });
+  }
+
+  /** Ends its process. SIGKILL is a crash: etcd has no chance to say good-bye. */
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    await this.#program?.kill(signal);
+  }
+}
+
+export class EtcdCluster {
+  readonly members: readonly EtcdMember[];
+  /** The way to them. */
+  readonly gateway: GatewayOptions;
+  readonly #peers: Peers;
+  readonly #peerPorts: readonly number[];
+
+  /** Starts so many members with more arguments. Resolves when all of them know the leader. */
+  static start(members: number, ...args: readonly string[]): Promise<EtcdCluster> {
+    return EtcdCluster.startWith(members, args, {});
+  }
+
+  /** Starts members that speak TLS if the way to them does. */
+  static async startWith(
+    members: number,
+    args: readonly string[],
+    gateway: GatewayOptions,
+  ): Promise<EtcdCluster> {
+    const ports = new Set<number>();
+    while (ports.size < 2 * members) ports.add(await freePort());
+    const peers = new Peers();
+    const ways: string[] = [];
+    for (const port of [...ports].slice(members)) ways.push(await peers.open(port));
+    const cluster = new EtcdCluster([...ports], peers, ways, args, gateway);
+    for (const member of cluster.members) member.spawn();
+    await Promise.all(cluster.members.map((member) => member.ready()));
+    return cluster;
+  }
+
+  private constructor(
+    ports: readonly number[],
+    peers: Peers,
+    ways: readonly string[],
+    args: readonly string[],
+    gateway: GatewayOptions,
+  ) {
+    this.gateway = gateway;
+    this.#peers = peers;
+    this.#peerPorts = ports.slice(ports.length / 2);
+    const scheme = gateway.tls === undefined ? 'http' : 'https';
+    const directory = temporaryDirectory();
+    const advertised = ways.map((way) => `http://${way}`);
+    const all = advertised.map((peer, index) => `etcd-${index + 1}=${peer}`).join(',');
+    this.members = advertised.map((peer, index) => {
+      const name = `etcd-${index + 1}`;
+      const endpoint = `127.0.0.1:${ports[index]}`;
+      const settings = {
+        name,
+        'data-dir': join(directory, name),
+        'listen-client-urls': `${scheme}://${endpoint}`,
+        'advertise-client-urls': `${scheme}://${endpoint}`,
+        'listen-peer-urls': `http://127.0.0.1:${this.#peerPorts[index]}`,
+        'initial-advertise-peer-urls': peer,
+        'initial-cluster': all,
+      };
+      const flags = Object.entries(settings).flatMap(([flag, value]) => [`--${flag}`, value]);
+      return new EtcdMember(name, endpoint, [...flags, ...args], gateway);
+    });
+  }
+
+  /** Cuts a member off from the others, though not from its clients. Resolves with what mends that. */
+  async isolate(index: number): Promise<() => void> {
+    const gateway = new Gateway(this.gateway);
+    const { memberId } = await gateway.status(this.endpoints[index] ?? '', 5000);
+    gateway.close();
+    this.#peers.isolate({ to: this.#peerPorts[index] ?? 0, from: BigInt(memberId).toString(16) });
+    return () => this.#peers.isolate(undefined);
+  }
+
+  /** Where clients reach the first member. */
+  get endpoint(): string {
+    return this.endpoints[0] ?? '';
+  }
+
+  /** Where clients reach the members. */
+  get endpoints(): string[] {
+    return this.members.map(({ endpoint }) => endpoint);
+  }
+
+  /** The ids of the processes that run. */
+  get pids(): number[] {
+    return this.members.flatMap(({ pid }) => (pid === undefined ? [] : [pid]));
+  }
+}
+
+/** Members say who they are in the first lines of each connection. */
+const FROM = /^x-server-from: ([\da-f]+)\r$/im;
+
+/** A connection between members: the port that it leads to, and the id of the member that has opened it. */
+interface Way {
+  readonly to: number;
+  readonly from: string;
+}
+
+/** The ways between members. Unlike a Link, they are cut by who has opened a connection, too. */
+class Peers {
+  readonly #ways = new Map<Socket, Way>();
+  #isolated: Way | undefined;
+
+  /** Opens the way to a member that listens for the others at a port. Resolves with the address of the way. */
+  open(to: number): Promise<string> {
+    const server = createServer((socket) => {
+      const onward = connect(to, '127.0.0.1');
+      const end = (): void => {
+        socket.destroy();
+        onward.destroy();
+        this.#ways.delete(socket);
+      };
+      for (const each of [socket, onward]) each.on('error', end).on('close', end);
+      socket.once('data', (first: Buffer) => {
+        const way = { to, from: FROM.exec(first.toString('latin1'))?.[1] ?? '' };
+        this.#ways.set(socket, way);
+        if (this.#isCut(way)) return end();
+        onward.write(first);
+        socket.pipe(onward).pipe(socket);
+      });
+    });
+    return listen(server);
+  }
+
+  /** Cuts a member off from the others: all that leads to it, and all that it has opened. */
+  isolate(member: Way | undefined): void {
+    this.#isolated = member;
+    for (const [socket, way] of this.#ways) if (this.#isCut(way)) socket.destroy();
+  }
+
+  #isCut({ to, from }: Way): boolean {
+    return to === this.#isolated?.to || from === this.#isolated?.from;
+  }
+}

@@ -1,0 +1,119 @@
+/** Servers on a model of etcd in virtual time, whose transactions a test can disturb. */
+import { pause } from '../../../src/common/runtime/clock.ts';
+import { asError } from '../../../src/common/runtime/error.ts';
+import { streams } from '../../../src/common/sim/random.ts';
+import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import { EtcdModel } from '../../../src/server/simulation/etcd/model.ts';
+import { EtcdStore, type EtcdStoreOptions } from '../../../src/server/store/etcd/etcd-store.ts';
+import { EtcdError, type KeyValue, type Txn } from '../../../src/server/store/etcd/etcd.ts';
+import type { StoreLimits } from '../../../src/server/store/store.ts';
+import { modelEtcd } from './etcd-under-test.ts';
+import { StoreClient } from '../../server/store/store-client.ts';
+
+export const LIMITS: StoreLimits = {
+  maxCounters: 100_000,
+  maxNodes: 100,
+  windowMs: 600_000,
+  maxIdempotencyRecords: 1000,
+};
+
+/** What becomes of a transaction. */
+export type Fate = (txn: Txn) => 'whole' | 'no request' | 'no answer';
+
+export interface SiteServer {
+  readonly store: EtcdStore;
+  readonly client: StoreClient;
+  /** Its log lines, and what it has stopped with. */
+  readonly said: string[];
+  fate: Fate;
+}
+
+export class EtcdSite {
+  readonly clock = new VirtualClock();
+  model = new EtcdModel({ nowMs: () => this.clock.nowMs() });
+  readonly #streams = streams(1);
+  /** The transactions that servers and the test have sent, for `backUp`. */
+  readonly #history: Txn[] = [];
+  #servers = 0;
+
+  async open(settings: Partial<EtcdStoreOptions> = {}, fate: Fate = () => 'whole'): Promise<SiteServer> {
+    const { clock } = this;
+    const said: string[] = [];
+    const server = { said, fate };
+    const opened = EtcdStore.open({
+      etcd: {
+        ...modelEtcd(this.model),
+        txn: async (_, txn) => {
+          await pause(clock, 1);
+          const chosen = server.fate(txn);
+          const result = chosen === 'no request' ? undefined : this.#txn(txn);
+          if (result === undefined || chosen === 'no answer') throw new EtcdError('timeout', chosen);
+          return result;
+        },
+      },
+      endpoints: ['model'],
+      prefix: '',
+      timeoutMs: 1000,
+      nodeId: undefined,
+      at: 'here:8080',
+      limits: LIMITS,
+      clock,
+      random: this.#streams(`server ${this.#servers++}`),
+      afterThisTurn: (task) => void clock.after(0, task),
+      info: (text) => said.push(text),
+      warn: (text) => said.push(text),
+      onFailure: (error) => said.push(`stopped: ${asError(error).message}`),
+      onCommit: () => {},
+      onRead: () => {},
+      ...settings,
+    });
+    const store = await clock.run(opened);
+    const client = new StoreClient({ store, run: (work) => clock.run(work), pass: (ms) => this.pass(ms) });
+    return Object.assign(server, { store, client });
+  }
+
+  pass(durationMs: number): Promise<void> {
+    return this.clock.run(pause(this.clock, durationMs));
+  }
+
+  /** Puts keys, and deletes those without a value. */
+  put(values: Readonly<Record<string, string | undefined>>): void {
+    for (const [key, value] of Object.entries(values)) {
+      this.#txn({
+        compare: [],
+        success: [value === undefined ? { delete: key } : { put: key, value }],
+        failure: [],
+      });
+    }
+  }
+
+  /** The keys in a folder, such as `log`. */
+  all(folder: string): readonly KeyValue[] {
+    return this.model.range({ range: `${folder}/`, rangeEnd: `${folder}0` }).found;
+  }
+
+  /** Returns a function that puts etcd back to its present keys and revision, without leases. */
+  backUp(): () => void {
+    const history = [...this.#history];
+    return () => {
+      this.model = new EtcdModel({ nowMs: () => this.clock.nowMs() });
+      for (const txn of history) {
+        const success = txn.success.map((each) =>
+          'put' in each ? { put: each.put, value: each.value } : each,
+        );
+        this.model.txn({ ...txn, success });
+      }
+    };
+  }
+
+  #txn(txn: Txn): ReturnType<EtcdModel['txn']> {
+    this.model.expireLeases();
+    const result = this.model.txn(txn);
+    this.#history.push(txn);
+    return result;
+  }
+}
+
+/** Whether a transaction appends to the log. */
+export const appends = ({ success }: Txn): boolean =>
+  success.some((each) => 'put' in each && each.put.startsWith('log/'));

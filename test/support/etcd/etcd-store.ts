@@ -1,0 +1,33 @@
+/** Stores on etcd in real time. */
+import { silent } from '../../../src/common/runtime/log.ts';
+import { afterThisTurn, systemClock, systemRandom } from '../../../src/common/runtime/system.ts';
+import { EtcdStore, type EtcdStoreOptions } from '../../../src/server/store/etcd/etcd-store.ts';
+import { atEnd } from '../process/program.ts';
+
+/** Opens a store, which is not to fail, until the test file ends. */
+export async function openEtcdStore(
+  settings: Pick<EtcdStoreOptions, 'etcd' | 'endpoints'> & Partial<EtcdStoreOptions>,
+): Promise<EtcdStore> {
+  const store = await EtcdStore.open({
+    prefix: '',
+    timeoutMs: 5000,
+    // No request is to fail because the machine is busy.
+    patienceMs: 240_000,
+    nodeId: undefined,
+    at: 'here:8080',
+    limits: { maxCounters: 10_000, maxNodes: 1000, windowMs: 600_000, maxIdempotencyRecords: 10_000 },
+    clock: systemClock,
+    random: systemRandom,
+    afterThisTurn,
+    info: silent,
+    warn: silent,
+    onFailure: (error) => {
+      throw error;
+    },
+    onRead: () => {},
+    onCommit: () => {},
+    ...settings,
+  });
+  atEnd(() => store.close());
+  return store;
+}

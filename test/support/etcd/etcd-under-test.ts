@@ -1,0 +1,86 @@
+/** An etcd that a test can ask and maintain: the real one behind its gateway, or the model. */
+import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
+import type { Endpoint, Etcd } from '../../../src/server/store/etcd/etcd.ts';
+import { EtcdModel, type EtcdModelOptions } from '../../../src/server/simulation/etcd/model.ts';
+import { EtcdCluster } from './etcd-cluster.ts';
+import { atEnd } from '../process/program.ts';
+
+/** What a test may set. */
+export type EtcdSettings = Pick<EtcdModelOptions, 'maxTxnOps' | 'quotaBytes'>;
+
+export interface EtcdUnderTest {
+  readonly etcd: Etcd;
+  readonly endpoint: Endpoint;
+  /** Forgets what was before a revision. */
+  compact(revision: number): Promise<void>;
+  defragment(): Promise<void>;
+  /** Ends the alarm NOSPACE. */
+  disarm(): Promise<void>;
+  /** Turns the alarm CORRUPT on or off. */
+  setCorrupt(isCorrupt: boolean): Promise<void>;
+}
+
+/** The model, at a time that stands still. */
+export function modelUnderTest(settings: EtcdSettings = {}): EtcdUnderTest {
+  const model = new EtcdModel({ nowMs: () => 0, ...settings });
+  return {
+    etcd: modelEtcd(model),
+    endpoint: 'model',
+    compact: async (revision) => model.compact(revision),
+    defragment: async () => model.defragment(),
+    disarm: async () => void (model.isOutOfSpace = false),
+    setCorrupt: async (isCorrupt) => void (model.isCorrupt = isCorrupt),
+  };
+}
+
+/** The model as an endpoint that is always there. */
+export const modelEtcd = (model: EtcdModel): Etcd => ({
+  txn: async (_, txn) => model.txn(txn),
+  grantLease: async (_, ttlSeconds) => model.grantLease(ttlSeconds),
+  keepLeaseAlive: async (_, id) => model.keepLeaseAlive(id),
+  revokeLease: async (_, id) => model.revokeLease(id),
+  logIn: async () => {},
+  status: async () => ({
+    version: '3.4.23',
+    revision: model.revision,
+    dbBytes: model.dbBytes,
+    clusterId: '1',
+    memberId: '1',
+    leaderId: '1',
+  }),
+});
+
+/** A real etcd of its own. */
+export async function realEtcdUnderTest({
+  maxTxnOps,
+  quotaBytes,
+}: EtcdSettings = {}): Promise<EtcdUnderTest> {
+  const { endpoint } = await EtcdCluster.start(
+    1,
+    ...(maxTxnOps === undefined ? [] : ['--max-txn-ops', String(maxTxnOps)]),
+    ...(quotaBytes === undefined ? [] : ['--quota-backend-bytes', String(quotaBytes)]),
+  );
+  const gateway = new Gateway({});
+  atEnd(() => gateway.close());
+  const setAlarm = async (alarm: 'NOSPACE' | 'CORRUPT', isOn: boolean): Promise<void> => {
+    const { memberId: memberID } = await gateway.status(endpoint, 5000);
+    const action = isOn ? 'ACTIVATE' : 'DEACTIVATE';
+    await maintain(endpoint, 'maintenance/alarm', { action, alarm, memberID });
+  };
+  return {
+    etcd: gateway,
+    endpoint,
+    compact: (revision) => maintain(endpoint, 'kv/compaction', { revision: String(revision) }),
+    defragment: () => maintain(endpoint, 'maintenance/defragment', {}),
+    disarm: () => setAlarm('NOSPACE', false),
+    setCorrupt: (isCorrupt) => setAlarm('CORRUPT', isCorrupt),
+  };
+}
+
+/** Asks what the port has no words for. Rejects if etcd refuses. */
+export async function maintain(endpoint: Endpoint, path: string, body: object): Promise<void> {
+  const options = { method: 'POST', body: JSON.stringify(body) };
+  const response = await fetch(`http://${endpoint}/v3/${path}`, options);
+  const text = await response.text();
+  if (!response.ok) throw new Error(text);
+}

@@ -1,0 +1,63 @@
+/** The workbench as a user starts it: a process, in a directory of its own. */
+import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { delimiter, join, resolve } from 'node:path';
+import { parseJson } from '../../../src/common/runtime/json.ts';
+import { until } from '../eventually.ts';
+import { type Exit, Program, temporaryDirectory } from './program.ts';
+
+/** Answers the `init` of a single node `n0`. */
+export const answerInit =
+  `read line; id=$(echo "$line" | sed 's/.*"src":"\\([^"]*\\)".*/\\1/'); ` +
+  `echo '{"src":"n0","dest":"'$id'","body":{"type":"init_ok","in_reply_to":1}}'; `;
+
+export class WorkbenchDirectory {
+  readonly path = temporaryDirectory();
+
+  /** Starts the workbench; with `maxFileBlocks`, no file can grow beyond that many blocks, as if the disk were full. */
+  start(args: readonly string[], maxFileBlocks?: number): Program {
+    return new Program('g-counter-workbench', args, {
+      cwd: this.path,
+      // Python is to buffer its output, as it does by itself.
+      env: {
+        ...process.env,
+        PATH: `${resolve('bin')}${delimiter}${process.env['PATH']}`,
+        PYTHONUNBUFFERED: '',
+      },
+      maxFileBlocks,
+    });
+  }
+
+  /** Runs the workbench to its end. */
+  run(args: readonly string[]): Promise<Exit> {
+    return this.start(args).exit;
+  }
+
+  /** Starts the workbench, and interrupts it as soon as it has come that far. */
+  async interrupt(args: readonly string[], hasComeFar: (output: string) => boolean): Promise<Exit> {
+    const workbench = this.start(args);
+    await until(() => hasComeFar(workbench.stdout + workbench.stderr));
+    return workbench.kill('SIGINT');
+  }
+
+  /** Writes a shell script that is a program, and returns its path. */
+  program(name: string, script: string): string {
+    const file = join(this.path, name);
+    writeFileSync(file, `#!/bin/sh\n${script}\n`);
+    chmodSync(file, 0o755);
+    return file;
+  }
+
+  remove(): void {
+    rmSync(this.path, { recursive: true });
+  }
+}
+
+/** The objects in a file of JSON lines. */
+export const readJsonLines = (file: string): Record<string, unknown>[] =>
+  readFileSync(file, 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => Object(parseJson(line)));
+
+/** Output without line breaks inside sentences: where they are depends on the length of the checkout's path. */
+export const unfolded = (output: string): string => output.replaceAll(/\n {2}(?=\S)/g, ' ');
