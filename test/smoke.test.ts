@@ -44,6 +44,11 @@ test.concurrent('a server keeps what the client has counted, through kill -9', a
   })();
   await Promise.all(Array.from({ length: 10 }, (_, n) => client.increment('likes/tea', n + 1)));
   expect([await client.read('likes/tea'), await watched]).toEqual([55, 'likes/tea']);
+  // More than a page of the list.
+  await Promise.all(Array.from({ length: 1100 }, (_, n) => client.increment(`views/${n}`)));
+  let listed = 0;
+  for await (const { value } of client.list('views/')) listed += value;
+  expect(listed).toBe(1100);
   await client.close();
   await first.kill('SIGKILL');
   expect((await (await first.restart()).read('likes/tea')).value).toBe(55);

@@ -29,8 +29,8 @@ const HEAVY = [
   /^common\/sim\/faults\/new-fault\.test/,
   /^server\/simulation\/peers\/disk\.test/,
   /^server\/store\/disk\/(?:backup-stream|corruption|failure|segments)\.test/,
-  /^server\/cluster\/(?:anti-entropy|hand-over|merkle-index|messages)\.test/,
-  /^workbench\/run\/designs\.test/,
+  /^server\/cluster\/(?:anti-entropy|hand-over|merkle-index|messages|peer-rpc)\.test/,
+  /^workbench\/(?:run\/designs|challenges\/efficiency)\.test/,
 ];
 
 /** What `npm test` runs of REAL: each thing that people start, the server's main routes, and the manual's links. */

@@ -8,7 +8,7 @@ import { describe, expect, test } from 'vitest';
 import { errorOf, lastResponse } from '../../support/http/api-error.ts';
 import { EventStream } from '../../support/http/event-stream.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
-import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { isOnEtcd, type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
 const LINES = ['page increment:3 likes/', 'other increment likes/', 'shop increment orders/'];
@@ -93,16 +93,20 @@ describe('the idempotency keys of a restricted token', () => {
     expect(errorOf(reused)).toBe('422 idempotency_key_reused');
   });
 
-  test('count once if they were stored without their token, as earlier versions do', async () => {
-    const { server: first } = await serverWith(LINES);
-    await add('main', 'likes/x', 'k', first);
-    await first.kill('SIGTERM');
-    const second = await first.restart();
-    expect([await add('page', 'likes/x', 'k', second), await add('page', 'likes/y', 'k', second)]).toEqual([
-      1, 1,
-    ]);
-    expect((await second.read('likes/x')).value).toBe(1);
-  });
+  // On etcd, the upgrade marks such records: store/etcd/upgrade.test.ts.
+  test.skipIf(isOnEtcd)(
+    'count once if they were stored without their token, as earlier versions do',
+    async () => {
+      const { server: first } = await serverWith(LINES);
+      await add('main', 'likes/x', 'k', first);
+      await first.kill('SIGTERM');
+      const second = await first.restart();
+      expect([await add('page', 'likes/x', 'k', second), await add('page', 'likes/y', 'k', second)]).toEqual([
+        1, 1,
+      ]);
+      expect((await second.read('likes/x')).value).toBe(1);
+    },
+  );
 });
 
 describe('a revoked token', () => {

@@ -133,7 +133,7 @@ test.concurrent('half a line written before a kill is not held against the node'
   expect(stdout).not.toContain('not a message');
 });
 
-test('a folder is graded to its end, also if a program in it never rests', async () => {
+test('a folder is graded to its end, also if a program in it is never idle', async () => {
   const folder = join(workbenches.path, 'graded');
   mkdirSync(folder);
   for (const [name, script] of [
@@ -144,7 +144,7 @@ test('a folder is graded to its end, also if a program in it never rests', async
   }
   const { status, stdout } = await workbenches.run(['explain', '--bin', folder, '--junit', 'graded.xml']);
   expect(status).toBe(255);
-  expect(stdout).toMatch(/busy: never rests, .+\n.+silent: crashes: n0 exited with status 3/);
+  expect(stdout).toMatch(/busy: is never idle, .+\n.+silent: crashes: n0 exited with status 3/);
   const junit = readFileSync(join(workbenches.path, 'graded.xml'), 'utf8');
   expect(junit).toContain('failures="1" errors="1"');
 });
