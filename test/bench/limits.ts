@@ -13,7 +13,7 @@ import { anyAmong, batch, fill, load, megabytes, metric } from './counters.ts';
 import { type Figures, inTurns, median, print, ratio, ratios, round } from './measure.ts';
 
 const [part = 'all', checkout] = process.argv.slice(2);
-const ROUNDS = 5;
+const ROUNDS = 7;
 const CONNECTIONS = 64;
 
 type Requests = (n: number) => string;
@@ -50,7 +50,7 @@ async function beside(
     () => load(full, CONNECTIONS, 1000, request),
     () => load(empty, CONNECTIONS, 1000, atEmpty),
   ];
-  await inTurns(1, measures);
+  await inTurns(2, measures);
   const [ofFull = [], ofEmpty = []] = (await inTurns(ROUNDS, measures)).map(costs);
   print(
     what,
@@ -97,7 +97,9 @@ async function cost(): Promise<void> {
   }
   const visited = await startServer();
   await send(visited, 1100, visits);
-  await beside('  at --max-visitors, on 10,000 counters', visited, visit);
+  // A server that has just been filled is still optimised for such long requests.
+  await visited.kill('SIGTERM');
+  await beside('  at --max-visitors, on 10,000 counters', await visited.restart(), visit);
   const crowded = await startServer();
   await fill(crowded, 2_000_000);
   await crowded.kill('SIGTERM');
