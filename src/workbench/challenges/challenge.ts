@@ -44,6 +44,8 @@ export interface Variation {
 /** An operation whose answer is wrong. */
 export interface Violation {
   readonly operation: Operation;
+  /** The few other operations that contradict it, each once: the send that got the same offset, the writer of a dirty read. */
+  readonly others?: readonly Operation[];
   /** What Maelstrom's results call it, where they have a name: `lost`, `poll-skip`, `G1a`. */
   readonly anomaly: string;
   /** One sentence. */
@@ -179,6 +181,13 @@ export const failureWarnings = (operations: readonly Operation[], kinds: readonl
     const ok = all.filter(({ outcome }) => outcome === 'ok').length;
     return ok > 0 && ok < FEW * all.length ? [`only ${ok} of ${counted(all.length, f)} succeeded`] : [];
   });
+
+/** The `others` of a violation, from candidates that can be missing, repeated, or the operation itself. */
+export const besides = (
+  operation: Operation,
+  ...candidates: readonly (Operation | undefined)[]
+): Operation[] =>
+  [...new Set(candidates)].filter((other): other is Operation => other !== undefined && other !== operation);
 
 export const succeeded = (operations: readonly Operation[], f: string): readonly Operation[] =>
   operations.filter((operation) => operation.f === f && operation.outcome === 'ok');

@@ -3,7 +3,7 @@ import { below } from '../../common/sim/random.ts';
 import type { Found } from '../causes/causes.ts';
 import { isEqual } from '../run/services.ts';
 import { counted, shown } from '../run/words.ts';
-import type { Challenge } from './challenge.ts';
+import { besides, type Challenge } from './challenge.ts';
 
 export const echo: Challenge = {
   name: '1',
@@ -26,23 +26,22 @@ export const echo: Challenge = {
   afterStart: 'rest, echo n0',
   plans: {},
   *check({ operations }) {
+    // Texts repeat in a long run, so the latest request of each counts. One that is still open comes later in the list.
+    const byText = new Map(operations.toReversed().map((each) => [each.fields['echo'], each]));
     for (const operation of operations) {
       const { node, value, fields, failure, error } = operation;
+      byText.set(fields['echo'], operation);
       // Maelstrom takes a request without an answer for a wrong echo.
       if (failure !== undefined)
         yield { operation, anomaly: 'no-echo', problem: `${node} did not echo: ${shown(error)}` };
       if (value === undefined || isEqual(value, fields['echo'])) continue;
-      const why = (): Found => {
-        const isOther = operations.some(
-          (other) => other !== operation && isEqual(value, other.fields['echo']),
-        );
-        return {
-          id: 'changes-echo',
-          evidence: `${shown(value)} came with ${isOther ? 'another' : 'no'} request.`,
-        };
-      };
+      const others = besides(operation, byText.get(value));
+      const why = (): Found => ({
+        id: 'changes-echo',
+        evidence: `${shown(value)} came with ${others.length > 0 ? 'another' : 'no'} request.`,
+      });
       const problem = `${node} returned ${shown(value)} for ${shown(fields['echo'])}`;
-      yield { operation, anomaly: 'wrong-echo', problem, why, isContradiction: true };
+      yield { operation, others, anomaly: 'wrong-echo', problem, why, isContradiction: true };
     }
   },
   review: ({ trace }) => ({ claim: `${counted(trace.operations.length, 'request')}, each with its echo` }),

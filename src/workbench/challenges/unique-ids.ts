@@ -74,5 +74,12 @@ function wrong(operation: Operation, twin: Operation, wasKilled: boolean): Viola
         ? { id: 'repeats-id', evidence: `${node} made the same id for two requests.` }
         : { id: 'shared-ids', evidence: `Nothing in the id tells ${twin.node} from ${node}.` };
   const problem = isOwn ? `${node} returned ${id} twice` : `${twin.node} and ${node} both returned ${id}`;
-  return { operation, anomaly: 'duplicated', problem, why: () => cause, isContradiction: true };
+  return {
+    operation,
+    others: [twin],
+    anomaly: 'duplicated',
+    problem,
+    why: () => cause,
+    isContradiction: true,
+  };
 }

@@ -2,62 +2,14 @@
 import { describe, expect, test } from 'vitest';
 import { sightingsIn, stableLatencyOf } from '../../../src/workbench/challenges/broadcast/checker.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
-import type { Fields, Moment, Operation, Trace } from '../../../src/workbench/run/trace.ts';
-
-type Step = readonly [f: string, fields: Fields, value?: unknown, more?: Partial<Operation>];
-
-/** A trace of operations one after the other: each takes 10 ms, and begins 10 ms after the last has ended. */
-function traceOf(steps: readonly Step[]): Trace {
-  const at = (index: number): Moment => ({ index, timeMs: 10 * index });
-  const operations = steps.map(([f, fields, value, more], nth): Operation => ({
-    process: nth,
-    node: 'n0',
-    f,
-    fields,
-    value,
-    outcome: 'ok',
-    final: false,
-    invoked: at(2 * nth),
-    completed: at(2 * nth + 1),
-    ...more,
-  }));
-  return {
-    nodeIds: ['n0'],
-    operations,
-    events: [],
-    protocolProblems: [],
-    outputs: [],
-    isEndless: false,
-    stopped: undefined,
-  };
-}
+import type { Operation, Trace } from '../../../src/workbench/run/trace.ts';
+import { FINAL, given, poll, read, send, type Step, traceOf, txn } from './histories.ts';
 
 const anomalies = (stage: string, ...steps: readonly Step[]): string[] => anomaliesIn(stage, traceOf(steps));
 const anomaliesIn = (stage: string, trace: Trace): string[] =>
   [...(challengeNamed(stage)?.check(trace, 'required') ?? [{ anomaly: 'no such stage' }])].map(
     ({ anomaly }) => anomaly,
   );
-
-const FINAL = { final: true };
-const given = (message: number, more = {}): Step => ['broadcast', { message }, undefined, more];
-const read = (values: readonly unknown[], more = {}): Step => ['read', {}, values, more];
-const send = (msg: number, offset: number | undefined, more = {}): Step => [
-  'send',
-  { key: '1', msg },
-  offset,
-  more,
-];
-const poll = (from: number, entries: readonly (readonly number[])[], more = {}): Step => [
-  'poll',
-  { offsets: { 1: from } },
-  { 1: entries },
-  more,
-];
-/** `r1=2 w1=3` */
-function txn(text: string, more: Partial<Operation> = {}): Step {
-  const parts = text.split(' ').map((part) => [part[0], ...part.slice(1).split('=').map(Number)]);
-  return ['txn', { txn: parts }, more.outcome === undefined ? parts : undefined, more];
-}
 
 describe('a broadcast value', () => {
   const latencies = (...steps: readonly Step[]): unknown[] =>

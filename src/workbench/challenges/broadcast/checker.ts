@@ -109,6 +109,14 @@ export function* lostValues(trace: Trace): Iterable<Violation> {
     const returned =
       listOf(read).length > 2 * VALUES_SHOWN ? counted(listOf(read).length, 'value') : shown(read.value);
     const problem = `${read.node} returned ${returned}, without ${values}`;
-    yield { operation: read, anomaly: 'lost', problem, why: () => adds[0] && whyLost(trace, read, adds[0]) };
+    // One lost value is enough to show it.
+    const [add] = adds;
+    yield {
+      operation: read,
+      others: adds.slice(0, 1),
+      anomaly: 'lost',
+      problem,
+      why: () => add && whyLost(trace, read, add),
+    };
   }
 }

@@ -9,7 +9,7 @@ import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual, mapKey } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
 import { shown } from '../../run/words.ts';
-import { succeeded, type Violation } from '../challenge.ts';
+import { besides, succeeded, type Violation } from '../challenge.ts';
 import { whyDropped, whySwapped, whyTwice } from './causes.ts';
 import { entriesOf, type Entry, fromOf, keysIn } from './entries.ts';
 
@@ -18,6 +18,11 @@ interface Log {
   /** The first message that was named for each offset, and the other way round. */
   readonly messageAt: Map<number, unknown>;
   readonly offsetOf: Map<unknown, number>;
+  /** The operations that named them. */
+  readonly namerOfOffset: Map<number, Operation>;
+  readonly namerOfMessage: Map<unknown, Operation>;
+  /** The send of each message, whatever its outcome. */
+  readonly sendOf: Map<unknown, Operation>;
   readonly polled: Set<unknown>;
   highestPolled: number;
 }
@@ -26,8 +31,28 @@ type Logs = Map<string, Log>;
 
 const keyOf = ({ fields }: Operation): string => String(fields['key']);
 
+function logIn(logs: Logs, key: string): Log {
+  const log = logs.get(key) ?? {
+    messageAt: new Map(),
+    offsetOf: new Map(),
+    namerOfOffset: new Map(),
+    namerOfMessage: new Map(),
+    sendOf: new Map(),
+    polled: new Set(),
+    highestPolled: -1,
+  };
+  logs.set(key, log);
+  return log;
+}
+
+/** The send of the message that was first named for an offset. */
+const sendAt = ({ sendOf, messageAt }: Log, at: number | undefined): Operation | undefined =>
+  at === undefined ? undefined : sendOf.get(mapKey(messageAt.get(at)));
+
 export function* anomaliesInLog(trace: Trace): Iterable<Violation> {
   const logs: Logs = new Map();
+  for (const send of trace.operations)
+    if (send.f === 'send') logIn(logs, keyOf(send)).sendOf.set(mapKey(send.fields['msg']), send);
   yield* twoAtOnePlace(trace, logs);
   yield* badPolls(trace, logs);
   yield* neverPolled(trace, logs);
@@ -42,19 +67,19 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
     const { f, node, outcome, fields, value } = operation;
     if (outcome !== 'ok' || (f !== 'send' && f !== 'poll')) continue;
     for (const key of f === 'send' ? [keyOf(operation)] : keysIn(operation)) {
-      const log = logs.get(key) ?? {
-        messageAt: new Map(),
-        offsetOf: new Map(),
-        polled: new Set(),
-        highestPolled: -1,
-      };
-      logs.set(key, log);
+      const log = logIn(logs, key);
       const entries: readonly Entry[] =
         f === 'send' ? [[Number(value), fields['msg']]] : entriesOf(operation, key);
       for (const [at, message] of entries) {
         const name = mapKey(message);
-        if (!log.messageAt.has(at)) log.messageAt.set(at, message);
-        if (!log.offsetOf.has(name)) log.offsetOf.set(name, at);
+        if (!log.messageAt.has(at)) {
+          log.messageAt.set(at, message);
+          log.namerOfOffset.set(at, operation);
+        }
+        if (!log.offsetOf.has(name)) {
+          log.offsetOf.set(name, at);
+          log.namerOfMessage.set(name, operation);
+        }
         if (f === 'poll') log.polled.add(name);
         if (f === 'poll') log.highestPolled = Math.max(log.highestPolled, at);
         const [other, otherAt] = [log.messageAt.get(at), log.offsetOf.get(name)];
@@ -68,6 +93,9 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
         };
         yield {
           operation,
+          others: isTaken
+            ? besides(operation, log.namerOfOffset.get(at), sendAt(log, at), log.sendOf.get(name))
+            : besides(operation, log.namerOfMessage.get(name), log.sendOf.get(name)),
           anomaly: isTaken ? 'inconsistent-offsets' : 'duplicate',
           problem: isTaken
             ? `offset ${at} of key ${shown(key)} had message ${shown(other)}, and then ${shown(message)} at ${node}`
@@ -87,19 +115,31 @@ function* badPolls({ operations }: Trace, logs: Logs): Iterable<Violation> {
     const offsets = [...messageAt.keys()].toSorted((a, b) => a - b);
     successors.set(key, new Map(offsets.map((at, rank) => [at, offsets[rank + 1]])));
   }
+  // A client goes on behind the last offset that it got, so that offset leads to its previous poll.
+  const endedAt = new Map<string, Operation>();
   for (const operation of succeeded(operations, 'poll')) {
     for (const key of keysIn(operation)) {
       const { node } = operation;
+      const log = logIn(logs, key);
       const from = fromOf(operation, key);
       const got = entriesOf(operation, key).map(([at]) => at);
       const [first = from] = got;
+      const previous = endedAt.get(`${node} ${key} ${from - 1}`);
+      if (got.length > 0) endedAt.set(`${node} ${key} ${got.reduce((a, b) => Math.max(a, b))}`, operation);
       if (first < from) {
         const problem = `${node} returned offset ${first} of key ${shown(key)}, but was asked from ${from} on`;
-        yield { operation, anomaly: 'nonmonotonic-poll', problem };
+        yield {
+          operation,
+          others: besides(operation, previous, sendAt(log, first)),
+          anomaly: 'nonmonotonic-poll',
+          problem,
+        };
       }
-      if (got.some((at, index) => at <= (got[index - 1] ?? -Infinity))) {
+      const back = got.findIndex((at, index) => at <= (got[index - 1] ?? -Infinity));
+      if (back !== -1) {
         const problem = `${node} returned the offsets of key ${shown(key)} in the order ${shown(got.join(', '))}`;
-        yield { operation, anomaly: 'int-nonmonotonic-poll', problem };
+        const others = besides(operation, sendAt(log, got[back]), sendAt(log, got[back - 1]));
+        yield { operation, others, anomaly: 'int-nonmonotonic-poll', problem };
       }
       // A client that begins at 0 may miss what comes before its first message: no offset is followed from −1.
       const afterLast = (index: number): number =>
@@ -110,6 +150,12 @@ function* badPolls({ operations }: Trace, logs: Logs): Iterable<Violation> {
         const evidence = `Offset ${skipped} was taken, but its message was not stored yet when ${node} read the log.`;
         yield {
           operation,
+          others: besides(
+            operation,
+            sendAt(log, skipped),
+            sendAt(log, got[index]),
+            index === 0 ? previous : undefined,
+          ),
           anomaly: index === 0 ? 'poll-skip' : 'int-poll-skip',
           problem: `${node} was asked for key ${shown(key)} from offset ${from} on, returned ${shown(got)}, and so skipped ${skipped}`,
           why: () => ({ id: 'skips-gap', evidence }),
@@ -133,6 +179,7 @@ function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
     if (log === undefined || log.polled.has(fields['msg'])) continue;
     yield {
       operation: last,
+      others: [send],
       anomaly: Number(value) <= log.highestPolled ? 'lost-write' : 'unseen',
       problem: `no poll returned message ${shown(fields['msg'])} of key ${keyOf(send)}, which has offset ${shown(value)}`,
       why: () => whySwapped(polls, send) ?? whyDropped(trace, polls, send) ?? whyTwice(trace),
@@ -154,7 +201,7 @@ function* refusedButPolled({ operations }: Trace, logs: Logs): Iterable<Violatio
         if (send === undefined) continue;
         refused.delete(name);
         const problem = `${poll.node} returned message ${shown(message)} of key ${key}, which ${send.node} had refused with a definite error`;
-        yield { operation: poll, anomaly: 'G1a', problem, isContradiction: true };
+        yield { operation: poll, others: [send], anomaly: 'G1a', problem, isContradiction: true };
       }
     }
   }
@@ -162,21 +209,21 @@ function* refusedButPolled({ operations }: Trace, logs: Logs): Iterable<Violatio
 
 /** Yields sends that got a lower offset than the same client's send before. */
 function* sendsOutOfOrder({ operations }: Trace): Iterable<Violation> {
-  const lastOffsets = new Map<number, Map<string, number>>();
+  const lastSends = new Map<number, Map<string, Operation>>();
   for (const operation of operations) {
     const { f, node, process, outcome, value, fields } = operation;
     if (outcome !== 'ok') continue;
-    const own = lastOffsets.get(process) ?? new Map<string, number>();
-    lastOffsets.set(process, own);
+    const own = lastSends.get(process) ?? new Map<string, Operation>();
+    lastSends.set(process, own);
     // Jepsen forgets the keys that a client is not assigned to any more.
     if (f === 'list')
       for (const key of own.keys()) if (![fields['keys']].flat().includes(key)) own.delete(key);
     if (f !== 'send') continue;
-    const before = own.get(keyOf(operation)) ?? -Infinity;
-    own.set(keyOf(operation), Number(value));
-    if (Number(value) >= before) continue;
-    const problem = `${node} gave a client offset ${before} of key ${keyOf(operation)}, and then ${Number(value)}`;
-    yield { operation, anomaly: 'nonmonotonic-send', problem, isContradiction: true };
+    const before = own.get(keyOf(operation));
+    own.set(keyOf(operation), operation);
+    if (before === undefined || Number(value) >= Number(before.value)) continue;
+    const problem = `${node} gave a client offset ${Number(before.value)} of key ${keyOf(operation)}, and then ${Number(value)}`;
+    yield { operation, others: [before], anomaly: 'nonmonotonic-send', problem, isContradiction: true };
   }
 }
 
@@ -196,7 +243,7 @@ export function* overlookedInLog(trace: Trace): Iterable<Violation> {
     const [operation] = polls;
     if (lost === undefined || operation === undefined) continue;
     const problem = `${node} did not return message ${shown(lost.fields['msg'])} of key ${keyOf(lost)}`;
-    yield { operation, anomaly: 'missing-at-node', problem, why: () => whyTwice(trace) };
+    yield { operation, others: [lost], anomaly: 'missing-at-node', problem, why: () => whyTwice(trace) };
   }
   yield* forgottenCommits(operations);
 }
@@ -222,6 +269,7 @@ function* forgottenCommits(operations: readonly Operation[]): Iterable<Violation
       if ((firstSent.get(`${key} ${offset}`) ?? Infinity) < list.completed.index) continue;
       yield {
         operation: list,
+        others: [commit],
         anomaly: 'lost-commit',
         problem: `${list.node} returned ${shown(list.value)}, but offset ${fromOf(commit, key)} of key ${key} had been committed`,
         why: () => ({ id: 'forgets-commit', evidence: `${commit.node} had acknowledged the commit.` }),

@@ -13,7 +13,7 @@ import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
 import { listed, shown } from '../../run/words.ts';
-import { type Challenge, succeeded, type Violation } from '../challenge.ts';
+import { besides, type Challenge, succeeded, type Violation } from '../challenge.ts';
 
 /** A read or a write of a key. */
 export type Part = readonly [f: unknown, key: unknown, value: unknown];
@@ -105,7 +105,7 @@ function* dirtyReads(operation: Operation, writes: ReadonlyMap<string, Write>): 
           problem: `${returned}, which its transaction had replaced itself`,
           why: () => ({ id: 'half-applied', evidence }),
         };
-    yield { operation, ...found, isContradiction: true };
+    yield { operation, others: [write.operation], ...found, isContradiction: true };
   }
 }
 
@@ -116,6 +116,7 @@ function* violationOf(circle: readonly Operation[], anomaly: string): Iterable<V
   const evidence = `Each of these comes before the other: ${listed(inOrder.map((each) => shown(partsOf(each))))}.`;
   yield {
     operation,
+    others: inOrder.slice(0, -1),
     anomaly,
     problem: `no order of the transactions explains what ${operation.node} returned: ${shown(operation.value)}`,
     why: () => ({ id: 'in-circles', evidence }),
@@ -203,17 +204,35 @@ function* overlookedIn(trace: Trace): Iterable<Violation> {
   const [first] = finals;
   if (first === undefined) return;
   const writes = writesIn(answered);
-  const written = new Set(answered.flatMap((operation) => [...accessesOf(operation).written]));
+  const lastWriters = new Map(
+    answered.flatMap((operation) => [...accessesOf(operation).written].map((key) => [key, operation])),
+  );
   for (const operation of finals) {
     const lost = partsOf(operation).find(
-      ([, key, value]) => written.has(key) && !writes.has(nameOf(key, value)),
+      ([, key, value]) => lastWriters.has(key) && !writes.has(nameOf(key, value)),
     );
     if (lost === undefined && isEqual(operation.value, first.value)) continue;
     const problem =
       lost === undefined
         ? `${first.node} returned ${shown(first.value)}, and ${operation.node} ${shown(operation.value)}`
         : `${operation.node} returned ${shown(lost[2])} for key ${shown(lost[1])}, and nobody had written that`;
-    yield { operation, anomaly: 'divergence', problem, why: () => whyDifferent(trace, lost === undefined) };
+    const writersIn = (final: Operation): (Operation | undefined)[] =>
+      partsOf(final).map(([, key, value], at) =>
+        isEqual(partsOf(first)[at], partsOf(operation)[at])
+          ? undefined
+          : writes.get(nameOf(key, value))?.operation,
+      );
+    const others =
+      lost === undefined
+        ? besides(operation, first, ...writersIn(first), ...writersIn(operation))
+        : besides(operation, lastWriters.get(lost[1]));
+    yield {
+      operation,
+      others,
+      anomaly: 'divergence',
+      problem,
+      why: () => whyDifferent(trace, lost === undefined),
+    };
   }
 }
 
