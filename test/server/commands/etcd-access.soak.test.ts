@@ -119,7 +119,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     await isWell(server);
 
     await asRoot(endpoint, 'auth/user/changepw', { name: 'app', password: 'second' });
-    // On a busy machine, etcd may not refuse in time.
+    // On a busy machine, etcd may not refuse in time. No attempt can count: the server has no valid login.
     await eventually(async () => {
       const { status, body } = await server.post('/counter/incr/likes', { amount: 1 });
       expect([status, body]).toEqual([503, expect.stringContaining('--etcd-user-file')]);

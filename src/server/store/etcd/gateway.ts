@@ -127,6 +127,11 @@ export class Gateway implements Etcd {
       );
       this.#token = read((json) => text(members(json)['token']), answer);
     } catch (error) {
+      if (error instanceof EtcdError && error.code === 'unauthenticated') {
+        // Requests share a login, and some of them may have come after a new password.
+        this.#readAgain();
+        if (!isDeepStrictEqual(user, this.#options.user)) return this.#logIn(endpoint, timeoutMs);
+      }
       // Then etcd asks for no user.
       if (!(error instanceof EtcdError && error.message.includes('authentication is not enabled')))
         throw error;

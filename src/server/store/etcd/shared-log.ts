@@ -63,13 +63,16 @@ class Task<Result> {
 
 class Write extends Task<Answer> {
   readonly request: Request;
+  /** The number of the first transaction that begins after its arrival. */
+  readonly firstStep: number;
   /** Whether it is in the entry that is being sent. */
   isSent = false;
   /** Whether an earlier entry with it may be in the log. */
   isRepeated = false;
 
-  constructor(request: Request) {
+  constructor(request: Request, firstStep: number) {
     super();
+    this.firstStep = firstStep;
     this.request = request;
   }
 }
@@ -103,6 +106,9 @@ export class SharedLog {
   #begun: Task<void>[] = [];
   /** Why the last transaction failed, until the log has been read to its end. */
   #refusal: 'compared' | EtcdError | undefined;
+  /** The numbers of the latest transaction, and of the latest whose entry etcd has refused. */
+  #steps = 0;
+  #refusedStep = 0;
   #lastWarning = '';
   #serial = 0;
   #lane = 0;
@@ -169,7 +175,7 @@ export class SharedLog {
         new ApiError('too_many_requests', 'too many requests wait for etcd; try again later'),
       );
     }
-    const write = new Write(request);
+    const write = new Write(request, this.#steps + 1);
     write.ticket = this.#unanswered.add(write);
     this.#waiting.push(write);
     this.#wake();
@@ -240,6 +246,7 @@ export class SharedLog {
   async #step(): Promise<boolean> {
     const { clock, onRead, onNeed } = this.#options;
     const startMs = clock.nowMs();
+    this.#steps++;
     if (this.#nextRead !== undefined) this.#begun.push(this.#nextRead);
     this.#nextRead = undefined;
     const own = this.#refusal === undefined && this.#follower.hasReachedEnd ? this.#entryToSend() : undefined;
@@ -280,12 +287,13 @@ export class SharedLog {
     } else if (own !== undefined) {
       // After `no_space`, etcd may have put the entry all the same. Only the log tells.
       this.#refusal = error;
+      this.#refusedStep = this.#steps;
     } else {
       for (const read of this.#takeReads()) read.reject(apiErrorOf(error));
       // Without the log, only a refusal of the entry itself shows that it is not there.
       const isRefused = this.#refusal instanceof EtcdError && this.#refusal.code !== 'no_space';
       if (this.#pending !== undefined && !isRefused) this.#pending.isUncertain = true;
-      this.#refuseAll(error);
+      this.#refuseUpTo(this.#steps, error);
     }
   }
 
@@ -294,19 +302,24 @@ export class SharedLog {
     const refusal = this.#refusal;
     this.#refusal = undefined;
     if (refusal === 'compared' || this.needsUpgrade) this.#takeBack();
-    if (refusal instanceof EtcdError) this.#refuseAll(refusal);
+    if (refusal instanceof EtcdError) this.#refuseUpTo(this.#refusedStep, refusal);
   }
 
-  /** Refuses all writes that cannot take effect any more. */
-  #refuseAll(cause: EtcdError): void {
+  /**
+   * Refuses the writes that arrived before a refused transaction began, and cannot take effect any more. Later ones get an
+   * attempt of their own: an operator may have removed the reason meanwhile.
+   */
+  #refuseUpTo(step: number, cause: EtcdError): void {
     const error = apiErrorOf(cause);
     if (this.#pending?.isUncertain === false) this.#takeBack();
-    if (this.#waiting.length > 0 && error.message !== this.#lastWarning) {
+    const refused = this.#waiting.filter(({ firstStep }) => firstStep <= step);
+    this.#waiting = this.#waiting.filter(({ firstStep }) => firstStep > step);
+    if (refused.length > 0 && error.message !== this.#lastWarning) {
       this.#options.warn(`increments fail: ${error.message}`);
       this.#lastWarning = error.message;
     }
     // A refusal means "not counted", so a retry gets its answer.
-    for (const write of this.#waiting.splice(0))
+    for (const write of refused)
       this.#answer(write, this.state.answerTo(write.request) ?? refusalOf(write, error));
   }
 

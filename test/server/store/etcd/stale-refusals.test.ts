@@ -1,0 +1,74 @@
+/** A refusal of etcd reaches no request that was made after its reason was gone. */
+import { afterEach, expect, test } from 'vitest';
+import { EtcdError } from '../../../../src/server/store/etcd/errors.ts';
+import type { Etcd, Txn } from '../../../../src/server/store/etcd/etcd.ts';
+import { Gateway } from '../../../../src/server/store/etcd/gateway.ts';
+import { appends } from '../../../support/etcd/etcd-site.ts';
+import { openEtcdStore } from '../../../support/etcd/etcd-store.ts';
+import { modelUnderTest } from '../../../support/etcd/etcd-under-test.ts';
+import { Proxy } from '../../../support/http/proxy.ts';
+import { atEnd, endAll } from '../../../support/process/program.ts';
+
+afterEach(endAll);
+
+/** A store whose transactions are refused if `isRefused` says so. */
+async function refusedStore() {
+  const { etcd, endpoint } = modelUnderTest();
+  const rule: { isRefused: (txn: Txn) => boolean } = { isRefused: () => false };
+  const guarded: Etcd = {
+    txn: (to, txn, timeoutMs) =>
+      rule.isRefused(txn)
+        ? Promise.reject(new EtcdError('unauthenticated', 'authentication failed'))
+        : etcd.txn(to, txn, timeoutMs),
+    grantLease: (...request) => etcd.grantLease(...request),
+    keepLeaseAlive: (...request) => etcd.keepLeaseAlive(...request),
+    revokeLease: (...request) => etcd.revokeLease(...request),
+    status: (...request) => etcd.status(...request),
+    logIn: (...request) => etcd.logIn(...request),
+  };
+  const store = await openEtcdStore({ etcd: guarded, endpoints: [endpoint] });
+  const add = async () => (await store.increment([{ key: 'likes', amount: 1 }])).values;
+  await add();
+  return { rule, add };
+}
+
+test('an increment does not get the refusal of an earlier one', async () => {
+  const { rule, add } = await refusedStore();
+  // From the entry on, so the log cannot be read either.
+  let hasBegun = false;
+  rule.isRefused = (txn) => (hasBegun ||= appends(txn));
+  await expect(add()).rejects.toThrow('authentication failed');
+  rule.isRefused = () => false;
+  expect(await add()).toEqual([2]);
+});
+
+test('an increment does not get the refusal of a transaction that began before it', async () => {
+  const { rule, add } = await refusedStore();
+  const added = new Promise((resolve) => {
+    rule.isRefused = () => {
+      rule.isRefused = () => false;
+      resolve(add());
+      return true;
+    };
+  });
+  expect(await added).toEqual([2]);
+});
+
+test('a refused login is repeated only if the password has changed since it began', async () => {
+  const passwords: string[] = [];
+  const { address } = await Proxy.open(undefined, ({ body }) => {
+    passwords.push(/"password":"(\w+)"/.exec(body)?.[1] ?? '');
+    return passwords.at(-1) === 'right'
+      ? [200, '{"token":"t"}']
+      : [400, '{"code":3,"message":"etcdserver: authentication failed"}'];
+  });
+  let password = 'wrong';
+  const latest = () => ({ user: { name: 'app', password } });
+  const gateway = new Gateway(latest(), latest);
+  atEnd(() => gateway.close());
+  await expect(gateway.logIn(address, 60_000)).rejects.toThrow('authentication failed');
+  const first = gateway.logIn(address, 60_000);
+  password = 'right';
+  await Promise.all([first, gateway.logIn(address, 60_000)]);
+  expect(passwords).toEqual(['wrong', 'wrong', 'right']);
+});
