@@ -128,16 +128,20 @@ export class Network {
   }
 
   #sendToServer(message: Numbered, sentMs: number): void {
-    const { model, clock, latencyMs, copiesMs } = this.#options;
+    const { model, latencyMs, copiesMs } = this.#options;
     const drawnMs = latencyMs();
     // Delays by faults pass before a message enters the inbox of Maelstrom's network, where it would hold up others.
     const inInboxMs = model === 'maelstrom' ? Math.trunc(drawnMs) : 0;
     const copies = copiesMs(model === 'maelstrom' ? 0 : drawnMs, message);
-    for (const delayMs of copies) {
-      if (delayMs <= 0) this.#arrive(message, sentMs, inInboxMs);
-      else clock.after(delayMs, () => this.#arrive(message, sentMs, inInboxMs));
-    }
+    for (const delayMs of copies)
+      this.carry(message, delayMs, () => this.#arrive(message, sentMs, inInboxMs));
     if (copies.length === 0) this.#report(message, sentMs, undefined);
+  }
+
+  /** Lets a copy of a message between servers arrive after its delay. */
+  protected carry(_message: Message, delayMs: number, arrive: () => void): void {
+    if (delayMs <= 0) arrive();
+    else this.#options.clock.after(delayMs, arrive);
   }
 
   #arrive(message: Numbered, sentMs: number, inInboxMs: number): void {

@@ -7,15 +7,16 @@
 import type { Message } from '../../common/message.ts';
 import type { Ranges } from '../../common/sim/ranges.ts';
 import type { Found, Remedies } from '../causes/causes.ts';
-import type { RunOptions, WorkloadOptions } from '../run/options.ts';
-import type { Cluster } from '../run/plan.ts';
+import type { RunOptions } from '../run/options.ts';
+
 import type { Operation, Trace } from '../run/trace.ts';
+import type { Cluster } from '../run/workload.ts';
 import { counted } from '../run/words.ts';
 
 /**
  * What a program is held to, the most important first. Only `required` fails it, unless `--check strict` is given.
  *   required: what Maelstrom demands with the course's command line;
- *   clients: the same with two clients at one node, where the course has only one;
+ *   clients: the same with more clients or a higher rate than the course has;
  *   strict: more than Maelstrom checks, such as every read of a counter;
  *   faults: right answers after faults that Maelstrom never injects.
  */
@@ -29,16 +30,11 @@ export type Level = (typeof LEVELS)[number];
 export const checks = ['maelstrom', 'strict'] as const;
 export type Check = (typeof checks)[number];
 
-/** A small plan. In a list, the first plan shows all that its shrinks show; they are played only if it fails. */
-export type PlanWithShrinks = string | readonly [whole: string, ...shrinks: readonly string[]];
-
 /** One message of another plan is lost or late. Each becomes a plan of its own. */
 export interface Variation {
   readonly f: 'lose' | 'delay';
   readonly plan: string;
   readonly isHit: (message: Message) => boolean;
-  /** How many such messages are tried, the first ones (default 4). */
-  readonly hits?: number;
 }
 
 /** An operation whose answer is wrong. */
@@ -61,27 +57,25 @@ export interface Violation {
 export interface Challenge extends Cluster {
   /** As at fly.io/dist-sys: `3b`. */
   readonly name: string;
-  /** The values of Maelstrom's `-w` that run it. The first is the course's. */
-  readonly workloads: readonly string[];
-  /** The course's flags besides `-w`, by stage: its own, and those that differ from it only in speed. */
-  readonly commands: Readonly<Record<string, string>>;
-  /** The options that its workload has, with Maelstrom's defaults. */
-  readonly defaults?: WorkloadOptions;
+  /** Another name of the same exercise. */
+  readonly alias?: string;
+  /** Whether the course's limits on messages and latency decide, too. Such a stage is judged only when it is asked for. */
+  readonly hasLimits?: boolean;
   /** Returns why a run with these options cannot be checked, if it cannot. */
   readonly refusal?: (options: RunOptions) => string | undefined;
   /** Whether a run asks for as much as this stage. A run belongs to the highest stage of its workload that it asks for. */
   readonly isAskedBy?: (options: RunOptions) => boolean;
   /** What the nodes do: `broadcast among five nodes`. */
   readonly title: string;
-  /** Whether the course has several clients for each node. */
-  readonly hasManyClients?: boolean;
+
   /** Whether every request has to succeed, also while nodes cannot reach each other. */
   readonly isAvailable?: boolean;
   /** The simplest plans. Most wrong programs fail one of these. */
   readonly first: readonly string[];
   /** The plan for programs that have only answered with errors: nodes may need time to start, and keys in the store. */
   readonly afterStart: string;
-  readonly plans: Readonly<Partial<Record<Level, readonly PlanWithShrinks[]>>>;
+  /** Further small plans, for mistakes that generated runs find slowly or not at all. A plan that fails is shrunk. */
+  readonly plans: Readonly<Partial<Record<Level, readonly string[]>>>;
   readonly variations?: Readonly<Partial<Record<Level, readonly Variation[]>>>;
   /**
    * The heading of warnings, if the level `strict` is about what Maelstrom overlooks. The plans of that level then end with final

@@ -22,7 +22,7 @@ export const challenges: readonly (readonly Challenge[])[] = [
 const stages = challenges.flat();
 /** All stages of the course. */
 export const stageNames = stages
-  .flatMap(({ commands }) => Object.keys(commands))
+  .flatMap(({ name, alias }) => [name, alias ?? []].flat())
   .toSorted((a, b) => (a < b ? -1 : 1));
 export const workloadNames = [...new Set(stages.flatMap(({ workloads }) => workloads))];
 /** The ids of the causes that belong to a challenge. */
@@ -30,15 +30,22 @@ export const ownCauses: ReadonlySet<string> = new Set(
   stages.flatMap(({ remedies = {} }) => Object.keys(remedies)),
 );
 export const challengeNamed = (name: string): Challenge | undefined =>
-  stages.find((stage) => Object.hasOwn(stage.commands, name));
+  stages.find((stage) => stage.name === name || stage.alias === name);
+
+/** The course's flags for a stage, besides `-w`. With limits, the course measures without partitions. */
+export function courseFlags({ nodes, course, hasLimits }: Challenge): string[] {
+  const { rate, seconds, clients = 1, latencyMs = 0, hasPartitions, checkerFlags } = course;
+  const load = `--node-count ${nodes} --concurrency ${clients}n --rate ${rate} --time-limit ${seconds} --latency ${latencyMs}`;
+  const faults = hasPartitions && !hasLimits ? ['--nemesis', 'partition'] : [];
+  return [...load.split(' '), ...faults, ...(checkerFlags?.split(' ') ?? [])];
+}
 
 /** The stages that a name stands for: one for `5b`, all of the challenge for `5` or `kafka`, none for an unknown name. */
 export const stagesNamed = (name: string): readonly Challenge[] =>
   stages.filter(
     (stage) =>
       stage === challengeNamed(name) ||
-      stage.workloads.includes(name) ||
-      stage.name.replace(/\D$/, '') === name,
+      (!stage.hasLimits && (stage.workloads.includes(name) || stage.name.replace(/\D$/, '') === name)),
   );
 
 /** The stage that a whole run belongs to. */

@@ -10,7 +10,7 @@ export const echo: Challenge = {
   title: 'echo',
   nodes: 1,
   workloads: ['echo'],
-  commands: { 1: '--node-count 1 --time-limit 10' },
+  course: { rate: 5, seconds: 10 },
   generator: (_, random) => ({
     next: ({ ask }) => ask('echo', { echo: `Please echo ${below(random, 128)}` }),
   }),

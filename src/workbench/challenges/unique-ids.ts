@@ -10,7 +10,7 @@ export const uniqueIds: Challenge = {
   title: 'unique ids',
   nodes: 3,
   workloads: ['unique-ids'],
-  commands: { 2: '--time-limit 30 --rate 1000 --node-count 3 --availability total --nemesis partition' },
+  course: { rate: 1000, seconds: 30, hasPartitions: true, checkerFlags: '--availability total' },
   generator: () => ({ next: ({ ask }) => ask('generate', {}) }),
   keepsClients: true,
   requests: {
@@ -25,9 +25,9 @@ export const uniqueIds: Challenge = {
     'partition n0, generate n0 + generate n1',
   ],
   afterStart: 'rest, generate n0',
-  // Clocks and dice repeat themselves only now and then.
+
   plans: {
-    required: ['generate n0 + generate n0', 'generate n0 *999'],
+    required: ['generate n0 + generate n0'],
     faults: ['generate n0, kill n0, generate n0'],
   },
   *check({ operations, events }) {

@@ -50,17 +50,17 @@ export const explainFlags = {
 
 export const explainHelp = `Usage: g-counter-workbench explain FILE [options] [-- ARGUMENTS]
 
-Starts the program as several nodes, in any language, hands it one message at a
-time, and tries small runs until one shows something wrong. Then it says what
-happened, why, and what to change. ARGUMENTS go to the program. It can solve any
-challenge of Gossip Glomers; explain finds out which one, or takes it from the
-flags of the course's command.
+Starts the program as several nodes, in any language, and plays small runs and
+long ones until one shows something wrong. Then it shrinks that run, and says
+what happened, why, and what to change. ARGUMENTS go to the program. It can
+solve any challenges of Gossip Glomers; explain finds out which, or takes the
+stage from the flags of the course's command.
 
 ${helpOf(explainFlags, 20, COLUMNS)}
 
 ${wrap(`Steps of a plan: ${stepsHelp(counter)}.`, '').join('\n')}
 
-A counter passes if it does what Maelstrom asks for: after a rest, every node
+A counter passes if it does what Maelstrom asks for: in the end, every node
 returns the sum. With --check strict, every read has to include what was
 acknowledged before it, also after kills and lost answers of the store.
 
@@ -107,16 +107,18 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   for (const { name: program, bin: path, nodeArguments } of programs) {
     const words = [path, ...nodeArguments];
     const hosts = programHosts(words, process.env);
-    let passed = 0;
-    const more = process.stderr.isTTY ? '' : ', and there is more to try';
-    const status = (): string => `${program} has passed ${counted(passed, 'small run')}${more}`;
-    const progress = showProgress(process.stderr, systemClock, status);
-    const task = { ...hosts, check, stages, plan, stop, onPlayed: (count: number) => (passed = count) };
-    const explained = { ...(await explain(words, task).finally(() => progress.end())), name: program };
-    all.push(explained);
+    let status = `${program} is starting`;
+    const progress = showProgress(process.stderr, systemClock, () => status);
+    const onPlayed = (count: number, stage: Challenge): void =>
+      void (status = `${program}: ${counted(count, 'run')} of challenge ${stage.name} played`);
+    const results = await explain(words, { ...hosts, check, stages, plan, stop, onPlayed }).finally(() =>
+      progress.end(),
+    );
+    const explained = results.map((each) => ({ ...each, name: program }));
+    all.push(...explained);
     if (json) continue;
-    const lines = programs.length === 1 ? render(explained) : [`${program}: ${inShort(explained)}`];
-    console.log(lines.join('\n'));
+    if (programs.length > 1) console.log(`${program}: ${explained.map(inShort).join('; ')}`);
+    else console.log(explained.map((each) => render(each, plan !== undefined).join('\n')).join('\n\n'));
   }
   if (json) console.log(JSON.stringify(all.map(asJson), undefined, 2));
   if (junit !== undefined) writeFileSync(junit, asJUnit(all));

@@ -1,102 +1,189 @@
 /** Writes what `explain` has found out: for people, as JSON, and as JUnit XML. */
-import { wrap } from '../../common/runtime/fold.ts';
+import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
+import { nodeNames } from '../../common/sim/network.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
-import type { Explained, Verdict } from '../explain/explain.ts';
-import { canSeeThreads } from '../hosts/linux-idle.ts';
-import { smallestLines, smallestRun } from '../explain/smallest-run.ts';
+import { challenges } from '../challenges/course.ts';
+import { type Checked, paceNotes } from '../challenges/results.ts';
 import type { Counterexample } from '../explain/counterexample.ts';
-import { counted } from '../run/words.ts';
+import type { Explained, Verdict } from '../explain/explain.ts';
+import { commandToExplain, reached, smallestLines, smallestRun } from '../explain/smallest-run.ts';
+import { isLong } from '../run/plan.ts';
+import { counted, cut, listed } from '../run/words.ts';
+import { causeLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
-/** A wrong program, one that ended or cannot be talked to, and the workbench itself have statuses of their own. */
-export const EXIT = { right: 0, wrong: 1, broken: 3, undecided: 255, restless: 255 } as const;
+/** A wrong program, one that ended or cannot be talked to, and one without a verdict have statuses of their own. */
+export const EXIT = { right: 0, wrong: 1, broken: 3, undecided: 255 } as const;
 
 /** A verdict, with the program as people call it. */
 export type Named = Explained & { readonly name: string };
 
 const smallest = ({ program }: Explained, run: Counterexample) => smallestRun(run, program);
 
-export function render(explained: Named): string[] {
-  const { challenge, verdict, counterexamples, inconclusive } = explained;
+/** The counterexample that fails a program, if there is one. The others are warnings. */
+const failureOf = ({ verdict, counterexamples, measured }: Explained): Counterexample | undefined =>
+  (verdict === 'wrong' || verdict === 'broken') && measured === undefined ? counterexamples[0] : undefined;
+
+/** Each warning gets a line and the command that shows its run, unless that is the command which is being answered. */
+export function render(explained: Named, isOnePlan: boolean): string[] {
+  const { counterexamples, inconclusive, measured, verdict } = explained;
+  const failure = failureOf(explained);
+  const whole = (run: Counterexample): string[] => [
+    '',
+    ...smallestLines(smallest(explained, run), run.cause, reach),
+  ];
+  const warnings = counterexamples.filter((run) => run !== failure);
+  const brief = (run: Counterexample): string[] => [
+    cut(`- ${labelOf(run)}: ${run.cause?.id ?? run.problem.replaceAll(/\s+/g, ' ')}`, COLUMNS),
+    `  ${reached(smallest(explained, run).command, reach)}`,
+  ];
   return [
     ...wrap(headingOf(explained), ''),
-    ...counterexamples.flatMap((run) => [
-      '',
-      ...(verdict === 'right' ? [...wrap(warningOn(run), ''), ''] : []),
-      ...smallestLines(smallest(explained, run), run.cause, reach),
-    ]),
-    ...(inconclusive.length === 0
-      ? []
-      : ['', ...wrap(`${counted(inconclusive.length, 'run')} ${SLOW}${elsewhere(challenge)}.`, '')]),
-    ...(canSeeThreads ? [] : ['', ...wrap(UNSURE, '')]),
+    ...(failure === undefined ? [] : whole(failure)),
+    ...(measured === undefined ? [] : measuredLines(measured, verdict)),
+    ...(isOnePlan
+      ? warnings.flatMap((run) => ['', ...wrap(warningOn(run), ''), ...whole(run)])
+      : warnings.length === 0
+        ? []
+        : ['', 'Warnings, each with the command that shows its run:', ...warnings.flatMap(brief)]),
+    ...(inconclusive.length === 0 || failure !== undefined ? [] : ['', ...wrap(unjudged(explained), '')]),
+    ...(isOnePlan ? [] : nextLines(explained, failure)),
   ];
 }
 
-function headingOf({ challenge, solved, verdict, counterexamples, passed, name: program }: Named): string {
-  const shows = 'The smallest run that shows it:';
-  if (verdict === 'restless') return `${program} ${NEVER_IDLE}${elsewhere(challenge)}.`;
-  if (verdict === 'undecided') return `${program} could not be judged${ofStage(challenge)}.`;
+function headingOf(explained: Named): string {
+  const {
+    challenge,
+    solved,
+    verdict,
+    counterexamples,
+    passed,
+    generated,
+    otherWorkload,
+    name: program,
+  } = explained;
+  if (otherWorkload !== undefined) return `${program} ${otherThanCourse(otherWorkload)}.`;
+  const failure = failureOf(explained);
+  const shows =
+    failure === undefined
+      ? ''
+      : isLong(failure.trace.plan)
+        ? ' No small run repeats it. In a long one:'
+        : ' The smallest run that shows it:';
+  const [small, long] = [false, true].map((is) => passed.filter((plan) => isLong(plan) === is).length);
+  const runs = [
+    small ? counted(small, 'small run') : [],
+    long ? `${counted(generated, 'request')} in ${counted(long, 'long run')}` : [],
+  ].flat();
   if (challenge !== counter) {
     const solves = solved && `${program} solves challenge ${describe(solved)}`;
-    if (verdict === 'right') return `${solves}: it passes ${counted(passed.length, 'small run')}.`;
-    const fails = `fails challenge ${describe(challenge)}. ${shows}`;
+    if (verdict === 'right')
+      return runs.length === 0 ? `${solves}.` : `${solves}: it passes ${listed(runs)}.`;
+    const fails = `${verdict === 'undecided' ? 'could not be judged by' : 'fails'} challenge ${describe(challenge)}.${shows}`;
     return solves === undefined ? `${program} ${fails}` : `${solves}, and ${fails}`;
   }
   const hasErrors = counterexamples.some(({ level }) => level === 'errors');
   return {
     right:
-      passed.length === 0
+      runs.length === 0
         ? `${program} passes what Maelstrom asks for.`
-        : `${program} passes: ${counted(passed.length, 'small run')}, and in the end every node ${hasErrors ? 'that answered ' : ''}returned the sum.`,
-    wrong: `${program} counts wrong. ${shows}`,
-    broken: `${program} crashes, hangs or breaks the protocol. ${shows}`,
+        : `${program} passes ${listed(runs)}: in the end, every node ${hasErrors ? 'that answered ' : ''}returned the sum.`,
+    wrong: `${program} counts wrong.${shows}`,
+    broken: `${program} crashes, hangs or breaks the protocol.${shows}`,
+    undecided: `${program} could not be judged.`,
   }[verdict];
 }
 
 const describe = ({ name, title }: Challenge): string => `${name} (${title})`;
-const ofStage = (challenge: Challenge): string =>
-  challenge === counter ? '' : ` by challenge ${describe(challenge)}`;
+const otherThanCourse = (workload: string): string =>
+  `answers Maelstrom’s workload ${workload}, which is no challenge of the course, so it is not judged`;
+
+/** The figures of a stage with limits. A program that misses one also gets where its messages and its time go. */
+function measuredLines({ results, tables }: Checked, verdict: Verdict): string[] {
+  const { problems, valid } = results.verdicts.maelstrom;
+  return [
+    ...(valid === true ? [] : ['', ...problems.slice(0, 3).flatMap((problem) => wrap(`- ${problem}`))]),
+    // The notes of the first table are for those who have not run partitions yet.
+    ...tables
+      .slice(0, verdict === 'right' ? 1 : undefined)
+      .flatMap((table, at) => tableLines(at === 0 ? { ...table, notes: [] } : table)),
+    ...(verdict === 'right' ? [] : paceNotes(results).flatMap((note) => ['', ...wrap(note, '')])),
+    ...causeLines(results.diagnoses, reach),
+  ];
+}
+
+/** Names the stages with limits: after the stage before them, or after a message to a node that only they have. */
+function nextLines(
+  { challenge, verdict, program }: Explained,
+  failure: Counterexample | undefined,
+): string[] {
+  const stages = challenges.find((each) => each.includes(challenge)) ?? [];
+  const next = stages.find(({ hasLimits }) => hasLimits);
+  if (next === undefined || challenge.hasLimits) return [];
+  const isTheirs = failure?.trace.protocolProblems.some(({ dest = '' }) =>
+    nodeNames(next.nodes).includes(dest),
+  );
+  if (!isTheirs && !(verdict === 'right' && stages[stages.indexOf(next) - 1] === challenge)) return [];
+  const names = listed(stages.filter(({ hasLimits }) => hasLimits).map(({ name }) => name));
+  const lead = isTheirs
+    ? `Only ${names} have that node. If the program is written for them:`
+    : `${names} have ${next.nodes} nodes, and limits on messages and latency. To try the first:`;
+  return ['', lead, `  ${reached(commandToExplain(program, { challenge: next.name }), reach)}`];
+}
 
 const warningOn = ({ level, challenge }: Counterexample): string =>
-  level === 'strict' ? (challenge.overlooked ?? warnings.strict) : warnings[level];
+  (level === 'strict' ? challenge.overlooked : undefined) ?? WARNINGS[level][1];
+const labelOf = ({ level, challenge }: Counterexample): string =>
+  level === 'strict' && challenge.overlooked !== undefined ? 'Maelstrom overlooks it' : WARNINGS[level][0];
 
-const warnings = {
-  required: '',
-  clients:
-    'Maelstrom has one client for each node, unless it is told otherwise. With two, the program fails:',
-  strict:
+/** For each level, a few words for a list, and the sentence above a story. */
+const WARNINGS = {
+  required: ['', ''],
+  clients: [
+    'It fails with more load than the course has',
+    'With more clients or a higher rate than the course has, the program fails:',
+  ],
+  strict: [
+    'A read can miss an acknowledged add',
     'It is eventually consistent, which is enough for the challenge. A read can miss what was acknowledged before it:',
-  faults: 'Maelstrom never injects the following fault. With it, the program fails:',
-  protocol: 'It breaks the protocol. Maelstrom can stop reading such a node at any time:',
-  errors: 'Maelstrom skips reads that end with an error, so it accepts the following:',
-  endless: 'Its nodes never stop telling each other what they know. Maelstrom accepts that:',
+  ],
+  faults: [
+    'It fails with a fault that Maelstrom lacks',
+    'Maelstrom never injects the following fault. With it, the program fails:',
+  ],
+  protocol: [
+    'It breaks the protocol',
+    'It breaks the protocol. Maelstrom can stop reading such a node at any time:',
+  ],
+  errors: ['A request fails', 'Maelstrom skips requests that fail, so it accepts the following:'],
+  endless: [
+    'Its messages never end',
+    'Its nodes never stop telling each other what they know. Maelstrom accepts that:',
+  ],
 } as const;
 
-const elsewhere = (challenge: Challenge): string =>
-  challenge === counter ? 'test' : `test --challenge ${challenge.name}`;
-const NEVER_IDLE = 'is never idle, so it cannot be run step by step: try ';
-const SLOW = 'gave no verdict. The machine may be too busy for the program’s timeouts: try again, or try ';
-const UNSURE =
-  'This system does not show when a program is idle, so a silent one counted as idle. Under load, that can be wrong.';
+function unjudged({ inconclusive, verdict, challenge }: Explained): string {
+  const runs = `${counted(inconclusive.length, 'run')} ${verdict === 'right' ? 'that could only add warnings ' : ''}gave no verdict`;
+  return `${runs}. The machine may be too busy for the program’s timeouts: try again, or try test --challenge ${challenge.name}.`;
+}
 
-export function inShort({
-  challenge,
-  solved,
-  verdict,
-  counterexamples: [first],
-  inconclusive,
-}: Named): string {
-  if (verdict === 'restless') return `${NEVER_IDLE}${elsewhere(challenge)}`;
-  const unjudged =
+/** The sentence about a run of the course's command that fails a program. */
+const missIn = ({ measured, verdict }: Explained): string | undefined =>
+  verdict === 'right' ? undefined : measured?.results.verdicts.strict.problems[0];
+
+export function inShort(explained: Named): string {
+  const { challenge, solved, verdict, inconclusive, otherWorkload } = explained;
+  if (otherWorkload !== undefined) return otherThanCourse(otherWorkload);
+  const open =
     inconclusive.length === 0 ? [] : [`${counted(inconclusive.length, 'run')} could not be judged`];
   const solves = challenge === counter || solved === undefined ? [] : [`solves ${solved.name}`];
-  if (verdict === 'right') return [solves[0] ?? 'passes', ...unjudged].join('; ');
-  if (first === undefined) return [...solves, ...unjudged].join('; ');
+  if (verdict === 'right') return [solves[0] ?? 'passes', ...open].join('; ');
+  if (verdict === 'undecided') return [...solves, open[0] ?? 'could not be judged'].join('; ');
+  const failure = failureOf(explained);
+  const problem = (failure?.problem ?? missIn(explained) ?? '').replaceAll(/\s+/g, ' ');
   const stage = challenge === counter ? '' : `${challenge.name}: `;
-  return [...solves, `${stage}${first.cause?.id ?? verdict}: ${first.problem.replaceAll(/\s+/g, ' ')}`].join(
-    '; ',
-  );
+  return [...solves, `${stage}${failure?.cause?.id ?? verdict}: ${problem}`].join('; ');
 }
 
 /** The names that JSON has for two of the levels. */
@@ -104,17 +191,24 @@ const DEMANDS: Readonly<Record<string, string>> = { required: 'sum', strict: 're
 
 export const asJson = (explained: Named) => ({
   program: explained.name,
-  challenge: explained.challenge.name,
+  challenge: explained.otherWorkload ?? explained.challenge.name,
   solved: explained.solved?.name,
   passed: explained.solved !== undefined,
   verdict: explained.verdict,
   failures: explained.counterexamples.map((run) => ({
     demand: DEMANDS[run.level] ?? run.level,
+    challenge: run.challenge.name,
     ...smallest(explained, run),
     diagnosis: run.cause,
   })),
   plans: explained.passed.map(({ text }) => text),
   undecided: explained.inconclusive.map(({ plan }) => plan.text),
+  measured: explained.measured && {
+    problem: missIn(explained),
+    messagesPerOperation: explained.measured.results.messages.serversPerOperation,
+    figures: explained.measured.results.figures,
+    advice: explained.measured.results.diagnoses,
+  },
 });
 
 const escapeXml = (text: string): string =>
@@ -125,10 +219,9 @@ export function asJUnit(all: readonly Named[]): string {
   const count = (...verdicts: readonly Verdict[]): number =>
     unsolved.filter(({ verdict }) => verdicts.includes(verdict)).length;
   const resultOf = (explained: Named): string => {
-    const { solved, counterexamples } = explained;
-    if (solved !== undefined) return '';
-    const [first] = counterexamples;
-    const tag = first === undefined ? 'error' : 'failure';
+    if (explained.solved !== undefined) return '';
+    const first = failureOf(explained);
+    const tag = explained.verdict === 'undecided' ? 'error' : 'failure';
     const story = first === undefined ? [] : smallest(explained, first).story;
     return `<${tag} message="${escapeXml(inShort(explained))}">${escapeXml(story.join('\n'))}</${tag}>`;
   };
@@ -136,7 +229,7 @@ export function asJUnit(all: readonly Named[]): string {
     (explained) => `  <testcase name="${escapeXml(explained.name)}">${resultOf(explained)}</testcase>\n`,
   );
   return `<?xml version="1.0" encoding="UTF-8"?>
-<testsuite name="g-counter" tests="${all.length}" failures="${count('wrong', 'broken')}" errors="${count('undecided', 'restless')}">
+<testsuite name="g-counter" tests="${all.length}" failures="${count('wrong', 'broken')}" errors="${count('undecided')}">
 ${cases.join('')}</testsuite>
 `;
 }

@@ -8,7 +8,7 @@ import { type Flags, type Given, parseOptions, Settings } from '../../common/cli
 import { wrap } from '../../common/runtime/fold.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { topologies } from '../challenges/broadcast/topology.ts';
-import { challengeOf, stageNames, stagesNamed } from '../challenges/course.ts';
+import { challengeOf, courseFlags, stageNames, stagesNamed } from '../challenges/course.ts';
 import { isService } from '../hosts/addresses.ts';
 import type { RunOptions } from '../run/options.ts';
 import { StartError } from './program.ts';
@@ -103,12 +103,12 @@ export function withCourseFlags(
   const { challenge: name = '' } = new Settings(given).given({ challenge: maelstromFlags.challenge });
   const challenge = stagesNamed(name).at(-1);
   if (challenge === undefined) return { values: given, stage: undefined };
-  const stage = name in challenge.commands ? name : challenge.name;
-  const { workloads, commands } = challenge;
+  const stage = name === challenge.alias ? name : challenge.name;
+  const { workloads } = challenge;
   const { workload = workloads.includes(name) ? name : workloads[0] } = given;
   if (!workloads.includes(String(workload)))
     throw new UsageError(`challenge ${stage} has -w ${workloads[0]}: leave -w out`);
-  const { values } = parseOptions(commands[stage]?.split(' ') ?? [], flags);
+  const { values } = parseOptions(courseFlags(challenge), flags);
   const isNamed = Object.values(nodesFlags).some((each) => flag.nameOf(each).slice('--'.length) in given);
   return { values: { ...values, ...(isNamed && { 'node-count': undefined }), ...given, workload }, stage };
 }

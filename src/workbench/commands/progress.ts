@@ -1,4 +1,4 @@
-/** Shows progress on stderr: a terminal gets one line that is redrawn, anything else a line every five seconds. */
+/** Shows progress on stderr: a terminal gets one line that is redrawn, anything else each new line, every five seconds. */
 import type { Clock, Timer } from '../../common/runtime/clock.ts';
 import { type Screen, StatusLine } from '../../common/runtime/status-line.ts';
 import type { Status } from '../run/run.ts';
@@ -17,10 +17,12 @@ interface Progress {
 export function showProgress(screen: Screen, clock: Clock, status: () => string): Progress {
   const line = screen.isTTY ? new StatusLine(screen) : undefined;
   let timer: Timer;
+  let last = '';
   const show = (): void => {
     const text = status();
-    if (line === undefined) screen.write(`${text}\n`);
-    else line.show(text);
+    if (line !== undefined) line.show(text);
+    else if (text !== last) screen.write(`${text}\n`);
+    last = text;
     timer = clock.after(line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS, show);
   };
   timer = clock.after(line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS, show);

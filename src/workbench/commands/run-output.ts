@@ -59,7 +59,7 @@ const NOT_FOUND = 'No small run has shown the cause in a few seconds. To try all
 const LUCKY = 'This run passed by luck. The smallest one that fails:';
 
 /** Each recognised cause once, with its remedy. */
-function causeLines(causes: readonly Cause[], reach: Reach): string[] {
+export function causeLines(causes: readonly Cause[], reach: Reach): string[] {
   if (causes.length === 0) return [];
   const lines = causes.flatMap((cause) => {
     const { id, count, evidence, remedy } = cause;
@@ -91,7 +91,7 @@ function figures(results: Results): string[] {
 }
 
 /** The first column stands at the left, and figures at the right. */
-function tableLines({ head, rows, notes }: Table): string[] {
+export function tableLines({ head, rows, notes }: Table): string[] {
   const widths = head.map((_, column) =>
     Math.max(...[head, ...rows].map((cells) => cells[column]?.length ?? 0)),
   );

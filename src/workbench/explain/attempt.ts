@@ -1,15 +1,15 @@
 /**
  * Decides whether a program passes one plan.
  *
- * The plan is played in lockstep first. `SECOND_RUNS` says which problems must also show in real time before the program is
+ * A long plan is played in real time. A small one is played in lockstep first. `SECOND_RUNS` says which problems must also show in real time before the program is
  * accused. An attempt is inconclusive in two cases only; both are marked INCONCLUSIVE below.
  */
 import assert from 'node:assert';
 import { hasOverwritten } from '../causes/calls.ts';
-import { contentOf, isPeerMessage } from '../causes/peer-messages.ts';
+import { contentOf } from '../causes/peer-messages.ts';
 import type { Challenge, Level } from '../challenges/challenge.ts';
 import { FULL_SETTLE_MS, type Hosts, type OnWait } from '../hosts/host.ts';
-import { isBurst, isFaultFree, type Plan } from '../run/plan.ts';
+import { isFaultFree, isLong, type Plan } from '../run/plan.ts';
 import { type PlanTrace, play } from '../run/planned-run.ts';
 import type { StoreModel } from '../run/services.ts';
 import type { Operation } from '../run/trace.ts';
@@ -17,12 +17,14 @@ import {
   atLevel,
   type Counterexample,
   counterexampleIn,
+  hasProblem,
   isProven,
   isTimingDependent,
   maySettle,
   wasHeldUp,
 } from './counterexample.ts';
 import type { TestCase } from './select-plans.ts';
+import { playStepped } from './stepped.ts';
 
 /** How long a cluster settles at first. */
 export const SETTLE_MS = 1000;
@@ -58,9 +60,8 @@ export type Attempt = { readonly trace: PlanTrace } & (
       readonly kind: 'passed' | 'inconclusive';
       /** The time to settle after which the answers were right. */
       readonly settleMs: number;
-      /** Whether the nodes sent each other messages in the run that was right. */
-      readonly hasGossiped?: boolean;
-      /** A proven problem of the first run, which more time mended. */
+
+      /** A proven problem of the first run, which more time mended; or one that only the level `strict` sees in a long run. */
       readonly warning?: Counterexample | undefined;
     }
 );
@@ -105,22 +106,16 @@ function secondRunsFor(found: Counterexample, { settleMs }: Setting): { clear: C
   return { clear: row[3], confirm: row[4] };
 }
 
-/** Plays a plan. If it fails, the first of its shrinks that fails too is reported instead. */
-export async function attempt({ level, plan, shrinks }: TestCase, given: Setting): Promise<Attempt> {
+export async function attempt({ level, plan }: TestCase, given: Setting): Promise<Attempt> {
   const setting = { ...given, level };
+  if (isLong(plan)) return longRun(plan, setting);
   const first = await firstRun(plan, setting);
   if (first.kind !== 'failed') return first;
   const { counterexample, trace } = first;
-  // The story of a long plan says too little.
-  const warning =
-    shrinks.length === 0 && isProven(counterexample) ? atLevel(counterexample, 'strict') : undefined;
+  const warning = isProven(counterexample) ? atLevel(counterexample, 'strict') : undefined;
   const quick = await quickRun(counterexample, setting);
   if (quick !== undefined && quick.kind !== 'failed')
     return { ...quick, trace, warning, settleMs: Math.max(quick.settleMs, setting.settleMs) };
-  for (const shrink of shrinks) {
-    const smaller = await attempt({ level, plan: shrink, shrinks: [] }, setting);
-    if (smaller.kind === 'failed') return smaller;
-  }
   const second = await confirmed(await withLaterMessages(counterexample, setting), quick, setting);
   if (second.kind === 'failed') return { ...second, trace };
   // INCONCLUSIVE: the plan failed in lockstep and passed in real time, and neither dropped messages, a timer of the program nor
@@ -129,16 +124,41 @@ export async function attempt({ level, plan, shrinks }: TestCase, given: Setting
     trace.isEndless ||
     setting.wasEndless ||
     trace.shortestTimerMs < Infinity ||
+    trace.timeoutFiredEarly ||
     second.settleMs > setting.settleMs;
   return { ...second, trace, warning, kind: isExplained ? second.kind : 'inconclusive' };
 }
 
-async function firstRun(plan: Plan, setting: Aim): Promise<Attempt> {
-  // Lockstep would slow a burst down.
-  if (isBurst(plan)) {
-    const unknown = { plan, storeModel: 'stalest', hasTimers: true, shortestTimerMs: Infinity } as const;
-    return inRealTime(unknown, setting, setting.settleMs);
+/** A long run gives nodes all the time that Maelstrom does, so only silence has to show twice: the machine may have stalled. */
+async function longRun(plan: Plan, setting: Aim, wasSilent = false): Promise<Attempt> {
+  const { challenge, settleMs, level } = setting;
+  const trace = await play(plan, {
+    ...setting,
+    cluster: challenge,
+    hostsOn: setting.inRealTime ?? setting.hostsOn,
+    storeModel: 'stalest',
+    isWrong: (soFar) => hasProblem(soFar, challenge),
+  });
+  const found = counterexampleIn(trace, challenge, level);
+  if (found === undefined) {
+    // Most checkers hold the reads of an eventually consistent program against it, and small plans show that better.
+    const overlooked =
+      challenge.overlooked === undefined ? undefined : counterexampleIn(trace, challenge, 'strict');
+    return { kind: 'passed', trace, settleMs, warning: level === 'required' ? overlooked : undefined };
   }
+  if (found.operation?.failure?.kind === 'timeout' && found.kind === 'unanswered' && !wasSilent)
+    return longRun(plan, setting, true);
+  return { kind: 'failed', trace, counterexample: atLevel(found, levelAfterLong(found, level)) };
+}
+
+/** A burst is quicker than the course. It fails a program only for a problem that has nothing to do with falling behind. */
+function levelAfterLong({ trace, challenge, operation, cause }: Counterexample, level: Level): Level {
+  // Two requests at one node are enough for that, whatever made them meet.
+  if (cause?.id === 'no-lock' && (challenge.course.clients ?? 1) > 1) return 'required';
+  return operation?.final && trace.plan.steps.flat().some(({ f }) => f === 'burst') ? 'clients' : level;
+}
+
+async function firstRun(plan: Plan, setting: Aim): Promise<Attempt> {
   const stale = await inLockstep(plan, setting, 'stalest');
   const { trace } = stale;
   const found = stale.kind === 'failed' ? stale.counterexample : undefined;
@@ -223,7 +243,7 @@ async function inLockstep(
   settles = hasFinalReads(setting),
 ): Promise<Attempt> {
   const { challenge, level, settleMs } = setting;
-  const trace = await play(plan, {
+  const trace = await playStepped(plan, {
     ...setting,
     cluster: challenge,
     storeModel,
@@ -238,10 +258,8 @@ async function inLockstep(
   return checked(trace, setting, settleMs);
 }
 
-type Known = Pick<PlanTrace, 'plan' | 'storeModel' | 'hasTimers' | 'shortestTimerMs'>;
-
 /** Plays as Maelstrom does, and again while the machine is to blame for a wrong answer. */
-async function inRealTime(before: Known, setting: Aim, settleMs: number): Promise<Attempt> {
+async function inRealTime(before: PlanTrace, setting: Aim, settleMs: number): Promise<Attempt> {
   const { plan, storeModel, hasTimers, shortestTimerMs } = before;
   const { challenge, stop } = setting;
   for (let runs = 1; ; runs++) {
@@ -263,8 +281,8 @@ async function inRealTime(before: Known, setting: Aim, settleMs: number): Promis
 function checked(trace: PlanTrace, { challenge, level }: Aim, settleMs: number): Attempt {
   const counterexample = counterexampleIn(trace, challenge, level);
   if (counterexample !== undefined) return { kind: 'failed', trace, counterexample };
-  const hasGossiped = trace.events.some(isPeerMessage);
-  return { kind: 'passed', trace, settleMs: Math.min(settleMs, settleTimeIn(trace)), hasGossiped };
+
+  return { kind: 'passed', trace, settleMs: Math.min(settleMs, settleTimeIn(trace)) };
 }
 
 /** A cluster has settled when its servers send nothing new any more. Without timers, settling takes no real time. */

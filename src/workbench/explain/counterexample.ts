@@ -11,7 +11,7 @@ import { causeOfSilence, plainCause, waitsForOthers } from '../causes/silence.ts
 import type { Challenge, Level, Violation } from '../challenges/challenge.ts';
 import { isBetweenNodes } from '../hosts/addresses.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
-import { isFaultFree, type Plan, sharedNode } from '../run/plan.ts';
+import { isFaultFree, isLong, type Plan, sharedNode } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import { deliveriesIn, type Operation, type Trace } from '../run/trace.ts';
 import { counted } from '../run/words.ts';
@@ -66,8 +66,8 @@ export function counterexampleIn(
     return { kind: 'unanswered', level, challenge, trace, operation, problem, cause };
   }
   const [violation] = challenge.check(trace, level);
-  if (violation === undefined) return undefined;
-  const [problem, cause] = [violation.problem, violation.why?.()];
+  if (violation === undefined) return trace.isFlooded ? flood(trace, challenge, level) : undefined;
+  const [problem, cause] = [violation.problem, isTraceable(trace) ? violation.why?.() : undefined];
   return {
     ...violation,
     kind: 'violation',
@@ -80,12 +80,49 @@ export function counterexampleIn(
   };
 }
 
-const whyBroken = (trace: Trace, challenge: Challenge, failed?: Operation): Cause | undefined =>
+/** Whether `counterexampleIn` would find anything at the level `required`. This is quick, since it looks for no cause. */
+export function hasProblem(trace: PlanTrace, challenge: Challenge): boolean {
+  const [violation] = challenge.check(trace, 'required');
+  return violation !== undefined || unanswered(trace, challenge) !== undefined;
+}
+
+/** A few of the operations that make up a problem. If a node ended, these are its last ones. */
+export function involvedIn(found: Counterexample): readonly Operation[] {
+  const {
+    operation,
+    trace: { operations, stopped },
+  } = found;
+  if (operation !== undefined)
+    return [...(found.kind === 'violation' ? (found.others ?? []) : []).slice(0, MAX_OTHERS), operation];
+  const node = stopped !== undefined && 'node' in stopped ? stopped.node : undefined;
+  return operations.filter((each) => node === undefined || each.node === node).slice(-2);
+}
+const MAX_OTHERS = 4;
+
+/** Among the messages of a long run, those of one operation cannot be told from the others, so no cause could be trusted. */
+const isTraceable = ({ plan, counted: messages }: PlanTrace): boolean =>
+  !isLong(plan) || messages.length === 0;
+
+/** The answers were right only because the run dropped messages. Maelstrom drops none, so later requests would not get through. */
+function flood(trace: PlanTrace, challenge: Challenge, level: Level): Counterexample {
+  const problem = 'the nodes flood each other: their messages multiply with each hop';
+  const cause = firstCause(endlessIn(trace, challenge), challenge);
+  return {
+    kind: 'stopped',
+    level: level === 'strict' ? 'required' : level,
+    challenge,
+    trace,
+    problem,
+    cause,
+  };
+}
+
+const whyBroken = (trace: PlanTrace, challenge: Challenge, failed?: Operation): Cause | undefined =>
   firstCause(
     [
       ...(challenge.isAvailable ? waitsForOthers(trace) : []),
       ...protocolIn(trace),
-      ...causeOfSilence(trace, failed),
+      ...(isTraceable(trace) ? causeOfSilence(trace, failed) : []),
       ...endlessIn(trace, challenge),
       ...plainCause(trace, failed),
     ],
@@ -122,10 +159,17 @@ function onlyErrors({ plan, operations }: PlanTrace, { afterStart }: Challenge):
   return operations.find(({ f }) => !succeeded.has(f));
 }
 
-/** An operation without an answer that a client understands, although nothing was in the way. An error is an answer. */
+/**
+ * An operation without an answer that a client understands, although nothing was in the way. An error is an answer. Among many
+ * good replies, Maelstrom takes a malformed one for an error.
+ */
 const unanswered = ({ plan, operations }: PlanTrace, { isAvailable }: Challenge): Operation | undefined =>
   operations.find(
-    ({ failure }) => failure && (isAvailable || (isFaultFree(plan) && failure.kind !== 'error')),
+    ({ failure }) =>
+      failure &&
+      (isAvailable ||
+        (isFaultFree(plan) &&
+          (failure.kind === 'timeout' || (failure.kind === 'malformed' && !isLong(plan))))),
   );
 
 /** Returns the first warning about a run that passed, if there is one. */
@@ -133,9 +177,14 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
   const base = { kind: 'warning', challenge, trace } as const;
   const cause = firstCause(protocolIn(trace), challenge);
   if (cause !== undefined) return [{ ...base, level: 'protocol', problem: cause.evidence, cause }];
-  const operation = trace.operations.find(({ final, failure }) => final && failure?.kind === 'error');
+  const operation = trace.operations.find(
+    ({ final, failure }) => failure && (final || failure.kind === 'malformed'),
+  );
   if (operation !== undefined) {
-    const problem = `${operation.node} answers ${withArticle(operation.f)} with ${endOf(operation)}`;
+    const problem =
+      operation.failure?.kind === 'error'
+        ? `${operation.node} answers ${withArticle(operation.f)} with ${endOf(operation)}`
+        : describeFailed(operation, trace.plan);
     return [{ ...base, level: 'errors', operation, problem, cause: undefined }];
   }
   if (!trace.isEndless) return [];
@@ -166,7 +215,8 @@ export function isTimingDependent(found: Counterexample): boolean {
   // Messages that go round show their cause hundreds of times, whatever timers do.
   const isLoop =
     cause?.id === 'swap-given-up' && failure === 'timeout' && !trace.hasTimers && trace.events.length > LOOP;
-  if (isLoop || cause?.id === 'passed-on' || isForgotten(trace) || trace.hasLasted) return false;
+  if (isLoop || trace.isFlooded || cause?.id === 'passed-on' || isForgotten(trace) || trace.hasLasted)
+    return false;
   if (failure === 'timeout' || maySettle(found)) return true;
   return !(failure === 'error' && !trace.hasTimers) && !isProven(found);
 }

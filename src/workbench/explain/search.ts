@@ -1,17 +1,26 @@
 /**
- * Finds the smallest run in which a program does something wrong in one challenge.
+ * Looks for a run in which a program does something wrong in one challenge, and shrinks it.
  *
- * It plays small plans, the smallest first. A program passes or fails by what Maelstrom does and judges: partitions, and
- * what nodes answer once they have settled. The other levels follow, and give warnings.
+ * Written plans find the usual mistakes at once, and generated runs beside them find those that nobody has thought of. A program
+ * passes or fails by what the course's command can cause, and Maelstrom judges. The other levels give warnings.
  */
 import { type Level, LEVELS } from '../challenges/challenge.ts';
 import { Interrupted } from '../hosts/host.ts';
-import type { Plan } from '../run/plan.ts';
+import { isLong, type Plan } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import { type Attempt, attempt, type Setting, SETTLE_MS } from './attempt.ts';
 import { atLevel, type Counterexample, hasOtherFaults, warningsIn } from './counterexample.ts';
 import { Queue } from './queue.ts';
-import { levelOf, othersOf, type TestCase, testCasesOf } from './select-plans.ts';
+import {
+  burstsOf,
+  levelOf,
+  loadOf,
+  othersOf,
+  type TestCase,
+  testCasesOf,
+  variationsOf,
+} from './select-plans.ts';
+import { shrink } from './shrink.ts';
 
 /** The results of a search. */
 export interface Findings {
@@ -20,6 +29,8 @@ export interface Findings {
   readonly passed: readonly Plan[];
   /** The plans whose attempt was inconclusive, and those that were left when the budget ended the search. */
   readonly inconclusive: readonly TestCase[];
+  /** The requests in the generated runs that passed. */
+  readonly generated: number;
 }
 
 export interface Subject extends Pick<Setting, 'challenge' | 'hostsOn' | 'inRealTime' | 'stop'> {
@@ -29,20 +40,38 @@ export interface Subject extends Pick<Setting, 'challenge' | 'hostsOn' | 'inReal
   readonly onPlayed?: (count: number) => void;
 }
 
+/** A race does not show in every run. */
+const TRIES_OF_LONG = 3;
+
 /** Plays one plan, for the last answers and for all. */
 export async function searchPlan(plan: Plan, subject: Subject): Promise<Findings> {
+  const { challenge } = subject;
   const setting = { ...subject, settleMs: SETTLE_MS };
-  const testCase = { level: 'required', plan, shrinks: [] } as const;
-  const first = await attempt(testCase, setting);
+  const testCase = { level: isLong(plan) ? levelOf(plan, challenge) : 'required', plan } as const;
+  const none = { counterexamples: [], passed: [], inconclusive: [], generated: 0 };
+  let first = await attempt(testCase, setting);
+  for (
+    let tries = 1;
+    isLong(plan) && first.kind === 'passed' && !first.warning && tries < TRIES_OF_LONG;
+    tries++
+  )
+    first = await attempt(testCase, setting);
   if (first.kind === 'failed') {
-    const level = hasOtherFaults(first.trace) ? 'faults' : levelOf(plan, subject.challenge);
-    return { counterexamples: [atLevel(first.counterexample, level)], passed: [], inconclusive: [] };
+    const found = isLong(plan)
+      ? await shrink(first.counterexample, setting)
+      : atLevel(first.counterexample, levelOf(plan, challenge));
+    return { ...none, counterexamples: [hasOtherFaults(first.trace) ? atLevel(found, 'faults') : found] };
   }
-  if (first.kind === 'inconclusive') return { counterexamples: [], passed: [], inconclusive: [testCase] };
-  const strict = await attempt({ ...testCase, level: 'strict' }, setting);
+  if (first.kind === 'inconclusive') return { ...none, inconclusive: [testCase] };
+  const strict = isLong(plan) ? first : await attempt({ plan, level: 'strict' }, setting);
   const missed = strict.kind === 'failed' ? strict.counterexample : first.warning;
-  const counterexamples = [missed ?? [], warningsIn(first.trace, subject.challenge)].flat();
-  return { counterexamples, passed: [plan], inconclusive: [] };
+  const counterexamples = [missed ?? [], warningsIn(first.trace, challenge)].flat();
+  return {
+    ...none,
+    counterexamples,
+    passed: [plan],
+    generated: isLong(plan) ? first.trace.operations.length : 0,
+  };
 }
 
 /** Tries the plans of some levels. After a counterexample at `required`, the others prove nothing. */
@@ -51,136 +80,185 @@ export async function findCounterexamples(
   levels: readonly Level[] = LEVELS,
 ): Promise<Findings> {
   const { challenge } = subject;
-  const search = new Search(subject);
-  const first = testCasesOf(challenge, 'required', challenge.first);
-  // Most wrong programs fail one of these, so each has the machine to itself.
-  await search.tryAll(first, 1);
-  const asked = first.flatMap(({ plan }) =>
-    plan.steps.flat().flatMap((step) => (step.f === 'ask' ? [step.request] : [])),
-  );
-  const isSlow = asked.some((f) => !search.hasSucceeded(f));
-  if (isSlow || !search.hasSucceeded(challenge.last))
-    await search.tryAll(testCasesOf(challenge, 'required', [challenge.afterStart]), 1);
+  const search = new Search(subject, levels);
+  const [simplestText = '', ...first] = challenge.first;
+  // Most wrong programs fail this one, so it has the machine to itself.
+  const [simplest] = await search.tryAll(RANKS.first, testCasesOf(challenge, 'required', [simplestText]));
+  if (simplest === undefined) return search.end();
   // Until it has started, such a program refuses all that would show something wrong.
-  const beforehand = isSlow ? 'rest, ' : '';
-  await search.tryAll(
-    levels.flatMap((level) => othersOf(challenge, level, search, beforehand)),
-    atOnceAfter([...search.traces.values()]),
-  );
-  // Inconclusive plans get a second attempt, each with the machine to itself.
-  await search.tryAll(search.inconclusive.splice(0), 1);
-  const { counterexamples, passed, inconclusive, warnings } = search;
-  const required = counterexamples.find(({ level }) => level === 'required');
-  return {
-    counterexamples: required === undefined ? [...counterexamples, ...warnings] : [required],
-    passed,
-    inconclusive,
+  const beforehand = simplest.operations[0]?.outcome === 'ok' ? '' : 'rest, ';
+  const casesOf = (level: Level, texts: readonly string[]): readonly TestCase[] =>
+    testCasesOf(challenge, level, texts, beforehand);
+  const queue = new Queue(atOnceAfter(simplest));
+  const tryVaried = async (testCase: TestCase, at: number): Promise<PlanTrace[]> => {
+    const traces = await search.tryAll(RANKS.first + 1 + at, [testCase], queue);
+    const varied = traces.flatMap((trace) =>
+      levels.flatMap((level) => casesOf(level, variationsOf(challenge, level, trace))),
+    );
+    await search.tryAll(RANKS.varied + 10 * at, varied, queue);
+    return traces;
   };
+  const tryFirst = async (): Promise<unknown> => {
+    const traces = [
+      simplest,
+      ...(await Promise.all(testCasesOf(challenge, 'required', first).map(tryVaried))).flat(),
+    ];
+    const operations = traces.flatMap((trace) => trace.operations);
+    const succeeded = new Set(operations.filter(({ outcome }) => outcome === 'ok').map(({ f }) => f));
+    if (operations.every(({ f }) => succeeded.has(f))) return;
+    const again = beforehand === '' ? [] : casesOf('required', challenge.first);
+    return search.tryAll(
+      RANKS.afterStart,
+      [...testCasesOf(challenge, 'required', [challenge.afterStart]), ...again],
+      queue,
+    );
+  };
+  const tryBursts = async (): Promise<unknown> => {
+    // A burst takes all cores, so it waits until the small plans have begun. It would drown in messages without end.
+    await queue.run(async () => {});
+    const bursts = simplest.isEndless || challenge.hasLimits ? [] : burstsOf(challenge);
+    return search.tryAll(RANKS.generated + 1, casesOf('required', bursts));
+  };
+  await search.settled([
+    tryFirst(),
+    search.tryAll(
+      RANKS.others,
+      levels.flatMap((level) => casesOf(level, othersOf(challenge, level, simplest))),
+      queue,
+    ),
+    search.tryAll(RANKS.generated, casesOf('required', [loadOf(challenge, simplest)])),
+    tryBursts(),
+  ]);
+  return search.end();
 }
+
+/** Plans run side by side. Of those that fail, the one with the lowest rank is told, whichever ends first. */
+const RANKS = { first: 0, afterStart: 100, varied: 200, others: 300, generated: 400 };
 
 /** Timers up to this length go off early while other plans have their turn. */
 const SHORT_MS = 100;
 
 /** How many plans may have something to do at once: fewer if the program has short intervals, and one if it has short time-outs. */
-function atOnceAfter(runs: readonly PlanTrace[]): number {
-  const quick = runs.filter(({ shortestTimerMs }) => shortestTimerMs <= SHORT_MS);
-  if (quick.length === 0) return 4;
-  return quick.every(({ hasTimers }) => hasTimers) ? 2 : 1;
+const atOnceAfter = ({ shortestTimerMs, hasTimers }: PlanTrace): number =>
+  shortestTimerMs > SHORT_MS ? 4 : hasTimers ? 2 : 1;
+
+interface Entry extends TestCase {
+  readonly rank: number;
+  readonly abort: AbortController;
+  result?: Attempt;
 }
 
 class Search {
-  readonly counterexamples: Counterexample[] = [];
-  readonly passed: Plan[] = [];
-  readonly inconclusive: TestCase[] = [];
-  /** The first run that broke the protocol, though it passed. */
-  readonly warnings: Counterexample[] = [];
-  /** The first runs that passed, by plan. */
-  readonly traces = new Map<string, PlanTrace>();
-  /** The longest time that the nodes needed to gossip about a request. */
-  gossipMs = 0;
   readonly #subject: Subject;
-  /** The kinds of operations that have succeeded. */
-  readonly #succeeded = new Set<string>();
-  /** Each ends what is left to try at its level. */
-  readonly #ends = {
-    required: new AbortController(),
-    clients: new AbortController(),
-    strict: new AbortController(),
-    faults: new AbortController(),
-  };
+  readonly #levels: readonly Level[];
+  readonly #entries: Entry[] = [];
   /** How long the program needed until its answers were right. */
-  #settleMs = SETTLE_MS;
+  #settleMs: number | undefined;
   /** Whether a run had messages without end. */
-  #isEndless = false;
+  #wasEndless = false;
   /** Ends what is left to try, without a verdict. */
-  readonly #timeIsUp = new AbortController();
+  readonly #givenUp = new AbortController();
 
-  constructor(subject: Subject) {
+  constructor(subject: Subject, levels: readonly Level[]) {
     this.#subject = subject;
+    this.#levels = levels;
   }
 
-  /** Plays plans in order, up to the first that fails at each level. */
-  async tryAll(testCases: readonly TestCase[], atOnce: number): Promise<void> {
-    const queue = new Queue(atOnce);
-    const { stop: stopAll } = this.#subject;
-    const attempts = testCases.map((testCase) => {
-      const { level } = testCase;
-      const signals = [this.#ends.required.signal, this.#ends[level].signal, this.#timeIsUp.signal];
-      const stop = AbortSignal.any(stopAll === undefined ? signals : [stopAll, ...signals]);
-      return queue.run(async (onWait) => {
-        const learned = { wasEndless: this.#isEndless, settleMs: this.#settleMs };
-        const found = await attempt(testCase, { ...this.#subject, ...learned, stop, onWait });
-        this.#isEndless ||= found.trace.isEndless;
-        return found;
-      });
-    });
-    const ended = Promise.allSettled(attempts);
-    try {
-      for (const [index, testCase] of testCases.entries()) {
-        const { required, [testCase.level]: end } = this.#ends;
-        if (required.signal.aborted || end.signal.aborted) continue;
-        const attempted = await attempts[index]?.catch((error: unknown) => {
-          const isLeft = this.#timeIsUp.signal.aborted && !stopAll?.aborted && error instanceof Interrupted;
-          if (!isLeft) throw error;
-          this.inconclusive.push(testCase);
-        });
-        if (attempted !== undefined) this.#record(testCase, attempted);
-      }
-    } catch (error) {
-      this.#ends.required.abort();
+  /** Plays plans, with ranks from `rank` on. Resolves with the traces of those that did not fail. */
+  async tryAll(rank: number, testCases: readonly TestCase[], queue = new Queue(1)): Promise<PlanTrace[]> {
+    const entries = testCases
+      .filter(({ level }) => this.#levels.includes(level))
+      .map(({ level, plan }, at): Entry => ({ level, plan, rank: rank + at, abort: new AbortController() }));
+    this.#entries.push(...entries);
+    this.#abortNeedless();
+    await this.settled(entries.map((entry) => this.#try(entry, queue)));
+    return entries.flatMap(({ result }) =>
+      result === undefined || result.kind === 'failed' ? [] : [result.trace],
+    );
+  }
+
+  /** Waits for all, so that no process is left behind if one rejects. */
+  async settled(work: readonly Promise<unknown>[]): Promise<void> {
+    await Promise.all(work).catch(async (error: unknown) => {
+      this.#givenUp.abort();
+      await Promise.allSettled(work);
       throw error;
-    } finally {
-      await ended;
-    }
+    });
   }
 
-  /** Whether an operation of this kind has succeeded. */
-  hasSucceeded(f: string): boolean {
-    return this.#succeeded.has(f);
-  }
-
-  #record(testCase: TestCase, attempted: Attempt): void {
-    const { level, plan } = testCase;
-    if (attempted.kind === 'failed') {
-      this.counterexamples.push(attempted.counterexample);
-      this.#ends[attempted.counterexample.level === 'required' ? 'required' : level].abort();
-      return;
+  async end(): Promise<Findings> {
+    // Inconclusive plans get a second attempt, each with the machine to itself.
+    for (const entry of this.#inOrder())
+      if (entry.result?.kind === 'inconclusive') await this.#try(entry, new Queue(1));
+    const entries = this.#inOrder();
+    const passed = entries.filter(({ result }) => result?.kind === 'passed');
+    const long = passed.filter(({ plan }) => isLong(plan));
+    const known = new Set(passed.filter(({ level }) => level === 'required').map(({ plan }) => plan.text));
+    const found: Counterexample[] = [];
+    for (const level of this.#levels) {
+      const first = entries.flatMap(problemIn).find((each) => each.level === level);
+      if (first === undefined || found.some((each) => each.level === 'required' || each.level === level))
+        continue;
+      found.push(await shrink(first, this.#setting(), level === 'required' ? known : undefined));
     }
-    const { kind, trace, settleMs, hasGossiped, warning } = attempted;
+    const required = found.find(({ level }) => level === 'required');
     const { challenge } = this.#subject;
-    if (warning !== undefined && !this.#ends.strict.signal.aborted) {
-      this.counterexamples.push(warning);
-      this.#ends.strict.abort();
-    }
-    for (const { f, outcome } of trace.operations) if (outcome === 'ok') this.#succeeded.add(f);
-    if (kind === 'inconclusive') this.inconclusive.push(testCase);
-    else this.passed.push(plan);
-    if (kind === 'inconclusive' && this.#subject.budget?.aborted) this.#timeIsUp.abort();
-    if (challenge.first.includes(plan.text) && this.warnings.length === 0)
-      this.warnings.push(...warningsIn(trace, challenge));
-    this.traces.set(plan.text, trace);
-    this.#settleMs = this.traces.size === 1 ? settleMs : Math.max(this.#settleMs, settleMs);
-    if (hasGossiped) this.gossipMs = Math.max(this.gossipMs, settleMs);
-    this.#subject.onPlayed?.(this.passed.length + this.inconclusive.length);
+    const warnings = passed
+      .filter(
+        ({ plan, level }) => challenge.first.includes(plan.text) || (isLong(plan) && level === 'required'),
+      )
+      .flatMap(({ result }) => (result === undefined ? [] : warningsIn(result.trace, challenge)));
+    return {
+      counterexamples: required === undefined ? [...found, ...warnings.slice(0, 1)] : [required],
+      passed: passed.map(({ plan }) => plan),
+      inconclusive: entries.filter(
+        ({ result, abort }) =>
+          !abort.signal.aborted && (result === undefined || result.kind === 'inconclusive'),
+      ),
+      generated: long.reduce((sum, { result }) => sum + (result?.trace.operations.length ?? 0), 0),
+    };
   }
+
+  #inOrder(): Entry[] {
+    return this.#entries.toSorted((a, b) => a.rank - b.rank);
+  }
+
+  #setting(): Setting {
+    return { ...this.#subject, wasEndless: this.#wasEndless, settleMs: this.#settleMs ?? SETTLE_MS };
+  }
+
+  async #try(entry: Entry, queue: Queue): Promise<void> {
+    const { stop: stopAll, budget, onPlayed } = this.#subject;
+    const stop = AbortSignal.any([entry.abort.signal, this.#givenUp.signal, stopAll ?? []].flat());
+    try {
+      await queue.run(async (onWait) => {
+        const result = (entry.result = await attempt(entry, { ...this.#setting(), stop, onWait }));
+        this.#wasEndless ||= result.trace.isEndless;
+        if (result.kind !== 'failed' && entry.level !== 'strict')
+          this.#settleMs = Math.max(this.#settleMs ?? 0, result.settleMs);
+        if (result.kind === 'inconclusive' && budget?.aborted) this.#givenUp.abort();
+        this.#abortNeedless();
+      });
+      onPlayed?.(this.#entries.filter(({ result }) => result !== undefined).length);
+    } catch (error) {
+      if (stopAll?.aborted || !(error instanceof Interrupted)) throw error;
+    }
+  }
+
+  /** Ends the plans that could only find what would not be told. */
+  #abortNeedless(): void {
+    for (const failed of this.#entries) {
+      for (const { level } of problemIn(failed)) {
+        const isBehind = (entry: Entry): boolean =>
+          entry.level === level ? entry.rank > failed.rank : level === 'required';
+        for (const entry of this.#entries)
+          if (entry.result === undefined && isBehind(entry)) entry.abort.abort();
+      }
+    }
+  }
+}
+
+function problemIn({ result }: Entry): Counterexample[] {
+  const found = result?.kind === 'failed' ? result.counterexample : result?.warning;
+  return found === undefined ? [] : [found];
 }

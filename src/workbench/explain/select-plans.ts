@@ -1,69 +1,74 @@
-/** Chooses the small runs that a program has to pass, the simplest first. */
-import type { Challenge, PlanWithShrinks, Level } from '../challenges/challenge.ts';
+/** Chooses the runs that a program has to pass: the written plans of its challenge, and generated ones. */
 import { isPeerMessage } from '../causes/peer-messages.ts';
-import { MAX_PAUSE_MS, type Plan, planFrom, sharedNode } from '../run/plan.ts';
-import { type PlanTrace, WAIT_MS } from '../run/planned-run.ts';
+import type { Challenge, Level } from '../challenges/challenge.ts';
+import { MAX_PAUSE_MS, type Plan, planFrom, type Step } from '../run/plan.ts';
+import type { PlanTrace } from '../run/planned-run.ts';
 
-/** A plan, and the smaller ones that show the same. */
+/** A plan, and what a program is held to in it. */
 export interface TestCase {
   readonly level: Level;
   readonly plan: Plan;
-  readonly shrinks: readonly Plan[];
 }
 
 export const testCasesOf = (
   challenge: Challenge,
   level: Level,
-  plans: readonly PlanWithShrinks[],
+  texts: readonly string[],
   beforehand = '',
 ): readonly TestCase[] =>
-  plans.flatMap((each) => {
-    const [plan, ...shrinks] = [each]
-      .flat()
-      .flatMap((text) => planFrom(`${beforehand}${text}`, challenge) ?? []);
-    return plan === undefined ? [] : [{ level: levelOf(plan, challenge, level), plan, shrinks }];
+  texts.flatMap((text) => {
+    const plan = planFrom(`${beforehand}${text}`, challenge);
+    return plan === undefined ? [] : [{ level: levelOf(plan, challenge, level), plan }];
   });
 
-/** The level of a plan: `clients` if it needs more clients than the course has. */
-export const levelOf = (plan: Plan, { hasManyClients }: Challenge, level: Level = 'required'): Level =>
-  level === 'required' && !hasManyClients && sharedNode(plan) !== undefined ? 'clients' : level;
+/** The level of a plan: `clients` if it needs more clients at one node than the course has. */
+export function levelOf(
+  { steps }: Plan,
+  { course: { clients = 1 } }: Challenge,
+  level: Level = 'required',
+): Level {
+  const needs = (step: Step, group: readonly Step[]): number =>
+    step.f === 'ask'
+      ? group.filter((other) => other.f === 'ask' && other.node === step.node).length
+      : step.f === 'burst'
+        ? (step.clients ?? 0)
+        : 0;
+  const isCrowded = steps.some((group) => group.some((step) => needs(step, group) > clients));
+  return level === 'required' && isCrowded ? 'clients' : level;
+}
 
 const MAX_HITS = 4;
 
-/** The plans in which one message of an earlier plan is hit. */
-const variationsOf = (
+/** The plans in which one message of a plan that has passed is hit. */
+export const variationsOf = (
   { variations }: Challenge,
   level: Level,
-  traces: ReadonlyMap<string, PlanTrace>,
+  { plan, counted }: PlanTrace,
 ): readonly string[] =>
-  (variations?.[level] ?? []).flatMap(({ f, plan, isHit, hits = MAX_HITS }) =>
-    (traces.get(plan)?.counted ?? [])
-      .flatMap((message, index) => (isHit(message) ? [`${f} ${index + 1}, ${plan}`] : []))
-      .slice(0, hits),
-  );
+  (variations?.[level] ?? [])
+    .filter((variation) => variation.plan === plan.text)
+    .flatMap(({ f, isHit }) =>
+      counted
+        .flatMap((message, index) => (isHit(message) ? [`${f} ${index + 1}, ${plan.text}`] : []))
+        .slice(0, MAX_HITS),
+    );
 
-/** The partitions of a challenge, if it has any, heal before a slow timer fires. This one does not. */
-function longPartition({ first, plans }: Challenge, gossipMs: number): readonly string[] {
-  const isNeeded = gossipMs > WAIT_MS && plans.required?.flat().some((plan) => plan.startsWith('partition'));
-  return isNeeded ? [`partition n0, ${first[0]}, pause ${Math.min(gossipMs, MAX_PAUSE_MS)}`] : [];
+/** The further plans of a level. Faults between nodes change nothing for nodes that have sent each other no message. */
+export const othersOf = ({ plans }: Challenge, level: Level, simplest: PlanTrace): readonly string[] =>
+  (plans[level] ?? []).filter((plan) => simplest.events.some(isPeerMessage) || !plan.startsWith('delay'));
+
+/** At the course's rate, this is time for some thousand requests to a log. */
+const LOAD_MS = 3000;
+/** With so many clients at a node, it has work for all its threads while the workbench waits. */
+const CROWD = 200;
+
+/** A run with the course's clients and rate. Its partition lasts 10 s, as Maelstrom's do on average. */
+export function loadOf({ course }: Challenge, simplest: PlanTrace): string {
+  if (!course.hasPartitions) return `load ${LOAD_MS}`;
+  return `partition n0, load ${simplest.events.some(isPeerMessage) ? MAX_PAUSE_MS : LOAD_MS}`;
 }
 
-/**
- * The other plans of a level, which depend on what the program did in the first ones. Each begins with `beforehand`.
- */
-export function othersOf(
-  challenge: Challenge,
-  level: Level,
-  { traces, gossipMs }: { readonly traces: ReadonlyMap<string, PlanTrace>; readonly gossipMs: number },
-  beforehand: string,
-): readonly TestCase[] {
-  const areApart = ![...traces.values()].some(({ events }) => events.some(isPeerMessage));
-  const isIdle = (each: PlanWithShrinks): boolean =>
-    areApart && /^(?:partition|delay)/.test([each].flat()[0] ?? '');
-  const first = beforehand === '' || level !== 'required' ? [] : challenge.first;
-  const planned = (challenge.plans[level] ?? []).filter((each) => !isIdle(each));
-  // Such programs go wrong in their messages between nodes, so the variations come first.
-  const varied = variationsOf(challenge, level, traces);
-  const long = level === 'required' ? longPartition(challenge, gossipMs) : [];
-  return testCasesOf(challenge, level, [...first, ...varied, ...planned, ...long], beforehand);
+/** Runs with as many requests as the course has, at once: from its clients, and from a crowd. */
+export function burstsOf({ course: { rate, seconds } }: Challenge): readonly string[] {
+  return [`burst ${rate * seconds}`, `burst ${2 * rate * seconds} by ${CROWD}`];
 }

@@ -1,7 +1,7 @@
 /**
- * Simulates one run, with all nodes in this process and virtual time.
+ * Conducts one whole run without a record on disk, and checks it.
  *
- * The options, which include the seed, determine everything.
+ * In virtual time, the options, which include the seed, determine everything. Hosts with a clock of their own run in real time.
  */
 import type { Delivery } from '../../common/sim/network.ts';
 import { VirtualClock } from '../../common/sim/virtual-clock.ts';
@@ -18,6 +18,8 @@ interface SimulationSettings {
   readonly program?: readonly string[];
   /** The check that decides. */
   readonly check?: Check;
+  /** The stage that the user has named. */
+  readonly stage?: string;
   readonly onDelivery?: (delivery: Delivery) => void;
   readonly keepsMessages?: boolean;
   /** Ends the run early. */
@@ -28,12 +30,12 @@ interface SimulationSettings {
 export async function simulate(
   options: RunOptions,
   node: CreateNode | { readonly hostsOn: HostsOn },
-  { program = [], check = 'strict', stop, ...observers }: SimulationSettings = {},
+  { program = [], check = 'strict', stage, stop, ...observers }: SimulationSettings = {},
 ): Promise<Checked & { readonly run: Run }> {
   const clock = new VirtualClock();
   const hostsOn = typeof node === 'function' ? inMemory(node, options.seed) : node.hostsOn;
-  const { startHost, takeTurn } = hostsOn(clock);
-  const run = new Run(options, challengeOf(options), { clock, startHost, ...observers });
-  const trace = await clock.run(run.execute(stop), takeTurn);
-  return { run, ...checkRun(trace, run, { options, program, check }) };
+  const { startHost, takeTurn, realClock } = hostsOn(clock);
+  const run = new Run(options, challengeOf(options), { clock: realClock ?? clock, startHost, ...observers });
+  const trace = await (realClock === undefined ? clock.run(run.execute(stop), takeTurn) : run.execute(stop));
+  return { run, ...checkRun(trace, run, { options, program, check, stage }) };
 }

@@ -4,8 +4,10 @@ import type { Cause } from '../causes/causes.ts';
 import { TEXT_LENGTH } from '../causes/protocol.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import type { SmallestRun } from '../challenges/results.ts';
+import { isLong } from '../run/plan.ts';
 import { commandLine } from '../run/words.ts';
 import type { Counterexample } from './counterexample.ts';
+import { excerptOf } from './excerpt.ts';
 import { storyOf } from './story.ts';
 
 export const NAME = 'g-counter-workbench';
@@ -21,17 +23,15 @@ export interface Reach {
 export const reached = (command: string, reach: Reach): string => command.replace(NAME, () => reach.command);
 
 /** The run for people. `program` is the program with its arguments. */
-export function smallestRun(
-  { level, challenge, trace, operation, problem, cause }: Counterexample,
-  program: readonly string[],
-): SmallestRun {
+export function smallestRun(found: Counterexample, program: readonly string[]): SmallestRun {
+  const { level, challenge, trace, operation, problem, cause } = found;
   const plan = trace.plan.text;
   const command = commandToExplain(program, {
     plan,
     challenge: challenge === counter ? undefined : challenge.name,
   });
   // All went well in a run that only broke the protocol.
-  const story = level === 'protocol' ? [] : storyOf(trace, operation);
+  const story = level === 'protocol' ? [] : isLong(trace.plan) ? excerptOf(found) : storyOf(trace, operation);
   return { plan, problem, story, diagnosis: cause?.id, command };
 }
 

@@ -7,9 +7,9 @@ import { type Call, callsOf } from '../causes/calls.ts';
 import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
 import { ExactNumber } from '../hosts/node-lines.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
-import { isBurst } from '../run/plan.ts';
+
 import { DELAY_MS } from '../run/planned-network.ts';
-import { type PlanTrace, REST_STEP_MS } from '../run/planned-run.ts';
+import { type PlanTrace, REST_STEP_MS, WAIT_MS } from '../run/planned-run.ts';
 import type { Control, Event, Operation } from '../run/trace.ts';
 import { cut, duration, shown } from '../run/words.ts';
 
@@ -17,7 +17,10 @@ import { cut, duration, shown } from '../run/words.ts';
 const MAX_IN_A_ROW = 12;
 
 /** The lines of the story, up to the end of `wrong`; of the last reads, only that one is told. */
-export function storyOf({ plan, events, operations }: PlanTrace, wrong: Operation | undefined): string[] {
+export function storyOf(
+  { events, operations }: Pick<PlanTrace, 'events' | 'operations'>,
+  wrong: Operation | undefined,
+): string[] {
   const names = new StableNames();
   const calls = new Map(callsOf(events).map((call) => [call.at, call]));
   const settled = events.findIndex(({ kind }) => kind === 'settle');
@@ -46,7 +49,7 @@ export function storyOf({ plan, events, operations }: PlanTrace, wrong: Operatio
     }
     if (isLast && wrong !== undefined && event.kind === 'begun' && event.node !== wrong.node) continue;
     if (isLast && wrong !== undefined && event.kind === 'ended' && event.operation !== wrong) continue;
-    if (event.kind === 'ended' && event.operation !== wrong && isBurst(plan)) continue;
+
     flushMessages();
     lines.push(...linesOf(event, operations));
   }
@@ -84,7 +87,7 @@ function linesOf(event: Exclude<Event, { kind: 'message' }>, operations: readonl
     case 'step':
       return stepLines[event.step.f](event.step);
     case 'settle':
-      return [`${duration(event.ms)} of rest`];
+      return [`the nodes settle for ${duration(event.ms)}`];
   }
 }
 
@@ -102,12 +105,14 @@ export function endOf({ outcome, value, failure, error = '' }: Operation): strin
 
 const nodeOf = (step: Control): string => ('node' in step ? step.node : '');
 const stepLines: Readonly<Record<Control['f'], (step: Control) => string[]>> = {
-  pause: () => [],
+  pause: (step) => (step.f === 'pause' && step.ms >= WAIT_MS ? [`a pause of ${duration(step.ms)}`] : []),
+  load: () => [],
+  burst: () => [],
   partition: (step) => [`${nodeOf(step)} is cut off from the other nodes`],
   'isolate-store': (step) => [`${nodeOf(step)} is cut off from the stores`],
   kill: (step) => [`${nodeOf(step)} is killed and started again`],
   heal: () => ['all reach each other again'],
-  rest: () => [`${duration(REST_STEP_MS)} of rest`],
+  rest: () => [`${duration(REST_STEP_MS)} pass`],
   wait: (step) => [`until ${nodeOf(step) || 'a node'} tells another something`],
   // The message says so itself.
   lose: () => [],

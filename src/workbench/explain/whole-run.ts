@@ -11,7 +11,7 @@ import { counter } from '../challenges/counter/counter.ts';
 import { challengeOf } from '../challenges/course.ts';
 import type { Checked, Results } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
-import { NeverIdle } from '../hosts/lockstep.ts';
+
 import type { RunOptions } from '../run/options.ts';
 import { deliveriesIn } from '../run/trace.ts';
 import { comparedWithBest } from './far-from-best.ts';
@@ -84,7 +84,7 @@ export async function withSmallestRun(
     };
   } catch (error) {
     if (error instanceof Interrupted) return { ...results, smallest: null };
-    if (error instanceof NeverIdle) return results;
+
     throw error;
   } finally {
     timer.cancel();

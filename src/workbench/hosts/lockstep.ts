@@ -27,10 +27,10 @@ import type { ProcessHost, StartProcess } from './process-host.ts';
 /** A program that always has something to do, so that lockstep cannot run it. */
 export class NeverIdle extends Error {}
 
-/** How long a program may take for one message. */
+/** How long a program may take to start, and for one message unless it is given less. */
 const STEP_TIMEOUT_MS = 10_000;
 /** How long nothing must come from a program where its threads cannot be seen. */
-const SILENCE_MS = 50;
+const SILENCE_MS = 5;
 /** Two looks at the same timer differ by this much at most. */
 const TOLERANCE_MS = 10;
 /** Longer time-outs hardly ever go off early. */
@@ -60,6 +60,7 @@ export class Lockstep implements Hosting {
   isAsked = false;
   readonly clock: Clock;
   readonly onWait: OnWait;
+  readonly stepTimeoutMs: number;
   /** Starts and ends go first: they take real time, in which timers of other programs run. */
   readonly urgent: Task[] = [];
   readonly waiting: Task[] = [];
@@ -67,7 +68,13 @@ export class Lockstep implements Hosting {
   readonly timers = new Map<Timer, number>();
   readonly startHost: StartHost;
 
-  constructor(clock: Clock, startProcess: StartProcess, onWait: OnWait = () => {}) {
+  constructor(
+    clock: Clock,
+    startProcess: StartProcess,
+    onWait: OnWait = () => {},
+    stepTimeoutMs = STEP_TIMEOUT_MS,
+  ) {
+    this.stepTimeoutMs = stepTimeoutMs;
     this.clock = clock;
     this.onWait = onWait;
     this.startHost = (nodeId, events) => new SteppedProcess(this, startProcess, nodeId, events);
@@ -217,7 +224,9 @@ class SteppedProcess implements Host {
       await this.#wait(leftMs);
       onWait(false);
     }
-    const wakesMs = await (canSeeThreads ? this.#untilItSleeps() : this.#untilItIsSilent());
+    const wakesMs = await (canSeeThreads
+      ? this.#untilItSleeps()
+      : this.#untilItIsSilent(timerMs !== undefined));
     this.#isRunning = false;
     if (this.#host.unfinished?.() === undefined) this.#completeMs = clock.nowMs();
     this.#forgetTimer();
@@ -292,6 +301,8 @@ class SteppedProcess implements Host {
 
   async #untilItSleeps(): Promise<number> {
     const startedMs = machineMs();
+    /** Since when it has been busy with something else than its start. */
+    let busyMs = Infinity;
     for (let looks = 1; !this.#hasEnded;) {
       const untilMs = this.#threads.sleepsUntilMs();
       // A program that starts another one sleeps on the way to its answer to init.
@@ -303,15 +314,17 @@ class SteppedProcess implements Host {
         for (let turn = 0; turn < 3; turn++) await nextTurn();
         return untilMs;
       }
-      if (machineMs() - startedMs > STEP_TIMEOUT_MS) throw new NeverIdle();
+      if (!isSilent) busyMs = Math.min(busyMs, machineMs());
+      if (machineMs() > Math.min(startedMs + STEP_TIMEOUT_MS, busyMs + this.#turns.stepTimeoutMs))
+        throw new NeverIdle();
       if (isStarting) await this.#wait(START_LOOK_MS);
       else await (looks++ < LOOKS ? nextTurn() : pause(systemClock, 1));
     }
     return Infinity;
   }
 
-  async #untilItIsSilent(): Promise<number> {
-    const startedMs = machineMs();
+  async #untilItIsSilent(isTick: boolean): Promise<number> {
+    const startedMs = isTick ? 0 : machineMs();
     // Nothing is expected of a program that starts, and an answer to init, however long that takes.
     while (this.#hasInput && !this.#hasEnded) {
       const sinceMs = machineMs() - Math.max(startedMs, this.#lastOutputMs);

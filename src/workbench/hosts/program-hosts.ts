@@ -24,7 +24,10 @@ export function programHosts(
     processHosts({ bin, args, logDirectory: newFolder(), environment: { ...quiet, ...changes } });
   return {
     // With one thread, Go runs what is ready in the same order each time.
-    hostsOn: (clock, onWait) => new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait),
+    hostsOn: (clock, onWait, stepTimeoutMs) =>
+      canSeeThreads || process.env['SILENCE']
+        ? new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait, stepTimeoutMs)
+        : new FreeRun(start({})),
     inRealTime: () => new FreeRun(start({})),
   };
 }

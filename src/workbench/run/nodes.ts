@@ -219,7 +219,7 @@ export class Nodes implements NodeControl {
       this.#replyLate(nodeId, incarnation, message, leftMs, !isThere);
     } else if (!isThere) {
       const text = `sent a message to ${dest}, which does not exist: ${toJson(message)}`;
-      this.#report(nodeId, incarnation, { kind: 'destination', text, silenced: true });
+      this.#report(nodeId, incarnation, { kind: 'destination', dest, text, silenced: true });
     }
   }
 

@@ -1,11 +1,11 @@
 /**
- * Declares small runs as people write them: `partition n0, add n0 + add n1, read n2`.
+ * Declares runs as people write them: `partition n0, add n0 + add n1, read n2`.
  *
  * Steps follow each other at commas; steps joined by a plus begin together.
  */
 import { nodeNames } from '../../common/sim/network.ts';
 import { type Control, type Fields, nodeSteps, type Operation, plainSteps } from './trace.ts';
-import type { Workload } from './workload.ts';
+import type { Cluster, Workload } from './workload.ts';
 
 export type Step =
   | {
@@ -27,21 +27,16 @@ export interface Plan {
   readonly steps: readonly (readonly Step[])[];
 }
 
-/** A workload on a number of nodes. */
-export interface Cluster extends Workload {
-  readonly nodes: number;
-}
-
 export const stepsHelp = ({ requests }: Workload): string =>
   `${Object.keys(requests)
     .map((word) => `${word} n0, `)
     .join(
       '',
-    )}partition n0, isolate-store n0, kill n0, heal, rest, pause 50, wait, wait n0, delay-told, lose 1 and delay 1 (a message), with + for what begins together, and *3 for three in a row`;
+    )}partition n0, isolate-store n0, kill n0, heal, rest, pause 50, wait, wait n0, delay-told, lose 1 and delay 1 (a message), load 3000 (ms), burst 500 (requests), with + for what begins together, and *3 for three in a row`;
 
 /** Whether nothing is in the way of the nodes. */
 export const isFaultFree = ({ steps }: Plan): boolean =>
-  steps.flat().every(({ f }) => ['ask', 'rest', 'wait', 'pause'].includes(f));
+  steps.flat().every(({ f }) => ['ask', 'rest', 'wait', 'pause', 'load', 'burst'].includes(f));
 
 /** The node that two clients ask at once, if there is one. */
 export function sharedNode({ steps }: Plan): string | undefined {
@@ -50,24 +45,38 @@ export function sharedNode({ steps }: Plan): string | undefined {
   return steps.map(nodesOf).flatMap((nodes) => nodes.filter((each, at) => nodes.indexOf(each) < at))[0];
 }
 
-/** Whether so many requests come in a row that it matters how quickly they do. */
-export const isBurst = ({ steps }: Plan): boolean => steps.length > BURST;
-const BURST = 100;
+/** With more steps, it matters how quickly they follow each other, and no story can tell them all. */
+const MAX_SMALL = 100;
+
+/** Whether a plan is for real time only. */
+export const isLong = ({ steps }: Plan): boolean =>
+  steps.length > MAX_SMALL || steps.flat().some(({ f }) => f === 'load' || f === 'burst');
+
+export const requestsIn = ({ steps }: Plan): number => steps.flat().filter(({ f }) => f === 'ask').length;
+
+/** Reads a step that names no node. */
+function controlFrom(step: string): Control | undefined {
+  const plain = plainSteps.find((name) => name === step);
+  if (plain !== undefined) return { f: plain };
+  const [, f, digits, by] = /^(\w+) ([1-9]\d{0,4})(?: by ([1-9]\d{0,2}))?$/.exec(step) ?? [];
+  const [number, second] = [Number(digits), by === undefined ? undefined : Number(by)];
+  if (f === 'burst') return { f, requests: number, clients: second };
+  if (number > MAX_PAUSE_MS) return undefined;
+  if (f === 'delay') return { f, message: number, ms: second };
+  if (second !== undefined) return undefined;
+  if (f === 'lose') return { f, message: number };
+  return f === 'pause' || f === 'load' ? { f, ms: number } : undefined;
+}
 
 /** Returns undefined for a text that means nothing in the cluster. */
 export function planFrom(text: string, { requests, nodes }: Cluster): Plan | undefined {
   const names = nodeNames(nodes);
   const counts = new Map<string, number>();
   const stepFrom = (step: string): Step | undefined => {
-    const plain = plainSteps.find((name) => name === step);
-    if (plain !== undefined) return { f: plain };
-    const [, f, digits] = /^(lose|delay|pause) ([1-9]\d{0,3})$/.exec(step) ?? [];
-    if (f === 'pause') return { f, ms: Number(digits) };
-    if (f === 'lose' || f === 'delay') return { f, message: Number(digits) };
     const [word = '', ...words] = step.split(' ');
     const node = words.pop() ?? '';
-    const request = requests[word];
-    if (!names.includes(node)) return undefined;
+    if (!names.includes(node)) return controlFrom(step);
+    const request = Object.hasOwn(requests, word) ? requests[word] : undefined;
     if (request === undefined) {
       const kind = nodeSteps.find((name) => name === word);
       return kind && words.length === 0 ? { f: kind, node } : undefined;
@@ -78,12 +87,33 @@ export function planFrom(text: string, { requests, nodes }: Cluster): Plan | und
     const fields = (before: readonly Operation[]): Fields => request.fields(words, nth, before, node) ?? {};
     return { f: 'ask', node, request: word, fields };
   };
-  const texts = text
+  const texts = groupsIn(text);
+  const steps = texts.map((group) => group.flatMap((step) => stepFrom(step) ?? []));
+  // A second generator would use the values of the first again, and so would a written request.
+  const kinds = steps.flat().map(({ f }) => f);
+  const generated = kinds.filter((f) => f === 'load' || f === 'burst').length;
+  if (generated > 1 || (generated === 1 && kinds.includes('ask'))) return undefined;
+  return kinds.length === texts.flat().length ? { text, steps } : undefined;
+}
+
+/** The steps of a plan as text, in the groups that begin together. */
+export type Groups = readonly (readonly string[])[];
+
+export const groupsIn = (text: string): Groups =>
+  text
     .split(',')
     .flatMap(repeated)
     .map((group) => group.split('+').map(trimmed));
-  const steps = texts.map((group) => group.flatMap((step) => stepFrom(step) ?? []));
-  return steps.flat().length === texts.flat().length ? { text, steps } : undefined;
+
+/** The reverse of `groupsIn`. */
+export function textOf(groups: Groups): string {
+  const texts = groups.filter((group) => group.length > 0).map((group) => group.join(' + '));
+  const rows: string[][] = [];
+  for (const text of texts) {
+    if (rows.at(-1)?.[0] === text) rows.at(-1)?.push(text);
+    else rows.push([text]);
+  }
+  return rows.flatMap((row) => (row.length > 2 ? `${row[0]} *${row.length}` : row)).join(', ');
 }
 
 const trimmed = (text: string): string => text.trim().replaceAll(/\s+/g, ' ');

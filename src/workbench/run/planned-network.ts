@@ -1,51 +1,65 @@
 /**
- * Decides the fate of each message in a small run: the plan's faults hit it, or it is dropped because nodes talk without end.
+ * Decides the fate of each message in a planned run: the plan's faults hit it, or it is dropped because nodes talk without end.
+ *
+ * As on Maelstrom's network, the messages from one server to another keep their order. Only a plain `delay` lets later ones pass.
  */
 import type { Message } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
+import type { Random } from '../../common/runtime/random.ts';
 import { type Delivery, isClient, Network } from '../../common/sim/network.ts';
 import { isBetweenNodes, isNode } from '../hosts/addresses.ts';
 import type { Hosting } from '../hosts/host.ts';
-import type { Stop } from './trace.ts';
+import type { Control } from './trace.ts';
 
 export const LATENCY_MS = 1;
 /** Later messages overtake a delayed one, and no time-out of a program goes off. */
 export const DELAY_MS = 10;
 /** In real time, all that belongs to a request has to happen meanwhile. */
 export const REAL_DELAY_MS = 100;
-/** More messages between nodes than a request causes, unless they pass on for ever what they hear. */
+/** Under load, this share of the messages is late, by as much as a busy machine makes them in Maelstrom. */
+const [LATE_SHARE, LATE_MS] = [0.2, 3];
+/** More messages among five nodes than a request causes, unless they pass on for ever what they hear. */
 const MAX_PEER_MESSAGES = 1000;
-const FLOOD_PER_MS = 5;
-/** With so many at once, each message makes nodes send several. No node answers its clients in that. */
-const FLOOD = 3000;
+/** Timers send less than this. */
+const ENDLESS_PER_MS = 5;
+/** With so many messages for each hop, each one makes nodes send several. They are a flood if there are this many in all. */
+const [FLOOD_PER_HOP, FLOOD] = [50, 3000];
 /** Enough messages for a new value, where the others only go round. */
 const MAX_NEW = 200;
 
 interface PlannedNetworkOptions {
   readonly clock: Clock;
   readonly hosting: Hosting;
+  readonly nodes: number;
   /** Whether an earlier run had messages without end. */
   readonly wasEndless: boolean;
   readonly onDelivery: (delivery: Delivery) => void;
-  /** Called when the run cannot go on, with the reason. */
-  readonly onStop: (stop: Stop) => void;
 }
+
+type Hit = Extract<Control, { f: 'lose' | 'delay' }>;
 
 export class PlannedNetwork extends Network {
   /** The messages between servers while faults are on. `lose` and `delay` name them by place, from 1. */
   readonly counted: Message[] = [];
-  /** Whether the nodes have sent each other so many messages that some were dropped. */
+  /** Whether the nodes have sent each other so many messages that some were dropped, and whether these multiplied. */
   isEndless = false;
+  isFlooded = false;
   readonly #options: PlannedNetworkOptions;
   /** The nodes that are cut off from the others, and from the stores. */
   readonly #apart = { partition: new Set<string>(), 'isolate-store': new Set<string>() };
-  readonly #hit = { lose: new Set<number>(), delay: new Set<number>() };
+  readonly #hits = new Map<number, Hit>();
+  readonly #overtaken = new Set<Message>();
+  /** The messages on their way, by sender and receiver. */
+  readonly #links = new Map<string, { isDue: boolean; readonly arrive: () => void }[]>();
   #areFaultsOn = false;
   #arePeersLate = false;
+  #loadLatencyMs: (() => number) | undefined;
   #onPeerMessage: ((node: string) => void) | undefined;
-  /** The number of messages between nodes since the last request, and when that was. */
+  /** The messages between nodes since the last request, as if there were five nodes, and when that request came. */
   #peerMessages = 0;
   #askedMs = 0;
+  /** For each node, the longest chain of such messages that has led to it. */
+  readonly #hops = new Map<string, number>();
 
   constructor(options: PlannedNetworkOptions) {
     const { clock, hosting, onDelivery } = options;
@@ -53,7 +67,7 @@ export class PlannedNetwork extends Network {
       model: 'ideal',
       clock,
       // In real time, the latency is Maelstrom's default.
-      latencyMs: () => (hosting.realClock === undefined ? LATENCY_MS : 0),
+      latencyMs: () => this.#loadLatencyMs?.() ?? (hosting.realClock === undefined ? LATENCY_MS : 0),
       copiesMs: (latencyMs, message) => this.#copiesMs(latencyMs, message),
       isBlocked: (src, dest) => this.#isBlocked(src, dest),
       onDelivery,
@@ -65,6 +79,12 @@ export class PlannedNetwork extends Network {
   beginRequest(): void {
     this.#peerMessages = this.#options.wasEndless || this.isEndless ? MAX_PEER_MESSAGES - MAX_NEW : 0;
     this.#askedMs = this.#options.clock.nowMs();
+    this.#hops.clear();
+  }
+
+  /** From now on, latencies vary, and no message is one too many. */
+  beginLoad(latencyMs: number, random: Random): void {
+    this.#loadLatencyMs = () => latencyMs + (random.next() < LATE_SHARE ? LATE_MS : 0);
   }
 
   /** Only messages that are sent while faults are on are counted, lost or delayed. */
@@ -80,8 +100,8 @@ export class PlannedNetwork extends Network {
     for (const nodes of Object.values(this.#apart)) nodes.clear();
   }
 
-  hit(fault: 'lose' | 'delay', place: number): void {
-    this.#hit[fault].add(place);
+  hit(step: Hit): void {
+    this.#hits.set(step.message, step);
   }
 
   delayPeers(areLate: boolean): void {
@@ -93,28 +113,47 @@ export class PlannedNetwork extends Network {
     this.#onPeerMessage = listener;
   }
 
+  protected override carry(message: Message, delayMs: number, arrive: () => void): void {
+    if (this.#overtaken.has(message)) return super.carry(message, delayMs, arrive);
+    const name = `${message.src} ${message.dest}`;
+    const link = this.#links.get(name) ?? [];
+    const entry = { isDue: false, arrive };
+    this.#links.set(name, link);
+    link.push(entry);
+    super.carry(message, delayMs, () => {
+      entry.isDue = true;
+      while (link[0]?.isDue) link.shift()?.arrive();
+    });
+  }
+
   #copiesMs(latencyMs: number, message: Message): readonly number[] {
-    const isLockstep = this.#options.hosting.realClock === undefined;
     const isPeers = isBetweenNodes(message);
-    if (isPeers && isLockstep && !this.#admit()) return [];
+    if (isPeers && this.#loadLatencyMs === undefined && !this.#admit(message)) return [];
     if (isPeers) this.#onPeerMessage?.(message.src);
     if (!this.#areFaultsOn) return [latencyMs];
-    const place = this.counted.push(message);
-    if (this.#hit.lose.has(place)) return [];
-    const isLate = this.#hit.delay.has(place) || (this.#arePeersLate && isPeers);
-    return [isLate ? (isLockstep ? DELAY_MS : REAL_DELAY_MS) : latencyMs];
+    const hit = this.#hits.get(this.counted.push(message));
+    const lateMs = this.#options.hosting.realClock === undefined ? DELAY_MS : REAL_DELAY_MS;
+    if (hit === undefined) return [this.#arePeersLate && isPeers ? lateMs : latencyMs];
+    if (hit.f === 'lose') return [];
+    if (hit.ms === undefined) this.#overtaken.add(message);
+    return [hit.ms ?? lateMs];
   }
 
   /** Counts a message between nodes. Returns false if it is one too many. */
-  #admit(): boolean {
-    const { clock, hosting, wasEndless, onStop } = this.#options;
-    const count = ++this.#peerMessages;
+  #admit({ src, dest }: Message): boolean {
+    if (this.#isBlocked(src, dest)) return true;
+    const { clock, hosting, wasEndless, nodes } = this.#options;
+    const hops = (this.#hops.get(src) ?? 0) + 1;
+    this.#hops.set(dest, Math.max(hops, this.#hops.get(dest) ?? 0));
+    const count = (this.#peerMessages += Math.min(1, (5 / nodes) ** 2));
     if (count <= MAX_PEER_MESSAGES) return true;
-    const sinceMs = clock.nowMs() - this.#askedMs;
     // Timers can send as much while a cluster settles, but not at once.
-    this.isEndless ||= wasEndless || !hosting.hasTimers || count > FLOOD_PER_MS * sinceMs;
-    if (count > FLOOD && count > FLOOD_PER_MS ** 2 * sinceMs)
-      onStop({ kind: 'protocol', text: `the nodes flood each other: ${count} messages after one request` });
+    const isQuick = count > ENDLESS_PER_MS * (clock.nowMs() - this.#askedMs);
+    if (isQuick && !wasEndless && !this.isEndless && count > FLOOD_PER_HOP * hops) {
+      if (count <= FLOOD) return true;
+      this.isFlooded = true;
+    }
+    this.isEndless ||= wasEndless || isQuick || (hosting.realClock === undefined && !hosting.hasTimers);
     return !this.isEndless;
   }
 

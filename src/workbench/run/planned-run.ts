@@ -19,28 +19,34 @@ import {
   type Timers,
 } from '../hosts/host.ts';
 import { Client } from './client.ts';
+import { Load } from './load.ts';
 import { Nodes } from './nodes.ts';
-import { type Cluster, isFaultFree, type Plan, type Step } from './plan.ts';
+import { isFaultFree, isLong, type Plan, type Step } from './plan.ts';
 import { LATENCY_MS, PlannedNetwork, REAL_DELAY_MS } from './planned-network.ts';
+import { MAX_MESSAGES } from './run.ts';
 import { attachServices, isEqual, services, type StoreModel } from './services.ts';
 import {
   deliveriesIn,
   type Fields,
+  type Generated,
   INTERRUPTED,
   type Operation,
   Recorder,
   type Stop,
   type Trace,
 } from './trace.ts';
+import { type Cluster, courseOptions } from './workload.ts';
 
 /** How long faults go on after the last step. */
 const AFTERMATH_MS = 10;
 /** Extra time to settle. Many programs have a timeout as long as the settle time, which would fire during the final reads. */
 const GRACE_MS = 100;
 /** How often to look whether a cluster has settled early. */
-const LOOK_MS = 500;
-/** No log of a small run comes in more parts. */
+const LOOK_MS = 100;
+/** A log comes in no more parts than it has messages, and these. */
 const MAX_PARTS = 20;
+/** After a long run, the nodes are asked at these times too, until their answers are right. */
+const LATER_READS_MS = [2500, 5500, FULL_SETTLE_MS];
 /** How long the step `wait` waits for a message between nodes. */
 export const WAIT_MS = 1000;
 /** The length of the step `rest`. Programs that choose a leader, or find each other at intervals, need it before they serve. */
@@ -54,6 +60,8 @@ export interface PlanTrace extends Trace, Timers {
   readonly storeModel: StoreModel;
   /** The messages between servers until the faults end, in the order in which `lose` and `delay` count them. */
   readonly counted: readonly Message[];
+  /** Whether the messages between nodes multiplied until the run dropped them. */
+  readonly isFlooded: boolean;
   /** Whether all nodes answered init. */
   readonly hasStarted: boolean;
   /** Whether a doubted answer was the same when the node was asked again later. */
@@ -68,11 +76,13 @@ export interface PlanOptions {
   readonly storeModel: StoreModel;
   /** How long clients wait; as long as Maelstrom's, if not given. */
   readonly timeoutMs?: number | undefined;
-  readonly setUpTimeoutMs?: number;
+
   /** Whether an earlier run had messages without end. */
   readonly wasEndless?: boolean | undefined;
   /** Returns a final answer that timers may yet mend. The run goes on, off the record, to see whether it lasts. */
   readonly doubted?: (trace: PlanTrace) => Operation | undefined;
+  /** Whether a long run has a problem so far. Its load then ends, or its nodes get more time to settle. */
+  readonly isWrong?: (trace: PlanTrace) => boolean;
   readonly stop?: AbortSignal | undefined;
   readonly onWait?: OnWait | undefined;
 }
@@ -96,13 +106,15 @@ class PlannedRun {
   readonly #nodes: Nodes;
   readonly #stores: ReturnType<typeof services>;
   /** As in Maelstrom, a node has a client of its own, whose ids go on. Others come while that one waits. */
-  #idle: { readonly node: string; readonly client: Client }[] = [];
+  #idle: { readonly node: string; readonly client: Client; readonly process: number }[] = [];
+  #processes = 0;
+  #load: Load | undefined;
   #stop: (stop: Stop) => void = () => {};
   readonly #stopped = new Promise<Stop>((resolve) => (this.#stop = resolve));
   #hasStarted = false;
   #timers = { hasTimers: false, pendingMs: 0 };
-  /** Whether a node gave no answer, though nothing was in its way. Further requests would show nothing new. */
-  #isSilent = false;
+  /** Whether further requests would show nothing new, as after a node gave no answer though nothing was in its way. */
+  #isOver = false;
   /** The trace up to the final answers, if the run went on after them. */
   #onRecord: PlanTrace | undefined;
 
@@ -112,13 +124,13 @@ class PlannedRun {
     const nodeIds = (this.#nodeIds = nodeNames(options.cluster.nodes));
     const hosting = (this.#hosting = options.hostsOn(this.#virtualClock, options.onWait));
     const clock = (this.#clock = new ProcessClock(hosting.realClock ?? this.#virtualClock));
-    this.#recorder = new Recorder(clock);
+    this.#recorder = new Recorder(clock, MAX_MESSAGES);
     this.#network = new PlannedNetwork({
       clock,
       hosting,
       wasEndless: options.wasEndless ?? false,
+      nodes: nodeIds.length,
       onDelivery: (delivery) => this.#recorder.message(delivery),
-      onStop: this.#stop,
     });
     this.#nodes = new Nodes({
       nodeIds,
@@ -126,8 +138,10 @@ class PlannedRun {
       clock,
       startHost: hosting.startHost,
       lateRepliesSilence: true,
-      onProtocolProblem: ({ node, text, silenced }) => {
-        if (silenced) this.#stop({ kind: 'protocol', text: `${node} ${text}` });
+      onProtocolProblem: ({ node, kind, text, silenced }) => {
+        // A long partition makes replies late. Maelstrom goes on without that node, and so does a long run.
+        if (silenced && !(kind === 'late' && isLong(plan)))
+          this.#stop({ kind: 'protocol', text: `${node} ${text}` });
       },
       onStop: this.#stop,
     });
@@ -160,6 +174,7 @@ class PlannedRun {
       return await Promise.race([this.#conduct(), this.#stopped]);
     } finally {
       this.#clock.end();
+      this.#load?.cutShort();
       await this.#nodes.killAll();
     }
   }
@@ -169,6 +184,7 @@ class PlannedRun {
     await this.#takeSteps();
     const { settleMs } = this.#options;
     if (settleMs === undefined) return;
+    if (this.#load !== undefined) return this.#finishLoad(this.#load, settleMs);
     this.#recorder.note({ kind: 'settle', ms: settleMs });
     await this.#settle(settleMs);
     const { hasTimers, pendingMs = 0, realClock } = this.#hosting;
@@ -177,11 +193,11 @@ class PlannedRun {
     for (const node of this.#nodeIds) await this.#askLast(node);
     // Late answers show whether the machine was too slow.
     if (realClock !== undefined) await pause(this.#clock, GRACE_MS);
-    else if (hasTimers) await this.#askAgain();
+    if (hasTimers) await this.#askAgain();
   }
 
   async #start(): Promise<void> {
-    const { cluster, setUpTimeoutMs } = this.#options;
+    const { cluster } = this.#options;
     this.#nodes.start();
     // Nodes that have sent init_ok take init for answered, so it is no use to wait.
     const stray = this.#clock.after(WAIT_MS, () => {
@@ -200,7 +216,7 @@ class PlannedRun {
     if (request === undefined) return;
     await Promise.all(
       this.#nodeIds.map(async (node) => {
-        const refusal = await new Client(this.#network, this.#clock, setUpTimeoutMs).setUp(node, request);
+        const refusal = await new Client(this.#network, this.#clock).setUp(node, request);
         if (refusal !== undefined) this.#stop(refusal);
       }),
     );
@@ -214,7 +230,7 @@ class PlannedRun {
       await Promise.all(
         group.map((step) => {
           if (step.f === 'pause') afterMs += step.ms;
-          return afterMs === 0 ? this.#take(step) : pause(this.#clock, afterMs).then(() => this.#take(step));
+          return afterMs === 0 ? this.#take(step) : this.#wait(afterMs).then(() => this.#take(step));
         }),
       );
     }
@@ -232,13 +248,16 @@ class PlannedRun {
     switch (step.f) {
       case 'lose':
       case 'delay':
-        return this.#network.hit(step.f, step.message);
+        return this.#network.hit(step);
+      case 'load':
+      case 'burst':
+        return this.#applyLoad(step);
       case 'delay-told':
         return this.#network.delayPeers(true);
       case 'pause':
         return undefined;
       case 'rest':
-        return pause(this.#clock, REST_STEP_MS);
+        return this.#wait(REST_STEP_MS);
       case 'wait':
         return new Promise<void>((resolve) => {
           this.#network.watchPeers((node) =>
@@ -258,23 +277,80 @@ class PlannedRun {
     }
   }
 
+  async #applyLoad(step: Generated): Promise<void> {
+    const { cluster, isWrong } = this.#options;
+    const [options, random, recorder] = [courseOptions(cluster), streams(1), this.#recorder];
+    let hasTimedOut = false;
+    this.#network.beginLoad(options.latencyMs, random('latency'));
+    this.#load = new Load(step, options, random('workload'), {
+      workload: cluster,
+      nodeIds: this.#nodeIds,
+      network: this.#network,
+      clock: this.#clock,
+      recorder,
+      onOperation: ({ failure }, client) => {
+        if (failure?.kind !== 'timeout') return;
+        hasTimedOut = true;
+        this.#nodes.gaveUp(client);
+      },
+    });
+    // With a check each time that the trace has doubled, all checks take twice as long as the last.
+    let checked = 8;
+    const isOver = (): boolean => {
+      if (step.f === 'burst' && recorder.isFull) return true;
+      if (recorder.operations.length < 2 * checked && !hasTimedOut) return false;
+      [checked, hasTimedOut] = [recorder.operations.length, false];
+      return isWrong?.(this.#trace(undefined)) === true;
+    };
+    this.#isOver = !(await this.#load.apply(isOver));
+  }
+
+  /** Maelstrom lets nodes settle for 10 s. Most need much less, so they are asked sooner, and again while they are wrong. */
+  async #finishLoad(load: Load, firstMs: number): Promise<undefined> {
+    const isWrong = (): boolean => this.#options.isWrong?.(this.#trace(undefined)) === true;
+    if (this.#isOver || !load.hasFinal || isWrong()) return;
+    const healedMs = this.#clock.nowMs();
+    for (const ms of [firstMs, ...LATER_READS_MS.filter((laterMs) => laterMs > firstMs)]) {
+      this.#recorder.retractFinals();
+      this.#recorder.note({ kind: 'settle', ms });
+      await this.#settle(Math.max(0, healedMs + ms - this.#clock.nowMs()));
+      await load.finish();
+      // The final polls of a log wait for 10 s by themselves.
+      if (!isWrong() || this.#clock.nowMs() - healedMs > ms + FULL_SETTLE_MS) return;
+    }
+  }
+
+  /** Lets time pass. In real time, others may use the machine meanwhile. */
+  async #wait(ms: number): Promise<void> {
+    if (this.#hosting.realClock === undefined || ms <= GRACE_MS) return pause(this.#clock, ms);
+    this.#options.onWait?.(true);
+    const endMs = this.#clock.nowMs() + ms;
+    while (this.#clock.nowMs() < endMs) {
+      await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), LOOK_MS));
+      // Where nothing wakes a node any more, more time changes nothing.
+      if (!this.#hosting.hasTimers) break;
+    }
+    this.#options.onWait?.(false);
+  }
+
   async #ask(node: string, f: string, fields: Fields, final: boolean): Promise<Operation | undefined> {
-    if (this.#isSilent) return undefined;
+    if (this.#isOver) return undefined;
     const { cluster, timeoutMs } = this.#options;
-    const client =
-      this.#idle.findLast((each) => each.node === node)?.client ??
-      new Client(this.#network, this.#clock, timeoutMs);
+    const { client, process } = this.#idle.findLast((each) => each.node === node) ?? {
+      client: new Client(this.#network, this.#clock, timeoutMs),
+      process: this.#processes++,
+    };
     this.#idle = this.#idle.filter((each) => each.client !== client);
     this.#hosting.beginRequest?.();
     this.#network.beginRequest();
-    const invocation = { process: this.#recorder.events.length, node, f, fields, final };
+    const invocation = { process, node, f, fields, final };
     const invoked = this.#recorder.begin(invocation);
     const request = cluster.requests[f];
     const completion = await client.ask(node, { ...fields, type: request?.type ?? f }, request);
     if (completion.failure?.kind === 'timeout') {
       client.close();
-      this.#isSilent = isFaultFree(this.#plan);
-    } else this.#idle.push({ node, client });
+      this.#isOver = isFaultFree(this.#plan);
+    } else this.#idle.push({ node, client, process });
     this.#network.delayPeers(false);
     return this.#recorder.end(invocation, invoked, completion);
   }
@@ -283,11 +359,7 @@ class PlannedRun {
     const store = this.#stores['seq-kv'];
     store.readWeight = Math.round(FULL_SETTLE_MS / (GRACE_MS + ms));
     await pause(this.#clock, GRACE_MS);
-    for (let leftMs = ms; leftMs > 0; leftMs -= LOOK_MS) {
-      await pause(this.#clock, Math.min(leftMs, LOOK_MS));
-      // Where nothing wakes a node any more, more time changes nothing.
-      if (this.#hosting.realClock !== undefined && !this.#hosting.hasTimers) break;
-    }
+    await this.#wait(ms);
     store.readWeight = 1;
   }
 
@@ -295,7 +367,7 @@ class PlannedRun {
   async #askLast(node: string): Promise<void> {
     const { last, requests, hasMore } = this.#options.cluster;
     let wasEmpty = false;
-    for (let times = 0; times < MAX_PARTS; times++) {
+    for (let times = -this.#recorder.operations.length; times < MAX_PARTS; times++) {
       const before = this.#recorder.operations.filter(({ f, final }) => f !== last || final);
       const answer = await this.#ask(node, last, requests[last]?.fields([], 0, before, node) ?? {}, true);
       if (answer === undefined || hasMore === undefined) return;
@@ -328,6 +400,7 @@ class PlannedRun {
       events: [...this.#recorder.events],
       counted: this.#network.counted,
       isEndless: this.#network.isEndless,
+      isFlooded: this.#network.isFlooded,
       protocolProblems: this.#nodes.protocolProblems,
       outputs: this.#nodes.outputs,
       stopped,

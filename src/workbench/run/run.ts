@@ -19,18 +19,15 @@ import { Nodes } from './nodes.ts';
 import { nodesFaults, type RunOptions } from './options.ts';
 import { attachServices, services } from './services.ts';
 import {
-  type Completion,
-  type Fields,
   INTERRUPTED,
-  type Invocation,
-  type Moment,
   type Operation,
   type ProtocolProblem,
   Recorder,
   type Stop,
   type Trace,
 } from './trace.ts';
-import type { Script, Session, When, Workload } from './workload.ts';
+import { never, Worker, type WorkerPorts } from './worker.ts';
+import type { Script, Workload } from './workload.ts';
 
 /** The environment of a run: its clock, its nodes, and the observers of its messages. */
 interface Environment {
@@ -56,20 +53,8 @@ export interface Status {
   readonly fault: string;
 }
 
-interface Worker extends Session {
-  process: number;
-  client: Client;
-  isWell: boolean;
-  readonly node: string;
-  /** The request that has not completed yet. */
-  open: { readonly invocation: Invocation; readonly invoked: Moment } | undefined;
-}
-
 /** Only the first messages of a run are kept. More would take more memory than the run itself. */
 export const MAX_MESSAGES = 100_000;
-
-/** What a part of a run waits for when the run has stopped. */
-const never = (): Promise<never> => new Promise(() => {});
 
 export class Run {
   readonly options: RunOptions;
@@ -174,7 +159,7 @@ export class Run {
     } finally {
       interruption?.removeEventListener('abort', interrupt);
       this.#clock.end();
-      this.#recordOpen();
+      Worker.cutShort(this.#workers);
       await this.#nodes.killAll();
     }
     const [{ operations, events }, { nodeIds }] = [this.#recorder, this.options];
@@ -189,7 +174,8 @@ export class Run {
     await this.#nodes.ready();
     const setUp = this.#workload.setUp?.(this.options.nodeIds, this.options);
     if (setUp !== undefined) await this.#setUp(setUp);
-    const workers = Array.from({ length: concurrency }, (_, process) => this.#worker(process));
+    const ports = this.#workerPorts();
+    const workers = Array.from({ length: concurrency }, (_, process) => new Worker(process, ports));
     this.#workers = workers;
 
     this.#phase = 'working';
@@ -268,55 +254,22 @@ export class Run {
     });
   }
 
-  async #perform(worker: Worker, f: string, fields: Fields, when?: When): Promise<Completion> {
-    if (!worker.isWell) this.#replace(worker);
-    const { process, node, client } = worker;
-    const invocation = { process, node, f, fields, final: when?.final ?? false, extra: when?.extra };
-    const invoked = this.#recorder.begin(invocation);
-    worker.open = { invocation, invoked };
-    const request = this.#workload.requests[f];
-    const completion = await client.ask(node, { type: request?.type ?? f, ...fields }, request);
-    // The operation was recorded when the run was cut short, and its client must not go on.
-    if (worker.open === undefined) return never();
-    worker.open = undefined;
-    worker.isWell = completion.outcome === 'ok';
-    if (worker.isWell) this.#ok++;
-    const operation = this.#recorder.end(invocation, invoked, completion);
-    this.#environment.onOperation?.(operation);
-    if (completion.failure?.kind === 'timeout') this.#nodes.gaveUp(client.name);
-    return completion;
-  }
-
-  /** Operations still open when a run is cut short belong to its trace: reads may have included them. */
-  #recordOpen(): void {
-    const left = this.#workers.flatMap(({ open }) => open ?? []);
-    for (const worker of this.#workers) worker.open = undefined;
-    for (const { invocation, invoked } of left.toSorted((a, b) => a.invoked.index - b.invoked.index)) {
-      const outcome = this.#workload.requests[invocation.f]?.isRead ? 'fail' : 'info';
-      this.#recorder.end({ ...invocation, final: false }, invoked, {
-        outcome,
-        error: 'the run was cut short',
-      });
-    }
-  }
-
-  #worker(process: number): Worker {
-    const { nodeIds } = this.options;
-    const node = nodeIds[process % nodeIds.length];
-    if (node === undefined) throw new Error('a run needs at least one node');
-    const ask: Session['ask'] = (f, fields, when) => this.#perform(worker, f, fields, when);
-    const client = new Client(this.#network, this.#clock);
-    const crash = (): void => void (worker.isWell = false);
-    const worker: Worker = { process, node, client, isWell: true, open: undefined, ask, crash };
-    return worker;
-  }
-
-  /** As in Maelstrom, a process whose operation did not succeed stays until its worker needs another. */
-  #replace(worker: Worker): void {
-    worker.process += this.options.concurrency;
-    if (this.#workload.keepsClients) return;
-    worker.client.close();
-    worker.client = new Client(this.#network, this.#clock);
+  #workerPorts(): WorkerPorts {
+    const onOperation = (operation: Operation, client: string): void => {
+      if (operation.outcome === 'ok') this.#ok++;
+      this.#environment.onOperation?.(operation);
+      if (operation.failure?.kind === 'timeout') this.#nodes.gaveUp(client);
+    };
+    const { nodeIds, concurrency } = this.options;
+    return {
+      workload: this.#workload,
+      nodeIds,
+      concurrency,
+      network: this.#network,
+      clock: this.#clock,
+      recorder: this.#recorder,
+      onOperation,
+    };
   }
 
   #keep(delivery: Delivery): void {

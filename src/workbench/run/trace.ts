@@ -51,8 +51,18 @@ export type Control =
   | { readonly f: (typeof plainSteps)[number] }
   /** The steps behind it in its group begin so much later. */
   | { readonly f: 'pause'; readonly ms: number }
-  /** The message with this number among those between servers is lost, or arrives after later ones. */
-  | { readonly f: 'lose' | 'delay'; readonly message: number };
+  /** The message with this number among those between servers is lost. */
+  | { readonly f: 'lose'; readonly message: number }
+  /** It takes so long, and holds up those behind it. Without a time, it arrives after later ones. */
+  | { readonly f: 'delay'; readonly message: number; readonly ms: number | undefined }
+  | Generated;
+
+/** A step in which the workload's generator draws the requests. */
+export type Generated =
+  /** For so long, with the clients and the rate of the course. */
+  | { readonly f: 'load'; readonly ms: number }
+  /** So many, as fast as they are answered; with so many clients at each node, or as many as the course has. */
+  | { readonly f: 'burst'; readonly requests: number; readonly clients: number | undefined };
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -113,6 +123,8 @@ export interface ProtocolProblem {
   readonly kind: 'line' | 'source' | 'destination' | 'early' | 'late' | 'init';
   /** Completes a sentence that begins with the node. */
   readonly text: string;
+  /** The receiver that does not exist, for the kind `destination`. */
+  readonly dest?: string;
   /** Whether the node was silenced for it. */
   readonly silenced: boolean;
 }
@@ -169,6 +181,16 @@ export class Recorder {
     this.operations.push(operation);
     this.note({ kind: 'ended', operation });
     return operation;
+  }
+
+  /** Whether further messages are left out. */
+  get isFull(): boolean {
+    return this.#messagesLeft <= 0;
+  }
+
+  /** Makes ordinary operations of the final ones so far: the cluster settles for longer, and is asked again. */
+  retractFinals(): void {
+    for (const operation of this.operations) Object.assign(operation, { final: false });
   }
 
   message(delivery: Delivery): void {

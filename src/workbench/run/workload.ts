@@ -2,6 +2,8 @@
 import type { OutgoingBody } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
+import { nodeNames } from '../../common/sim/network.ts';
+import { FULL_SETTLE_MS } from '../hosts/host.ts';
 import type { Expected } from './client.ts';
 import type { RunOptions, WorkloadOptions } from './options.ts';
 import type { Completion, Fields, Invocation, Operation } from './trace.ts';
@@ -19,6 +21,45 @@ export interface Workload {
   readonly hasMore?: (answer: Operation) => boolean;
 }
 
+/** A workload as the course runs it. */
+export interface Cluster extends Workload {
+  readonly nodes: number;
+  /** The values of Maelstrom's `-w` that run it. The first is the course's. */
+  readonly workloads: readonly string[];
+  /** The options that its workload has, with Maelstrom's defaults. */
+  readonly defaults?: WorkloadOptions;
+  /** What else the course's command says. */
+  readonly course: {
+    readonly rate: number;
+    readonly seconds: number;
+    /** At each node (default 1). */
+    readonly clients?: number;
+    readonly latencyMs?: number;
+    readonly hasPartitions?: boolean;
+    /** The flags that only the checker needs. */
+    readonly checkerFlags?: string;
+  };
+}
+
+/** The options of the course's command, without its partitions. */
+export const courseOptions = ({ nodes, workloads, defaults, course }: Cluster): RunOptions => ({
+  ...defaults,
+  seed: 1,
+  workload: workloads[0] ?? '',
+  nodeIds: nodeNames(nodes),
+  concurrency: nodes * (course.clients ?? 1),
+  rate: course.rate,
+  timeLimitMs: 1000 * course.seconds,
+  recoveryTimeMs: FULL_SETTLE_MS,
+  network: 'maelstrom',
+  latencyMs: course.latencyMs ?? 0,
+  latencyDistribution: 'constant',
+  faults: new Set(),
+  adversary: false,
+  nemesisIntervalMs: 0,
+  storeModel: 'random',
+});
+
 /** A kind of request. In plans, it stands as `word n0`, with more words where it needs them: `send k1 n0`. */
 export interface Request extends Expected {
   /** The type of its body, if that is not the word. The reply's type has `_ok` behind it. */
@@ -35,6 +76,8 @@ export interface Request extends Expected {
     before: readonly Operation[],
     node: string,
   ) => Fields | undefined;
+  /** The reverse, for a generated request; no words if not given. A letter with a number names a key: `k7`, `w7`. */
+  readonly words?: (fields: Fields) => readonly string[];
 }
 
 /** Decides what the clients of one whole run ask. */

@@ -1,13 +1,13 @@
 /** Challenge 3: every value that a client gives to one node reaches all. */
 import { ending } from '../../causes/endless.ts';
-import { isBetweenNodes } from '../../hosts/addresses.ts';
+
 import type { Challenge } from '../challenge.ts';
 import { efficiencyRemedies } from './advice.ts';
 import { lostValues } from './checker.ts';
-import { reviewBroadcast } from './efficiency.ts';
+import { hasLimits, reviewBroadcast } from './efficiency.ts';
 import { neighboursIn } from './topology.ts';
 
-const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 'plans'> = {
+const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'plans'> = {
   requests: {
     // Other numbers in messages are small.
     broadcast: {
@@ -15,6 +15,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
         if (value === undefined) return { message: 1001 + nth };
         return more.length === 0 && /^\d{1,9}$/.test(value) ? { message: Number(value) } : undefined;
       },
+      words: ({ message }) => (message === 0 ? ['0'] : []),
     },
     read: {
       fields: () => ({}),
@@ -60,65 +61,49 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
 };
 
 const alone = ['broadcast n0', 'broadcast 0 n0', 'broadcast n0, broadcast n0', 'broadcast n0 + broadcast n0'];
+const course = { rate: 10, seconds: 20 };
 // As in the course. With fewer nodes, Maelstrom's grid has no circle in which messages could run for ever.
 const among = {
   ...base,
   nodes: 5,
-  first: ['broadcast n0', 'broadcast n1', 'broadcast 0 n1', 'broadcast n0 + broadcast n1'],
+  first: ['broadcast n0', 'broadcast 0 n1', 'broadcast n0 + broadcast n1'],
 };
-const connected = [
-  [
-    'read n1, broadcast n0, broadcast n0, broadcast n1, broadcast n2, broadcast n0 + broadcast n1 + broadcast n2 + broadcast n3 + broadcast n4',
-    'read n1, broadcast n0',
-    'broadcast n0, broadcast n0',
-    'broadcast n0, broadcast n1, broadcast n2',
-    'broadcast n0 + broadcast n1 + broadcast n2',
-  ],
-  'broadcast n0 + broadcast n0',
-] as const;
+const measured = {
+  ...base,
+  nodes: 25,
+  course: { rate: 100, seconds: 20, latencyMs: 100, hasPartitions: true },
+  hasLimits: true,
+  first: ['broadcast n0'],
+  plans: {},
+};
 
-const FIVE_NODES = '--node-count 5 --time-limit 20 --rate 10';
-const MANY_NODES = '--node-count 25 --time-limit 20 --rate 100 --latency 100';
-
-/** In the last stage, nodes lose each other now and then. */
+/** From 3c on, nodes lose each other now and then. */
 export const broadcast: readonly Challenge[] = [
-  {
-    ...base,
-    name: '3a',
-    commands: { '3a': '--node-count 1 --time-limit 20 --rate 10' },
-    title: 'broadcast to one node',
-    nodes: 1,
-    first: alone,
-    plans: {},
-  },
+  { ...base, name: '3a', title: 'broadcast to one node', nodes: 1, course, first: alone, plans: {} },
   {
     ...among,
     name: '3b',
-    commands: { '3b': FIVE_NODES, '3d': MANY_NODES, '3e': MANY_NODES },
-    isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
     title: 'broadcast among five nodes',
-    plans: { required: connected },
+    course,
+    isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
+    plans: { required: ['broadcast n0 + broadcast n0'] },
   },
   {
     ...among,
     name: '3c',
-    commands: { '3c': `${FIVE_NODES} --nemesis partition` },
-    isAskedBy: ({ nodeIds, faults }) => nodeIds.length > 1 && faults.size > 0,
     title: 'broadcast with partitions',
+    course: { ...course, hasPartitions: true },
+    isAskedBy: ({ nodeIds, faults }) => nodeIds.length > 1 && faults.size > 0,
+    // Some tell again what a client gave them, but not what they pass on: n2 is two steps away.
     plans: {
       required: [
-        ...connected,
-        // Some try again for a while only.
-        [
-          'partition n0, broadcast n0, broadcast n1, pause 2500',
-          'partition n0, broadcast n0',
-          'partition n0, broadcast n1',
-        ],
-        // Some tell again what a client gave them, but not what they pass on: n2 is two steps away.
+        'partition n0, broadcast n1 + wait n1',
         'partition n2, broadcast n0',
-        'partition n1, broadcast n0 + broadcast n1, heal, broadcast n0',
+        'broadcast n0 + broadcast n0',
       ],
     },
-    variations: { required: [{ f: 'lose', plan: 'broadcast n1', isHit: isBetweenNodes }] },
   },
+  // The course has one command for both, which stands for the first.
+  { ...measured, name: '3d', title: 'a quick broadcast among 25 nodes', isAskedBy: hasLimits },
+  { ...measured, name: '3e', title: 'a broadcast with few messages among 25 nodes', isAskedBy: () => false },
 ];

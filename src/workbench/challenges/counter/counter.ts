@@ -20,14 +20,15 @@ export const counter: Challenge = {
   title: 'a grow-only counter',
   nodes: 3,
   workloads: ['g-counter', 'pn-counter'],
-  commands: { 4: '--node-count 3 --rate 100 --time-limit 20 --nemesis partition' },
+  course: { rate: 100, seconds: 20, hasPartitions: true },
   requests: {
     add: {
       /** Each of the first has a bit of the sum to itself, unless its amount is given, so a wrong sum tells which are missing. */
       fields([amount, ...more], nth) {
         if (amount === undefined) return { delta: 2 ** ((nth % BITS) + 1) };
-        return more.length === 0 && /^[1-9]\d{0,3}$/.test(amount) ? { delta: Number(amount) } : undefined;
+        return more.length === 0 && /^\d{1,4}$/.test(amount) ? { delta: Number(amount) } : undefined;
       },
+      words: ({ delta }) => (delta === 0 ? ['0'] : []),
     },
     read: {
       fields: (words) => (words.length === 0 ? {} : undefined),
@@ -47,40 +48,19 @@ export const counter: Challenge = {
     required: [
       // What was told before the add arrives after it.
       'delay-told, wait n0, add n0',
-      [
-        'read n1, add n0, add n0, add n1, add n0, add n2, add n0 + add n1 + add n2',
-        'add n0, add n0',
-        'read n1, add n0',
-        'add n0, add n1, add n0',
-        'add n0, add n1, add n2',
-        'add n0 + add n1 + add n2',
-      ],
+      'read n1, add n0, add n0, add n1, add n0, add n2, add n0 + add n1 + add n2',
       // Equal amounts: the store then holds what a node wanted to write, though another wrote it.
       'add 2 n0 + add 2 n1',
       // The partition lasts until n0 has told of its add, which a timer may do.
-      ['partition n0, add n0 + wait n0, add n1', 'partition n0, add n0', 'partition n0, add n0 + wait n0'],
-      // After a partition, another add may tell what was lost.
-      'partition n0, add n0 + add n1, heal, add n0',
+      'partition n0, add n0 + wait n0',
     ],
     strict: [
-      [
-        'read n1, add n0, read n0, read n1, add n1, read n0, add n0 + read n1, read n2',
-        'add n0, read n0',
-        'add n0, read n1',
-        'read n1, add n0, read n1',
-        'add n0, add n1, read n0',
-        'add n0 + read n1, read n2',
-      ],
+      'add n0, read n0',
+      'add n0, read n1',
+      'read n1, add n0, read n1, add n1, read n0, add n0 + read n1, read n2',
       'partition n0, add n0, read n1',
     ],
-    faults: [
-      'add n0, kill n0',
-      [
-        'add n0, kill n0, add n0, isolate-store n0, add n0',
-        'isolate-store n0, add n0',
-        'add n0, kill n0, add n0',
-      ],
-    ],
+    faults: ['add n0, kill n0', 'add n0, kill n0, add n0, isolate-store n0, add n0'],
   },
   variations: {
     required: [

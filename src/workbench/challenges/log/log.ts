@@ -4,21 +4,23 @@ import { isClient } from '../../../common/sim/network.ts';
 import { Messages } from '../../causes/messages.ts';
 import { isService } from '../../hosts/addresses.ts';
 import { wholeNumber } from '../../run/client.ts';
-import { deliveriesIn, type Operation } from '../../run/trace.ts';
+import { deliveriesIn, type Fields, type Operation } from '../../run/trace.ts';
 import { counted, cut, grouped, shown } from '../../run/words.ts';
 import { type Challenge, type Review, succeeded, type WholeRun } from '../challenge.ts';
 import { keyDefaults } from '../keys.ts';
 import { messageTable } from '../message-table.ts';
 import { anomaliesInLog, overlookedInLog } from './checker.ts';
-import { entriesOf, fromOf } from './entries.ts';
+import { entriesOf, fromOf, keysIn } from './entries.ts';
 import { consumers } from './generator.ts';
 
-const KEYS = ['1', '2'];
 /** `k1` in plans. Maelstrom's keys are numbers as text, and some programs count on that. */
 const keysOf = (words: readonly string[]): readonly string[] | undefined => {
   const keys = words.map((word) => word.slice(1));
-  return words.every((word) => /^k[12]$/.test(word)) ? keys : undefined;
+  return words.every((word) => /^k\d{1,4}$/.test(word)) ? keys : undefined;
 };
+
+const wordsFor = (keys: readonly unknown[]): string[] => keys.map((key) => `k${String(key)}`);
+const offsetWords = ({ offsets }: Fields): string[] => wordsFor(Object.keys(Object(offsets)));
 
 const offset = wholeNumber('offset');
 const isOffset = (json: unknown): boolean => offset.valueOf(json) !== undefined;
@@ -33,28 +35,28 @@ const objectOf =
     isObject(json) && Object.values(json).every(fits) ? json : undefined;
 
 /** Clients commit what they have polled. */
-const COMMITTED = 'send k1 n0, poll n0, commit k1 n0';
-/** A poll comes while two messages are on their way. */
-const OVERTAKING = 'send k1 n0, poll n1, send k1 n0 + send k1 n1 + pause 9 + poll n1';
+const COMMITTED = 'send k1 n0, poll n0, commit k1 n0, list n0';
 
-const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 'plans'> = {
+const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
   requests: {
     send: {
       fields(words, nth) {
         const [key = '1', ...more] = keysOf(words) ?? [undefined, ''];
         return more.length === 0 ? { key, msg: 101 + nth } : undefined;
       },
+      words: ({ key }) => wordsFor([key]),
       returns: offset,
     },
     // Each client goes on where its last poll ended. The final polls begin at 0.
     poll: {
       fields(words, _, before, node) {
-        const sent = KEYS.filter((key) =>
-          before.some(({ f, fields }) => f === 'send' && fields['key'] === key),
-        );
+        const sent = [
+          ...new Set(before.flatMap(({ f, fields }) => (f === 'send' ? [String(fields['key'])] : []))),
+        ];
         const keys = words.length > 0 ? keysOf(words) : sent.length > 0 ? sent : ['1'];
         return keys && { offsets: Object.fromEntries(keys.map((key) => [key, nextOf(before, key, node)])) };
       },
+      words: offsetWords,
       returns: {
         name: 'msgs',
         valueOf: objectOf(isLog),
@@ -64,6 +66,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
     commit: {
       type: 'commit_offsets',
       isFollowUp: true,
+      words: offsetWords,
       fields(words, _, before, node) {
         const keys = words.length === 0 ? ['1'] : keysOf(words);
         const last = (key: string): number => Math.max(0, nextOf(before, key, node) - 1);
@@ -72,6 +75,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
     },
     list: {
       type: 'list_committed_offsets',
+      words: ({ keys }) => wordsFor([keys].flat()),
       fields(words) {
         const keys = words.length === 0 ? ['1'] : keysOf(words);
         return keys && { keys };
@@ -85,9 +89,9 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
   },
   last: 'poll',
   // A node may hand out a log in parts.
-  hasMore: (poll) => KEYS.some((key) => entriesOf(poll, key).some(([at]) => at >= fromOf(poll, key))),
+  hasMore: (poll) => keysIn(poll).some((key) => entriesOf(poll, key).some(([at]) => at >= fromOf(poll, key))),
   afterStart: `rest, ${COMMITTED}`,
-  hasManyClients: true,
+  course: { rate: 1000, seconds: 20, clients: 2 },
   overlooked: 'Maelstrom overlooks the following:',
   workloads: ['kafka'],
   defaults: keyDefaults,
@@ -114,53 +118,26 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
   },
 };
 
-const alone = {
-  first: ['send k1 n0', 'send k1 n0, send k1 n0', 'send k1 n0 + send k1 n0', COMMITTED],
-  required: ['send k1 n0, send k2 n0', 'poll n0, send k1 n0, poll n0, poll n0, send k1 n0, poll n0'],
-};
 const LISTED = 'send k1 n0, send k1 n0, poll n0, commit k1 n0, list n0';
-
-const LOAD = '--concurrency 2n --time-limit 20 --rate 1000';
 
 export const log: readonly Challenge[] = [
   {
     ...base,
     name: '5a',
-    commands: { '5a': `--node-count 1 ${LOAD}` },
     title: 'a log at one node',
     nodes: 1,
-    first: alone.first,
-    plans: { required: alone.required, strict: ['send k1 n0', LISTED] },
+    first: ['send k1 n0', 'send k1 n0, send k1 n0', 'send k1 n0 + send k1 n0', COMMITTED],
+    plans: { strict: ['send k1 n0', LISTED] },
   },
   {
     ...base,
     name: '5b',
-    commands: { '5b': `--node-count 2 ${LOAD}`, '5c': `--node-count 2 ${LOAD}` },
+    alias: '5c',
     isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
     title: 'a log at two nodes',
     nodes: 2,
-    first: [
-      'send k1 n0',
-      'send k1 n1',
-      'send k1 n0, send k1 n1',
-      'send k1 n0 + send k1 n1',
-      COMMITTED,
-      OVERTAKING,
-    ],
-    plans: {
-      required: [
-        ...alone.required,
-        'send k1 n0 + send k1 n0',
-        'send k1 n0, send k1 n1, send k1 n0',
-        'send k1 n0 + send k1 n1, send k1 n0 + send k1 n1',
-        'send k1 n0 + send k2 n1 + send k2 n0 + send k1 n1',
-        'send k1 n0, poll n1, send k1 n0 + send k1 n1, poll n1',
-      ],
-      strict: ['send k1 n0', LISTED, 'send k1 n0, poll n0, commit k1 n0, list n1'],
-    },
-    variations: {
-      required: [{ f: 'delay', plan: OVERTAKING, isHit: ({ body }) => body['type'] === 'write', hits: 6 }],
-    },
+    first: ['send k1 n0', 'send k1 n1', 'send k1 n0, send k1 n1', 'send k1 n0 + send k1 n1', COMMITTED],
+    plans: { strict: ['send k1 n0', LISTED, 'send k1 n0, poll n0, commit k1 n0, list n1'] },
   },
 ];
 

@@ -2,7 +2,7 @@
 import { below } from '../../../common/sim/random.ts';
 import { ending } from '../../causes/endless.ts';
 import { available } from '../../causes/silence.ts';
-import { isBetweenNodes } from '../../hosts/addresses.ts';
+
 import { counted, listed, shown } from '../../run/words.ts';
 import { type Challenge, succeeded } from '../challenge.ts';
 import { type Access, accesses, keyDefaults } from '../keys.ts';
@@ -11,7 +11,7 @@ import { checkerOf, hasDependencies, type Part } from './checker.ts';
 /** `w1 r2`, with a value of its own for each write. */
 function partsFrom(words: readonly string[], nth: number): readonly Part[] | undefined {
   const parts = words.flatMap((word, at): Part[] => {
-    const [, f, key] = /^([rw])(\d)$/.exec(word) ?? [];
+    const [, f, key] = /^([rw])(\d{1,4})$/.exec(word) ?? [];
     return f === undefined ? [] : [[f, Number(key), f === 'r' ? null : 10 * (nth + 1) + at]];
   });
   return parts.length === words.length ? parts : undefined;
@@ -20,18 +20,16 @@ function partsFrom(words: readonly string[], nth: number): readonly Part[] | und
 const isPart = (json: unknown): boolean =>
   Array.isArray(json) && json.length === 3 && (json[0] === 'r' || json[0] === 'w');
 
-/** Another node is asked while the writes of a transaction are on their way. */
-const HALFWAY = 'txn w1 w1 w2 n0 + pause 3 + txn r1 r2 n1';
-
 const MODELS = ['read-uncommitted', 'read-committed'];
 
-const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 'plans' | 'check'> = {
+const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'plans' | 'check'> = {
   requests: {
     txn: {
       fields(words, nth) {
         const txn = partsFrom(words.length === 0 ? ['r1', 'r2', 'r3'] : words, nth);
         return txn && { txn };
       },
+      words: ({ txn }) => (Array.isArray(txn) ? txn.map(([f, key]) => `${f}${key}`) : []),
       returns: {
         name: 'txn',
         valueOf: (json) => (Array.isArray(json) && json.every(isPart) ? json : undefined),
@@ -65,7 +63,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
   }),
   isAvailable: true,
   afterStart: 'rest, txn w1 n0',
-  hasManyClients: true,
+
   overlooked: 'Maelstrom overlooks the following:',
   remedies: {
     ...available,
@@ -87,14 +85,9 @@ const alone = ['txn w1 n0', 'txn r1 w1 r2 n0', 'txn w1 n0, txn r1 w1 n0', 'txn w
 const among = {
   ...base,
   nodes: 2,
-  first: [...alone, HALFWAY],
+  first: alone,
   plans: {
-    required: [
-      'txn w1 r2 n0 + txn w2 r1 n1',
-      'txn r1 w1 n0 + txn r1 w1 n1, txn r1 w1 n0 + txn r1 w1 n1',
-      'partition n0, txn r1 w1 n0 + txn r1 w1 n1, heal, txn r1 w1 n0',
-      'partition n0, txn w1 w2 n0, txn r1 r2 n1, heal, txn r1 w1 n1',
-    ],
+    required: ['partition n0, txn r1 w1 n0 + txn r1 w1 n1'],
     strict: [
       'txn w1 n0',
       'txn w1 n0, txn w1 n1',
@@ -102,16 +95,21 @@ const among = {
       'partition n0, txn w1 n0, txn w1 n1',
     ],
   },
-  variations: { required: [{ f: 'delay', plan: HALFWAY, isHit: isBetweenNodes }] },
 } as const;
 
-const LOAD = '--concurrency 2n --time-limit 20 --rate 1000 --availability total --consistency-models';
+const courseWith = (model: string, hasPartitions: boolean): Challenge['course'] => ({
+  rate: 1000,
+  seconds: 20,
+  clients: 2,
+  hasPartitions,
+  checkerFlags: `--availability total --consistency-models ${model}`,
+});
 
 export const transactions: readonly Challenge[] = [
   {
     ...base,
     name: '6a',
-    commands: { '6a': `--node-count 1 ${LOAD} read-uncommitted` },
+    course: courseWith('read-uncommitted', false),
     title: 'transactions at one node',
     nodes: 1,
     first: alone,
@@ -121,7 +119,7 @@ export const transactions: readonly Challenge[] = [
   {
     ...among,
     name: '6b',
-    commands: { '6b': `--node-count 2 ${LOAD} read-uncommitted --nemesis partition` },
+    course: courseWith('read-uncommitted', true),
     isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
     title: 'transactions with read uncommitted',
     check: checkerOf(false),
@@ -129,7 +127,7 @@ export const transactions: readonly Challenge[] = [
   {
     ...among,
     name: '6c',
-    commands: { '6c': `--node-count 2 ${LOAD} read-committed --nemesis partition` },
+    course: courseWith('read-committed', true),
     isAskedBy: ({ consistencyModels = [] }) => consistencyModels.includes('read-committed'),
     title: 'transactions with read committed',
     check: checkerOf(true),

@@ -1,0 +1,45 @@
+/** Tells the few operations of a long run that make up its problem, and how often such a problem came up. */
+import { isNode } from '../hosts/addresses.ts';
+import type { Event, Moment, Operation } from '../run/trace.ts';
+import { counted } from '../run/words.ts';
+import { type Counterexample, involvedIn } from './counterexample.ts';
+import { storyOf } from './story.ts';
+
+export function excerptOf(found: Counterexample): string[] {
+  const { trace, challenge, kind, level, operation } = found;
+  const involved = involvedIn(found);
+  const isShown = (event: Event, at: number): boolean => {
+    if (event.kind === 'step') return true;
+    if (event.kind === 'settle') return at === trace.events.findLastIndex((each) => each.kind === 'settle');
+    if (event.kind !== 'message')
+      return involved.some(({ invoked, completed }) => at === invoked.index || at === completed.index);
+    const ends = [event.delivery.message.src, event.delivery.message.dest].filter(isNode);
+    return involved.some(
+      ({ node, invoked, completed }) => at > invoked.index && at < completed.index && ends.includes(node),
+    );
+  };
+  const places = trace.events.flatMap((event, at) => (isShown(event, at) ? [at] : []));
+  const moved = ({ index, timeMs }: Moment): Moment => ({ index: places.indexOf(index), timeMs });
+  const copies = new Map(
+    involved.map((each): [Operation, Operation] => [
+      each,
+      { ...each, invoked: moved(each.invoked), completed: moved(each.completed) },
+    ]),
+  );
+  const events = places.flatMap((at): Event[] => {
+    const event = trace.events[at];
+    if (event?.kind === 'ended')
+      return [{ kind: 'ended', operation: copies.get(event.operation) ?? event.operation }];
+    return event === undefined ? [] : [event];
+  });
+  const story = storyOf(
+    { events, operations: [...copies.values()] },
+    operation?.final ? copies.get(operation) : undefined,
+  );
+  const requests = counted(trace.operations.length, 'request');
+  const times = kind === 'violation' ? [...challenge.check(trace, level)].length : 1;
+  return [
+    ...story,
+    `(${times === 1 ? 'once' : `${times} times`} in ${requests}; the other requests are left out)`,
+  ];
+}

@@ -1,0 +1,230 @@
+/**
+ * Makes a counterexample smaller.
+ *
+ * A long run is first written down as a small plan: the requests around its problem. If that passes, the problem needed a lucky
+ * order of messages, so each message is delayed in turn. Then requests, keys, clients and faults are left out while the plan
+ * fails. Each candidate is judged as any plan is, so the result is no weaker evidence than the run that it came from.
+ */
+import { systemClock } from '../../common/runtime/system.ts';
+import type { Challenge } from '../challenges/challenge.ts';
+import { Interrupted } from '../hosts/host.ts';
+import {
+  type Groups,
+  groupsIn,
+  isFaultFree,
+  isLong,
+  MAX_PAUSE_MS,
+  planFrom,
+  requestsIn,
+  textOf,
+} from '../run/plan.ts';
+import type { PlanTrace } from '../run/planned-run.ts';
+import type { Operation } from '../run/trace.ts';
+import { type Attempt, attempt, type Setting } from './attempt.ts';
+import { atLevel, type Counterexample, involvedIn } from './counterexample.ts';
+import { Queue } from './queue.ts';
+import { levelOf } from './select-plans.ts';
+
+/** No further candidate begins after the first time, and all end at the second: one may wait for a partition and 10 s more. */
+const [BUDGET_MS, LIMIT_MS] = [6000, 25_000];
+const AT_ONCE = 3;
+/** The numbers of earlier writes, and of earlier requests of any kind, that are tried beside those with the problem. */
+const [FEW, MANY, ALL] = [3, 20, 60];
+/** In a plan with a delay, requests begin this far apart, which is enough for a few round trips. */
+const SLOT_MS = 10;
+const MAX_DELAYED = 30;
+
+/** Resolves with the smallest counterexample that is found in time. `passed` has plans that need not be tried. */
+export async function shrink(
+  found: Counterexample,
+  setting: Setting,
+  passed: ReadonlySet<string> = new Set(),
+): Promise<Counterexample> {
+  const { plan } = found.trace;
+  const { first, afterStart } = found.challenge;
+  // Written plans are ordered by size, so the short ones cannot shrink.
+  if (!isLong(plan) && (requestsIn(plan) <= 2 || [...first, afterStart].includes(plan.text))) return found;
+  const shrinker = new Shrinker(found, setting, passed);
+  try {
+    let smallest = isLong(plan) ? await shrinker.writtenDown() : found;
+    for (
+      let next = smallest;
+      next !== undefined;
+      next = await shrinker.firstFailing(smaller(groupsIn(next.trace.plan.text)))
+    )
+      smallest = next;
+    if (smallest === undefined) return found;
+    // What fails in a few steps with the course's clients does not need the pace of a burst.
+    return found.level === 'clients'
+      ? atLevel(smallest, levelOf(smallest.trace.plan, found.challenge))
+      : smallest;
+  } finally {
+    shrinker.end();
+  }
+}
+
+class Shrinker {
+  readonly #found: Counterexample;
+  readonly #setting: Setting;
+  readonly #tried: Set<string>;
+  readonly #late = new AbortController();
+  readonly #timer = systemClock.after(LIMIT_MS, () => this.#late.abort());
+  readonly #endMs = systemClock.nowMs() + BUDGET_MS;
+
+  constructor(found: Counterexample, setting: Setting, passed: ReadonlySet<string>) {
+    this.#found = found;
+    this.#setting = setting;
+    this.#tried = new Set(passed);
+  }
+
+  end(): void {
+    this.#timer.cancel();
+  }
+
+  /** Resolves with a small plan that fails as the long run did. */
+  async writtenDown(): Promise<Counterexample | undefined> {
+    const { trace, challenge } = this.#found;
+    const slices = slicesOf(this.#found);
+    const plain = await this.firstFailing(slices.map((slice) => stepsFor(slice, trace, challenge)));
+    if (plain !== undefined) return plain;
+    for (const slice of trace.counted.length === 0 ? [] : slices.slice(0, 2)) {
+      const steps = stepsFor(slice, trace, challenge).flat();
+      const apart = steps.flatMap((step, at) => (at === 0 ? [step] : [`pause ${SLOT_MS}`, step]));
+      const undelayed = await this.#attempt([apart], undefined);
+      if (undelayed?.kind === 'failed') return undelayed.counterexample;
+      const delays = (undelayed?.trace.counted ?? [])
+        .slice(0, MAX_DELAYED)
+        .map((_, at) => `delay ${at + 1} by ${SLOT_MS * steps.length}`);
+      const delayed = await this.firstFailing(delays.map((delay) => [[delay], apart]));
+      if (delayed !== undefined) return delayed;
+    }
+    return undefined;
+  }
+
+  /** Tries candidates side by side, and resolves with the first in their order that fails. */
+  async firstFailing(candidates: Iterable<Groups>): Promise<Counterexample | undefined> {
+    const [queue, others] = [new Queue(AT_ONCE), new AbortController()];
+    const fresh = [...new Map([...candidates].map((groups) => [textOf(groups), groups]))].filter(
+      ([text]) => !this.#tried.has(text),
+    );
+    let hasFailed = false;
+    const attempts = fresh.map(([text, groups]) =>
+      queue.run(async (onWait) => {
+        const result = hasFailed ? undefined : await this.#attempt(groups, others.signal, onWait);
+        if (result?.kind === 'failed') hasFailed = true;
+        else if (result !== undefined) this.#tried.add(text);
+        return result;
+      }),
+    );
+    const ended = Promise.allSettled(attempts);
+    try {
+      for (const each of attempts) {
+        const result = await each;
+        if (result?.kind === 'failed') return result.counterexample;
+      }
+      return undefined;
+    } finally {
+      others.abort();
+      await ended;
+    }
+  }
+
+  /** Resolves with undefined if the candidate is not played to its end, or demands more than the original. */
+  async #attempt(
+    groups: Groups,
+    needless: AbortSignal | undefined,
+    onWait: Setting['onWait'] = () => {},
+  ): Promise<Attempt | undefined> {
+    const { challenge, kind, level } = this.#found;
+    const plan = planFrom(textOf(groups), challenge);
+    if (plan === undefined || requestsIn(plan) === 0 || systemClock.nowMs() > this.#endMs) return undefined;
+    if (kind === 'warning' || levelOf(plan, challenge, level) !== level) return undefined;
+    const { stop } = this.#setting;
+    const signals = [this.#late.signal, needless ?? [], stop ?? []].flat();
+    return attempt({ level, plan }, { ...this.#setting, onWait, stop: AbortSignal.any(signals) }).catch(
+      (error: unknown) => {
+        if (!(error instanceof Interrupted)) throw error;
+        return undefined;
+      },
+    );
+  }
+}
+
+const wordsOf = ({ f, fields }: Operation, { requests }: Challenge): readonly string[] =>
+  requests[f]?.words?.(fields) ?? [];
+const KEY = /(?<=^[a-z])\d+$/;
+
+/** Growing selections of the requests of a long run: those with the problem, and ever more of those before them. */
+function slicesOf(found: Counterexample): Operation[][] {
+  const { trace, challenge } = found;
+  const involved = involvedIn(found);
+  const keysOf = (operation: Operation): string[] =>
+    wordsOf(operation, challenge).flatMap((word) => KEY.exec(word) ?? []);
+  const keys = involved.flatMap(keysOf);
+  const shared = keys.filter((key) => involved.every((each) => keysOf(each).includes(key)));
+  const wanted = new Set(shared.length > 0 ? shared : keys);
+  const end = Math.max(...involved.map(({ completed }) => completed.index));
+  const before = trace.operations.filter(({ invoked, final }) => invoked.index < end && !final);
+  const related = before.filter((each) => wanted.size === 0 || keysOf(each).some((key) => wanted.has(key)));
+  const [write] = Object.keys(challenge.requests);
+  const writes = related.filter(({ f }) => f === write);
+  return [[], writes.slice(-FEW), writes.slice(-MANY), related.slice(-ALL), before.slice(-ALL)].map((more) =>
+    [...new Set([...involved, ...more])]
+      .filter(({ final }) => !final)
+      .toSorted((a, b) => a.invoked.index - b.invoked.index),
+  );
+}
+
+/** Writes operations as steps, with keys numbered from 1. Those that overlapped begin together. */
+function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge: Challenge): Groups {
+  const keys = new Map<string, string>();
+  const renamed = (key: string): string =>
+    keys.get(key) ?? keys.set(key, String(keys.size + 1)).get(key) ?? key;
+  const groups: Operation[][] = [];
+  for (const operation of operations) {
+    const group = groups.at(-1);
+    if (group?.every(({ completed }) => completed.index > operation.invoked.index)) group.push(operation);
+    else groups.push([operation]);
+  }
+  const requests = groups.map((group) =>
+    group.map((each) =>
+      [each.f, ...wordsOf(each, challenge).map((word) => word.replace(KEY, renamed)), each.node].join(' '),
+    ),
+  );
+  const { text, steps } = trace.plan;
+  const first = steps.findIndex((group) => group.some(({ f }) => ['ask', 'load', 'burst'].includes(f)));
+  const faults = groupsIn(text).slice(0, first);
+  // A partition goes on for as long after the last request as it did in the long run.
+  const loadMs = steps.flat().reduce((sum, step) => sum + (step.f === 'load' ? step.ms : 0), 0);
+  const timeOf = (operation: Operation | undefined): number => operation?.invoked.timeMs ?? 0;
+  const leftMs = loadMs + timeOf(trace.operations[0]) - timeOf(operations.at(-1));
+  const pause = `pause ${Math.min(MAX_PAUSE_MS, 1000 * Math.max(1, Math.ceil(leftMs / 1000)))}`;
+  return [...faults, ...requests, ...(isFaultFree(trace.plan) ? [] : [[pause]])];
+}
+
+/** Yields simpler plans, the greatest simplification first. */
+function* smaller(groups: Groups): Generator<Groups> {
+  const steps = groups.flat();
+  const changed = (change: (step: string, index: number) => readonly string[]): Groups => {
+    let index = 0;
+    return groups.map((group) => tidy(group.flatMap((step) => change(step, index++))));
+  };
+  // One client in place of several.
+  if (groups.some((group) => group.length > 1))
+    yield steps.filter((step) => step !== `pause ${SLOT_MS}`).map((step) => [step]);
+  for (let size = Math.ceil(steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2))
+    for (let from = 0; from < steps.length; from += size)
+      yield changed((step, index) => (index >= from && index < from + size ? [] : [step]));
+  for (const [index, step] of steps.entries()) {
+    const words = step.split(' ');
+    for (const [at, word] of words.length > 3 ? [...words.entries()].slice(1, -1) : [])
+      if (KEY.test(word))
+        yield changed((each, place) => [place === index ? words.toSpliced(at, 1).join(' ') : each]);
+  }
+}
+
+/** Drops the pauses that no longer lie between two requests. */
+const tidy = (group: readonly string[]): readonly string[] =>
+  group.filter(
+    (step, at) => step !== `pause ${SLOT_MS}` || (at > 0 && at < group.length - 1 && group[at + 1] !== step),
+  );

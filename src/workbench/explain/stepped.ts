@@ -1,0 +1,24 @@
+/** Plays a plan in lockstep if the program allows that, and in real time otherwise. */
+import type { Hosts, HostsOn } from '../hosts/host.ts';
+import { NeverIdle } from '../hosts/lockstep.ts';
+import type { Plan } from '../run/plan.ts';
+import { type PlanOptions, type PlanTrace, play } from '../run/planned-run.ts';
+
+/** A program that is busy for longer with one message is judged sooner in real time. */
+const STEP_TIMEOUT_MS = 1500;
+
+/** The programs that lockstep has waited for in vain. */
+const neverIdle = new WeakSet<HostsOn>();
+
+export async function playStepped(plan: Plan, options: PlanOptions & Hosts): Promise<PlanTrace> {
+  const { hostsOn, inRealTime } = options;
+  if (inRealTime === undefined) return play(plan, options);
+  try {
+    const stepped: HostsOn = (clock, onWait) => hostsOn(clock, onWait, STEP_TIMEOUT_MS);
+    if (!neverIdle.has(hostsOn)) return await play(plan, { ...options, hostsOn: stepped });
+  } catch (error) {
+    if (!(error instanceof NeverIdle)) throw error;
+    neverIdle.add(hostsOn);
+  }
+  return play(plan, { ...options, hostsOn: inRealTime });
+}

@@ -1,0 +1,82 @@
+/**
+ * Plays the steps `load` and `burst`: clients send what the workload's generator draws.
+ *
+ * Several clients begin at the same moment, so that a node finds their requests together and its threads meet.
+ */
+import { pause } from '../../common/runtime/clock.ts';
+import type { Random } from '../../common/runtime/random.ts';
+import { below, shuffled } from '../../common/sim/random.ts';
+import type { RunOptions } from './options.ts';
+import type { Generated } from './trace.ts';
+import { Worker, type WorkerPorts } from './worker.ts';
+import type { Script } from './workload.ts';
+
+/** A slow program gets fewer requests. With this time, a quick one answers as many as the course sends. */
+const BURST_MS = 2000;
+
+export class Load {
+  readonly #step: Generated;
+  readonly #ports: WorkerPorts;
+  readonly #options: RunOptions;
+  readonly #random: Random;
+  readonly #script: Script;
+  readonly #workers: readonly Worker[];
+
+  constructor(step: Generated, options: RunOptions, random: Random, ports: Omit<WorkerPorts, 'concurrency'>) {
+    const clients = step.f === 'burst' ? step.clients : undefined;
+    const concurrency = clients === undefined ? options.concurrency : clients * options.nodeIds.length;
+    this.#step = step;
+    this.#ports = { ...ports, concurrency };
+    this.#options = { ...options, concurrency };
+    this.#random = random;
+    this.#script = ports.workload.generator(this.#options, random, ports.clock);
+    this.#workers = Array.from({ length: concurrency }, (_, process) => new Worker(process, this.#ports));
+  }
+
+  /** Resolves with whether the run can go on to its final reads. It cannot after `isOver`, or if a burst ran out of time. */
+  async apply(isOver: () => boolean): Promise<boolean> {
+    const [step, random, { clock }] = [this.#step, this.#random, this.#ports];
+    const isBurst = step.f === 'burst';
+    const endMs = clock.nowMs() + (isBurst ? BURST_MS : step.ms);
+    const idle = new Set(this.#workers);
+    let onIdle: () => void = () => {};
+    const untilIdle = (): Promise<void> => new Promise((resolve) => (onIdle = resolve));
+    // Nodes may take much longer for a burst than for the course's load, so nobody waits for its end.
+    clock.after(endMs - clock.nowMs(), () => onIdle());
+    let left = isBurst ? step.requests : Infinity;
+    let dueMs = clock.nowMs();
+    while (left > 0 && clock.nowMs() < endMs) {
+      if (isOver()) return false;
+      const size = Math.min(left, isBurst ? idle.size : 1 + below(random, idle.size));
+      for (const worker of shuffled(random, [...idle]).slice(0, size)) {
+        idle.delete(worker);
+        left--;
+        void this.#script.next(worker).then(() => idle.add(worker) && onIdle());
+      }
+      if (!isBurst) dueMs += (2000 * random.next() * size) / this.#options.rate;
+      if (idle.size === 0) await untilIdle();
+      dueMs = Math.max(dueMs, clock.nowMs());
+      await pause(clock, Math.min(dueMs, endMs) - clock.nowMs());
+    }
+    while (idle.size < this.#workers.length) {
+      if (isOver() || (isBurst && clock.nowMs() >= endMs)) return false;
+      await untilIdle();
+    }
+    return left === 0 || !isBurst;
+  }
+
+  /** Whether the workload ends with final operations. */
+  get hasFinal(): boolean {
+    return this.#script.final !== undefined;
+  }
+
+  /** Lets one client at each node do its final operations. */
+  async finish(): Promise<void> {
+    const workers = this.#workers.slice(0, this.#options.nodeIds.length);
+    await Promise.all(workers.map(async (worker) => this.#script.final?.(worker)));
+  }
+
+  cutShort(): void {
+    Worker.cutShort(this.#workers);
+  }
+}

@@ -1,0 +1,80 @@
+/** Sends the requests of one client of a generator, one at a time, and records them. */
+import type { Clock } from '../../common/runtime/clock.ts';
+import type { Network } from '../../common/sim/network.ts';
+import { Client } from './client.ts';
+import type { Completion, Fields, Invocation, Moment, Operation, Recorder } from './trace.ts';
+import type { Session, When, Workload } from './workload.ts';
+
+export interface WorkerPorts {
+  readonly workload: Workload;
+  readonly nodeIds: readonly string[];
+  /** The number of workers. */
+  readonly concurrency: number;
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly recorder: Recorder;
+  readonly onOperation: (operation: Operation, client: string) => void;
+}
+
+/** What a part of a run waits for when the run has stopped. */
+export const never = (): Promise<never> => new Promise(() => {});
+
+export class Worker implements Session {
+  isWell = true;
+  /** The request that has not completed yet. */
+  open: { readonly invocation: Invocation; readonly invoked: Moment } | undefined;
+  readonly #ports: WorkerPorts;
+  readonly #node: string;
+  #process: number;
+  #client: Client;
+
+  constructor(process: number, ports: WorkerPorts) {
+    const node = ports.nodeIds[process % ports.nodeIds.length];
+    if (node === undefined) throw new Error('a run needs at least one node');
+    this.#ports = ports;
+    this.#node = node;
+    this.#process = process;
+    this.#client = new Client(ports.network, ports.clock);
+  }
+
+  readonly crash = (): void => void (this.isWell = false);
+
+  readonly ask = async (f: string, fields: Fields, when?: When): Promise<Completion> => {
+    if (!this.isWell) this.#replace();
+    const { workload, recorder, onOperation } = this.#ports;
+    const [process, node, client] = [this.#process, this.#node, this.#client];
+    const invocation = { process, node, f, fields, final: when?.final ?? false, extra: when?.extra };
+    const invoked = recorder.begin(invocation);
+    this.open = { invocation, invoked };
+    const request = workload.requests[f];
+    const completion = await client.ask(node, { type: request?.type ?? f, ...fields }, request);
+    // The operation was recorded when the run was cut short, and its client must not go on.
+    if (this.open === undefined) return never();
+    this.open = undefined;
+    this.isWell = completion.outcome === 'ok';
+    onOperation(recorder.end(invocation, invoked, completion), client.name);
+    return completion;
+  };
+
+  /** Operations still open when a run is cut short belong to its trace: reads may have included them. */
+  static cutShort(workers: readonly Worker[]): void {
+    const place = ({ open }: Worker): number => open?.invoked.index ?? 0;
+    for (const worker of workers.toSorted((a, b) => place(a) - place(b))) {
+      if (worker.open === undefined) continue;
+      const { invocation, invoked } = worker.open;
+      const { workload, recorder } = worker.#ports;
+      worker.open = undefined;
+      const outcome = workload.requests[invocation.f]?.isRead ? 'fail' : 'info';
+      recorder.end({ ...invocation, final: false }, invoked, { outcome, error: 'the run was cut short' });
+    }
+  }
+
+  /** As in Maelstrom, a process whose operation did not succeed stays until its worker needs another. */
+  #replace(): void {
+    const { concurrency, workload, network, clock } = this.#ports;
+    this.#process += concurrency;
+    if (workload.keepsClients) return;
+    this.#client.close();
+    this.#client = new Client(network, clock);
+  }
+}
