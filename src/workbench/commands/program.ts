@@ -4,19 +4,21 @@ import { delimiter, extname, join, resolve } from 'node:path';
 import { splitNodeArguments } from '../../common/cli/arguments.ts';
 import type { Flags } from '../../common/cli/settings.ts';
 import { isFile } from '../hosts/process-host.ts';
+import { refuseWindows, StartError } from '../hosts/start-error.ts';
 import { commandLine } from '../run/words.ts';
 
-/** No run can start, though the command line is well-formed. The message is one line for the user. */
-export class StartError extends Error {}
+export { StartError };
 
 /** A program is not there or cannot be started. */
 export class ProgramError extends StartError {}
 
 /**
  * Returns the path of a program. Searches the PATH for a name without a slash that is not in the current directory. Throws a
- * ProgramError.
+ * StartError.
  */
 export function programFrom(text: string): string {
+  // First, since the search below would miss python.exe and give the wrong advice.
+  refuseWindows();
   if (isFile(text)) {
     if (isExecutable(text)) return text;
     throw new ProgramError(`${text} ${howToRun(text)}`);

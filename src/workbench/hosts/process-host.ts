@@ -4,7 +4,7 @@
  * Messages go through stdin and stdout, stderr into a file. SIGSTOP pauses and SIGKILL kills the whole process group,
  * and no node outlives this process.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
 import { appendFileSync, closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { devNull, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -13,11 +13,14 @@ import { systemClock } from '../../common/runtime/system.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import type { Host, HostEvents, Unfinished } from './host.ts';
 import { receiveLine, toJson } from './node-lines.ts';
+import { refuseWindows } from './start-error.ts';
 
 interface ProcessHostOptions {
-  /** The program, started once per node, in the system's temporary directory, as Maelstrom does. */
+  /** The program, started once per node. */
   readonly bin: string;
   readonly args: readonly string[];
+  /** Where the nodes start; by default in the system's temporary directory, as under Maelstrom. */
+  readonly workingDirectory?: string | undefined;
   /** Where each node's stderr goes, as `<node id>.log`; undefined if it is not kept. */
   readonly logDirectory: string | undefined;
   /** Also gets every line of every node's stderr. */
@@ -42,12 +45,13 @@ const STDERR_LINES_SHOWN = 10;
 const LAST_OUTPUT_MS = 200;
 
 export function processHosts(options: ProcessHostOptions): StartProcess {
-  const { bin, args, logDirectory, onStderr, firstMessageMs = 0, environment } = options;
+  refuseWindows();
+  const { bin, args, workingDirectory, logDirectory, onStderr, firstMessageMs = 0, environment } = options;
   return (nodeId, events) => {
     const logFile = logDirectory === undefined ? devNull : join(logDirectory, `${nodeId}.log`);
     const log = openSync(logFile, 'a');
-    const child = spawn(resolve(bin), args, {
-      cwd: tmpdir(),
+    const { child, wasRefused } = spawnAsOnLinux(resolve(bin), args, {
+      cwd: workingDirectory ?? tmpdir(),
       env: environment,
       // A group of its own: signals then reach the processes that the program has started, too.
       detached: true,
@@ -72,7 +76,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
       if (killed) return;
       killed = true;
       const exit = { status: child.exitCode ?? undefined, stderr: lastWords(logFile) };
-      events.onEnd(`${describeEnd(child)}${mistakeIn(bin)}${quoted(exit.stderr)}`, exit);
+      events.onEnd(`${describeEnd(child)}${mistakeIn(bin, wasRefused)}${quoted(exit.stderr)}`, exit);
     };
     child.once('close', reportEnd);
     child.once('exit', () => systemClock.after(LAST_OUTPUT_MS, reportEnd));
@@ -122,6 +126,23 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
 
 const ignore = (): void => {};
 
+/** The errors of macOS for a file that it cannot run: ENOEXEC, EBADEXEC, EBADARCH and EBADMACHO. Node names only the first. */
+const CANNOT_RUN = new Set<unknown>([-8, -85, -86, -88]);
+
+/** Hands a file that the system cannot run to a shell. Linux does that by itself; on macOS, `spawn` throws. */
+function spawnAsOnLinux(
+  file: string,
+  args: readonly string[],
+  options: SpawnOptions,
+): { child: ChildProcess; wasRefused: boolean } {
+  try {
+    return { child: spawn(file, args, options), wasRefused: false };
+  } catch (error) {
+    if (!(error instanceof Error && 'errno' in error && CANNOT_RUN.has(error.errno))) throw error;
+    return { child: spawn('/bin/sh', [file, ...args], options), wasRefused: true };
+  }
+}
+
 /** How much of an unfinished line is kept. */
 const START_CHARS = 100;
 
@@ -153,20 +174,33 @@ process.once('exit', () => {
 });
 
 /** Signals the whole process group, which may be gone. */
-function signal({ pid }: ChildProcess, name: NodeJS.Signals): void {
+function signal({ pid, exitCode, signalCode }: ChildProcess, name: NodeJS.Signals): void {
   if (pid === undefined) return;
   try {
     process.kill(-pid, name);
   } catch (error) {
-    if (!(error instanceof Error && 'code' in error && error.code === 'ESRCH')) throw error;
+    if (hasCode(error, 'ESRCH')) return;
+    if (!hasCode(error, 'EPERM')) throw error;
+    // macOS answers EPERM for a group of zombies. Only a node that runs as another user is an error: it would never end.
+    if (exitCode === null && signalCode === null && isOfAnotherUser(pid)) throw error;
   }
 }
 
+function isOfAnotherUser(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return false;
+  } catch (error) {
+    return hasCode(error, 'EPERM');
+  }
+}
+
+const hasCode = (error: unknown, code: string): boolean =>
+  error instanceof Error && 'code' in error && error.code === code;
+
 /** A program that exists and is not found is a script: the interpreter that its first line names is missing. */
 const describeError = (error: Error): string =>
-  'code' in error && error.code === 'ENOENT'
-    ? 'the interpreter that its first line names is not found'
-    : error.message;
+  hasCode(error, 'ENOENT') ? 'the interpreter that its first line names is not found' : error.message;
 
 function describeEnd({ exitCode, signalCode }: ChildProcess): string {
   return signalCode === null ? `exited with status ${exitCode}` : `was ended by ${signalCode}`;
@@ -175,14 +209,20 @@ function describeEnd({ exitCode, signalCode }: ChildProcess): string {
 /** How compiled programs begin on Linux, macOS and Windows. */
 const COMPILED = /^(?:\x7fELF|\xcf\xfa\xed\xfe|\xca\xfe\xba\xbe|MZ)/;
 
-/** The system and the processor that a compiled program is for, as in its first bytes; undefined for a script. */
-function targetOf(start: Buffer): string | undefined {
-  const bytes = start.toString('latin1', 0, 20);
-  return COMPILED.test(bytes) ? bytes.slice(0, 4) + bytes.slice(18) : undefined;
+/** The format of a compiled program and, if that is ELF, its processor. */
+const targetOf = (start: Buffer): string => start.toString('latin1', 0, 4) + start.toString('latin1', 18, 20);
+
+/**
+ * Whether a compiled program differs from Node in system or processor. Only Linux needs this, since it does not report that it
+ * refused a file. On macOS the bytes prove nothing: a file can be universal, and Rosetta runs x86 programs.
+ */
+function isForeignOnLinux(start: Buffer): boolean {
+  const own = targetOf(partOf(process.execPath, 'start'));
+  return own.startsWith('\x7fELF') && targetOf(start) !== own;
 }
 
-/** Says why a script has not even begun, if its first line shows that. */
-function mistakeIn(bin: string): string {
+/** Says why a program has not even begun, if its first bytes show that. */
+function mistakeIn(bin: string, wasRefused: boolean): string {
   let bytes: Buffer;
   try {
     bytes = partOf(bin, 'start');
@@ -190,11 +230,8 @@ function mistakeIn(bin: string): string {
     // The program may have been deleted meanwhile, or may only be run.
     return '';
   }
-  const target = targetOf(bytes);
-  if (target !== undefined)
-    return target === targetOf(partOf(process.execPath, 'start'))
-      ? ''
-      : ', because it is built for another processor';
+  if (COMPILED.test(bytes.toString('latin1', 0, 4)))
+    return wasRefused || isForeignOnLinux(bytes) ? ', because it is built for another processor' : '';
   const start = String(bytes);
   if (/^#!.*\r\n/.test(start)) return ', because its lines end as on Windows: save it with line feeds only';
   if (start.startsWith('#!')) return '';

@@ -20,8 +20,21 @@ export function programHosts(
     ...environment,
     NODE_OPTIONS: `${environment['NODE_OPTIONS'] ?? ''} ${quietNode()}`.trim(),
   };
-  const start = (changes: NodeJS.ProcessEnv): StartProcess =>
-    processHosts({ bin, args, logDirectory: newFolder(), environment: { ...quiet, ...changes } });
+  const start = (changes: NodeJS.ProcessEnv): StartProcess => {
+    // A run must not see the files of another run, nor the logs of its own nodes.
+    const workingDirectory = newFolder();
+    return processHosts({
+      bin,
+      args,
+      workingDirectory,
+      logDirectory: newFolder(),
+      environment: {
+        ...quiet,
+        ...(workingDirectory !== undefined && { TMPDIR: workingDirectory }),
+        ...changes,
+      },
+    });
+  };
   return {
     // With one thread, Go runs what is ready in the same order each time.
     hostsOn: (clock, onWait) => new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait),
@@ -115,7 +128,14 @@ function newFolder(): string | undefined {
   try {
     if (root === undefined) {
       const created = mkdtempSync(join(tmpdir(), 'g-counter-explain-'));
-      process.once('exit', () => rmSync(created, { recursive: true, force: true }));
+      process.once('exit', () => {
+        try {
+          // A node that has just been killed may still add a file.
+          rmSync(created, { recursive: true, force: true, maxRetries: 2 });
+        } catch {
+          // A node can leave a read-only folder behind. That must not change the exit status.
+        }
+      });
       root = created;
     }
     const folder = join(root, String(folders++));
