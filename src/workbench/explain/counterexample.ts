@@ -215,7 +215,13 @@ export function isTimingDependent(found: Counterexample): boolean {
   // Messages that go round show their cause hundreds of times, whatever timers do.
   const isLoop =
     cause?.id === 'swap-given-up' && failure === 'timeout' && !trace.hasTimers && trace.events.length > LOOP;
-  if (isLoop || trace.isFlooded || cause?.id === 'passed-on' || isForgotten(trace) || trace.hasLasted)
+  if (
+    isLoop ||
+    (trace.isFlooded && !trace.hasTimers) ||
+    cause?.id === 'passed-on' ||
+    isForgotten(trace) ||
+    trace.hasLasted
+  )
     return false;
   if (failure === 'timeout' || maySettle(found)) return true;
   return !(failure === 'error' && !trace.hasTimers) && !isProven(found);
@@ -257,7 +263,7 @@ export function wasHeldUp(found: Counterexample, timeoutMs: number): boolean {
   const hasAsked = sentBy(events, node, invoked.index, completed.index).some(
     ({ delivery }) => !isClient(delivery.message.dest),
   );
-  // A node that asked, and showed no timer, may have one that lockstep cannot see.
-  const limitMs = hasAsked && timeoutMs === Infinity ? QUICK_MS : Math.max(QUICK_MS, timeoutMs / 2);
-  return completed.timeMs - invoked.timeMs > limitMs;
+  // A node that showed no timer may have one that lockstep cannot see.
+  const limitMs = timeoutMs === Infinity ? QUICK_MS : Math.max(QUICK_MS, timeoutMs / 2);
+  return hasAsked && completed.timeMs - invoked.timeMs > limitMs;
 }

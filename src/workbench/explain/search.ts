@@ -12,6 +12,7 @@ import { type Attempt, attempt, type Setting, SETTLE_MS } from './attempt.ts';
 import { atLevel, type Counterexample, hasOtherFaults, warningsIn } from './counterexample.ts';
 import { Queue } from './queue.ts';
 import {
+  beforehandOf,
   burstsOf,
   levelOf,
   loadOf,
@@ -81,12 +82,32 @@ export async function findCounterexamples(
 ): Promise<Findings> {
   const { challenge } = subject;
   const search = new Search(subject, levels);
-  const [simplestText = '', ...first] = challenge.first;
-  // Most wrong programs fail this one, so it has the machine to itself.
-  const [simplest] = await search.tryAll(RANKS.first, testCasesOf(challenge, 'required', [simplestText]));
-  if (simplest === undefined) return search.end();
-  // Until it has started, such a program refuses all that would show something wrong.
-  const beforehand = simplest.operations[0]?.outcome === 'ok' ? '' : 'rest, ';
+  const [simplestText = ''] = challenge.first;
+  // Most wrong programs fail this one, so it has the machine to itself until it waits for timers.
+  const alone = new Queue(1);
+
+  const trySimplest = search
+    .tryAll(RANKS.first, testCasesOf(challenge, 'required', [simplestText]), alone)
+    .then(([trace]) => trace && tryOthers(search, subject, levels, trace));
+  const tryLoad = async (): Promise<unknown> => {
+    await alone.run(async () => {});
+    return search.tryAll(
+      RANKS.generated,
+      testCasesOf(challenge, 'required', [loadOf(challenge, search.traceOf(simplestText))]),
+    );
+  };
+  await search.settled([trySimplest, tryLoad()]);
+  return search.end();
+}
+
+/** Tries the plans that depend on what the program did in the simplest one. */
+async function tryOthers(
+  search: Search,
+  { challenge }: Subject,
+  levels: readonly Level[],
+  simplest: PlanTrace,
+): Promise<void> {
+  const beforehand = beforehandOf(simplest);
   const casesOf = (level: Level, texts: readonly string[]): readonly TestCase[] =>
     testCasesOf(challenge, level, texts, beforehand);
   const queue = new Queue(atOnceAfter(simplest));
@@ -101,7 +122,9 @@ export async function findCounterexamples(
   const tryFirst = async (): Promise<unknown> => {
     const traces = [
       simplest,
-      ...(await Promise.all(testCasesOf(challenge, 'required', first).map(tryVaried))).flat(),
+      ...(
+        await Promise.all(testCasesOf(challenge, 'required', challenge.first.slice(1)).map(tryVaried))
+      ).flat(),
     ];
     const operations = traces.flatMap((trace) => trace.operations);
     const succeeded = new Set(operations.filter(({ outcome }) => outcome === 'ok').map(({ f }) => f));
@@ -126,10 +149,9 @@ export async function findCounterexamples(
       levels.flatMap((level) => casesOf(level, othersOf(challenge, level, simplest))),
       queue,
     ),
-    search.tryAll(RANKS.generated, casesOf('required', [loadOf(challenge, simplest)])),
+
     tryBursts(),
   ]);
-  return search.end();
 }
 
 /** Plans run side by side. Of those that fail, the one with the lowest rank is told, whichever ends first. */
@@ -175,6 +197,11 @@ class Search {
     return entries.flatMap(({ result }) =>
       result === undefined || result.kind === 'failed' ? [] : [result.trace],
     );
+  }
+
+  /** The trace of a plan, if that has been played. */
+  traceOf(text: string): PlanTrace | undefined {
+    return this.#entries.find(({ plan }) => plan.text === text)?.result?.trace;
   }
 
   /** Waits for all, so that no process is left behind if one rejects. */

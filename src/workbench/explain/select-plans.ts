@@ -62,10 +62,17 @@ const LOAD_MS = 3000;
 /** With so many clients at a node, it has work for all its threads while the workbench waits. */
 const CROWD = 200;
 
-/** A run with the course's clients and rate. Its partition lasts 10 s, as Maelstrom's do on average. */
-export function loadOf({ course }: Challenge, simplest: PlanTrace): string {
-  if (!course.hasPartitions) return `load ${LOAD_MS}`;
-  return `partition n0, load ${simplest.events.some(isPeerMessage) ? MAX_PAUSE_MS : LOAD_MS}`;
+/** Until it has started, a program may refuse all that would show something wrong. */
+export const beforehandOf = (simplest: PlanTrace | undefined): string =>
+  simplest === undefined || simplest.operations[0]?.outcome === 'ok' ? '' : 'rest, ';
+
+/**
+ * A run with the course's clients and rate. Its partition lasts 10 s, as Maelstrom's do on average, unless the simplest run has
+ * shown that the nodes do not talk to each other.
+ */
+export function loadOf({ course }: Challenge, simplest: PlanTrace | undefined): string {
+  const ms = course.hasPartitions && (simplest?.events.some(isPeerMessage) ?? true) ? MAX_PAUSE_MS : LOAD_MS;
+  return `${beforehandOf(simplest)}${course.hasPartitions ? 'partition n0, ' : ''}load ${ms}`;
 }
 
 /** Runs with as many requests as the course has, at once: from its clients, and from a crowd. */

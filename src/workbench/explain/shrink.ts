@@ -7,6 +7,7 @@
  */
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge } from '../challenges/challenge.ts';
+import { isNode } from '../hosts/addresses.ts';
 import { Interrupted } from '../hosts/host.ts';
 import {
   type Groups,
@@ -84,21 +85,30 @@ class Shrinker {
   /** Resolves with a small plan that fails as the long run did. */
   async writtenDown(): Promise<Counterexample | undefined> {
     const { trace, challenge } = this.#found;
-    const slices = slicesOf(this.#found);
-    const plain = await this.firstFailing(slices.map((slice) => stepsFor(slice, trace, challenge)));
-    if (plain !== undefined) return plain;
-    for (const slice of trace.counted.length === 0 ? [] : slices.slice(0, 2)) {
-      const steps = stepsFor(slice, trace, challenge).flat();
-      const apart = steps.flatMap((step, at) => (at === 0 ? [step] : [`pause ${SLOT_MS}`, step]));
-      const undelayed = await this.#attempt([apart], undefined);
-      if (undelayed?.kind === 'failed') return undelayed.counterexample;
-      const delays = (undelayed?.trace.counted ?? [])
-        .slice(0, MAX_DELAYED)
-        .map((_, at) => `delay ${at + 1} by ${SLOT_MS * steps.length}`);
-      const delayed = await this.firstFailing(delays.map((delay) => [[delay], apart]));
-      if (delayed !== undefined) return delayed;
-    }
-    return undefined;
+    const selections = slicesOf(this.#found);
+    const slices = selections.map((slice) => stepsFor(slice, trace, challenge));
+    // A race needs no partition, though the run had one.
+    const [involved = [], withOne = []] = selections.map((slice) => requestsFor(slice, challenge));
+    return (
+      (await this.firstFailing(slices.slice(0, -2))) ??
+      (await this.#withDelay(withOne)) ??
+      (await this.#withDelay(involved)) ??
+      (await this.firstFailing(slices.slice(-2)))
+    );
+  }
+
+  /** Lets requests begin one after the other, and holds up each message in turn until all have begun. */
+  async #withDelay(groups: Groups): Promise<Counterexample | undefined> {
+    const steps = groups.flat();
+    const apart = steps.flatMap((step, at) => (at === 0 ? [step] : [`pause ${SLOT_MS}`, step]));
+    const undelayed =
+      this.#found.trace.counted.length === 0 ? undefined : await this.#attempt([apart], undefined);
+    if (undelayed?.kind === 'failed') return undelayed.counterexample;
+    // A late answer of a store does the same as the late message that follows it.
+    const places = (undelayed?.trace.counted ?? []).flatMap(({ src }, at) => (isNode(src) ? [at + 1] : []));
+    return this.firstFailing(
+      places.slice(0, MAX_DELAYED).map((place) => [[`delay ${place} by ${SLOT_MS * steps.length}`], apart]),
+    );
   }
 
   /** Tries candidates side by side, and resolves with the first in their order that fails. */
@@ -168,7 +178,16 @@ function slicesOf(found: Counterexample): Operation[][] {
   const related = before.filter((each) => wanted.size === 0 || keysOf(each).some((key) => wanted.has(key)));
   const [write] = Object.keys(challenge.requests);
   const writes = related.filter(({ f }) => f === write);
-  return [[], writes.slice(-FEW), writes.slice(-MANY), related.slice(-ALL), before.slice(-ALL)].map((more) =>
+  const start = Math.min(...involved.map(({ invoked }) => invoked.index));
+  const earlier = writes.filter(({ invoked }) => invoked.index < start);
+  return [
+    [],
+    earlier.slice(-1),
+    writes.slice(-FEW),
+    writes.slice(-MANY),
+    related.slice(-ALL),
+    before.slice(-ALL),
+  ].map((more) =>
     [...new Set([...involved, ...more])]
       .filter(({ final }) => !final)
       .toSorted((a, b) => a.invoked.index - b.invoked.index),
@@ -176,7 +195,7 @@ function slicesOf(found: Counterexample): Operation[][] {
 }
 
 /** Writes operations as steps, with keys numbered from 1. Those that overlapped begin together. */
-function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge: Challenge): Groups {
+function requestsFor(operations: readonly Operation[], challenge: Challenge): Groups {
   const keys = new Map<string, string>();
   const renamed = (key: string): string =>
     keys.get(key) ?? keys.set(key, String(keys.size + 1)).get(key) ?? key;
@@ -186,11 +205,15 @@ function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge:
     if (group?.every(({ completed }) => completed.index > operation.invoked.index)) group.push(operation);
     else groups.push([operation]);
   }
-  const requests = groups.map((group) =>
+  return groups.map((group) =>
     group.map((each) =>
       [each.f, ...wordsOf(each, challenge).map((word) => word.replace(KEY, renamed)), each.node].join(' '),
     ),
   );
+}
+
+/** The same between the faults of the long run. */
+function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge: Challenge): Groups {
   const { text, steps } = trace.plan;
   const first = steps.findIndex((group) => group.some(({ f }) => ['ask', 'load', 'burst'].includes(f)));
   const faults = groupsIn(text).slice(0, first);
@@ -199,7 +222,7 @@ function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge:
   const timeOf = (operation: Operation | undefined): number => operation?.invoked.timeMs ?? 0;
   const leftMs = loadMs + timeOf(trace.operations[0]) - timeOf(operations.at(-1));
   const pause = `pause ${Math.min(MAX_PAUSE_MS, 1000 * Math.max(1, Math.ceil(leftMs / 1000)))}`;
-  return [...faults, ...requests, ...(isFaultFree(trace.plan) ? [] : [[pause]])];
+  return [...faults, ...requestsFor(operations, challenge), ...(isFaultFree(trace.plan) ? [] : [[pause]])];
 }
 
 /** Yields simpler plans, the greatest simplification first. */

@@ -3,7 +3,7 @@
  *
  * Several clients begin at the same moment, so that a node finds their requests together and its threads meet.
  */
-import { pause } from '../../common/runtime/clock.ts';
+import { pause, within } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { below, shuffled } from '../../common/sim/random.ts';
 import type { RunOptions } from './options.ts';
@@ -11,8 +11,8 @@ import type { Generated } from './trace.ts';
 import { Worker, type WorkerPorts } from './worker.ts';
 import type { Script } from './workload.ts';
 
-/** A slow program gets fewer requests. With this time, a quick one answers as many as the course sends. */
-const BURST_MS = 2000;
+/** A burst ends after the first time, unless it is quick enough to be complete at the second. */
+const [BURST_MS, WHOLE_BURST_MS] = [1500, 6000];
 
 export class Load {
   readonly #step: Generated;
@@ -37,15 +37,23 @@ export class Load {
   async apply(isOver: () => boolean): Promise<boolean> {
     const [step, random, { clock }] = [this.#step, this.#random, this.#ports];
     const isBurst = step.f === 'burst';
-    const endMs = clock.nowMs() + (isBurst ? BURST_MS : step.ms);
+    const startMs = clock.nowMs();
+    let left = isBurst ? step.requests : Infinity;
+    const leftMs = (): number =>
+      startMs -
+      clock.nowMs() +
+      (isBurst
+        ? Math.max(BURST_MS, WHOLE_BURST_MS * (1 - (left + this.#workers.length - idle.size) / step.requests))
+        : step.ms);
     const idle = new Set(this.#workers);
     let onIdle: () => void = () => {};
-    const untilIdle = (): Promise<void> => new Promise((resolve) => (onIdle = resolve));
-    // Nodes may take much longer for a burst than for the course's load, so nobody waits for its end.
-    clock.after(endMs - clock.nowMs(), () => onIdle());
-    let left = isBurst ? step.requests : Infinity;
+    // Nodes may take very long for the requests of a burst, so nobody waits for those that are open at its end.
+    const untilIdle = (): Promise<void> => {
+      const idled = new Promise<void>((resolve) => (onIdle = resolve));
+      return isBurst ? within(clock, Math.max(1, leftMs()), idled, () => {}) : idled;
+    };
     let dueMs = clock.nowMs();
-    while (left > 0 && clock.nowMs() < endMs) {
+    while (left > 0 && leftMs() > 0) {
       if (isOver()) return false;
       const size = Math.min(left, isBurst ? idle.size : 1 + below(random, idle.size));
       for (const worker of shuffled(random, [...idle]).slice(0, size)) {
@@ -56,10 +64,10 @@ export class Load {
       if (!isBurst) dueMs += (2000 * random.next() * size) / this.#options.rate;
       if (idle.size === 0) await untilIdle();
       dueMs = Math.max(dueMs, clock.nowMs());
-      await pause(clock, Math.min(dueMs, endMs) - clock.nowMs());
+      await pause(clock, Math.max(0, Math.min(dueMs - clock.nowMs(), leftMs())));
     }
     while (idle.size < this.#workers.length) {
-      if (isOver() || (isBurst && clock.nowMs() >= endMs)) return false;
+      if (isOver() || (isBurst && leftMs() <= 0)) return false;
       await untilIdle();
     }
     return left === 0 || !isBurst;

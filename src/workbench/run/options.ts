@@ -36,6 +36,8 @@ export interface WorkloadOptions {
   readonly maxTxnLength?: number;
   /** After so many writes, a fresh key takes the place of the old one. */
   readonly maxWritesPerKey?: number;
+  /** The share of the operations on a log in which a client turns to other keys. */
+  readonly assignShare?: number;
   readonly consistencyModels?: readonly string[];
 }
 

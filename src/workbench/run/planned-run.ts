@@ -279,7 +279,11 @@ class PlannedRun {
 
   async #applyLoad(step: Generated): Promise<void> {
     const { cluster, isWrong } = this.#options;
-    const [options, random, recorder] = [courseOptions(cluster), streams(1), this.#recorder];
+    const [options, random, recorder] = [
+      { ...courseOptions(cluster), ...cluster.dense },
+      streams(1),
+      this.#recorder,
+    ];
     let hasTimedOut = false;
     this.#network.beginLoad(options.latencyMs, random('latency'));
     this.#load = new Load(step, options, random('workload'), {

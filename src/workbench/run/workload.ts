@@ -28,6 +28,8 @@ export interface Cluster extends Workload {
   readonly workloads: readonly string[];
   /** The options that its workload has, with Maelstrom's defaults. */
   readonly defaults?: WorkloadOptions;
+  /** Options that make operations meet more often, so that seconds show what takes the course many runs. */
+  readonly dense?: WorkloadOptions;
   /** What else the course's command says. */
   readonly course: {
     readonly rate: number;

@@ -60,7 +60,7 @@ export const counter: Challenge = {
       'read n1, add n0, read n1, add n1, read n0, add n0 + read n1, read n2',
       'partition n0, add n0, read n1',
     ],
-    faults: ['add n0, kill n0', 'add n0, kill n0, add n0, isolate-store n0, add n0'],
+    faults: ['add n0, kill n0', 'add n0, kill n0, add n0', 'isolate-store n0, add n0'],
   },
   variations: {
     required: [

@@ -78,7 +78,7 @@ export function consumers(options: RunOptions, random: Random, clock: Clock): Sc
         positions.delete(session);
       }
       const [f, key, msg] = nextAccess();
-      if (random.next() < ASSIGN_SHARE) return assign(session, String(key));
+      if (random.next() < (options.assignShare ?? ASSIGN_SHARE)) return assign(session, String(key));
       if (f === 'w') return send(session, String(key), msg);
       const offsets = positions.get(session) ?? new Map<string, number>();
       positions.set(session, offsets);

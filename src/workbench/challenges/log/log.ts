@@ -95,6 +95,8 @@ const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
   overlooked: 'Maelstrom overlooks the following:',
   workloads: ['kafka'],
   defaults: keyDefaults,
+  // In the course, a client rarely polls a key that is still being written.
+  dense: { keyCount: 2, assignShare: 1 / 8 },
   generator: consumers,
   check: (trace, level) => (level === 'strict' ? overlookedInLog(trace) : anomaliesInLog(trace)),
   review,

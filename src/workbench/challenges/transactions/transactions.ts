@@ -52,6 +52,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'p
       Array.from({ length: 1 + below(random, options.maxTxnLength ?? 1) }, nextAccess);
     return { next: ({ ask }) => ask('txn', { txn: nextTxn() }) };
   },
+  dense: { keyCount: 3 },
   keepsClients: true,
   review: ({ trace, options }) => ({
     claim: `${counted(succeeded(trace.operations, 'txn').length, 'transaction')}, ${listed(options.consistencyModels ?? [])}`,
