@@ -79,11 +79,14 @@ export const remedies = {
     'create_if_not_exists.',
   'never-answers':
     'If an error ended the handler, or the loop that reads stdin, fix that. Otherwise, it waits for ever: go on reading stdin ' +
-    'while a request waits for the store, with a thread or task for each request, and release each lock, also before an early ' +
+    'while a request waits for an answer, with a thread or task for each request, and release each lock, also before an early ' +
     'return.',
   crashes:
     'The end of its stderr names the line. If the program cannot handle that message, either the sender is wrong or a handler is. ' +
     'Catch errors in handlers: answer with error 13 (crash), and go on.',
+  'no-lock':
+    'Each request has a goroutine of its own, so guard each map with a sync.Mutex: for reads too, and while a reply that holds ' +
+    'the map is written.',
   leaves: 'Go on reading stdin until it is closed, and let the program wait for that.',
   'reply-does-not-fit':
     'Maelstrom checks each reply. It must have all fields that the workload asks for, in that form, and no others but type, ' +

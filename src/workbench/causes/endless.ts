@@ -20,10 +20,12 @@ const MANY = 100;
 
 export function whyEndless({ events, isEndless }: Trace): Found[] {
   const sent = events.filter(isPeerMessage).map(({ delivery }) => delivery.message);
-  const last = sent.at(-1);
-  if (!isEndless || last === undefined) return [];
-  const answer = sent.slice(-MANY).find((message) => answersAnswer(message, sent));
+  if (!isEndless) return [];
+  const latest = sent.slice(-MANY);
+  const answer = latest.find((message) => answersAnswer(message, sent));
   if (answer === undefined) {
+    const last = latest.findLast((message) => !isAnswer(message)) ?? latest.at(-1);
+    if (last === undefined) return [];
     const { src, dest, body } = last;
     return [{ id: 'never-stops', evidence: `${src} passed on to ${dest} what both knew: ${shown(body)}` }];
   }
@@ -32,15 +34,22 @@ export function whyEndless({ events, isEndless }: Trace): Found[] {
   return [{ id: 'answers-answers', evidence }];
 }
 
+/** Go writes a field that was not set as 0. */
+const isAnswer = ({ body }: Message): boolean => (body['in_reply_to'] ?? 0) !== 0;
+
 /** A message that answers one without a msg_id, or one that was an answer itself. */
-function answersAnswer({ src, dest, body }: Message, sent: readonly Message[]): boolean {
+function answersAnswer(message: Message, sent: readonly Message[]): boolean {
+  const { src, dest, body } = message;
   const { type, in_reply_to: of } = body;
-  if (of === undefined || of === null) {
-    const [, request] = /^(.*)_ok$/.exec(String(type)) ?? [];
-    return sent.some((other) => other.body['type'] === request && other.body['msg_id'] === undefined);
-  }
-  const request = sent.findLast(
-    (other) => other.src === dest && other.dest === src && isEqual(other.body['msg_id'], of),
+  const heard = sent.filter((other) => other.src === dest && other.dest === src);
+  if (!isAnswer(message))
+    return heard.some(
+      (other) => `${String(other.body['type'])}_ok` === type && other.body['msg_id'] === undefined,
+    );
+  // An answer may keep the msg_id of its request, so only the numbers tell whether each answer had a request.
+  const requests = heard.filter((other) => !isAnswer(other) && isEqual(other.body['msg_id'], of));
+  const answers = sent.filter(
+    (other) => other.src === src && other.dest === dest && isEqual(other.body['in_reply_to'], of),
   );
-  return request === undefined || request.body['in_reply_to'] !== undefined;
+  return answers.length > requests.length;
 }

@@ -20,6 +20,7 @@ export const available: Remedies = {
 export function causeOfSilence(trace: Trace, failed: Operation | undefined): Found[] {
   const calls = callsOf(trace.events);
   const cause =
+    noLock(trace) ??
     noHandler(trace) ??
     missingKey(trace, calls, failed) ??
     (failed?.failure?.kind === 'timeout' ? stuck(trace, calls, failed) : undefined);
@@ -65,11 +66,25 @@ function noHandler({ events, stopped }: Trace): Found | undefined {
   );
 }
 
+/** Go ends a program in which two goroutines use a map at once, and says so. */
+function noLock({ stopped }: Trace): Found | undefined {
+  if (stopped?.kind !== 'exit') return undefined;
+  const [said] = /concurrent map[a-z ]*/.exec(stopped.stderr.join('\n')) ?? [];
+  if (said === undefined) return undefined;
+  return because(
+    'no-lock',
+    `${stopped.node} ended with “${cut(said, REASON_LENGTH)}”: two handlers used one map at once.`,
+  );
+}
+
 /**
  * Names the plain fact that a program ended, or that no client understands its answer. Something else may be the reason, so
  * these causes come last.
  */
-export function plainCause({ events, stopped }: Trace, failed: Operation | undefined): Found[] {
+export function plainCause(trace: Trace, failed: Operation | undefined): Found[] {
+  const { events, stopped } = trace;
+  const race = noLock(trace);
+  if (race !== undefined) return [race];
   if (failed?.failure?.kind === 'malformed')
     return [because('reply-does-not-fit', `${failed.node} ${failed.error}.`)];
   if (stopped?.kind !== 'exit' || stopped.status === undefined) return [];

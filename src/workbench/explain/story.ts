@@ -129,7 +129,8 @@ function messageLine(
   if (isNode(src) && isService(dest) && isLost) return `${src} asks ${dest} for ${shown(type)}${fate}`;
   if (!isBetweenNodes(message)) return undefined;
   const what = Object.keys(content).length === 0 ? '' : ` ${names.textOf(content)}`;
-  return `${src} ${of === undefined ? 'tells' : 'answers'} ${dest} ${shown(type)}${what}${fate}`;
+  const name = type !== undefined ? ` ${shown(type)}` : what === '' ? ' {}' : '';
+  return `${src} ${of === undefined ? 'tells' : 'answers'} ${dest}${name}${what}${fate}`;
 }
 
 function callLine({ node, store, type, key, request, reply, answeredAt }: Call, names: StableNames): string {

@@ -1,5 +1,6 @@
 /** Challenge 3: every value that a client gives to one node reaches all. */
 import { ending } from '../../causes/endless.ts';
+import { telling } from '../../causes/untold.ts';
 import { isBetweenNodes } from '../../hosts/addresses.ts';
 import type { Challenge } from '../challenge.ts';
 import { efficiencyRemedies } from './advice.ts';
@@ -46,15 +47,15 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
   review: reviewBroadcast,
   remedies: {
     ...ending,
+    ...telling,
     ...efficiencyRemedies,
     'changes-value': 'Keep and return values as they came: a number stays a number.',
     forgets:
       'Add each value to what the node keeps, whoever tells it, also 0. Use a lock if handlers run at once.',
     'knows-by-number':
       'Recognize a value by the value itself, not by the msg_id of their message: each sender counts its messages on its own.',
-    'tells-nobody': 'Tell the other nodes of each new value. Their names are in the node_ids of init.',
-    'told-once':
-      'Send it again until the other node confirms it: a partition loses messages. Or tell all values at intervals.',
+    'memory-only':
+      'Acknowledge a value only when another node has it. When a node starts, let it ask the others for their values.',
     'not-passed-on': 'Pass each new value on to all neighbours but the one that it came from.',
   },
 };

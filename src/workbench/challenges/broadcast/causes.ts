@@ -5,7 +5,8 @@ import { callsOf, hasNumber } from '../../causes/calls.ts';
 import type { Found } from '../../causes/causes.ts';
 import { type Missing, whyMissing } from '../../causes/missing.ts';
 import { contentOf, isPeerMessage, type MessageEvent } from '../../causes/peer-messages.ts';
-import type { Operation, Trace } from '../../run/trace.ts';
+import { whyAllLost, whyHeldBack } from '../../causes/untold.ts';
+import type { Event, Operation, Trace } from '../../run/trace.ts';
 import { listed, shown } from '../../run/words.ts';
 
 export const valueOf = ({ fields }: Operation): number => Number(fields['message']);
@@ -14,18 +15,22 @@ export const listOf = ({ value }: Operation): readonly unknown[] => (Array.isArr
 export function whyLost({ events, nodeIds }: Trace, read: Operation, add: Operation): Found | undefined {
   const value = valueOf(add);
   const includes = (stored: unknown): boolean => has(stored, value);
-  const own = (found: Missing, isStored: boolean): Found | undefined =>
-    isStored ? undefined : whyNotSpread(found, nodeIds);
-  return whyMissing({
+  const calls = callsOf(events);
+  const missing: Missing = {
     events,
-    calls: callsOf(events),
+    calls,
     read,
     add,
     noun: 'value',
     name: `value ${value}`,
     includes,
-    own,
-  });
+    own: (found, isStored) => (isStored ? undefined : whyNotSpread(found, nodeIds)),
+  };
+  const wasKilled = events
+    .slice(add.completed.index)
+    .some((event) => event.kind === 'step' && event.step.f === 'kill' && event.step.node === add.node);
+  // The other causes that all challenges share are about stores.
+  return calls.length > 0 || wasKilled ? whyMissing(missing) : whyNotSpread(missing, nodeIds);
 }
 
 /** Whether something that was sent or stored has the value, also as text or as the name of a field. */
@@ -48,12 +53,14 @@ function whyNotSpread(
   const because = (id: string, evidence: string): Found => ({ id, evidence });
   if (listOf(read).some((each) => String(each) === String(valueOf(add))))
     return because('changes-value', `${reader} returned ${name} as ${shown(String(valueOf(add)))}: as text.`);
-  const sent = events
-    .slice(add.invoked.index, read.completed.index)
-    .filter(isPeerMessage)
-    .filter((event) => includes(contentOf(event)));
-  const heardBy = (node: string): boolean => sent.some(isArrivalAt(node));
-  if (reader === from || heardBy(reader)) {
+  const carryingUntil = (end: number): MessageEvent[] =>
+    events
+      .slice(add.invoked.index, end)
+      .filter(isPeerMessage)
+      .filter((event) => includes(contentOf(event)));
+  const [sent, all] = [carryingUntil(read.invoked.index), carryingUntil(events.length)];
+  const heardBy = (node: string): boolean => node === from || sent.some(isArrivalAt(node));
+  if (heardBy(reader)) {
     const arrivals = events.filter((event) => event.kind === 'message').filter(isArrivalAt(reader));
     const heard = arrivals.find((event) => includes(contentOf(event)))?.delivery.message;
     const isTwin = ({ src, body }: Message): boolean =>
@@ -67,21 +74,27 @@ function whyNotSpread(
       );
     return because('forgets', `${sender} told ${reader} of ${name}, and ${reader} does not return it.`);
   }
-  if (sent.length === 0)
-    return calls.length > 0
+  if (all.length === 0) {
+    // The value may travel in a form that we do not know, such as a range.
+    const isUnclear = calls.length > 0 || isReadElsewhere(events, add);
+    return isUnclear
       ? undefined
       : because('tells-nobody', `${from} acknowledged ${name}, and told no other node of it.`);
-  const isLost = ({ delivery: { message } }: (typeof sent)[number]): boolean =>
-    message.dest !== from && !heardBy(message.dest);
-  const lost =
-    sent.find((event) => isLost(event) && event.delivery.message.dest === reader) ?? sent.find(isLost);
-  if (lost !== undefined) {
-    const { src, dest } = lost.delivery.message;
-    return because(
-      'told-once',
-      `${src} told ${dest} of ${name}, the message was lost, and ${src} did not tell it again.`,
-    );
   }
-  const knowing = nodeIds.filter((node) => node === from || heardBy(node));
-  return because('not-passed-on', `${listed(knowing)} knew ${name}, and nobody told ${reader}.`);
+  if (sent.length === 0 || all.some(isArrivalAt(reader))) return whyHeldBack(events, all, name);
+  const unaware = [reader, ...nodeIds].filter((node) => !heardBy(node));
+  const [lost] = unaware.flatMap((node) => whyAllLost(all, node, name) ?? []);
+  return (
+    lost ??
+    because('not-passed-on', `${listed(nodeIds.filter(heardBy))} knew ${name}, and nobody told ${reader}.`)
+  );
 }
+
+/** Whether another node than the one that got the value returned it. */
+const isReadElsewhere = (events: readonly Event[], add: Operation): boolean =>
+  events.some(
+    (event) =>
+      event.kind === 'ended' &&
+      event.operation.node !== add.node &&
+      listOf(event.operation).includes(valueOf(add)),
+  );

@@ -1,0 +1,54 @@
+/** Names why news of one node did not reach another. */
+import { isClient } from '../../common/sim/network.ts';
+import { deliveriesIn, type Event } from '../run/trace.ts';
+import type { Found, Remedies } from './causes.ts';
+import { type MessageEvent, peerMessagesFrom } from './peer-messages.ts';
+
+/** For challenges in which nodes tell each other what clients gave them. */
+export const telling: Remedies = {
+  'tells-nobody':
+    'Tell the other nodes of all news. Their names are in the node_ids of init. If the node collects a batch, use a timer to ' +
+    'send it: no further message may come.',
+  'no-timer': 'Use a timer to send the batch: after the last request, no further message comes.',
+  'told-once':
+    'Send it again until the other node confirms it: a partition loses messages. Or tell all values at intervals.',
+  'gives-up':
+    'Send it again until the other node confirms it, without a limit on the tries: a partition can last 20 s.',
+};
+
+/** `carrying` are all messages between nodes that have the news. Returns a cause if all of them to `dest` were lost. */
+export function whyAllLost(carrying: readonly MessageEvent[], dest: string, name: string): Found | undefined {
+  const tries = carrying.map(({ delivery }) => delivery).filter(({ message }) => message.dest === dest);
+  const src = tries[0]?.message.src;
+  if (src === undefined || tries.some(({ receivedMs }) => receivedMs !== undefined)) return undefined;
+  const times = tries.filter(({ message }) => message.src === src).length;
+  const told = `${src} told ${dest} of ${name}`;
+  return times === 1
+    ? { id: 'told-once', evidence: `${told}, the message was lost, and ${src} did not tell it again.` }
+    : { id: 'gives-up', evidence: `${told} ${times} times, all were lost, and ${src} stopped trying.` };
+}
+
+/** A node reacts to a message within this time. */
+const PROMPT_MS = 50;
+
+/** The node with the news was silent while the cluster rested, and told it as soon as a client's request came. */
+export function whyHeldBack(
+  events: readonly Event[],
+  [first]: readonly MessageEvent[],
+  name: string,
+): Found | undefined {
+  const rest = events.findIndex(({ kind }) => kind === 'settle');
+  if (first === undefined || rest === -1) return undefined;
+  const { src } = first.delivery.message;
+  const { sentMs } = first.delivery;
+  const request = deliveriesIn(events.slice(rest)).find(
+    ({ message }) => message.dest === src && isClient(message.src),
+  );
+  const askedMs = request?.receivedMs ?? Infinity;
+  const wasSilent = peerMessagesFrom(events, src, rest, events.length).every(
+    ({ delivery }) => delivery.sentMs >= askedMs,
+  );
+  if (!wasSilent || sentMs < askedMs || sentMs > askedMs + PROMPT_MS) return undefined;
+  const evidence = `${src} kept ${name} to itself during the rest, and sent it only when the next message came.`;
+  return { id: 'no-timer', evidence };
+}

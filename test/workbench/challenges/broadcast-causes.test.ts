@@ -1,0 +1,95 @@
+/** A cause of a lost or endless broadcast is told only if the trace has its evidence. */
+import { expect, test } from 'vitest';
+import type { Body } from '../../../src/common/message.ts';
+import { pause } from '../../../src/common/runtime/clock.ts';
+import { whyEndless } from '../../../src/workbench/causes/endless.ts';
+import { storyOf } from '../../../src/workbench/explain/story.ts';
+import type { Event } from '../../../src/workbench/run/trace.ts';
+import { traceOf } from './histories.ts';
+import { broadcast, echo, type Node } from './nodes.ts';
+import { foundIn } from './told.ts';
+
+/** n0 and n1 send these bodies in turn. */
+function endlessCause(...bodies: readonly Body[]) {
+  const events = bodies.map((body, id): Event => {
+    const message = { src: `n${id % 2}`, dest: `n${1 - (id % 2)}`, body };
+    return { kind: 'message', delivery: { id, message, sentMs: id, receivedMs: id } };
+  });
+  return whyEndless({ ...traceOf([]), events, isEndless: true })[0];
+}
+
+const tell = { type: 'tell', msg_id: 1 };
+const kept = { type: 'tell_ok', msg_id: 1, in_reply_to: 1 };
+
+test('a reply that keeps its msg_id is not taken for the request', () => {
+  expect(endlessCause(tell, kept, tell, tell, kept, kept)).toMatchObject({
+    id: 'never-stops',
+    evidence: expect.not.stringContaining('tell_ok'),
+  });
+  expect(endlessCause(tell, kept, kept, kept)?.id).toBe('answers-answers');
+});
+
+test.each([[{ Type: 'tell' }], [{ ...tell, in_reply_to: 0 }]])('%j is no answer', (body) => {
+  expect(endlessCause(body, body, body)?.id).toBe('never-stops');
+});
+
+/** Keeps what it is told. `spread` gets each value of a client, and undefined for a read. */
+const spreading =
+  (spread: (...[ports]: Parameters<Node>) => (value: unknown) => void): Node =>
+  (ports) => {
+    const values: unknown[] = [];
+    const onRequest = spread(ports);
+    return async ({ type, message }) => {
+      if (message !== undefined) values.push(message);
+      if (type !== 'broadcast' && type !== 'read') return undefined;
+      onRequest(message);
+      // A trace has only the messages that arrive before its run ends.
+      await pause(ports.clock, 5);
+      return type === 'read' ? { type: 'read_ok', messages: [...values] } : { type: 'broadcast_ok' };
+    };
+  };
+
+test('a value that leaves only when the next message comes needs a timer', async () => {
+  const node = spreading(({ others, tell: send }) => {
+    let last: unknown;
+    return (value) => {
+      if (last !== undefined) for (const other of others) send(other, { type: 'tell', message: last });
+      last = value;
+    };
+  });
+  expect((await foundIn('3b', 'broadcast n2', node)).cause?.id).toBe('no-timer');
+});
+
+test.each([
+  [[0], 'told-once', 'did not tell it again'],
+  [[0, 10, 20], 'gives-up', '3 times'],
+])('a node that tries after %j ms gets %s', async (times, id, words) => {
+  const node = spreading(({ others, tell: send, clock }) => (message) => {
+    for (const ms of message === undefined ? [] : times)
+      for (const other of others) clock.after(ms, () => send(other, { type: 'tell', message }));
+  });
+  const { cause } = await foundIn('3c', 'partition n0, broadcast n0, pause 500', node);
+  expect(cause).toMatchObject({ id, evidence: expect.stringContaining(words) });
+});
+
+test.each<[plan: string, node: Node]>([
+  ['broadcast n0', () => () => undefined],
+  ['broadcast n0, kill n0', broadcast({ tells: () => [] })],
+])('the cure for %s names no store', async (plan, node) => {
+  expect((await foundIn('3b', plan, node)).cause?.remedy).not.toContain('store');
+});
+
+test('a message without a type is told by its content', async () => {
+  const node = spreading(({ tell: send }) => (value) => {
+    if (value !== undefined) send('n1', { Type: 'tell' });
+  });
+  const { trace } = await foundIn('3b', 'broadcast n0', node);
+  expect(storyOf(trace, undefined)).toContain('    n0 tells n1 {"Type":"tell"}');
+});
+
+test('a crash over a map without a lock is named', async () => {
+  const node = echo(() => {
+    throw new Error('fatal error: concurrent map writes');
+  });
+  expect((await foundIn('1', 'echo n0', node)).cause?.id).toBe('no-lock');
+});

@@ -1,0 +1,16 @@
+/** Plays a written plan with a node in memory, and returns the first thing that is wrong. */
+import assert from 'node:assert';
+import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
+import type { Counterexample } from '../../../src/workbench/explain/counterexample.ts';
+import { searchPlan } from '../../../src/workbench/explain/search.ts';
+import { planFrom } from '../../../src/workbench/run/plan.ts';
+import { hosted, type Node } from './nodes.ts';
+
+export async function foundIn(stage: string, text: string, node: Node): Promise<Counterexample> {
+  const challenge = challengeNamed(stage);
+  const plan = challenge && planFrom(text, challenge);
+  assert(challenge && plan, 'there is such a plan');
+  const [found] = (await searchPlan(plan, { challenge, hostsOn: hosted(node) })).counterexamples;
+  assert(found, 'the plan fails');
+  return found;
+}
