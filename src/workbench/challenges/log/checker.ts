@@ -10,8 +10,17 @@ import { isEqual, mapKey } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
 import { shown } from '../../run/words.ts';
 import { besides, succeeded, type Violation } from '../challenge.ts';
-import { whyDropped, whySwapped, whyTwice } from './causes.ts';
-import { entriesOf, type Entry, fromOf, keysIn } from './entries.ts';
+import {
+  whyApart,
+  whyAsText,
+  whyDropped,
+  whyRaced,
+  whyRefused,
+  whySkipped,
+  whySwapped,
+  whyTwice,
+} from './causes.ts';
+import { entriesOf, type Entry, fromOf, keyOf, keysIn } from './entries.ts';
 
 /** All that the answers of a run say of one key. Messages stand as keys of maps. */
 interface Log {
@@ -28,8 +37,6 @@ interface Log {
 }
 
 type Logs = Map<string, Log>;
-
-const keyOf = ({ fields }: Operation): string => String(fields['key']);
 
 function logIn(logs: Logs, key: string): Log {
   const log = logs.get(key) ?? {
@@ -54,6 +61,7 @@ export function* anomaliesInLog(trace: Trace): Iterable<Violation> {
   for (const send of trace.operations)
     if (send.f === 'send') logIn(logs, keyOf(send)).sendOf.set(mapKey(send.fields['msg']), send);
   yield* twoAtOnePlace(trace, logs);
+  yield* pollsOutOfOrder(trace, logs);
   yield* badPolls(trace, logs);
   yield* neverPolled(trace, logs);
   yield* refusedButPolled(trace, logs);
@@ -87,20 +95,17 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
         if (!isTaken && otherAt === at) continue;
         // Every later poll would show the same again.
         if (reported.size === reported.add(`${key} ${at}`).size) continue;
-        const twice = {
-          id: 'stores-twice',
-          evidence: `The log has message ${shown(message)} at both places.`,
-        };
+        const others = isTaken
+          ? besides(operation, log.namerOfOffset.get(at), sendAt(log, at), log.sendOf.get(name))
+          : besides(operation, log.namerOfMessage.get(name), log.sendOf.get(name));
         yield {
           operation,
-          others: isTaken
-            ? besides(operation, log.namerOfOffset.get(at), sendAt(log, at), log.sendOf.get(name))
-            : besides(operation, log.namerOfMessage.get(name), log.sendOf.get(name)),
+          others,
           anomaly: isTaken ? 'inconsistent-offsets' : 'duplicate',
           problem: isTaken
             ? `offset ${at} of key ${shown(key)} had message ${shown(other)}, and then ${shown(message)} at ${node}`
             : `message ${shown(message)} of key ${shown(key)} had offset ${otherAt}, and then ${at} at ${node}`,
-          why: () => whyTwice(trace) ?? (isTaken ? undefined : twice),
+          why: () => whyTwice(trace, key, [operation, ...others]),
           isContradiction: true,
         };
       }
@@ -108,8 +113,29 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
   }
 }
 
+/** Yields polls whose offsets do not ascend. They come first, since they also seem to skip offsets. */
+function* pollsOutOfOrder({ operations }: Trace, logs: Logs): Iterable<Violation> {
+  for (const operation of succeeded(operations, 'poll')) {
+    for (const key of keysIn(operation)) {
+      const got = entriesOf(operation, key).map(([at]) => at);
+      const back = got.findIndex((at, index) => at <= (got[index - 1] ?? -Infinity));
+      if (back === -1) continue;
+      const log = logIn(logs, key);
+      yield {
+        operation,
+        others: besides(operation, sendAt(log, got[back]), sendAt(log, got[back - 1])),
+        anomaly: 'int-nonmonotonic-poll',
+        problem: `${operation.node} returned the offsets of key ${shown(key)} in the order ${shown(got.join(', '))}`,
+        why: () => whyAsText(operation, fromOf(operation, key), got),
+        isContradiction: true,
+      };
+    }
+  }
+}
+
 /** Yields polls that go back or leave something out: since the client's last poll, or within their answer (`int-`). */
-function* badPolls({ operations }: Trace, logs: Logs): Iterable<Violation> {
+function* badPolls(trace: Trace, logs: Logs): Iterable<Violation> {
+  const { operations } = trace;
   const successors = new Map<string, Map<number, number | undefined>>();
   for (const [key, { messageAt }] of logs) {
     const offsets = [...messageAt.keys()].toSorted((a, b) => a - b);
@@ -133,13 +159,8 @@ function* badPolls({ operations }: Trace, logs: Logs): Iterable<Violation> {
           others: besides(operation, previous, sendAt(log, first)),
           anomaly: 'nonmonotonic-poll',
           problem,
+          why: () => whyAsText(operation, from, got),
         };
-      }
-      const back = got.findIndex((at, index) => at <= (got[index - 1] ?? -Infinity));
-      if (back !== -1) {
-        const problem = `${node} returned the offsets of key ${shown(key)} in the order ${shown(got.join(', '))}`;
-        const others = besides(operation, sendAt(log, got[back]), sendAt(log, got[back - 1]));
-        yield { operation, others, anomaly: 'int-nonmonotonic-poll', problem };
       }
       // A client that begins at 0 may miss what comes before its first message: no offset is followed from −1.
       const afterLast = (index: number): number =>
@@ -147,18 +168,16 @@ function* badPolls({ operations }: Trace, logs: Logs): Iterable<Violation> {
       const gaps = got.flatMap((at, index) => (afterLast(index) < at ? [index] : []));
       for (const index of gaps.slice(0, gaps[0] === 0 ? 2 : 1)) {
         const skipped = afterLast(index);
-        const evidence = `Offset ${skipped} was taken, but its message was not stored yet when ${node} read the log.`;
+        const send = sendAt(log, skipped);
         yield {
           operation,
-          others: besides(
-            operation,
-            sendAt(log, skipped),
-            sendAt(log, got[index]),
-            index === 0 ? previous : undefined,
-          ),
+          others: besides(operation, send, sendAt(log, got[index]), index === 0 ? previous : undefined),
           anomaly: index === 0 ? 'poll-skip' : 'int-poll-skip',
           problem: `${node} was asked for key ${shown(key)} from offset ${from} on, returned ${shown(got)}, and so skipped ${skipped}`,
-          why: () => ({ id: 'skips-gap', evidence }),
+          why: () =>
+            send === undefined || got.includes(skipped)
+              ? undefined
+              : whySkipped(trace, operation, send, skipped),
           isContradiction: true,
         };
       }
@@ -182,7 +201,7 @@ function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
       others: [send],
       anomaly: Number(value) <= log.highestPolled ? 'lost-write' : 'unseen',
       problem: `no poll returned message ${shown(fields['msg'])} of key ${keyOf(send)}, which has offset ${shown(value)}`,
-      why: () => whySwapped(polls, send) ?? whyDropped(trace, polls, send) ?? whyTwice(trace),
+      why: () => whySwapped(trace, keyOf(send)) ?? whyDropped(trace, send) ?? whyRaced(trace, keyOf(send)),
     };
   }
 }
@@ -201,7 +220,14 @@ function* refusedButPolled({ operations }: Trace, logs: Logs): Iterable<Violatio
         if (send === undefined) continue;
         refused.delete(name);
         const problem = `${poll.node} returned message ${shown(message)} of key ${key}, which ${send.node} had refused with a definite error`;
-        yield { operation: poll, others: [send], anomaly: 'G1a', problem, isContradiction: true };
+        yield {
+          operation: poll,
+          others: [send],
+          anomaly: 'G1a',
+          problem,
+          why: () => whyRefused(send),
+          isContradiction: true,
+        };
       }
     }
   }
@@ -243,7 +269,13 @@ export function* overlookedInLog(trace: Trace): Iterable<Violation> {
     const [operation] = polls;
     if (lost === undefined || operation === undefined) continue;
     const problem = `${node} did not return message ${shown(lost.fields['msg'])} of key ${keyOf(lost)}`;
-    yield { operation, others: [lost], anomaly: 'missing-at-node', problem, why: () => whyTwice(trace) };
+    yield {
+      operation,
+      others: [lost],
+      anomaly: 'missing-at-node',
+      problem,
+      why: () => whyApart(trace, [operation, lost]) ?? whyRaced(trace, keyOf(lost)),
+    };
   }
   yield* forgottenCommits(operations);
 }

@@ -2,6 +2,9 @@
 import { isObject } from '../../../common/runtime/json.ts';
 import type { Operation } from '../../run/trace.ts';
 
+/** The key of a send. */
+export const keyOf = ({ fields }: Operation): string => String(fields['key']);
+
 export type Entry = readonly [offset: number, message: unknown];
 export const entriesOf = ({ value }: Operation, key: string): readonly Entry[] => {
   const entries = isObject(value) ? value[key] : undefined;

@@ -100,6 +100,12 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
       'numbers.',
     'stores-twice':
       'Store each message once. After a refused swap, read again, and swap from what is there then.',
+    'wrong-offset':
+      'Answer a send with the offset at which its message is stored, also if another node stored it.',
+    'sorted-as-text': 'Sort and compare offsets as numbers. In JavaScript, sort() needs (a, b) => a - b.',
+    'refused-but-stored':
+      'Answer with a definite error, such as 11 or 22, only if the message is not stored and never will be. Otherwise try ' +
+      'again, or answer with error 13 (crash).',
     'swaps-pair': 'Return each message as [offset, message].',
     'skips-gap':
       'End the answer at the first offset without a message: the client asks again from there. Or store the message and its ' +
