@@ -94,7 +94,7 @@ const mistakes: Readonly<
     [
       'have no writes in their answer',
       transactions({ answers: (txn) => txn.slice(1) }),
-      'strict',
+      'required',
       'changes-transaction',
     ],
   ],

@@ -57,7 +57,7 @@ test('a kind of request that never succeeds fails the run', async () => {
 test('transactions that come back without their writes show nothing, and fail as in Maelstrom', async () => {
   const node = transactions({ answers: (txn) => txn.filter((part) => Object(part)[0] === 'r') });
   const { verdicts } = (await wholeRun('6a', node, SHORT)).results;
-  expect(verdicts.maelstrom.problems).toEqual([expect.stringMatching(/^empty-transaction-graph/)]);
+  expect(verdicts.maelstrom.problems).toContainEqual(expect.stringMatching(/^empty-transaction-graph/));
 });
 
 test('a broadcast without values has no verdict', async () => {

@@ -5,23 +5,15 @@
  * the two in order. Read uncommitted forbids circles in that order (G0). Read committed also forbids reading what was aborted
  * (G1a) or replaced within its transaction (G1b), and circles that include who has read from whom (G1c).
  */
-import { callsOf } from '../../causes/calls.ts';
-import type { Found } from '../../causes/causes.ts';
 import { listIn } from '../../causes/messages.ts';
-import { isPeerMessage } from '../../causes/peer-messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
 import { listed, shown } from '../../run/words.ts';
 import { besides, type Challenge, succeeded, type Violation } from '../challenge.ts';
+import { whyDifferent, whyHalf } from './causes.ts';
+import { type Part, partsIn, partsOf } from './parts.ts';
 
-/** A read or a write of a key. */
-export type Part = readonly [f: unknown, key: unknown, value: unknown];
-
-const partsIn = (json: unknown): readonly Part[] => (Array.isArray(json) ? json : []);
-/** Without an answer, only the writes of the request are known. */
-const partsOf = ({ outcome, value, fields }: Operation): readonly Part[] =>
-  outcome === 'ok' ? partsIn(value) : partsIn(fields['txn']).filter(([f]) => f === 'w');
 const nameOf = (key: unknown, value: unknown): string =>
   typeof key === 'number' && typeof value === 'number' ? `${key} ${value}` : toJson([key, value]);
 
@@ -64,10 +56,12 @@ export const checkerOf =
   (trace, level) =>
     level === 'strict' ? overlookedIn(trace) : anomaliesIn(trace, isCommitted);
 
-function* anomaliesIn({ operations }: Trace, isCommitted: boolean): Iterable<Violation> {
+function* anomaliesIn(trace: Trace, isCommitted: boolean): Iterable<Violation> {
+  const { operations } = trace;
   const writes = writesIn(operations);
   const answered = succeeded(operations, 'txn');
-  if (isCommitted) for (const operation of answered) yield* dirtyReads(operation, writes);
+  yield* refusedAnswers(answered);
+  if (isCommitted) for (const operation of answered) yield* dirtyReads(trace, operation, writes);
   // For each transaction, those that overwrote it, and those that read from it.
   const [overwriters, readers] = [new Map<Operation, Operation[]>(), new Map<Operation, Operation[]>()];
   for (const operation of answered) {
@@ -86,7 +80,11 @@ function* anomaliesIn({ operations }: Trace, isCommitted: boolean): Iterable<Vio
     if (!circle.some((each) => reported.has(each))) yield* violationOf(circle, 'G1c');
 }
 
-function* dirtyReads(operation: Operation, writes: ReadonlyMap<string, Write>): Iterable<Violation> {
+function* dirtyReads(
+  trace: Trace,
+  operation: Operation,
+  writes: ReadonlyMap<string, Write>,
+): Iterable<Violation> {
   const { node } = operation;
   for (const [f, key, value] of partsOf(operation)) {
     const write = f === 'r' ? writes.get(nameOf(key, value)) : undefined;
@@ -94,7 +92,6 @@ function* dirtyReads(operation: Operation, writes: ReadonlyMap<string, Write>): 
     const isAborted = write.operation.outcome === 'fail';
     if (write.isLast && !isAborted) continue;
     const returned = `${node} returned ${shown(value)} for key ${shown(key)}`;
-    const evidence = `${node} saw a part of what a transaction at ${write.operation.node} wrote.`;
     const found = isAborted
       ? {
           anomaly: 'G1a',
@@ -103,7 +100,7 @@ function* dirtyReads(operation: Operation, writes: ReadonlyMap<string, Write>): 
       : {
           anomaly: 'G1b',
           problem: `${returned}, which its transaction had replaced itself`,
-          why: () => ({ id: 'half-applied', evidence }),
+          why: () => whyHalf(trace, operation, { operation: write.operation, key, value }),
         };
     yield { operation, others: [write.operation], ...found, isContradiction: true };
   }
@@ -180,6 +177,27 @@ export function hasDependencies({ operations }: Trace): boolean {
   );
 }
 
+const changed = (operation: Operation, evidence: string): Violation => ({
+  operation,
+  anomaly: 'changed-transaction',
+  problem: `${operation.node} answered ${shown(operation.fields['txn'])} with ${shown(operation.value)}`,
+  why: () => ({ id: 'changes-transaction', evidence }),
+  isContradiction: true,
+});
+
+const hasWrite = (json: unknown): boolean => partsIn(json).some(([f]) => f === 'w');
+
+/** Yields the changed answers for which Maelstrom refuses a run: keys are text, or no answer has any write. */
+function* refusedAnswers(answered: readonly Operation[]): Iterable<Violation> {
+  const showsWrites = answered.some(({ value }) => hasWrite(value));
+  for (const operation of answered) {
+    if (partsOf(operation).some(([, key]) => typeof key === 'string'))
+      yield changed(operation, 'The keys of the request are numbers, and those of the answer are text.');
+    else if (!showsWrites && hasWrite(operation.fields['txn']))
+      yield changed(operation, 'The answer lacks the writes of the request.');
+  }
+}
+
 /** An answer has to be its request with the reads filled in, and in the end, all nodes return the same. */
 function* overlookedIn(trace: Trace): Iterable<Violation> {
   const answered = succeeded(trace.operations, 'txn');
@@ -188,17 +206,8 @@ function* overlookedIn(trace: Trace): Iterable<Violation> {
     const got = partsOf(operation);
     const isSame = ([f, key, value]: Part, at: number): boolean =>
       got[at]?.[0] === f && isEqual(got[at]?.[1], key) && (f === 'r' || isEqual(got[at]?.[2], value));
-    if (asked.length === got.length && asked.every(isSame)) continue;
-    yield {
-      operation,
-      anomaly: 'changed-transaction',
-      problem: `${operation.node} answered ${shown(asked)} with ${shown(got)}`,
-      why: () => ({
-        id: 'changes-transaction',
-        evidence: 'The answer has other operations than the request.',
-      }),
-      isContradiction: true,
-    };
+    if (asked.length !== got.length || !asked.every(isSame))
+      yield changed(operation, 'The answer has other operations than the request.');
   }
   const finals = answered.filter(({ final }) => final);
   const [first] = finals;
@@ -226,23 +235,13 @@ function* overlookedIn(trace: Trace): Iterable<Violation> {
       lost === undefined
         ? besides(operation, first, ...writersIn(first), ...writersIn(operation))
         : besides(operation, lastWriters.get(lost[1]));
+    const [, key] = lost ?? partsOf(operation).find((part, at) => !isEqual(part, partsOf(first)[at])) ?? [];
     yield {
       operation,
       others,
       anomaly: 'divergence',
       problem,
-      why: () => whyDifferent(trace, lost === undefined),
+      why: () => whyDifferent(trace, key),
     };
   }
-}
-
-function whyDifferent({ events }: Trace, hasAll: boolean): Found | undefined {
-  if (!events.some(isPeerMessage) && callsOf(events).length === 0)
-    return { id: 'tells-nobody', evidence: 'The nodes told each other nothing.' };
-  return hasAll
-    ? {
-        id: 'last-arrived',
-        evidence: 'Both nodes have both writes, and each keeps the one that reached it last.',
-      }
-    : undefined;
 }

@@ -2,11 +2,13 @@
 import { below } from '../../../common/sim/random.ts';
 import { ending } from '../../causes/endless.ts';
 import { available } from '../../causes/silence.ts';
+import { telling } from '../../causes/untold.ts';
 import { isBetweenNodes } from '../../hosts/addresses.ts';
 import { counted, listed, shown } from '../../run/words.ts';
 import { type Challenge, succeeded } from '../challenge.ts';
 import { type Access, accesses, keyDefaults } from '../keys.ts';
-import { checkerOf, hasDependencies, type Part } from './checker.ts';
+import { checkerOf, hasDependencies } from './checker.ts';
+import type { Part } from './parts.ts';
 
 /** `w1 r2`, with a value of its own for each write. */
 function partsFrom(words: readonly string[], nth: number): readonly Part[] | undefined {
@@ -70,14 +72,17 @@ const base: Omit<Challenge, 'name' | 'title' | 'commands' | 'nodes' | 'first' | 
   remedies: {
     ...available,
     ...ending,
+    ...telling,
     'changes-transaction':
-      'Answer with the operations of the request, in their order, with the values that were read in place of null.',
+      'Answer with the operations of the request, in their order, with the values that were read in place of null. ' +
+      'Keys stay numbers.',
     'half-applied':
       'Tell the other nodes all writes of a transaction in one message, the last one for each key, and apply them at once, ' +
       'under one lock.',
     'in-circles':
       'Do one transaction after the other: let each hold a lock from its first operation to its last.',
-    'tells-nobody': 'Tell the other nodes of each write, again until they confirm it.',
+    'misses-own-write':
+      'Keep each write where reads look for it, under a key of the same type, and put the value that was read into the answer.',
     'last-arrived':
       'Give each write a version that all nodes order in the same way, such as a counter and the name of the node, and keep the highest.',
   },

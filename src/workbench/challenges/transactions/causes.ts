@@ -1,0 +1,111 @@
+/** Names why a transaction of a small run saw a part of another, or why nodes end with different values. */
+import { callsOf, hasNumber } from '../../causes/calls.ts';
+import type { Found } from '../../causes/causes.ts';
+import { contentOf, isPeerMessage, type MessageEvent } from '../../causes/peer-messages.ts';
+import { whyAllLost, whyHeldBack } from '../../causes/untold.ts';
+import { isEqual } from '../../run/services.ts';
+import type { Event, Operation, Trace } from '../../run/trace.ts';
+import { shown } from '../../run/words.ts';
+import { succeeded } from '../challenge.ts';
+import { partsOf } from './parts.ts';
+
+/** A write of a transaction. */
+interface Written {
+  readonly operation: Operation;
+  readonly key: unknown;
+  readonly value: unknown;
+}
+
+/** The last write of a transaction to a key, if it has one. */
+function writtenBy(operation: Operation, key: unknown): Written[] {
+  const last = partsOf(operation).findLast(([f, each]) => f === 'w' && isEqual(each, key));
+  return last === undefined ? [] : [{ operation, key, value: last[2] }];
+}
+
+/** Whether some part of a message has the key, with the value below or beside it. Both are small numbers, as are versions. */
+function carries(json: unknown, write: Written): boolean {
+  if (typeof json !== 'object' || json === null) return false;
+  const entries = Object.entries(json);
+  const isKey = (each: unknown): boolean => each === write.key || each === shown(write.key);
+  const hasValue = (each: unknown): boolean => hasNumber(each, (number) => number === write.value);
+  const keyAt = entries.findIndex(([, each]) => isKey(each));
+  return entries.some(([name, each], at) => {
+    const isOfKey = (!Array.isArray(json) && isKey(name)) || (keyAt !== -1 && keyAt !== at);
+    return (isOfKey && hasValue(each)) || carries(each, write);
+  });
+}
+
+/** The messages between nodes that have a write. */
+const carrying = (events: readonly Event[], write: Written): MessageEvent[] =>
+  events
+    .slice(write.operation.invoked.index)
+    .filter(isPeerMessage)
+    .filter((event) => carries(contentOf(event), write));
+
+/** The places at which a write reached a node, before the end of the operation that asks there. */
+function arrivalsOf(events: readonly Event[], write: Written, { node, completed }: Operation): number[] {
+  if (write.operation.node === node) return [write.operation.completed.index];
+  return carrying(events, write)
+    .filter(({ delivery }) => delivery.message.dest === node && delivery.receivedMs !== undefined)
+    .map((event) => events.indexOf(event))
+    .filter((at) => at < completed.index);
+}
+
+/** `reader` returned a value that its writer had replaced. That value was told without the last one, or read before it came. */
+export function whyHalf({ events }: Trace, reader: Operation, seen: Written): Found | undefined {
+  const isHalf = (last: Written): boolean =>
+    carrying(events, seen).some((event) => !carries(contentOf(event), last)) ||
+    arrivalsOf(events, last, reader).every((at) => at > reader.invoked.index);
+  const evidence = `${reader.node} saw a part of what a transaction at ${seen.operation.node} wrote.`;
+  return writtenBy(seen.operation, seen.key).some(isHalf) ? { id: 'half-applied', evidence } : undefined;
+}
+
+/** Names why the final reads of a key differ, or return nothing that was written. */
+export function whyDifferent(trace: Trace, key: unknown): Found | undefined {
+  const { events } = trace;
+  const answered = succeeded(trace.operations, 'txn');
+  const writes = answered.flatMap((operation) => writtenBy(operation, key));
+  const reads = answered
+    .filter(({ final }) => final)
+    .flatMap((operation) =>
+      partsOf(operation)
+        .filter(([f, each]) => f === 'r' && isEqual(each, key))
+        .map(([, , value]) => ({
+          operation,
+          value,
+          kept: writes.find((write) => isEqual(write.value, value)),
+        })),
+    );
+  if (events.some((event) => event.kind === 'step' && event.step.f === 'kill')) return undefined;
+  for (const { operation, kept, value } of reads) {
+    const { node } = operation;
+    const own = writes.findLast((write) => write.operation.node === node);
+    if (own === undefined || kept !== undefined) continue;
+    const evidence = `${node} wrote ${shown(own.value)} to key ${shown(key)} itself, and later read ${shown(value)} there.`;
+    return { id: 'misses-own-write', evidence };
+  }
+  if (callsOf(events).length > 0) return undefined;
+  if (!events.some(isPeerMessage))
+    return { id: 'tells-nobody', evidence: 'The nodes told each other nothing.' };
+  const pairs = reads.flatMap((one) =>
+    reads.flatMap(({ kept, operation }) =>
+      kept === undefined || kept === one.kept ? [] : [{ ...one, lacked: kept, other: operation }],
+    ),
+  );
+  const [untold] = pairs.flatMap(({ operation: { node }, lacked }) => {
+    if (lacked.operation.node === node) return [];
+    const [messages, name] = [
+      carrying(events, lacked),
+      `the write of ${shown(lacked.value)} to key ${shown(key)}`,
+    ];
+    return whyAllLost(messages, node, name) ?? whyHeldBack(events, messages, name) ?? [];
+  });
+  const isLast = (read: Operation, kept: Written, lacked: Written): boolean =>
+    (arrivalsOf(events, kept, read).at(-1) ?? -1) > (arrivalsOf(events, lacked, read)[0] ?? Infinity);
+  const isCrossed = pairs.some(
+    ({ operation, other, kept, lacked }) =>
+      kept && isLast(operation, kept, lacked) && isLast(other, lacked, kept),
+  );
+  const evidence = `Both nodes have both writes to key ${shown(key)}, and each keeps the one that reached it last.`;
+  return untold ?? (isCrossed ? { id: 'last-arrived', evidence } : undefined);
+}
