@@ -4,6 +4,7 @@ import { toJson } from '../hosts/node-lines.ts';
 import type { Event, Operation } from '../run/trace.ts';
 import { counted, shown } from '../run/words.ts';
 import { type Challenge, succeeded, type Violation } from './challenge.ts';
+import { weakIds } from './weak-ids.ts';
 
 export const uniqueIds: Challenge = {
   name: '2',
@@ -30,7 +31,8 @@ export const uniqueIds: Challenge = {
     required: ['generate n0 + generate n0', 'generate n0 *999'],
     faults: ['generate n0, kill n0, generate n0'],
   },
-  *check({ operations, events }) {
+  overlooked: 'Maelstrom may overlook the following, or fail on it:',
+  *check({ operations, events }, level) {
     const known = new Map<string, Operation>();
     const wasKilled = events.some(isKill);
     for (const operation of succeeded(operations, 'generate')) {
@@ -39,6 +41,7 @@ export const uniqueIds: Challenge = {
       if (twin === undefined) known.set(id, operation);
       else yield wrong(operation, twin, wasKilled);
     }
+    if (level === 'strict') yield* weakIds(succeeded(operations, 'generate'));
   },
   review: ({ trace }) => ({
     claim: `${counted(succeeded(trace.operations, 'generate').length, 'id')}, all different`,
@@ -50,6 +53,8 @@ export const uniqueIds: Challenge = {
       'map[string]any, as in Reply.',
     'repeats-id':
       'Count the ids of the node in a variable that its handlers change under a lock, and put its name before the count.',
+    'few-bits': 'Use a UUID, which has 122 random bits, or the name of the node and a counter.',
+    'object-id': 'Join the parts of the id into one text, such as n0-17.',
     'begins-anew': 'Put something into each id that differs at each start, such as the time.',
     'shared-ids':
       'Put the name of the node into each id: two nodes can have the same counter, random seed or timestamp.',

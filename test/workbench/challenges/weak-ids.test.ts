@@ -1,0 +1,52 @@
+/** The strict check remarks on ids that are unique in a small run, and may fail in Maelstrom. */
+import { createHash } from 'node:crypto';
+import { expect, test } from 'vitest';
+import type { Level } from '../../../src/workbench/challenges/challenge.ts';
+import { uniqueIds } from '../../../src/workbench/challenges/unique-ids.ts';
+import { ExactNumber } from '../../../src/workbench/hosts/node-lines.ts';
+import { traceOf } from './histories.ts';
+
+const hex = (nth: number, digits: number): string =>
+  createHash('sha256').update(String(nth)).digest('hex').slice(0, digits);
+const dice = (nth: number, range: number): number => Number.parseInt(hex(nth, 13), 16) % range;
+
+type IdOf = (nth: number, node: string) => unknown;
+
+function causes(idOf: IdOf, level: Level = 'strict', length = 1002): unknown[] {
+  const nodeOf = (nth: number): string => `n${nth % 3}`;
+  const trace = traceOf(
+    Array.from({ length }, (_, nth) => ['generate', {}, idOf(nth, nodeOf(nth)), { node: nodeOf(nth) }]),
+  );
+  return [...uniqueIds.check(trace, level)].map(({ why }) => why?.()?.id);
+}
+
+test.each<[what: string, idOf: IdOf, id: string]>([
+  ['numbers below 100 million', (nth) => dice(nth, 1e8), 'few-bits'],
+  ['signed 32 bits', (nth) => dice(nth, 2 ** 32) - 2 ** 31, 'few-bits'],
+  ['eight hex digits', (nth) => hex(nth, 8), 'few-bits'],
+  ['a name and a number', (nth, node) => `${node}-${dice(nth, 1e8)}`, 'few-bits'],
+  ['objects', (nth, node) => ({ node, nth }), 'object-id'],
+])('%s get one remark', (_, idOf, id) => {
+  expect([causes(idOf), causes(idOf, 'required')]).toEqual([[id], []]);
+});
+
+test.each<[what: string, idOf: IdOf]>([
+  ['counters', (nth) => nth],
+  ['counters that fall', (nth) => -nth],
+  ['counters as text', (nth, node) => `${nth.toString(36)}-${node}`],
+  ['lists', (nth, node) => [node, nth]],
+  ['large counters', (nth) => new ExactNumber(String(2n ** 60n + BigInt(nth)))],
+  ['dice before a counter', (nth) => `${hex(nth, 4)}-${nth}`],
+  ['times with dice', (nth) => `${1.7e12 + Math.floor(nth / 50)}-${hex(nth, 6)}`],
+  ['seconds with dice', (nth) => `1700000000-${hex(nth, 8)}`],
+  ['fractions', (nth) => dice(nth, 2 ** 52) / 2 ** 52],
+  ['48 bits', (nth) => dice(nth, 2 ** 48)],
+  ['UUIDs', (nth) => hex(nth, 32)],
+])('%s get none', (_, idOf) => {
+  expect([causes(idOf), causes(idOf, 'strict', 5000)]).toEqual([[], []]);
+});
+
+test('fewer than 1,000 ids show no range, and duplicates count at every level', () => {
+  expect(causes((nth) => dice(nth, 1e8), 'strict', 999)).toEqual([]);
+  expect(causes(() => 1, 'strict', 2)).toEqual(['shared-ids']);
+});
