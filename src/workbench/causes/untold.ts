@@ -31,7 +31,7 @@ export function whyAllLost(carrying: readonly MessageEvent[], dest: string, name
 /** A node reacts to a message within this time. */
 const PROMPT_MS = 50;
 
-/** The node with the news was silent while the cluster rested, and told it as soon as a client's request came. */
+/** The node with the news was silent while the cluster settled, and told it as soon as a client's request came. */
 export function whyHeldBack(
   events: readonly Event[],
   [first]: readonly MessageEvent[],
@@ -49,6 +49,6 @@ export function whyHeldBack(
     ({ delivery }) => delivery.sentMs >= askedMs,
   );
   if (!wasSilent || sentMs < askedMs || sentMs > askedMs + PROMPT_MS) return undefined;
-  const evidence = `${src} kept ${name} to itself during the rest, and sent it only when the next message came.`;
+  const evidence = `${src} kept ${name} to itself while the nodes settled, and sent it only when the next message came.`;
   return { id: 'no-timer', evidence };
 }

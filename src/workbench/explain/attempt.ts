@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert';
 import { hasOverwritten } from '../causes/calls.ts';
-import { contentOf } from '../causes/peer-messages.ts';
+import { contentOf, isPeerMessage } from '../causes/peer-messages.ts';
 import type { Challenge, Level } from '../challenges/challenge.ts';
 import { FULL_SETTLE_MS, type Hosts, type OnWait } from '../hosts/host.ts';
 import { isFaultFree, isLong, type Plan } from '../run/plan.ts';
@@ -225,8 +225,10 @@ async function confirmed(found: Counterexample, quick: Attempt | undefined, sett
   if (confirm === 'once') {
     const second = await inRealTime(trace, setting, SETTLE_MS);
     if (second.kind !== 'failed') return second;
-    // The story comes from lockstep, where it is the same each time. Timers that only real time shows get the ladder.
-    if (!maySettle(second.counterexample)) return accusation;
+    // The story comes from lockstep, where it is the same each time, unless nodes that look at the time of day were silent there.
+    const wasMute = !trace.events.some(isPeerMessage) && second.trace.events.some(isPeerMessage);
+    // Timers that only real time shows get the ladder.
+    if (!maySettle(second.counterexample)) return wasMute ? second : accusation;
   }
   return onLadder(trace, setting);
 }

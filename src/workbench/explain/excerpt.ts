@@ -10,6 +10,9 @@ export function excerptOf(found: Counterexample): string[] {
   const involved = involvedIn(found);
   const isShown = (event: Event, at: number): boolean => {
     if (event.kind === 'step') return true;
+    // The requests that were open when a node ended have no end of their own.
+    if (event.kind === 'ended' && event.operation.outcome !== 'ok' && event.operation.failure === undefined)
+      return false;
     if (event.kind === 'settle') return at === trace.events.findLastIndex((each) => each.kind === 'settle');
     if (event.kind !== 'message')
       return involved.some(({ invoked, completed }) => at === invoked.index || at === completed.index);

@@ -1,7 +1,7 @@
 /** Chooses the runs that a program has to pass: the written plans of its challenge, and generated ones. */
 import { isPeerMessage } from '../causes/peer-messages.ts';
 import type { Challenge, Level } from '../challenges/challenge.ts';
-import { MAX_PAUSE_MS, type Plan, planFrom, type Step } from '../run/plan.ts';
+import { type Plan, planFrom, type Step } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 
 /** A plan, and what a program is held to in it. */
@@ -59,6 +59,8 @@ export const othersOf = ({ plans }: Challenge, level: Level, simplest: PlanTrace
 
 /** At the course's rate, this is time for some thousand requests to a log. */
 const LOAD_MS = 3000;
+/** The pause lets the partition lose what timers send after the last request, too. */
+const LONG_PARTITION = 'load 7500, pause 2500';
 /** With so many clients at a node, it has work for all its threads while the workbench waits. */
 const CROWD = 200;
 
@@ -71,8 +73,9 @@ export const beforehandOf = (simplest: PlanTrace | undefined): string =>
  * shown that the nodes do not talk to each other.
  */
 export function loadOf({ course }: Challenge, simplest: PlanTrace | undefined): string {
-  const ms = course.hasPartitions && (simplest?.events.some(isPeerMessage) ?? true) ? MAX_PAUSE_MS : LOAD_MS;
-  return `${beforehandOf(simplest)}${course.hasPartitions ? 'partition n0, ' : ''}load ${ms}`;
+  const areApart = simplest !== undefined && !simplest.events.some(isPeerMessage);
+  const load = course.hasPartitions && !areApart ? LONG_PARTITION : `load ${LOAD_MS}`;
+  return `${beforehandOf(simplest)}${course.hasPartitions ? 'partition n0, ' : ''}${load}`;
 }
 
 /** Runs with as many requests as the course has, at once: from its clients, and from a crowd. */

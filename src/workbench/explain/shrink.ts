@@ -218,9 +218,11 @@ function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge:
   const first = steps.findIndex((group) => group.some(({ f }) => ['ask', 'load', 'burst'].includes(f)));
   const faults = groupsIn(text).slice(0, first);
   // A partition goes on for as long after the last request as it did in the long run.
-  const loadMs = steps.flat().reduce((sum, step) => sum + (step.f === 'load' ? step.ms : 0), 0);
+  const wholeMs = steps
+    .flat()
+    .reduce((sum, step) => sum + (step.f === 'load' || step.f === 'pause' ? step.ms : 0), 0);
   const timeOf = (operation: Operation | undefined): number => operation?.invoked.timeMs ?? 0;
-  const leftMs = loadMs + timeOf(trace.operations[0]) - timeOf(operations.at(-1));
+  const leftMs = wholeMs + timeOf(trace.operations[0]) - timeOf(operations.at(-1));
   const pause = `pause ${Math.min(MAX_PAUSE_MS, 1000 * Math.max(1, Math.ceil(leftMs / 1000)))}`;
   return [...faults, ...requestsFor(operations, challenge), ...(isFaultFree(trace.plan) ? [] : [[pause]])];
 }

@@ -4,8 +4,8 @@ import { NeverIdle } from '../hosts/lockstep.ts';
 import type { Plan } from '../run/plan.ts';
 import { type PlanOptions, type PlanTrace, play } from '../run/planned-run.ts';
 
-/** A program that is busy for longer with one message is judged sooner in real time. */
-const STEP_TIMEOUT_MS = 1500;
+/** A program whose node keeps one small run waiting for longer is judged sooner in real time. */
+const BUDGET_MS = 2000;
 
 /** The programs that lockstep has waited for in vain. */
 const neverIdle = new WeakSet<HostsOn>();
@@ -14,7 +14,7 @@ export async function playStepped(plan: Plan, options: PlanOptions & Hosts): Pro
   const { hostsOn, inRealTime } = options;
   if (inRealTime === undefined) return play(plan, options);
   try {
-    const stepped: HostsOn = (clock, onWait) => hostsOn(clock, onWait, STEP_TIMEOUT_MS);
+    const stepped: HostsOn = (clock, onWait) => hostsOn(clock, onWait, BUDGET_MS);
     if (!neverIdle.has(hostsOn)) return await play(plan, { ...options, hostsOn: stepped });
   } catch (error) {
     if (!(error instanceof NeverIdle)) throw error;

@@ -89,8 +89,8 @@ export interface Hosting extends Partial<Timers> {
 /** Called when all nodes of a run begin to wait for real time to pass, and when they go on. */
 export type OnWait = (isWaiting: boolean) => void;
 
-/** Hosts the nodes of one run on its clock. In lockstep, a program that is busy for `stepTimeoutMs` counts as never idle. */
-export type HostsOn = (clock: Clock, onWait?: OnWait, stepTimeoutMs?: number) => Hosting;
+/** Hosts the nodes of one run on its clock. In lockstep, a node that is busy for `budgetMs` in all counts as never idle. */
+export type HostsOn = (clock: Clock, onWait?: OnWait, budgetMs?: number) => Hosting;
 
 /** Hosts a program in two ways. */
 export interface Hosts {

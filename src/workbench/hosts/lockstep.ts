@@ -27,7 +27,7 @@ import type { ProcessHost, StartProcess } from './process-host.ts';
 /** A program that always has something to do, so that lockstep cannot run it. */
 export class NeverIdle extends Error {}
 
-/** How long a program may take to start, and for one message unless it is given less. */
+/** How long a program may take for one message. */
 const STEP_TIMEOUT_MS = 10_000;
 /** How long nothing must come from a program where its threads cannot be seen. */
 const SILENCE_MS = 5;
@@ -60,7 +60,7 @@ export class Lockstep implements Hosting {
   isAsked = false;
   readonly clock: Clock;
   readonly onWait: OnWait;
-  readonly stepTimeoutMs: number;
+  readonly budgetMs: number;
   /** Starts and ends go first: they take real time, in which timers of other programs run. */
   readonly urgent: Task[] = [];
   readonly waiting: Task[] = [];
@@ -68,13 +68,8 @@ export class Lockstep implements Hosting {
   readonly timers = new Map<Timer, number>();
   readonly startHost: StartHost;
 
-  constructor(
-    clock: Clock,
-    startProcess: StartProcess,
-    onWait: OnWait = () => {},
-    stepTimeoutMs = STEP_TIMEOUT_MS,
-  ) {
-    this.stepTimeoutMs = stepTimeoutMs;
+  constructor(clock: Clock, startProcess: StartProcess, onWait: OnWait = () => {}, budgetMs = Infinity) {
+    this.budgetMs = budgetMs;
     this.clock = clock;
     this.onWait = onWait;
     this.startHost = (nodeId, events) => new SteppedProcess(this, startProcess, nodeId, events);
@@ -128,7 +123,10 @@ class SteppedProcess implements Host {
   /** How much it had read before its last input. */
   #bytesRead = 0;
   #hasEnded = false;
+  #firstOutputMs = 0;
   #lastOutputMs = 0;
+  /** How long it has kept the run waiting since its start. */
+  #busyMs = 0;
   /** Its next timer, by the machine's clock and by the virtual one. */
   #next = { dueMs: Infinity, virtualMs: Infinity, delayMs: Infinity, isTimeout: false };
   #timer: Timer | undefined;
@@ -297,14 +295,16 @@ class SteppedProcess implements Host {
     else this.#early.push(output);
     if (this.#lastOutputMs === 0) this.#endWait();
     this.#lastOutputMs = machineMs();
+    this.#firstOutputMs ||= this.#lastOutputMs;
   }
 
   async #untilItSleeps(): Promise<number> {
     const startedMs = machineMs();
-    /** Since when it has been busy with something else than its start. */
-    let busyMs = Infinity;
+    let lookedMs = startedMs;
     for (let looks = 1; !this.#hasEnded;) {
       const untilMs = this.#threads.sleepsUntilMs();
+      if (this.#lastOutputMs > 0) this.#busyMs += machineMs() - Math.max(lookedMs, this.#firstOutputMs);
+      lookedMs = machineMs();
       // A program that starts another one sleeps on the way to its answer to init.
       const startMs = untilMs === Infinity ? IDLE_START_MS : START_MS;
       const isSilent = this.#lastOutputMs === 0 && this.#host.unfinished?.() === undefined;
@@ -314,8 +314,7 @@ class SteppedProcess implements Host {
         for (let turn = 0; turn < 3; turn++) await nextTurn();
         return untilMs;
       }
-      if (!isSilent) busyMs = Math.min(busyMs, machineMs());
-      if (machineMs() > Math.min(startedMs + STEP_TIMEOUT_MS, busyMs + this.#turns.stepTimeoutMs))
+      if (machineMs() - startedMs > STEP_TIMEOUT_MS || this.#busyMs > this.#turns.budgetMs)
         throw new NeverIdle();
       if (isStarting) await this.#wait(START_LOOK_MS);
       else await (looks++ < LOOKS ? nextTurn() : pause(systemClock, 1));

@@ -37,9 +37,9 @@ export function programHosts(
   };
   return {
     // With one thread, Go runs what is ready in the same order each time.
-    hostsOn: (clock, onWait, stepTimeoutMs) =>
+    hostsOn: (clock, onWait, budgetMs) =>
       canSeeThreads || process.env['SILENCE']
-        ? new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait, stepTimeoutMs)
+        ? new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait, budgetMs)
         : new FreeRun(start({})),
     inRealTime: () => new FreeRun(start({})),
   };

@@ -16,8 +16,8 @@ export const LATENCY_MS = 1;
 export const DELAY_MS = 10;
 /** In real time, all that belongs to a request has to happen meanwhile. */
 export const REAL_DELAY_MS = 100;
-/** Under load, this share of the messages is late, by as much as a busy machine makes them in Maelstrom. */
-const [LATE_SHARE, LATE_MS] = [0.2, 3];
+/** Under load, some messages are late, as in Maelstrom when a thread waits for a core or for the garbage collector. */
+const lateMsAt = (chance: number): number => (chance < 0.03 ? 15 : chance < 0.1 ? 2 : 0);
 /** More messages among five nodes than a request causes, unless they pass on for ever what they hear. */
 const MAX_PEER_MESSAGES = 1000;
 /** Timers send less than this. */
@@ -82,9 +82,9 @@ export class PlannedNetwork extends Network {
     this.#hops.clear();
   }
 
-  /** From now on, latencies vary, and no message is one too many. */
+  /** From now on, latencies vary while faults are on, and no message is one too many. */
   beginLoad(latencyMs: number, random: Random): void {
-    this.#loadLatencyMs = () => latencyMs + (random.next() < LATE_SHARE ? LATE_MS : 0);
+    this.#loadLatencyMs = () => latencyMs + (this.#areFaultsOn ? lateMsAt(random.next()) : 0);
   }
 
   /** Only messages that are sent while faults are on are counted, lost or delayed. */

@@ -42,7 +42,7 @@ const AFTERMATH_MS = 10;
 /** Extra time to settle. Many programs have a timeout as long as the settle time, which would fire during the final reads. */
 const GRACE_MS = 100;
 /** How often to look whether a cluster has settled early. */
-const LOOK_MS = 100;
+const LOOK_MS = 500;
 /** A log comes in no more parts than it has messages, and these. */
 const MAX_PARTS = 20;
 /** After a long run, the nodes are asked at these times too, until their answers are right. */

@@ -69,8 +69,11 @@ const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
       words: offsetWords,
       fields(words, _, before, node) {
         const keys = words.length === 0 ? ['1'] : keysOf(words);
-        const last = (key: string): number => Math.max(0, nextOf(before, key, node) - 1);
-        return keys && { offsets: Object.fromEntries(keys.map((key) => [key, last(key)])) };
+        // As in Maelstrom, a node is only asked to commit what it has returned.
+        const polled = keys
+          ?.map((key) => [key, nextOf(before, key, node) - 1] as const)
+          .filter(([, last]) => last >= 0);
+        return polled && { offsets: Object.fromEntries(polled) };
       },
     },
     list: {
@@ -90,7 +93,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
   last: 'poll',
   // A node may hand out a log in parts.
   hasMore: (poll) => keysIn(poll).some((key) => entriesOf(poll, key).some(([at]) => at >= fromOf(poll, key))),
-  afterStart: `rest, ${COMMITTED}`,
+  afterStart: 'rest, send k1 n0, pause 1000, poll n0, commit k1 n0, list n0',
   course: { rate: 1000, seconds: 20, clients: 2 },
   overlooked: 'Maelstrom overlooks the following:',
   workloads: ['kafka'],
