@@ -57,8 +57,8 @@ export const variationsOf = (
 export const othersOf = ({ plans }: Challenge, level: Level, simplest: PlanTrace): readonly string[] =>
   (plans[level] ?? []).filter((plan) => simplest.events.some(isPeerMessage) || !plan.startsWith('delay'));
 
-/** At the course's rate, this is time for some thousand requests to a log. */
-const LOAD_MS = 3000;
+/** Nodes that send no messages show their mistakes soon. Races between messages take some thousand requests. */
+const [SHORT_LOAD, LONG_LOAD] = ['load 2000', 'load 8000'];
 /** The pause lets the partition lose what timers send after the last request, too. */
 const LONG_PARTITION = 'load 7500, pause 2500';
 /** With so many clients at a node, it has work for all its threads while the workbench waits. */
@@ -73,8 +73,9 @@ export const beforehandOf = (simplest: PlanTrace | undefined): string =>
  * shown that the nodes do not talk to each other.
  */
 export function loadOf({ course }: Challenge, simplest: PlanTrace | undefined): string {
-  const areApart = simplest !== undefined && !simplest.events.some(isPeerMessage);
-  const load = course.hasPartitions && !areApart ? LONG_PARTITION : `load ${LOAD_MS}`;
+  const talks = simplest?.events.some(isPeerMessage) ?? true;
+  const sends = talks || simplest?.counted.length !== 0;
+  const load = course.hasPartitions && talks ? LONG_PARTITION : sends ? LONG_LOAD : SHORT_LOAD;
   return `${beforehandOf(simplest)}${course.hasPartitions ? 'partition n0, ' : ''}${load}`;
 }
 

@@ -87,12 +87,14 @@ class Shrinker {
     const { trace, challenge } = this.#found;
     const selections = slicesOf(this.#found);
     const slices = selections.map((slice) => stepsFor(slice, trace, challenge));
-    // A race needs no partition, though the run had one.
-    const [involved = [], withOne = []] = selections.map((slice) => requestsFor(slice, challenge));
+    // A race needs no partition. A late message holds up all behind it, so the first operation gets a node to itself. The same
+    // request at another node comes before it, since checkers miss a gap at the very beginning.
+    const involved = involvedIn(this.#found).filter(({ final }) => !final);
+    const apart = [...involved.slice(0, 1), ...involved].map((each, at) => ({ ...each, node: trace.nodeIds.at(at === 1 ? 0 : -1) ?? each.node }));
     return (
       (await this.firstFailing(slices.slice(0, -2))) ??
-      (await this.#withDelay(withOne)) ??
-      (await this.#withDelay(involved)) ??
+      (await this.#withDelay(requestsFor(apart, challenge))) ??
+      (await this.#withDelay(requestsFor(selections[1] ?? [], challenge))) ??
       (await this.firstFailing(slices.slice(-2)))
     );
   }

@@ -28,7 +28,7 @@ export function smallestRun(found: Counterexample, program: readonly string[]): 
   const plan = trace.plan.text;
   const command = commandToExplain(program, {
     plan,
-    challenge: challenge === counter ? undefined : challenge.name,
+    challenge: challenge.name === counter.name ? undefined : challenge.name,
   });
   // All went well in a run that only broke the protocol.
   const story = level === 'protocol' ? [] : isLong(trace.plan) ? excerptOf(found) : storyOf(trace, operation);

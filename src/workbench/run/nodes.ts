@@ -81,6 +81,7 @@ export class Nodes implements NodeControl {
   readonly #initialising: Promise<void>[] = [];
   /** When clients had waited in vain, in ms on the run's clock. */
   readonly #gaveUpMs = new Map<string, number>();
+  #haveEnded = false;
 
   constructor(options: NodesOptions) {
     this.#options = options;
@@ -111,7 +112,8 @@ export class Nodes implements NodeControl {
   }
 
   restart(nodeId: string): void {
-    if (this.#running.has(nodeId)) return;
+    // A step that was under way when the run stopped must not leave a process behind.
+    if (this.#running.has(nodeId) || this.#haveEnded) return;
     const { network, clock, startHost, onStop } = this.#options;
     const host = startHost(nodeId, {
       onMessage: (message) => {
@@ -179,6 +181,7 @@ export class Nodes implements NodeControl {
 
   /** Resolves when no node is running any more. */
   async killAll(): Promise<void> {
+    this.#haveEnded = true;
     this.outputs = [...this.#running].flatMap(([node, incarnation]) => this.#outputOf(node, incarnation));
     for (const nodeId of this.#running.keys()) this.kill(nodeId);
     await Promise.all(this.#ending);

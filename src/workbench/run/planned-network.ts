@@ -67,7 +67,7 @@ export class PlannedNetwork extends Network {
       model: 'ideal',
       clock,
       // In real time, the latency is Maelstrom's default.
-      latencyMs: () => this.#loadLatencyMs?.() ?? (hosting.realClock === undefined ? LATENCY_MS : 0),
+      latencyMs: () => (this.#loadLatencyMs?.() ?? 0) + (hosting.realClock === undefined ? LATENCY_MS : 0),
       copiesMs: (latencyMs, message) => this.#copiesMs(latencyMs, message),
       isBlocked: (src, dest) => this.#isBlocked(src, dest),
       onDelivery,

@@ -2,10 +2,21 @@
 import { describe, expect, test } from 'vitest';
 import { counter } from '../../../src/workbench/challenges/counter/counter.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
-import { stagesFor } from '../../../src/workbench/explain/explain.ts';
+
 import { findCounterexamples } from '../../../src/workbench/explain/search.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
-import { broadcast, echo, fromCopy, hosted, ids, log, type Node, refusing, transactions } from './nodes.ts';
+import {
+  broadcast,
+  echo,
+  fromCopy,
+  hosted,
+  ids,
+  lighter,
+  log,
+  type Node,
+  refusing,
+  transactions,
+} from './nodes.ts';
 
 /** The mistakes, each with the demand that shows it, the plan, and its cause. */
 const mistakes: Readonly<
@@ -107,8 +118,7 @@ describe.each<[name: string, title: string, right: Node]>([
   ['5b', 'messages', log()],
   ['6c', 'transactions', transactions()],
 ])('challenge %s', (name, title, right) => {
-  const challenge = challengeNamed(name) ?? counter;
-  const judged = async (node: Node) => {
+  const judged = async (node: Node, challenge = lighter(name)) => {
     const { counterexamples, inconclusive } = await findCounterexamples({ challenge, hostsOn: hosted(node) });
     return { found: counterexamples.map(({ level, cause }) => [level, cause?.id]), inconclusive };
   };
@@ -118,7 +128,8 @@ describe.each<[name: string, title: string, right: Node]>([
   });
 
   test.each(mistakes[name.slice(0, 1)] ?? [])(`${title} that %s are found`, async (_, node, level, id) => {
-    const { found } = await judged(node);
+    // A race needs the course's rate, and its run ends when it shows.
+ const { found } = await judged(node, level === 'required' ? challengeNamed(name) : undefined);
     expect(found[0]).toEqual([level, id]);
   });
 });
@@ -137,23 +148,13 @@ test('a program that ends is told with its error, and with the message that it c
 });
 
 test('a log whose polls are answered from a copy passes', async () => {
-  const challenge = challengeNamed('5a') ?? counter;
+  const challenge = lighter('5a');
   expect((await findCounterexamples({ challenge, hostsOn: hosted(fromCopy) })).counterexamples).toEqual([]);
 });
 
 test.each([
   ['3b', 'broadcast hello n0'],
-  ['5b', 'send k3 n0'],
+  ['5b', 'send three n0'],
 ])('in challenge %s, %j is no plan', (name, plan) => {
   expect(planFrom(plan, challengeNamed(name) ?? counter)).toBeUndefined();
-});
-
-test.each([
-  [{ type: 'error', code: 13, text: "KeyError('add')" }],
-  [{ type: 'error', code: 13, text: { toString: 1 } }],
-])('a program that answers all but echoes with %j solves challenge 1', async (error) => {
-  const node: Node = () => (body) =>
-    body['type'] === 'echo' ? { type: 'echo_ok', echo: body['echo'] } : error;
-  const stages = await stagesFor(hosted(node), new AbortController().signal);
-  expect(stages.map(({ name }) => name)).toEqual(['1']);
 });

@@ -2,6 +2,8 @@
 import type { Given } from '../../../src/common/cli/settings.ts';
 import type { Body, Message } from '../../../src/common/message.ts';
 import { type Clock, pause } from '../../../src/common/runtime/clock.ts';
+import type { Challenge } from '../../../src/workbench/challenges/challenge.ts';
+import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
 import type { Checked } from '../../../src/workbench/challenges/results.ts';
 import {
   maelstromFlags,
@@ -78,6 +80,14 @@ export const hosted =
       };
     },
   });
+
+/** A stage with fewer requests than the course has, which is quicker and enough for nodes without threads. */
+export function lighter(name: string): Challenge {
+  const stage = challengeNamed(name);
+  if (stage === undefined) throw new Error(`no challenge ${name}`);
+  const { rate } = stage.course;
+  return { ...stage, course: { ...stage.course, rate: Math.min(rate, 50), seconds: 4 } };
+}
 
 export const echo =
   (echoOf: (body: Body, last: unknown) => unknown, type = 'echo_ok'): Node =>
@@ -208,8 +218,7 @@ export const fromCopy: Node = (ports) => {
   const known = new Map<string, Body | undefined>();
   return async (body, src) => {
     if (body['type'] !== 'poll') return handle(body, src);
-    const [key, from] = Object.entries(Object(body['offsets']))[0] ?? [''];
-    const asked = `${key} ${String(from)}`;
+    const asked = JSON.stringify(body['offsets']);
     const answer = known.get(asked) ?? { type: 'poll_ok', msgs: {} };
     void Promise.resolve(handle(body, src)).then((newer) => known.set(asked, newer));
     return answer;

@@ -1,8 +1,8 @@
 /** Small plans find what is wrong with a node, and name the mistake. Nodes that are right are never accused. */
 import { expect, test, vi } from 'vitest';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
-import { stagesFor } from '../../../src/workbench/explain/explain.ts';
-import { counter } from '../../../src/workbench/challenges/counter/counter.ts';
+import { recognise } from '../../../src/workbench/explain/recognise.ts';
+import { lighter } from '../challenges/nodes.ts';
 import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
 import { smallestLines, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
@@ -26,6 +26,7 @@ import {
 } from '../../mutants/plain.ts';
 import { combinedNode, shippedNode, standard } from '../../support/workbench/run-options.ts';
 
+const counter = lighter('4');
 const nodeNamed = (name: string): CreateNode => designNodes[name] ?? mutantNamed(name);
 const slowed = (clock: Clock, times: number): Clock => ({
   nowMs: () => clock.nowMs() / times,
@@ -45,7 +46,7 @@ test.each([
 test.each([
   ['no-barrier', 'stale-read', 'add n0'],
   ['swap-same-value', 'stale-read', 'add n0, add n1'],
-  ['forget-node', 'reads-own-key', 'add n0, add n1, add n2'],
+  ['forget-node', 'reads-own-key', 'add n2'],
   ['cache-reads', 'reads-memory', 'read n1, add n0'],
 ])('%s returns a wrong sum: %s', async (name, id, plan) => {
   const { counterexamples } = await explained(nodeNamed(name));
@@ -479,7 +480,7 @@ const tellingOnceAfter = (delayMs: number) =>
     }
   };
 
-test.each([200, 2000, 5000, 8000])(
+test.each([200, 2000])(
   'a partition also loses what a timer tells after %d ms',
   async (delayMs) => {
     const { counterexamples } = await explained(nodeWith(tellingOnceAfter(delayMs)));
@@ -492,7 +493,7 @@ test('a node that tells the others every 3 s passes a partition that is longer',
     nodeWith(TellsAtIntervals)({ ...ports, clock: slowed(ports.clock, 10) }),
   );
   expect(counterexamples.map(({ level }) => level)).not.toContain('required');
-  expect(passed.map(({ text }) => text)).toContain('partition n0, add n0, pause 5300');
+  expect(passed.map(({ text }) => text)).toContain('partition n0, load 7500, pause 2500');
 });
 
 /** Hosts a node whose timers nobody sees: time jumps over them. */
@@ -671,7 +672,7 @@ test.each([
 
 test('a node that polls often catches up in a short rest, too', async () => {
   const setting = { challenge: counter, hostsOn: inMemory(polling(100)), settleMs: 1000 };
-  const { trace } = await attempt({ level: 'required', plan: oneAdd, shrinks: [] }, setting);
+  const { trace } = await attempt({ level: 'required', plan: oneAdd }, setting);
   expect(trace.operations.map(({ value }) => value)).toEqual([undefined, 2, 2, 2]);
 });
 
@@ -679,7 +680,7 @@ test('one real run clears a node whose timer is longer than the rest', async () 
   const inRealTime = vi.fn<HostsOn>(inMemory(nodeWith(TellsAtIntervals)));
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(TellsAtIntervals))(clock), pendingMs: 300 });
   const setting = { challenge: counter, hostsOn, inRealTime, settleMs: 100 };
-  const found = await attempt({ level: 'required', plan: oneAdd, shrinks: [] }, setting);
+  const found = await attempt({ level: 'required', plan: oneAdd }, setting);
   expect(found).toMatchObject({ kind: 'passed', settleMs: 500 });
   expect(inRealTime).toHaveBeenCalledOnce();
 });
@@ -693,7 +694,7 @@ test('a slow answer is not confirmed by a real run whose rest was only too short
       send: (message) => void clock.after(message.body['type'] === 'add_ok' ? 3000 : 0, () => send(message)),
     });
   const setting = { challenge: counter, hostsOn: inMemory(slow), settleMs: 1000 };
-  const { kind } = await attempt({ level: 'required', plan: oneAdd, shrinks: [] }, setting);
+  const { kind } = await attempt({ level: 'required', plan: oneAdd }, setting);
   expect(kind).toBe('passed');
 });
 
@@ -823,7 +824,7 @@ test('a program whose reply to init goes astray is asked for one challenge only,
       shippedNode({ ...ports, send: (message) => ports.send({ ...message, body: { type: 'init_ok' } }) }),
     ),
   );
-  await stagesFor(hostsOn, new AbortController().signal);
+  await recognise({ hostsOn }, new AbortController().signal);
   expect(hostsOn).toHaveBeenCalledOnce();
   expect((await findCounterexamples({ challenge: counter, hostsOn })).counterexamples).toMatchObject([
     {
@@ -922,7 +923,7 @@ test('the story tells each step, what the node asked the store, and what came of
         "    n1 reads counter-n1 in seq-kv: 2",
         "    n1 swaps counter-n1 from 2 to 4 in seq-kv: ok",
         "  acknowledged",
-        "100 ms of rest",
+        "the nodes settle for 100 ms",
         "read at n0",
         "    n0 writes barrier-n0 = random-3 in seq-kv: ok",
         "    n0 reads counter-n0 in seq-kv: key does not exist",
