@@ -28,6 +28,9 @@ jobs:
       - run: npm cit
       - name: explain passes a right program
         run: bin/g-counter-workbench explain bin/g-counter
+      - name: explain passes it without /proc, too
+        if: runner.os == 'Linux'
+        run: WORKBENCH_NO_PROC=1 bin/g-counter-workbench explain bin/g-counter
 
   checks:
     runs-on: ubuntu-latest

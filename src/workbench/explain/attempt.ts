@@ -106,24 +106,7 @@ function secondRunsFor(found: Counterexample, { settleMs }: Setting): { clear: C
   return { clear: row[3], confirm: row[4] };
 }
 
-export async function attempt(t: TestCase, given: Setting): Promise<Attempt> {
-  const a = performance.now();
-  const r = await attempt0(t, given);
-  if (process.env['DBG'])
-    console.error(
-      (a / 1000).toFixed(1),
-      (performance.now() / 1000).toFixed(1),
-      given.challenge.name,
-      t.level,
-      t.plan.text.slice(0, 90),
-      r.kind,
-      given.settleMs,
-      r.trace.operations.length,
-      r.kind === 'failed' ? r.counterexample.problem.slice(0, 90) : '',
-    );
-  return r;
-} //DBG
-async function attempt0({ level, plan }: TestCase, given: Setting): Promise<Attempt> {
+export async function attempt({ level, plan }: TestCase, given: Setting): Promise<Attempt> {
   const setting = { ...given, level };
   if (isLong(plan)) return longRun(plan, setting);
   const first = await firstRun(plan, setting);

@@ -1,13 +1,18 @@
 /** Tells the few operations of a long run that make up its problem, and how often such a problem came up. */
-import { isNode } from '../hosts/addresses.ts';
+import { isNode, isService } from '../hosts/addresses.ts';
 import type { Event, Moment, Operation } from '../run/trace.ts';
 import { counted } from '../run/words.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
 import { storyOf } from './story.ts';
 
+/** A store has answered after so many further events. */
+const ANSWERS_WITHIN = 1000;
+
 export function excerptOf(found: Counterexample): string[] {
   const { trace, challenge, kind, level, operation } = found;
   const involved = involvedIn(found);
+  const first = Math.min(...involved.map(({ invoked }) => invoked.index));
+  const last = Math.max(...involved.map(({ completed }) => completed.index));
   const isShown = (event: Event, at: number): boolean => {
     if (event.kind === 'step') return true;
     // The requests that were open when a node ended have no end of their own.
@@ -16,6 +21,8 @@ export function excerptOf(found: Counterexample): string[] {
     if (event.kind === 'settle') return at === trace.events.findLastIndex((each) => each.kind === 'settle');
     if (event.kind !== 'message')
       return involved.some(({ invoked, completed }) => at === invoked.index || at === completed.index);
+    // The story tells the answer of a store with its request.
+    if (isService(event.delivery.message.src)) return at > first && at < last + ANSWERS_WITHIN;
     const ends = [event.delivery.message.src, event.delivery.message.dest].filter(isNode);
     return involved.some(
       ({ node, invoked, completed }) => at > invoked.index && at < completed.index && ends.includes(node),

@@ -103,7 +103,7 @@ async function reactionsTo(
 function shapeOf({ request, reply, fate }: Reaction, isMirror: boolean): string {
   if (reply === undefined) return fate;
   if (reply['type'] === 'error') return `error ${String(reply['code'])}`;
-  const fields = Object.keys(reply).filter((key) => !(isMirror && isEqual(reply[key], request[key])));
+  const fields = Object.keys(reply).filter((key) => key !== 'msg_id' && !(isMirror && isEqual(reply[key], request[key])));
   return [reply['type'] === `${request.type}_ok` ? 'ok' : reply['type'], ...fields.toSorted()].join();
 }
 
@@ -136,6 +136,8 @@ export async function recognise(hosts: Hosts, stop: AbortSignal): Promise<Recogn
         const reactions = await ask(requests);
         const last = reactions.at(-1);
         const hasResult = returns?.valueOf(last?.reply?.[returns.name]) !== undefined;
+        const { in_reply_to: _, msg_id: __, ...fields } = last?.reply ?? {};
+        const isMisnamed = Object.values(fields).some((value) => returns?.valueOf(value) !== undefined);
         // A request that was never sent, since the one before it ended the node, shows nothing.
         const known = reactions.filter(
           (each, at) => isKnown(each) && (at === 0 || reactions[at - 1]?.reply !== undefined),
@@ -143,7 +145,8 @@ export async function recognise(hosts: Hosts, stop: AbortSignal): Promise<Recogn
         return {
           type: last?.request.type,
           hasResult,
-          known: known.length,
+          // A result under another name tells a broadcast's read from a counter's.
+          known: known.length + (isMisnamed && known.length > 0 ? 0.5 : 0),
           isKnown: last !== undefined && known.includes(last),
         };
       }),

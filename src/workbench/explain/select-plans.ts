@@ -1,7 +1,7 @@
 /** Chooses the runs that a program has to pass: the written plans of its challenge, and generated ones. */
 import { isPeerMessage } from '../causes/peer-messages.ts';
 import type { Challenge, Level } from '../challenges/challenge.ts';
-import { type Plan, planFrom, type Step } from '../run/plan.ts';
+import { type Plan, planFrom, sharedNode } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 
 /** A plan, and what a program is held to in it. */
@@ -23,18 +23,12 @@ export const testCasesOf = (
 
 /** The level of a plan: `clients` if it needs more clients at one node than the course has. */
 export function levelOf(
-  { steps }: Plan,
+  plan: Plan,
   { course: { clients = 1 } }: Challenge,
   level: Level = 'required',
 ): Level {
-  const needs = (step: Step, group: readonly Step[]): number =>
-    step.f === 'ask'
-      ? group.filter((other) => other.f === 'ask' && other.node === step.node).length
-      : step.f === 'burst'
-        ? (step.clients ?? 0)
-        : 0;
-  const isCrowded = steps.some((group) => group.some((step) => needs(step, group) > clients));
-  return level === 'required' && isCrowded ? 'clients' : level;
+  const isCrowd = plan.steps.flat().some((step) => step.f === 'burst' && (step.clients ?? 0) > clients);
+  return level === 'required' && (isCrowd || sharedNode(plan, clients) !== undefined) ? 'clients' : level;
 }
 
 const MAX_HITS = 4;
@@ -59,8 +53,8 @@ export const othersOf = ({ plans }: Challenge, level: Level, simplest: PlanTrace
 
 /** Nodes that send no messages show their mistakes soon. Races between messages take some thousand requests. */
 const [SHORT_LOAD, LONG_LOAD] = ['load 2000', 'load 8000'];
-/** The pause lets the partition lose what timers send after the last request, too. */
-const LONG_PARTITION = 'load 7500, pause 2500';
+/** The nodes reach each other at first. The pause at the end lets the partition lose what timers send after the last request. */
+const LONG_PARTITION = 'load 9000 + pause 1500 + partition n0, pause 2500';
 /** With so many clients at a node, it has work for all its threads while the workbench waits. */
 const CROWD = 200;
 
@@ -69,14 +63,14 @@ export const beforehandOf = (simplest: PlanTrace | undefined): string =>
   simplest === undefined || simplest.operations[0]?.outcome === 'ok' ? '' : 'rest, ';
 
 /**
- * A run with the course's clients and rate. Its partition lasts 10 s, as Maelstrom's do on average, unless the simplest run has
- * shown that the nodes do not talk to each other.
+ * A run with the course's clients and rate. It has a partition of 10 s, as Maelstrom's last on average, unless the simplest run
+ * has shown that the nodes do not talk to each other.
  */
 export function loadOf({ course }: Challenge, simplest: PlanTrace | undefined): string {
   const talks = simplest?.events.some(isPeerMessage) ?? true;
   const sends = talks || simplest?.counted.length !== 0;
   const load = course.hasPartitions && talks ? LONG_PARTITION : sends ? LONG_LOAD : SHORT_LOAD;
-  return `${beforehandOf(simplest)}${course.hasPartitions ? 'partition n0, ' : ''}${load}`;
+  return `${beforehandOf(simplest)}${load}`;
 }
 
 /** Runs with as many requests as the course has, at once: from its clients, and from a crowd. */

@@ -12,11 +12,11 @@ import { Interrupted } from '../hosts/host.ts';
 import {
   type Groups,
   groupsIn,
-  isFaultFree,
   isLong,
   MAX_PAUSE_MS,
   planFrom,
   requestsIn,
+  SLOT_MS,
   textOf,
 } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
@@ -31,8 +31,7 @@ const [BUDGET_MS, LIMIT_MS] = [6000, 25_000];
 const AT_ONCE = 3;
 /** The numbers of earlier writes, and of earlier requests of any kind, that are tried beside those with the problem. */
 const [FEW, MANY, ALL] = [3, 20, 60];
-/** In a plan with a delay, requests begin this far apart, which is enough for a few round trips. */
-const SLOT_MS = 10;
+
 const MAX_DELAYED = 30;
 
 /** Resolves with the smallest counterexample that is found in time. `passed` has plans that need not be tried. */
@@ -90,7 +89,10 @@ class Shrinker {
     // A race needs no partition. A late message holds up all behind it, so the first operation gets a node to itself. The same
     // request at another node comes before it, since checkers miss a gap at the very beginning.
     const involved = involvedIn(this.#found).filter(({ final }) => !final);
-    const apart = [...involved.slice(0, 1), ...involved].map((each, at) => ({ ...each, node: trace.nodeIds.at(at === 1 ? 0 : -1) ?? each.node }));
+    const apart = [...involved.slice(0, 1), ...involved].map((each, at) => ({
+      ...each,
+      node: trace.nodeIds.at(at === 1 ? 0 : -1) ?? each.node,
+    }));
     return (
       (await this.firstFailing(slices.slice(0, -2))) ??
       (await this.#withDelay(requestsFor(apart, challenge))) ??
@@ -216,17 +218,24 @@ function requestsFor(operations: readonly Operation[], challenge: Challenge): Gr
 
 /** The same between the faults of the long run. */
 function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge: Challenge): Groups {
-  const { text, steps } = trace.plan;
-  const first = steps.findIndex((group) => group.some(({ f }) => ['ask', 'load', 'burst'].includes(f)));
-  const faults = groupsIn(text).slice(0, first);
-  // A partition goes on for as long after the last request as it did in the long run.
-  const wholeMs = steps
-    .flat()
-    .reduce((sum, step) => sum + (step.f === 'load' || step.f === 'pause' ? step.ms : 0), 0);
+  const { events, plan } = trace;
   const timeOf = (operation: Operation | undefined): number => operation?.invoked.timeMs ?? 0;
-  const leftMs = wholeMs + timeOf(trace.operations[0]) - timeOf(operations.at(-1));
+  const steps = events.flatMap((event) => (event.kind === 'step' ? [event.step] : []));
+  const before = steps.flatMap((step) =>
+    step.f === 'rest' ? [['rest']] : 'node' in step ? [[`${step.f} ${step.node}`]] : [],
+  );
+  // A partition goes on for as long after the last request as it did in the long run.
+  const lengthMs = plan.steps.reduce(
+    (sum, [step]) => sum + (step?.f === 'load' || step?.f === 'pause' ? step.ms : 0),
+    0,
+  );
+  const leftMs = lengthMs + timeOf(trace.operations[0]) - timeOf(operations.at(-1));
   const pause = `pause ${Math.min(MAX_PAUSE_MS, 1000 * Math.max(1, Math.ceil(leftMs / 1000)))}`;
-  return [...faults, ...requestsFor(operations, challenge), ...(isFaultFree(trace.plan) ? [] : [[pause]])];
+  return [
+    ...before,
+    ...requestsFor(operations, challenge),
+    ...(steps.some(({ f }) => f === 'partition') ? [[pause]] : []),
+  ];
 }
 
 /** Yields simpler plans, the greatest simplification first. */

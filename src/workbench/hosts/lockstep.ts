@@ -20,7 +20,7 @@ import {
   type StartHost,
   type Unfinished,
 } from './host.ts';
-import { canSeeThreads, Threads, UNSEEN_TIMER_MS } from './linux-idle.ts';
+import { Threads, UNSEEN_TIMER_MS } from './linux-idle.ts';
 import { toJson } from './node-lines.ts';
 import type { ProcessHost, StartProcess } from './process-host.ts';
 
@@ -29,8 +29,6 @@ export class NeverIdle extends Error {}
 
 /** How long a program may take for one message. */
 const STEP_TIMEOUT_MS = 10_000;
-/** How long nothing must come from a program where its threads cannot be seen. */
-const SILENCE_MS = 5;
 /** Two looks at the same timer differ by this much at most. */
 const TOLERANCE_MS = 10;
 /** Longer time-outs hardly ever go off early. */
@@ -204,9 +202,7 @@ class SteppedProcess implements Host {
   }
 
   hasUnread(): boolean {
-    return (
-      canSeeThreads && this.#hasInput && !this.#hasEnded && this.#threads.bytesRead() === this.#bytesRead
-    );
+    return this.#hasInput && !this.#hasEnded && this.#threads.bytesRead() === this.#bytesRead;
   }
 
   /** Lets it run until it sleeps; if its timer is due at `timerMs`, until after that. Its next timer becomes an event. */
@@ -222,9 +218,7 @@ class SteppedProcess implements Host {
       await this.#wait(leftMs);
       onWait(false);
     }
-    const wakesMs = await (canSeeThreads
-      ? this.#untilItSleeps()
-      : this.#untilItIsSilent(timerMs !== undefined));
+    const wakesMs = await this.#untilItSleeps();
     this.#isRunning = false;
     if (this.#host.unfinished?.() === undefined) this.#completeMs = clock.nowMs();
     this.#forgetTimer();
@@ -320,17 +314,6 @@ class SteppedProcess implements Host {
       else await (looks++ < LOOKS ? nextTurn() : pause(systemClock, 1));
     }
     return Infinity;
-  }
-
-  async #untilItIsSilent(isTick: boolean): Promise<number> {
-    const startedMs = isTick ? 0 : machineMs();
-    // Nothing is expected of a program that starts, and an answer to init, however long that takes.
-    while (this.#hasInput && !this.#hasEnded) {
-      const sinceMs = machineMs() - Math.max(startedMs, this.#lastOutputMs);
-      if (sinceMs > (this.#lastOutputMs === 0 ? STEP_TIMEOUT_MS : SILENCE_MS)) break;
-      await pause(systemClock, 1);
-    }
-    return machineMs() + UNSEEN_TIMER_MS;
   }
 }
 

@@ -11,7 +11,10 @@ import { processHosts, type StartProcess } from './process-host.ts';
 import { Lockstep, START_MS } from './lockstep.ts';
 import { canSeeThreads, NEVER_MS, Threads } from './linux-idle.ts';
 
-/** Hosts a program, with its arguments, in step with a clock, and in real time. */
+/**
+ * Hosts a program, with its arguments, in step with a clock, and in real time. Where threads cannot be seen, both are real time:
+ * taking silence for idleness gives the same verdicts, and is slower in all.
+ */
 export function programHosts(
   [bin = '', ...args]: readonly string[],
   environment: NodeJS.ProcessEnv,
@@ -38,7 +41,7 @@ export function programHosts(
   return {
     // With one thread, Go runs what is ready in the same order each time.
     hostsOn: (clock, onWait, budgetMs) =>
-      canSeeThreads || process.env['SILENCE']
+      canSeeThreads
         ? new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait, budgetMs)
         : new FreeRun(start({})),
     inRealTime: () => new FreeRun(start({})),

@@ -38,11 +38,21 @@ export const stepsHelp = ({ requests }: Workload): string =>
 export const isFaultFree = ({ steps }: Plan): boolean =>
   steps.flat().every(({ f }) => ['ask', 'rest', 'wait', 'pause', 'load', 'burst'].includes(f));
 
-/** The node that two clients ask at once, if there is one. */
-export function sharedNode({ steps }: Plan): string | undefined {
-  const nodesOf = (group: readonly Step[]): string[] =>
-    group.flatMap((step) => (step.f === 'ask' ? [step.node] : []));
-  return steps.map(nodesOf).flatMap((nodes) => nodes.filter((each, at) => nodes.indexOf(each) < at))[0];
+/** Enough for a few round trips. A request that begins so much later does not count as simultaneous. */
+export const SLOT_MS = 10;
+
+/** The node that more than so many clients ask at once, if there is one. */
+export function sharedNode({ steps }: Plan, clients = 1): string | undefined {
+  for (const group of steps) {
+    let nodes: string[] = [];
+    for (const step of group) {
+      if (step.f === 'pause' && step.ms >= SLOT_MS) nodes = [];
+      if (step.f !== 'ask') continue;
+      nodes.push(step.node);
+      if (nodes.filter((node) => node === step.node).length > clients) return step.node;
+    }
+  }
+  return undefined;
 }
 
 /** With more steps, it matters how quickly they follow each other, and no story can tell them all. */

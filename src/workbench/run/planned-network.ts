@@ -17,7 +17,7 @@ export const DELAY_MS = 10;
 /** In real time, all that belongs to a request has to happen meanwhile. */
 export const REAL_DELAY_MS = 100;
 /** Under load, some messages are late, as in Maelstrom when a thread waits for a core or for the garbage collector. */
-const lateMsAt = (chance: number): number => (chance < 0.03 ? 15 : chance < 0.1 ? 2 : 0);
+const lateMsAt = (chance: number): number => (chance < 0.005 ? 40 : chance < 0.1 ? 2 : 0);
 /** More messages among five nodes than a request causes, unless they pass on for ever what they hear. */
 const MAX_PEER_MESSAGES = 1000;
 /** Timers send less than this. */

@@ -225,12 +225,15 @@ class PlannedRun {
   async #takeSteps(): Promise<void> {
     this.#network.switchFaults(true);
     for (const group of this.#plan.steps) {
+      if (this.#isOver) break;
       // The steps of a group begin together, but for pauses between them.
       let afterMs = 0;
       await Promise.all(
         group.map((step) => {
           if (step.f === 'pause') afterMs += step.ms;
-          return afterMs === 0 ? this.#take(step) : this.#wait(afterMs).then(() => this.#take(step));
+          return afterMs === 0
+            ? this.#take(step)
+            : this.#wait(afterMs).then(() => this.#isOver || this.#take(step));
         }),
       );
     }

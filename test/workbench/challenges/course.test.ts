@@ -129,7 +129,7 @@ describe.each<[name: string, title: string, right: Node]>([
 
   test.each(mistakes[name.slice(0, 1)] ?? [])(`${title} that %s are found`, async (_, node, level, id) => {
     // A race needs the course's rate, and its run ends when it shows.
- const { found } = await judged(node, level === 'required' ? challengeNamed(name) : undefined);
+    const { found } = await judged(node, level === 'required' ? challengeNamed(name) : undefined);
     expect(found[0]).toEqual([level, id]);
   });
 });

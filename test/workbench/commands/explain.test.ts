@@ -67,7 +67,7 @@ return {"type": "read_ok", "value": sum(totals.values())}`,
 
 const explain = (...args: readonly string[]) => directory.run(['explain', ...args]);
 
-// Elsewhere, the output has a note on top, and silence decides when a program has finished.
+// Elsewhere, the run is played in real time, and takes 10 s.
 test.runIf(canSeeThreads)(
   'on Linux, a wrong program is told the smallest run that fails, the cause and the remedy, the same each time',
   async () => {
@@ -80,7 +80,7 @@ test.runIf(canSeeThreads)(
 
       add 2 at n0
         acknowledged
-      1 s of rest
+      the nodes settle for 1 s
       read at n1
         returned 0
 

@@ -480,20 +480,17 @@ const tellingOnceAfter = (delayMs: number) =>
     }
   };
 
-test.each([200, 2000])(
-  'a partition also loses what a timer tells after %d ms',
-  async (delayMs) => {
-    const { counterexamples } = await explained(nodeWith(tellingOnceAfter(delayMs)));
-    expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'told-once' } }]);
-  },
-);
+test.each([200, 2000])('a partition also loses what a timer tells after %d ms', async (delayMs) => {
+  const { counterexamples } = await explained(nodeWith(tellingOnceAfter(delayMs)));
+  expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'told-once' } }]);
+});
 
 test('a node that tells the others every 3 s passes a partition that is longer', async () => {
   const { counterexamples, passed } = await explained((ports) =>
     nodeWith(TellsAtIntervals)({ ...ports, clock: slowed(ports.clock, 10) }),
   );
   expect(counterexamples.map(({ level }) => level)).not.toContain('required');
-  expect(passed.map(({ text }) => text)).toContain('partition n0, load 7500, pause 2500');
+  expect(passed.map(({ text }) => text)).toContain('load 9000 + pause 1500 + partition n0, pause 2500');
 });
 
 /** Hosts a node whose timers nobody sees: time jumps over them. */

@@ -1,0 +1,254 @@
+/** Generated runs find what no written plan shows, and what they find is shrunk, or told as an excerpt. */
+import { expect, test } from 'vitest';
+import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
+import { asJson, inShort, render } from '../../../src/workbench/commands/explain-output.ts';
+import { explain } from '../../../src/workbench/explain/explain.ts';
+import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
+import { smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
+import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { NeverIdle } from '../../../src/workbench/hosts/lockstep.ts';
+import { planFrom, requestsIn } from '../../../src/workbench/run/plan.ts';
+import { play } from '../../../src/workbench/run/planned-run.ts';
+import { deliveriesIn } from '../../../src/workbench/run/trace.ts';
+import { broadcast, hosted, ids, lighter, log, type Node, transactions } from '../challenges/nodes.ts';
+
+const stage = (name: string) => challengeNamed(name) ?? lighter(name);
+const planOf = (text: string, name: string) => planFrom(text, stage(name)) ?? { text: '', steps: [] };
+
+async function firstOf(name: string, node: Node) {
+  const [found] = (await findCounterexamples({ challenge: stage(name), hostsOn: hosted(node) }))
+    .counterexamples;
+  if (found === undefined) throw new Error('it passes');
+  return found;
+}
+
+/** A log in memory, which keeps no commits, and sorts its offsets as text or as numbers. */
+const ownLog =
+  (isText: boolean): Node =>
+  () => {
+    const logs = new Map<unknown, unknown[]>();
+    const entriesOf = ([key, from]: [string, unknown]) => {
+      const entries = [...(logs.get(key) ?? []).entries()].slice(Number(from));
+      return [key, isText ? entries.toSorted(([a], [b]) => (String(a) < String(b) ? -1 : 1)) : entries];
+    };
+    return ({ type, key, msg, offsets }) => {
+      if (type === 'send')
+        return {
+          type: 'send_ok',
+          offset: Number(logs.set(key, [...(logs.get(key) ?? []), msg]).get(key)?.length) - 1,
+        };
+      if (type === 'poll')
+        return { type: 'poll_ok', msgs: Object.fromEntries(Object.entries(Object(offsets)).map(entriesOf)) };
+      return { type: `${String(type)}_ok`, ...(type !== 'commit_offsets' && { offsets: {} }) };
+    };
+  };
+
+test('a mistake from the eleventh message on shrinks to eleven messages', async () => {
+  expect(await firstOf('5a', ownLog(true))).toMatchObject({
+    level: 'required',
+    cause: { id: 'sorted-as-text' },
+    trace: { plan: { text: 'send k1 n0 *11' } },
+  });
+});
+
+test('a race becomes a plan with a delay, which fails again when it is played alone', async () => {
+  const node = log({ endsAtGap: false });
+  const { plan } = (await firstOf('5b', node)).trace;
+  expect([plan.text, requestsIn(plan)]).toEqual([expect.stringMatching(/^delay \d+ by \d+, /), 4]);
+  expect(await searchPlan(plan, { challenge: stage('5b'), hostsOn: hosted(node) })).toMatchObject({
+    counterexamples: [{ level: 'required', cause: { id: 'skips-gap' } }],
+  });
+});
+
+/** Tries for five seconds to tell each node. */
+const givesUp: Node = (ports) =>
+  broadcast({ isStubborn: false })({
+    ...ports,
+    async ask(dest, body) {
+      for (let tries = 0; tries < 25; tries++) if (await ports.ask(dest, body)) break;
+      return {};
+    },
+  });
+
+test('retries that end sooner than a partition of Maelstrom fail, with one request', async () => {
+  const { level, cause, trace } = await firstOf('3c', givesUp);
+  expect([level, cause?.id, trace.plan.text]).toEqual([
+    'required',
+    'gives-up',
+    expect.stringMatching(/^partition n0, broadcast( 0)? n\d, pause \d+$/),
+  ]);
+});
+
+test('a mistake that no small plan shows is told by the requests that contradict each other', async () => {
+  const found = await firstOf(
+    '2',
+    ids(({ node }, count) => `${node} ${count % 1000}`),
+  );
+  const { story, command } = smallestRun(found, ['./node']);
+  expect(found).toMatchObject({ level: 'required', cause: { id: 'repeats-id' } });
+  expect(story.filter((line) => line.includes('returned'))).toHaveLength(2);
+  expect(story.at(-1)).toMatch(/^\((once|\d+ times) in [\d\s]+ requests/);
+  expect(command).toMatch(/--plan '.*(load|burst) \d+/);
+});
+
+test('what only a crowd of clients breaks is a warning', async () => {
+  const fragile: Node = (ports) => {
+    let open = 0;
+    const handle = transactions({ tells: 'never' })(ports);
+    return async (body, src) => {
+      if (++open > 100) throw new Error('too many requests');
+      await new Promise<void>((resolve) => void ports.clock.after(1, resolve));
+      open--;
+      return handle(body, src);
+    };
+  };
+  const { counterexamples } = await findCounterexamples({
+    challenge: lighter('6a'),
+    hostsOn: hosted(fragile),
+  });
+  expect(counterexamples).toMatchObject([{ level: 'clients', kind: 'stopped' }]);
+});
+
+test('under load, messages are late, and those between two servers keep their order', async () => {
+  const options = {
+    cluster: stage('5b'),
+    hostsOn: hosted(log()),
+    settleMs: undefined,
+    storeModel: 'latest',
+  } as const;
+  const deliveries = deliveriesIn((await play(planOf('load 2000', '5b'), options)).events);
+  const order = deliveries
+    .filter(({ message }) => message.src === 'n0' && message.dest === 'lin-kv')
+    .map(({ id }) => id);
+  expect(order).toEqual(order.toSorted((a, b) => a - b));
+  expect(deliveries.some(({ sentMs, receivedMs = 0 }) => receivedMs - sentMs > 10)).toBe(true);
+});
+
+test.each([
+  'load 100, load 100',
+  'load 100, send k1 n0',
+  'load 100 by 2',
+  'pause 10000',
+  'lose 1 by 2',
+  'constructor n0',
+])('%j is no plan', (text) => {
+  expect(planFrom(text, stage('5b'))).toBeUndefined();
+});
+
+const explained = async (hostsOn: HostsOn, stages: readonly string[], inRealTime = hostsOn) => {
+  const task = {
+    hostsOn,
+    inRealTime,
+    check: 'maelstrom',
+    plan: undefined,
+    stop: new AbortController().signal,
+    onPlayed() {},
+  } as const;
+  const [result] = await explain(['./node'], { ...task, stages: stages.map(stage) });
+  if (result === undefined) throw new Error('no result');
+  return { ...result, name: './node' };
+};
+
+/** Passes on every value, known or not, to so many neighbours. */
+const passesOn =
+  (fanOut: number): Node =>
+  ({ node, others, tell }) => {
+    const values = new Set<unknown>();
+    const next = [...others.filter((other) => other > node), ...others].slice(0, fanOut);
+    return ({ type, message }) => {
+      if (type === 'read') return { type: 'read_ok', messages: [...values] };
+      values.add(message);
+      for (const other of next) tell(other, { type: 'again', message });
+      return type === 'broadcast' ? { type: 'broadcast_ok' } : undefined;
+    };
+  };
+
+test('messages that multiply fail a program', async () => {
+  expect(await explained(hosted(passesOn(2)), ['3a', '3b'])).toMatchObject({
+    solved: { name: '3a' },
+    verdict: 'broken',
+    counterexamples: [{ level: 'required', cause: { id: 'never-stops' } }],
+  });
+});
+
+test('the warnings of a stage that passes are kept when the next one fails, a line for each', async () => {
+  const stages = ['5a', '5b'].map(lighter);
+  const hostsOn = hosted(ownLog(false));
+  const [result] = await explain(['./node'], {
+    hostsOn,
+    stages,
+    check: 'maelstrom',
+    plan: undefined,
+    stop: new AbortController().signal,
+    onPlayed() {},
+  });
+  const named = result && { ...result, name: './node' };
+  expect(named && asJson(named).failures).toMatchObject([
+    { challenge: '5b', demand: 'sum', diagnosis: { id: 'own-logs' } },
+    { challenge: '5a', demand: 'reads', diagnosis: { id: 'forgets-commit' } },
+  ]);
+  expect(named && render(named, false).slice(-2)).toEqual([
+    '- Maelstrom overlooks it: forgets-commit',
+    expect.stringMatching(/ explain --challenge 5a --bin \.\/node --plan '.*list n0'$/),
+  ]);
+});
+
+test('a program that is never idle is judged in real time, and a pass of 3c names 3d', async () => {
+  const stepped: HostsOn = (clock) => ({
+    ...hosted(broadcast())(clock),
+    takeTurn: once(() => Promise.reject(new NeverIdle())),
+  });
+  const result = await explained(stepped, ['3c'], hosted(broadcast()));
+  expect(result.verdict).toBe('right');
+  expect(render(result, false).at(-1)).toMatch(/explain --challenge 3d --bin \.\/node$/);
+});
+
+function once(first: () => Promise<boolean>): () => Promise<boolean> {
+  let turns = 0;
+  return () => (turns++ === 0 ? first() : Promise.resolve(false));
+}
+
+test('a message to a node that only 3d has names that stage', async () => {
+  const result = await explained(hosted(broadcast({ tells: () => ['n12'] })), ['3a']);
+  expect(render(result, false).slice(-2)).toEqual([
+    expect.stringMatching(/^Only 3d and 3e have that node/),
+    expect.stringContaining('--challenge 3d'),
+  ]);
+});
+
+/** Tells each value to all others, in batches, until they confirm. */
+const batches =
+  (everyMs: number): Node =>
+  ({ node, others, ask, clock }) => {
+    const values = new Set<unknown>();
+    const owed = new Map((node === 'n0' ? others : ['n0']).map((other) => [other, new Set<unknown>()]));
+    const flush = (): void => {
+      for (const [other, open] of owed) {
+        const batch = [...open];
+        if (batch.length > 0) void ask(other, { type: 'batch', batch });
+      }
+      clock.after(everyMs, flush);
+    };
+    flush();
+    return ({ type, message, batch = [message] }, src) => {
+      if (type === 'read') return { type: 'read_ok', messages: [...values] };
+      for (const value of Object(batch)) {
+        if (type === 'got') owed.get(src)?.delete(value);
+        if (values.size === values.add(value).size) continue;
+        for (const [other, open] of owed) if (other !== src) open.add(value);
+      }
+      if (type === 'batch') void ask(src, { type: 'got', batch });
+      return type === 'broadcast' ? { type: 'broadcast_ok' } : undefined;
+    };
+  };
+
+test('3d and 3e hold 25 nodes to the limits of the course, and to a partition', async () => {
+  const slow = await explained(hosted(batches(400)), ['3e', '3d']);
+  expect([slow.solved?.name, slow.verdict]).toEqual(['3e', 'wrong']);
+  expect(inShort(slow)).toMatch(/^solves 3e; 3d: wrong: median stable latency/);
+  expect(render(slow, false).join('\n')).toContain('- waits-at-nodes: ');
+  expect(await explained(hosted(broadcast({ isStubborn: false })), ['3e'])).toMatchObject({
+    verdict: 'wrong',
+    counterexamples: [{ cause: { id: 'told-once' } }],
+  });
+});

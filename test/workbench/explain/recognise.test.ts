@@ -1,0 +1,82 @@
+/** A program is judged by each challenge that it answers, however it treats requests that it does not know. */
+import { describe, expect, test } from 'vitest';
+import type { Body } from '../../../src/common/message.ts';
+import { recognise } from '../../../src/workbench/explain/recognise.ts';
+import { hosted, type Node } from '../challenges/nodes.ts';
+
+/** The fields of the answer to each type of request; undefined for a request that hangs. */
+type Handlers = Readonly<Record<string, (body: Body, kept: unknown[]) => Body | undefined>>;
+
+const otherwise: Readonly<Record<string, (body: Body) => Body | undefined>> = {
+  'is silent': () => undefined,
+  'sends error 10': () => ({ type: 'error', code: 10 }),
+  'sends error 13': () => ({ type: 'error', code: 13, text: { toString: 1 } }),
+  acknowledges: ({ type }) => ({ type: `${String(type)}_ok` }),
+  ends: () => {
+    throw new Error('No handler');
+  },
+};
+
+const echo: Handlers = { echo: (body) => ({ echo: body['echo'] }) };
+const counter: Handlers = { add: () => ({}), read: () => ({ value: 0 }) };
+
+const programs: readonly (readonly [what: string, handlers: Handlers, expected: string])[] = [
+  ['an echo', echo, '1'],
+  ['a counter whose nodes send each other broadcast', { ...counter, broadcast: () => ({}) }, '4'],
+  ['a log with malformed polls', { send: () => ({ offset: 0 }), poll: () => ({ msgs: [7] }) }, '5a'],
+  ['a broadcast with a misnamed field', { broadcast: () => ({}), read: () => ({ message: [] }) }, '3a'],
+  [
+    'one program for three challenges, whose broadcast hangs',
+    { ...echo, generate: () => ({ id: 1 }), broadcast: () => undefined, read: () => ({ messages: [] }) },
+    '3a 2 1',
+  ],
+  [
+    'a set',
+    { add: ({ element }, kept) => (kept.push(element), {}), read: (_, kept) => ({ value: kept }) },
+    'g-set',
+  ],
+  [
+    'a register',
+    {
+      write: ({ value }, kept) => (kept.push(value), {}),
+      read: ({ key }, kept) => (key === undefined ? {} : { value: kept[0] }),
+    },
+    'lin-kv',
+  ],
+  [
+    'lists in transactions',
+    {
+      txn({ txn }, kept) {
+        const [[f, key, value]] = Object(txn);
+        if (f === 'append') kept.push(value);
+        return { txn: [[f, key, f === 'r' ? kept : value]] };
+      },
+    },
+    'txn-list-append',
+  ],
+];
+
+describe.each(Object.entries(otherwise))('in a program that %s at unknown requests', (_, unknown) => {
+  test.each(programs)('%s is recognised', async (__, handlers, expected) => {
+    const node: Node = () => {
+      const kept: unknown[] = [];
+      return (body) => {
+        const handle = handlers[String(body['type'])];
+        if (handle === undefined) return unknown(body);
+        const fields = handle(body, kept);
+        return fields && { ...fields, type: `${String(body['type'])}_ok` };
+      };
+    };
+    const known = await recognise({ hostsOn: hosted(node) }, new AbortController().signal);
+    expect(
+      known.kind === 'other' ? known.workload : known.challenges.map(([first]) => first?.name).join(' '),
+    ).toBe(expected);
+  });
+});
+
+test('a program that answers every request with its own body is an echo only', async () => {
+  const node: Node = () => (body) => ({ ...body, type: `${String(body['type'])}_ok` });
+  expect(await recognise({ hostsOn: hosted(node) }, new AbortController().signal)).toMatchObject({
+    challenges: [[{ name: '1' }]],
+  });
+});
