@@ -30,7 +30,7 @@ const HEAVY = [
   /^server\/simulation\/peers\/disk\.test/,
   /^server\/store\/disk\/(?:backup-stream|corruption|failure|segments)\.test/,
   /^server\/cluster\/(?:anti-entropy|hand-over|merkle-index|messages|peer-rpc)\.test/,
-  /^workbench\/(?:run\/designs|challenges\/efficiency)\.test/,
+  /^workbench\/(?:run\/designs|challenges\/efficiency|explain\/generated)\.test/,
 ];
 
 /** What `npm test` runs of REAL: each thing that people start, the server's main routes, and the manual's links. */

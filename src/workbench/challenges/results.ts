@@ -142,7 +142,8 @@ export function checkRun(trace: Trace, run: Observed, described: Described): Che
     },
     ...(own === undefined
       ? {
-          challenge: challenge.name,
+          // The options do not tell the stages with limits apart.
+          challenge: (challenge.hasLimits ? stage : undefined) ?? challenge.name,
           claim,
           anomalies: anomaliesIn(violations),
           figures,

@@ -1,5 +1,5 @@
 /** Tells the few operations of a long run that make up its problem, and how often such a problem came up. */
-import { isNode, isService } from '../hosts/addresses.ts';
+import { isService } from '../hosts/addresses.ts';
 import type { Event, Moment, Operation } from '../run/trace.ts';
 import { counted } from '../run/words.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
@@ -23,9 +23,10 @@ export function excerptOf(found: Counterexample): string[] {
       return involved.some(({ invoked, completed }) => at === invoked.index || at === completed.index);
     // The story tells the answer of a store with its request.
     if (isService(event.delivery.message.src)) return at > first && at < last + ANSWERS_WITHIN;
-    const ends = [event.delivery.message.src, event.delivery.message.dest].filter(isNode);
+    const { src, dest } = event.delivery.message;
     return involved.some(
-      ({ node, invoked, completed }) => at > invoked.index && at < completed.index && ends.includes(node),
+      ({ node, invoked, completed }) =>
+        at > invoked.index && at < completed.index && (node === src || node === dest),
     );
   };
   const places = trace.events.flatMap((event, at) => (isShown(event, at) ? [at] : []));

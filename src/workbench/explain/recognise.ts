@@ -103,7 +103,9 @@ async function reactionsTo(
 function shapeOf({ request, reply, fate }: Reaction, isMirror: boolean): string {
   if (reply === undefined) return fate;
   if (reply['type'] === 'error') return `error ${String(reply['code'])}`;
-  const fields = Object.keys(reply).filter((key) => key !== 'msg_id' && !(isMirror && isEqual(reply[key], request[key])));
+  const fields = Object.keys(reply).filter(
+    (key) => key !== 'msg_id' && !(isMirror && isEqual(reply[key], request[key])),
+  );
   return [reply['type'] === `${request.type}_ok` ? 'ok' : reply['type'], ...fields.toSorted()].join();
 }
 

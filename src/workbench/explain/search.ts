@@ -37,6 +37,8 @@ export interface Findings {
 export interface Subject extends Pick<Setting, 'challenge' | 'hostsOn' | 'inRealTime' | 'stop'> {
   /** Once this is aborted, the next inconclusive attempt ends the search. */
   readonly budget?: AbortSignal | undefined;
+  /** Whether to leave out the generated runs. */
+  readonly isSmallOnly?: boolean;
   /** Called after each plan with how many are done. */
   readonly onPlayed?: (count: number) => void;
 }
@@ -189,7 +191,9 @@ class Search {
   /** Plays plans, with ranks from `rank` on. Resolves with the traces of those that did not fail. */
   async tryAll(rank: number, testCases: readonly TestCase[], queue = new Queue(1)): Promise<PlanTrace[]> {
     const entries = testCases
-      .filter(({ level }) => this.#levels.includes(level))
+      .filter(
+        ({ level, plan }) => this.#levels.includes(level) && !(this.#subject.isSmallOnly && isLong(plan)),
+      )
       .map(({ level, plan }, at): Entry => ({ level, plan, rank: rank + at, abort: new AbortController() }));
     this.#entries.push(...entries);
     this.#abortNeedless();

@@ -68,7 +68,9 @@ export async function withSmallestRun(
   const signals = stop === undefined ? [late.signal] : [late.signal, stop];
   const levels: readonly Level[] = check === 'strict' ? LEVELS : ['required'];
   try {
-    const subject = { ...hosts, challenge, stop: AbortSignal.any(signals) };
+    // The program has just passed a long run.
+    const isSmallOnly = verdicts.maelstrom.valid === true;
+    const subject = { ...hosts, challenge, isSmallOnly, stop: AbortSignal.any(signals) };
     const { counterexamples } = await findCounterexamples(subject, levels);
     const { concurrency, nodeIds } = results.options;
     const counterexample = counterexamples.find(

@@ -67,9 +67,8 @@ const ALARM = /^signal: (?!26\/)/m;
 /** The type and the name of the note with a build id, near the start of each program of Go. */
 const GO_NOTE = '\x04\0\0\0Go\0\0';
 
-/** Whether this system says what threads do. The variable makes Linux behave as the others, for tests. */
-export const canSeeThreads =
-  platform() === 'linux' && arch() in WAITS && process.env['WORKBENCH_NO_PROC'] !== '1';
+/** Whether this system says what threads do.  */
+export const canSeeThreads = platform() === 'linux' && arch() in WAITS;
 
 interface Thread {
   /** How often it has run. */

@@ -38,13 +38,15 @@ export function programHosts(
       },
     });
   };
+  // The variable makes Linux behave as other systems do.
+  const isVisible = canSeeThreads && environment['WORKBENCH_NO_PROC'] !== '1';
   return {
     // With one thread, Go runs what is ready in the same order each time.
     hostsOn: (clock, onWait, budgetMs) =>
-      canSeeThreads
+      isVisible
         ? new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait, budgetMs)
-        : new FreeRun(start({})),
-    inRealTime: () => new FreeRun(start({})),
+        : new FreeRun(start({}), isVisible),
+    inRealTime: () => new FreeRun(start({}), isVisible),
   };
 }
 
@@ -55,8 +57,10 @@ class FreeRun implements Hosting {
   readonly startHost: StartHost;
   /** The threads of the processes that have not been killed. */
   readonly #threads = new Map<string, Threads>();
+  readonly #isVisible: boolean;
 
-  constructor(startProcess: StartProcess) {
+  constructor(startProcess: StartProcess, isVisible: boolean) {
+    this.#isVisible = isVisible;
     this.startHost = (nodeId, events) => {
       // A node that starts later than others would find their messages together with init, and its threads would race.
       const started = new Gate();
@@ -86,7 +90,7 @@ class FreeRun implements Hosting {
   /** Whether a program may do something by itself. It surely does not if all have slept since the last look. */
   get hasTimers(): boolean {
     const sleeps = [...this.#threads.values()].map(
-      (threads) => canSeeThreads && threads.sleepsUntilMs() === Infinity,
+      (threads) => this.#isVisible && threads.sleepsUntilMs() === Infinity,
     );
     return sleeps.includes(false);
   }

@@ -58,7 +58,7 @@ export class PlannedNetwork extends Network {
   /** The messages between nodes since the last request, as if there were five nodes, and when that request came. */
   #peerMessages = 0;
   #askedMs = 0;
-  /** For each node, the longest chain of such messages that has led to it. */
+  /** For each node, the longest chain of messages since then that has reached it. */
   readonly #hops = new Map<string, number>();
 
   constructor(options: PlannedNetworkOptions) {
@@ -117,7 +117,14 @@ export class PlannedNetwork extends Network {
     if (this.#overtaken.has(message)) return super.carry(message, delayMs, arrive);
     const name = `${message.src} ${message.dest}`;
     const link = this.#links.get(name) ?? [];
-    const entry = { isDue: false, arrive };
+    const hops = (this.#hops.get(message.src) ?? 0) + 1;
+    const entry = {
+      isDue: false,
+      arrive: (): void => {
+        this.#hops.set(message.dest, Math.max(hops, this.#hops.get(message.dest) ?? 0));
+        arrive();
+      },
+    };
     this.#links.set(name, link);
     link.push(entry);
     super.carry(message, delayMs, () => {
@@ -144,7 +151,7 @@ export class PlannedNetwork extends Network {
     if (this.#isBlocked(src, dest)) return true;
     const { clock, hosting, wasEndless, nodes } = this.#options;
     const hops = (this.#hops.get(src) ?? 0) + 1;
-    this.#hops.set(dest, Math.max(hops, this.#hops.get(dest) ?? 0));
+
     const count = (this.#peerMessages += Math.min(1, (5 / nodes) ** 2));
     if (count <= MAX_PEER_MESSAGES) return true;
     // Timers can send as much while a cluster settles, but not at once.

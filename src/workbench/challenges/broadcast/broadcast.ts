@@ -4,7 +4,7 @@ import { telling } from '../../causes/untold.ts';
 import type { Challenge } from '../challenge.ts';
 import { efficiencyRemedies } from './advice.ts';
 import { lostValues } from './checker.ts';
-import { hasLimits, reviewBroadcast } from './efficiency.ts';
+import { reviewBroadcast } from './efficiency.ts';
 import { neighboursIn } from './topology.ts';
 
 const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'plans'> = {
@@ -104,6 +104,11 @@ export const broadcast: readonly Challenge[] = [
     },
   },
   // The course has one command for both, which stands for the first.
-  { ...measured, name: '3d', title: 'a quick broadcast among 25 nodes', isAskedBy: hasLimits },
+  {
+    ...measured,
+    name: '3d',
+    title: 'a quick broadcast among 25 nodes',
+    isAskedBy: ({ nodeIds }) => nodeIds.length === measured.nodes,
+  },
   { ...measured, name: '3e', title: 'a broadcast with few messages among 25 nodes', isAskedBy: () => false },
 ];

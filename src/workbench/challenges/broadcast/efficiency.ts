@@ -21,7 +21,7 @@ const FIGURES: readonly (readonly [key: keyof Speed, name: string, write: (value
 ];
 
 /** Whether a run is the one that the limits are made for. */
-export const hasLimits = ({ nodeIds, rate, latencyMs, faults }: RunOptions): boolean =>
+const hasLimits = ({ nodeIds, rate, latencyMs, faults }: RunOptions): boolean =>
   nodeIds.length === 25 && rate === 100 && latencyMs === 100 && faults.size === 0;
 
 export function reviewBroadcast(run: WholeRun): Review {
