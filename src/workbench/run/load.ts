@@ -11,7 +11,7 @@ import type { Generated } from './trace.ts';
 import { Worker, type WorkerPorts } from './worker.ts';
 import type { Script } from './workload.ts';
 
-/** A burst ends after the first time, unless it is quick enough to be complete at the second. */
+/** A burst ends after the first time. One from the course's clients goes on if it can be complete at the second. */
 const [BURST_MS, WHOLE_BURST_MS] = [1500, 6000];
 
 export class Load {
@@ -39,12 +39,12 @@ export class Load {
     const isBurst = step.f === 'burst';
     const startMs = clock.nowMs();
     let left = isBurst ? step.requests : Infinity;
-    const leftMs = (): number =>
-      startMs -
-      clock.nowMs() +
-      (isBurst
-        ? Math.max(BURST_MS, WHOLE_BURST_MS * (1 - (left + this.#workers.length - idle.size) / step.requests))
-        : step.ms);
+    const lengthMs = (): number => {
+      if (!isBurst) return step.ms;
+      const answered = step.requests - left - this.#workers.length + idle.size;
+      return Math.max(BURST_MS, step.clients === undefined ? (WHOLE_BURST_MS * answered) / step.requests : 0);
+    };
+    const leftMs = (): number => startMs + lengthMs() - clock.nowMs();
     const idle = new Set(this.#workers);
     let onIdle: () => void = () => {};
     // Nodes may take very long for the requests of a burst, so nobody waits for those that are open at its end.
