@@ -124,7 +124,9 @@ test('each variable in the documents is read by a program, and each that is read
   const ofCompose = filesBelow('deploy')
     .filter((path) => basename(path).startsWith('compose.'))
     .flatMap((path) => [...read(path).matchAll(/\$\{([A-Z_]+):-/g)].map(([, name = '']) => name));
-  const known = sorted([...ofServer, ...ofScript, ...ofMake, ...ofTests, ...ofCompose]);
+  const ofWorkbench =
+    read('src/workbench/hosts/program-hosts.ts').match(/(?<=environment\[')WORKBENCH_\w+/g) ?? [];
+  const known = sorted([...ofWorkbench, ...ofServer, ...ofScript, ...ofMake, ...ofTests, ...ofCompose]);
   const code = [...spansOf(allText), ...commandsIn(allText)].join('\n');
   const written = [
     ...[...code.matchAll(/\$([A-Z][A-Z_]+)|\b([A-Z][A-Z_]+)=/g)].map(([, used, set]) => used ?? set ?? ''),

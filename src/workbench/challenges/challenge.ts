@@ -8,7 +8,6 @@ import type { Message } from '../../common/message.ts';
 import type { Ranges } from '../../common/sim/ranges.ts';
 import type { Found, Remedies } from '../causes/causes.ts';
 import type { RunOptions } from '../run/options.ts';
-
 import type { Operation, Trace } from '../run/trace.ts';
 import type { Cluster } from '../run/workload.ts';
 import { counted } from '../run/words.ts';

@@ -87,7 +87,6 @@ export async function findCounterexamples(
   const [simplestText = ''] = challenge.first;
   // Most wrong programs fail this one, so it has the machine to itself until it waits for timers.
   const alone = new Queue(1);
-
   const trySimplest = search
     .tryAll(RANKS.first, testCasesOf(challenge, 'required', [simplestText]), alone)
     .then(([trace]) => trace && tryOthers(search, subject, levels, trace));
@@ -122,13 +121,10 @@ async function tryOthers(
     return traces;
   };
   const tryFirst = async (): Promise<unknown> => {
-    const traces = [
-      simplest,
-      ...(
-        await Promise.all(testCasesOf(challenge, 'required', challenge.first.slice(1)).map(tryVaried))
-      ).flat(),
-    ];
-    const operations = traces.flatMap((trace) => trace.operations);
+    const traces = await Promise.all(
+      testCasesOf(challenge, 'required', challenge.first.slice(1)).map(tryVaried),
+    );
+    const operations = [simplest, ...traces.flat()].flatMap((trace) => trace.operations);
     const succeeded = new Set(operations.filter(({ outcome }) => outcome === 'ok').map(({ f }) => f));
     if (operations.every(({ f }) => succeeded.has(f))) return;
     const again = beforehand === '' ? [] : casesOf('required', challenge.first);
@@ -151,7 +147,6 @@ async function tryOthers(
       levels.flatMap((level) => casesOf(level, othersOf(challenge, level, simplest))),
       queue,
     ),
-
     tryBursts(),
   ]);
 }

@@ -7,7 +7,6 @@ import { type Call, callsOf } from '../causes/calls.ts';
 import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
 import { ExactNumber } from '../hosts/node-lines.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
-
 import { DELAY_MS } from '../run/planned-network.ts';
 import { type PlanTrace, REST_STEP_MS, WAIT_MS } from '../run/planned-run.ts';
 import type { Control, Event, Operation } from '../run/trace.ts';

@@ -11,7 +11,6 @@ import { counter } from '../challenges/counter/counter.ts';
 import { challengeOf } from '../challenges/course.ts';
 import type { Checked, Results } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
-
 import type { RunOptions } from '../run/options.ts';
 import { deliveriesIn } from '../run/trace.ts';
 import { comparedWithBest } from './far-from-best.ts';

@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { counter } from '../../../src/workbench/challenges/counter/counter.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
-
 import { findCounterexamples } from '../../../src/workbench/explain/search.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
 import {

@@ -53,7 +53,7 @@ test('a line that stays is not mixed with the status', async () => {
   expect(screen.rows).toEqual(['n0: noise', '']);
 });
 
-test('elsewhere, there is a line every five seconds, whole', async () => {
+test('elsewhere, a line comes after five seconds, whole, and is not repeated', async () => {
   const clock = new VirtualClock();
   const screen = new TestScreen();
   const progress = showProgress(screen, clock, () => describeStatus({ ...status, fault: 'x'.repeat(200) }));
@@ -61,5 +61,5 @@ test('elsewhere, there is a line every five seconds, whole', async () => {
   progress.log('n0: noise');
   progress.end();
   const line = `   1.2 s  working  100 operations, 97 ok, 3 in flight  ${'x'.repeat(200)}\n`;
-  expect(screen.text).toBe(`${line}${line}n0: noise\n`);
+  expect(screen.text).toBe(`${line}n0: noise\n`);
 });
