@@ -66,7 +66,6 @@ export interface Challenge extends Cluster {
   readonly isAskedBy?: (options: RunOptions) => boolean;
   /** What the nodes do: `broadcast among five nodes`. */
   readonly title: string;
-
   /** Whether every request has to succeed, also while nodes cannot reach each other. */
   readonly isAvailable?: boolean;
   /** The simplest plans. Most wrong programs fail one of these. */

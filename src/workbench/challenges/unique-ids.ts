@@ -26,7 +26,6 @@ export const uniqueIds: Challenge = {
     'partition n0, generate n0 + generate n1',
   ],
   afterStart: 'rest, generate n0',
-
   plans: {
     required: ['generate n0 + generate n0'],
     faults: ['generate n0, kill n0, generate n0'],

@@ -60,7 +60,6 @@ export type Attempt = { readonly trace: PlanTrace } & (
       readonly kind: 'passed' | 'inconclusive';
       /** The time to settle after which the answers were right. */
       readonly settleMs: number;
-
       /** A proven problem of the first run, which more time mended; or one that only the level `strict` sees in a long run. */
       readonly warning?: Counterexample | undefined;
     }
@@ -283,7 +282,6 @@ async function inRealTime(before: PlanTrace, setting: Aim, settleMs: number): Pr
 function checked(trace: PlanTrace, { challenge, level }: Aim, settleMs: number): Attempt {
   const counterexample = counterexampleIn(trace, challenge, level);
   if (counterexample !== undefined) return { kind: 'failed', trace, counterexample };
-
   return { kind: 'passed', trace, settleMs: Math.min(settleMs, settleTimeIn(trace)) };
 }
 

@@ -48,7 +48,6 @@ export function storyOf(
     }
     if (isLast && wrong !== undefined && event.kind === 'begun' && event.node !== wrong.node) continue;
     if (isLast && wrong !== undefined && event.kind === 'ended' && event.operation !== wrong) continue;
-
     flushMessages();
     lines.push(...linesOf(event, operations));
   }

@@ -85,7 +85,6 @@ export async function withSmallestRun(
     };
   } catch (error) {
     if (error instanceof Interrupted) return { ...results, smallest: null };
-
     throw error;
   } finally {
     timer.cancel();

@@ -76,7 +76,6 @@ export interface PlanOptions {
   readonly storeModel: StoreModel;
   /** How long clients wait; as long as Maelstrom's, if not given. */
   readonly timeoutMs?: number | undefined;
-
   /** Whether an earlier run had messages without end. */
   readonly wasEndless?: boolean | undefined;
   /** Returns a final answer that timers may yet mend. The run goes on, off the record, to see whether it lasts. */

@@ -65,7 +65,6 @@ const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'p
   }),
   isAvailable: true,
   afterStart: 'rest, txn w1 n0',
-
   overlooked: 'Maelstrom overlooks the following:',
   remedies: {
     ...available,
