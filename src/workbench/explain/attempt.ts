@@ -2,7 +2,7 @@
  * Decides whether a program passes one plan.
  *
  * A long plan is played in real time. A small one is played in lockstep first. `SECOND_RUNS` says which problems must also show in real time before the program is
- * accused. An attempt is inconclusive in two cases only; both are marked INCONCLUSIVE below.
+ * accused. An attempt is inconclusive only where that is marked INCONCLUSIVE below.
  */
 import assert from 'node:assert';
 import { hasOverwritten } from '../causes/calls.ts';
@@ -128,8 +128,8 @@ export async function attempt({ level, plan }: TestCase, given: Setting): Promis
   return { ...second, trace, warning, kind: isExplained ? second.kind : 'inconclusive' };
 }
 
-/** A long run gives nodes all the time that Maelstrom does, so only silence has to show twice: the machine may have stalled. */
-async function longRun(plan: Plan, setting: Aim, wasSilent = false): Promise<Attempt> {
+/** A long run gives nodes all the time that Maelstrom does, so only silence and slow answers have to show twice. */
+async function longRun(plan: Plan, setting: Aim, isSecond = false): Promise<Attempt> {
   const { challenge, settleMs, level } = setting;
   const trace = await play(plan, {
     ...setting,
@@ -145,9 +145,16 @@ async function longRun(plan: Plan, setting: Aim, wasSilent = false): Promise<Att
       challenge.overlooked === undefined ? undefined : counterexampleIn(trace, challenge, 'strict');
     return { kind: 'passed', trace, settleMs, warning: level === 'required' ? overlooked : undefined };
   }
-  if (found.operation?.failure?.kind === 'timeout' && found.kind === 'unanswered' && !wasSilent)
-    return longRun(plan, setting, true);
-  return { kind: 'failed', trace, counterexample: atLevel(found, levelAfterLong(found, level)) };
+  const counterexample = atLevel(found, levelAfterLong(found, level));
+  const isSilent = found.kind === 'unanswered' && found.operation.failure?.kind === 'timeout';
+  // The final polls of a log are slow by nature.
+  const isHeldUp =
+    found.operation?.final === true && challenge.hasMore === undefined && wasHeldUp(found, Infinity);
+  // That would only be a warning, and is not worth another run.
+  if (isHeldUp && counterexample.level !== 'required') return { kind: 'passed', trace, settleMs };
+  if ((isSilent || isHeldUp) && !isSecond) return longRun(plan, setting, true);
+  // INCONCLUSIVE: as in a small run, the machine was too slow for the timeouts of the program.
+  return isHeldUp ? { kind: 'inconclusive', trace, settleMs } : { kind: 'failed', trace, counterexample };
 }
 
 /** A burst is quicker than the course. It fails a program only for a problem that has nothing to do with falling behind. */

@@ -33,6 +33,8 @@ interface NodesOptions {
   readonly lateRepliesSilence: boolean;
   /** Decides how long the clients that send init stay. Without it, they stay longest, and no node is silenced by chance. */
   readonly random?: Random;
+  /** How long they stay at most, if not as long as Maelstrom's. */
+  readonly maxStayMs?: number | undefined;
   /** When the last fault ended, in ms on the run's clock: Infinity while one is active, -Infinity before the first. */
   readonly lastFaultMs?: () => number;
   /** A node broke the protocol in a way that Maelstrom does not end the run for. */
@@ -295,7 +297,7 @@ export class Nodes implements NodeControl {
         incarnation.resumedMs = clock.nowMs();
         requests.open();
         timer?.cancel();
-        const staysMs = MAX_STAY_MS * (2.5 * (random?.next() ?? 1) - 1.5);
+        const staysMs = (this.#options.maxStayMs ?? MAX_STAY_MS) * (2.5 * (random?.next() ?? 1) - 1.5);
         if (staysMs > 0) clock.after(staysMs, () => network.detach(initialiser));
         else network.detach(initialiser);
         resolve();

@@ -137,6 +137,8 @@ class PlannedRun {
       clock,
       startHost: hosting.startHost,
       lateRepliesSilence: true,
+      // On a busy machine, a second answer that is sent at once can come much later.
+      maxStayMs: hosting.realClock && WAIT_MS,
       onProtocolProblem: ({ node, kind, text, silenced }) => {
         // A long partition makes replies late. Maelstrom goes on without that node, and so does a long run.
         if (silenced && !(kind === 'late' && isLong(plan)))

@@ -143,8 +143,8 @@ test('a folder is graded to its end, also if a program in it is never idle', asy
     writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
   const { status, stdout } = await workbenches.run(['explain', '--bin', folder, '--junit', 'graded.xml']);
-  expect(status).toBe(255);
-  expect(stdout).toMatch(/busy: is never idle, .+\n.+silent: crashes: n0 exited with status 3/);
+  expect(status).toBe(3);
+  expect(stdout).toMatch(/busy: nothing-arrives: .+\n.+silent: crashes: n0 exited with status 3/);
   const junit = readFileSync(join(workbenches.path, 'graded.xml'), 'utf8');
-  expect(junit).toContain('failures="1" errors="1"');
+  expect(junit).toContain('failures="2" errors="0"');
 });

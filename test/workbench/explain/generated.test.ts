@@ -91,6 +91,24 @@ test('a mistake that no small plan shows is told by the requests that contradict
   expect(command).toMatch(/--plan '.*(load|burst) \d+/);
 });
 
+test('a final read that was slow, and may have run into a timeout, accuses nobody', async () => {
+  const impatient: Node =
+    ({ ask, clock }) =>
+    async ({ type }) => {
+      if (type === 'add') return { type: 'add_ok' };
+      void ask('lin-kv', { type: 'read', key: 'total' });
+      await new Promise<void>((resolve) => void clock.after(30, resolve));
+      return { type: 'read_ok', value: 0 };
+    };
+  expect(
+    await searchPlan(planOf('load 500', '4'), { challenge: stage('4'), hostsOn: hosted(impatient) }),
+  ).toMatchObject({
+    counterexamples: [],
+    passed: [],
+    inconclusive: [{ level: 'required' }],
+  });
+});
+
 test('what only a crowd of clients breaks is a warning', async () => {
   const fragile: Node = (ports) => {
     let open = 0;
