@@ -131,6 +131,8 @@ function notRead(missing: Missing, confirmed: Call): Found | undefined {
     );
   if (other !== undefined) {
     const keys = [...new Set(lookups.map((call) => shown(call.key)))];
+    // A key that is named after no node may hold a sum, which a timer writes later.
+    if (!keys.some((each) => /\d/.test(each))) return undefined;
     return because('reads-own-key', `The ${noun} is under ${place}. ${read.node} read only ${listed(keys)}.`);
   }
   const isForRequest = (at: number): boolean =>

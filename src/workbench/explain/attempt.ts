@@ -1,8 +1,8 @@
 /**
  * Decides whether a program passes one plan.
  *
- * A long plan is played in real time. A small one is played in lockstep first. `SECOND_RUNS` says which problems must also show in real time before the program is
- * accused. An attempt is inconclusive only where that is marked INCONCLUSIVE below.
+ * A long plan is played in real time. A small one is played in lockstep first. `SECOND_RUNS` says which problems must also show
+ * in real time before the program is accused. An attempt is inconclusive only where that is marked INCONCLUSIVE below.
  */
 import assert from 'node:assert';
 import { hasOverwritten } from '../causes/calls.ts';

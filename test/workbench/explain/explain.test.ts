@@ -718,6 +718,27 @@ test('a stale read that a long timer mends within Maelstrom’s rest is a remark
   });
 });
 
+/** Answers reads from a key with the sum, which it begins to write after 4 s. */
+class SumsLater extends PlainCounter {
+  constructor(options: MutantOptions) {
+    super(options);
+    const addUp = async (): Promise<void> => {
+      await this.store.write('sum', await super.read());
+      this.clock.after(200, () => void addUp());
+    };
+    this.clock.after(4000, () => void addUp());
+  }
+
+  override read() {
+    return this.sum(['sum']);
+  }
+}
+
+test('a node that reads a sum from one key is not accused of reading its own key only', async () => {
+  const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(SumsLater))(clock), intervalMs: 200 });
+  expect(await searchPlan(oneAdd, { challenge: counter, hostsOn })).toMatchObject({ passed: [oneAdd] });
+});
+
 /** Stores its total, and answers with the one in its memory. */
 class NeverLoads extends OvertakingTotals {
   readonly #store: MutantOptions['store'];
