@@ -94,7 +94,10 @@ test.skipIf(!hasChromium)(
   }))`);
     await page.goto(url);
     const buttons = `[...document.querySelectorAll('tbody button')]`;
-    await page.waitForFunction(`${buttons}.length === ${keys.length}`);
+    await page
+      .locator('tbody button')
+      .nth(keys.length - 1)
+      .waitFor();
     await page.evaluate(`${buttons}.forEach((button) => button.click())`);
     const shown = `${buttons}.map((button) => [
     button.ariaLabel.slice('Add 1 to '.length),
