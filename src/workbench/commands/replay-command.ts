@@ -1,10 +1,10 @@
 /** Runs `g-counter-workbench replay`: compares a node with recorded conversations. */
 import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { DecodeError } from '../../common/runtime/decode.ts';
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import { stderrLog, systemClock } from '../../common/runtime/system.ts';
+import { temporaryFolder } from '../../common/runtime/temporary-folder.ts';
 import { utf8Text } from '../../common/runtime/utf8.ts';
 import type { ConversationOptions } from '../replay/conversation.ts';
 import { processHosts } from '../hosts/process-host.ts';
@@ -61,7 +61,7 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
   const ours = (): string => programFrom(join(dirname(realpathSync(process.argv[1] ?? '')), 'g-counter'));
   const { bin = ours() } = new Settings(values).valuesOf(replayFlags);
   const fixtures = positionals.map((file) => ({ file, fixture: fixtureFrom(file) }));
-  const logs = mkdtempSync(join(tmpdir(), 'g-counter-replay-'));
+  const logs = mkdtempSync(join(temporaryFolder(), 'g-counter-replay-'));
   // The node ends with this process, also after an interruption.
   process.once('exit', () => rmSync(logs, { recursive: true }));
   const options: ConversationOptions = {

@@ -6,10 +6,11 @@
  */
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
 import { appendFileSync, closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
-import { devNull, tmpdir } from 'node:os';
+import { devNull } from 'node:os';
 import { join, resolve } from 'node:path';
 import { LineWriter, readLines } from '../../common/runtime/lines.ts';
 import { systemClock } from '../../common/runtime/system.ts';
+import { temporaryFolder } from '../../common/runtime/temporary-folder.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import type { Host, HostEvents, Unfinished } from './host.ts';
 import { receiveLine, toJson } from './node-lines.ts';
@@ -51,7 +52,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
     const logFile = logDirectory === undefined ? devNull : join(logDirectory, `${nodeId}.log`);
     const log = openSync(logFile, 'a');
     const { child, wasRefused } = spawnAsOnLinux(resolve(bin), args, {
-      cwd: workingDirectory ?? tmpdir(),
+      cwd: workingDirectory ?? temporaryFolder(),
       env: environment,
       // A group of its own: signals then reach the processes that the program has started, too.
       detached: true,

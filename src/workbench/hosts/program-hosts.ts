@@ -1,9 +1,9 @@
 /** Starts a program's processes for small runs, in lockstep or in real time. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Clock } from '../../common/runtime/clock.ts';
 import { afterThisTurn, systemClock } from '../../common/runtime/system.ts';
+import { temporaryFolder } from '../../common/runtime/temporary-folder.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import type { Hosting, Hosts, StartHost } from './host.ts';
@@ -137,7 +137,7 @@ let folders = 0;
 function newFolder(): string | undefined {
   try {
     if (root === undefined) {
-      const created = mkdtempSync(join(tmpdir(), 'g-counter-explain-'));
+      const created = mkdtempSync(join(temporaryFolder(), 'g-counter-explain-'));
       process.once('exit', () => {
         try {
           // A node that has just been killed may still add a file.

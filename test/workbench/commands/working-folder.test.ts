@@ -33,3 +33,23 @@ test('the nodes of a run share an empty folder, which is their TMPDIR and is rem
   expect(readFileSync(join(directory, 'starts'), 'utf8')).toMatch(/^(?:true\n)+$/);
   expect(readdirSync(temporary)).toEqual(['other']);
 });
+
+test.each([
+  ['explain', '--plan', 'add n0', '--bin', resolve('bin/g-counter')],
+  ['test', '-w', 'g-counter', '--time-limit', '1', '--recovery-time', '0', '--bin', resolve('bin/g-counter')],
+  ['replay', resolve('test/fixtures/restart.jsonl')],
+])('%s blames no program for a TMPDIR that is no folder', (...args) => {
+  writeFileSync(join(directory, 'file'), '');
+  for (const name of ['missing', 'file']) {
+    const { status, stdout, stderr } = spawnSync(
+      process.execPath,
+      [resolve('bin/g-counter-workbench'), ...args],
+      {
+        cwd: directory,
+        env: { ...process.env, TMPDIR: join(directory, name) },
+        encoding: 'utf8',
+      },
+    );
+    expect({ status, said: stdout + stderr }).toMatchObject({ status: 0 });
+  }
+});
