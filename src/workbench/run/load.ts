@@ -11,8 +11,10 @@ import type { Generated } from './trace.ts';
 import { Worker, type WorkerPorts } from './worker.ts';
 import type { Script } from './workload.ts';
 
-/** A burst ends after the first time. One from the course's clients goes on if it can be complete at the second. */
-const [BURST_MS, WHOLE_BURST_MS] = [1500, 6000];
+/** A burst lasts at least so long, unless it is complete. */
+const BURST_MS = 1500;
+/** Nodes that send messages have had a long load beside the burst, so it goes on only if it can be complete in this time. */
+const WHOLE_BURST_MS = 6000;
 
 export class Load {
   readonly #step: Generated;
@@ -33,16 +35,22 @@ export class Load {
     this.#workers = Array.from({ length: concurrency }, (_, process) => new Worker(process, this.#ports));
   }
 
-  /** Resolves with whether the run can go on to its final reads. It cannot after `isOver`, or if a burst ran out of time. */
-  async apply(isOver: () => boolean): Promise<boolean> {
+  /**
+   * Resolves with whether the run can go on to its final reads. It cannot after `isOver`, or if a burst ran out of time.
+   * `haveSent` tells whether the nodes have sent a message to a server.
+   */
+  async apply(isOver: () => boolean, haveSent: () => boolean): Promise<boolean> {
     const [step, random, { clock }] = [this.#step, this.#random, this.#ports];
     const isBurst = step.f === 'burst';
     const startMs = clock.nowMs();
     let left = isBurst ? step.requests : Infinity;
     const lengthMs = (): number => {
       if (!isBurst) return step.ms;
+      if (step.clients !== undefined) return BURST_MS;
       const answered = step.requests - left - this.#workers.length + idle.size;
-      return Math.max(BURST_MS, step.clients === undefined ? (WHOLE_BURST_MS * answered) / step.requests : 0);
+      // Only the course's number of requests shows ids that repeat, and a busy machine must not cut that short.
+      const eachMs = haveSent() ? WHOLE_BURST_MS / step.requests : 1000 / this.#options.rate;
+      return Math.max(BURST_MS, answered * eachMs);
     };
     const leftMs = (): number => startMs + lengthMs() - clock.nowMs();
     const idle = new Set(this.#workers);

@@ -310,7 +310,7 @@ class PlannedRun {
       [checked, hasTimedOut] = [recorder.operations.length, false];
       return isWrong?.(this.#trace(undefined)) === true;
     };
-    this.#isOver = !(await this.#load.apply(isOver));
+    this.#isOver = !(await this.#load.apply(isOver, () => this.#network.counted.length > 0));
   }
 
   /** Maelstrom lets nodes settle for 10 s. Most need much less, so they are asked sooner, and again while they are wrong. */

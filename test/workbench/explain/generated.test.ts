@@ -91,6 +91,20 @@ test('a mistake that no small plan shows is told by the requests that contradict
   expect(command).toMatch(/--plan '.*(load|burst) \d+/);
 });
 
+test('nodes that send no messages get all the requests of the course, however slow the machine is', async () => {
+  // Three clients get 150 answers a second, and the ids begin anew after 900.
+  const slow = ids(async ({ node, clock }, count) => {
+    await new Promise<void>((resolve) => void clock.after(18, resolve));
+    return `${node} ${count % 300}`;
+  });
+  const challenge = { ...stage('2'), course: { rate: 100, seconds: 12 } };
+  const { counterexamples } = await searchPlan(planOf('burst 1200', '2'), {
+    challenge,
+    hostsOn: hosted(slow),
+  });
+  expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'repeats-id' } }]);
+});
+
 test('a final read that was slow, and may have run into a timeout, accuses nobody', async () => {
   const impatient: Node =
     ({ ask, clock }) =>
