@@ -9,7 +9,7 @@ import type { Random } from '../../common/runtime/random.ts';
 import { type Address, addressOf } from './address.ts';
 import { type Beacon, decodeBeacon, decodeUntrusted, encodeBeacon } from './beacon.ts';
 import type { Keyring } from './hmac.ts';
-import { isFixed, isPeer, isWorthRemembering, type Member } from './member.ts';
+import { isAway, isFixed, isPeer, isWorthRemembering, type Member } from './member.ts';
 import { Membership } from './membership.ts';
 import type { Request, ResponseBody, Sender } from './messages.ts';
 import { PeerRpc, type Transport } from './peer-rpc.ts';
@@ -176,8 +176,8 @@ export class Cluster {
   #expected(): Member[] {
     const { nodeId } = this.#options.replica.identity;
     return [...this.members].filter((member) => {
-      const { state, process, source } = member;
-      if (state !== 'candidate' && state !== 'unreachable') return isPeer(member);
+      const { process, source } = member;
+      if (!isAway(member)) return isPeer(member);
       if (process === undefined) return isFixed(member) || source === 'remembered';
       return process.id !== nodeId && !this.#membership.hasMoved(member);
     });
@@ -244,9 +244,7 @@ export class Cluster {
     const giveAll = async (): Promise<void> => {
       isSettled = await this.#settled();
       // A server that has just started may not have been noticed, so every address gets one attempt.
-      const addresses = [...this.members].filter(
-        ({ state }) => state === 'candidate' || state === 'unreachable',
-      );
+      const addresses = [...this.members].filter(isAway);
       const giving = [...new Set([...this.#receivers(), ...addresses])].map(async (member) => {
         if (await this.#give(member, untilMs)) served.add(member);
       });
@@ -274,12 +272,11 @@ export class Cluster {
   async #give(member: Member, untilMs: number): Promise<boolean> {
     const { clock } = this.#options;
     for (let isFirst = true; clock.nowMs() < untilMs; isFirst = false) {
-      const isAway = (): boolean => member.state === 'candidate' || member.state === 'unreachable';
-      if (isAway() || (!isFirst && isPeer(member))) await this.#membership.isStillPeer(member);
+      if (isAway(member) || (!isFirst && isPeer(member))) await this.#membership.isStillPeer(member);
       if (!this.#receivers().includes(member)) return false;
       const isNeeded = this.#replication.mayLack(member);
       // An exchange waits longer for its answers than a ping does, so it can reach a server that is only slow.
-      if (!isAway() || (isFirst && isNeeded && member.process !== undefined)) {
+      if (!isAway(member) || (isFirst && isNeeded && member.process !== undefined)) {
         try {
           return this.#hasTwin
             ? await this.#replication.sendOwn(member)

@@ -81,6 +81,9 @@ export interface Member {
 /** Whether the failure detector counts it as a peer. */
 export const isPeer = ({ state }: Member): boolean => state === 'alive' || state === 'suspect';
 
+/** Whether nobody is known to answer at its address. */
+export const isAway = ({ state }: Member): boolean => state === 'candidate' || state === 'unreachable';
+
 /** Whether it belongs to the cluster, as far as is known, and so must get all counters. */
 export const mayLackCounters = (member: Member): boolean =>
   isPeer(member) ||

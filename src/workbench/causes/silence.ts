@@ -52,11 +52,13 @@ const messagesTo = (events: readonly Event[], node: string): Message[] =>
     .map(({ message }) => message);
 
 /** Libraries end a program at a message that it does not know, and say so. */
+export const saysNoHandler = (text: string): boolean => /\bno handler\b/i.test(text);
+
 function noHandler({ events, stopped }: Trace): Found | undefined {
   if (stopped?.kind !== 'exit' && stopped?.kind !== 'refusal') return undefined;
   const { node } = stopped;
   const said = stopped.kind === 'exit' ? stopped.stderr.join('\n') : toJson(stopped.reply ?? null);
-  if (!/\bno handler\b/i.test(said)) return undefined;
+  if (!saysNoHandler(said)) return undefined;
   const last = messagesTo(events, node).findLast(({ body }) => said.includes(String(body['type'])));
   if (last === undefined) return undefined;
   const { src, body } = last;

@@ -6,6 +6,7 @@
  */
 import type { Body, OutgoingBody } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
+import { saysNoHandler } from '../causes/silence.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import { challenges } from '../challenges/course.ts';
@@ -86,11 +87,7 @@ async function reactionsTo(
   );
   if (!hasStarted) return undefined;
   const fate =
-    stopped?.kind !== 'exit'
-      ? 'silent'
-      : /\bno handler\b/i.test(stopped.stderr.join())
-        ? 'no handler'
-        : 'ended';
+    stopped?.kind !== 'exit' ? 'silent' : saysNoHandler(stopped.stderr.join()) ? 'no handler' : 'ended';
   return requests.map((request, at) => {
     const from = operations[at]?.invoked.index ?? events.findLastIndex(({ kind }) => kind === 'begun');
     const during = at > operations.length ? [] : events.slice(from, operations[at]?.completed.index);

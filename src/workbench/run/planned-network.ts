@@ -117,7 +117,7 @@ export class PlannedNetwork extends Network {
     if (this.#overtaken.has(message)) return super.carry(message, delayMs, arrive);
     const name = `${message.src} ${message.dest}`;
     const link = this.#links.get(name) ?? [];
-    const hops = (this.#hops.get(message.src) ?? 0) + 1;
+    const hops = this.#hopsFrom(message.src);
     const entry = {
       isDue: false,
       arrive: (): void => {
@@ -150,18 +150,21 @@ export class PlannedNetwork extends Network {
   #admit({ src, dest }: Message): boolean {
     if (this.#isBlocked(src, dest)) return true;
     const { clock, hosting, wasEndless, nodes } = this.#options;
-    const hops = (this.#hops.get(src) ?? 0) + 1;
-
     const count = (this.#peerMessages += Math.min(1, (5 / nodes) ** 2));
     if (count <= MAX_PEER_MESSAGES) return true;
     // Timers can send as much while a cluster settles, but not at once.
     const isQuick = count > ENDLESS_PER_MS * (clock.nowMs() - this.#askedMs);
-    if (isQuick && !wasEndless && !this.isEndless && count > FLOOD_PER_HOP * hops) {
+    if (isQuick && !wasEndless && !this.isEndless && count > FLOOD_PER_HOP * this.#hopsFrom(src)) {
       if (count <= FLOOD) return true;
       this.isFlooded = true;
     }
     this.isEndless ||= wasEndless || isQuick || (hosting.realClock === undefined && !hosting.hasTimers);
     return !this.isEndless;
+  }
+
+  /** The length of the chain that a node's next message ends. */
+  #hopsFrom(node: string): number {
+    return (this.#hops.get(node) ?? 0) + 1;
   }
 
   #isBlocked(src: string, dest: string): boolean {
