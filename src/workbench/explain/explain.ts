@@ -4,8 +4,9 @@ import type { Challenge, Check } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import type { Checked } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
-import { planFrom } from '../run/plan.ts';
+import { type Plan, planFrom } from '../run/plan.ts';
 import { courseOptions } from '../run/workload.ts';
+import { counterexampleIn } from './counterexample.ts';
 import { recognise } from './recognise.ts';
 import { findCounterexamples, type Findings, searchPlan } from './search.ts';
 import { simulate } from './simulation.ts';
@@ -69,7 +70,7 @@ async function byStages(
 ): Promise<Explained[]> {
   let lowest: Explained | undefined;
   for (const challenge of stages.toReversed()) {
-    const explained = await byStage(program, challenge, task);
+    const explained = (lowest && failedAlike(lowest, challenge)) ?? (await byStage(program, challenge, task));
     if (explained.verdict === 'right') {
       const counterexamples = [lowest?.counterexamples.slice(0, 1) ?? [], explained.counterexamples].flat();
       return [{ ...(lowest ?? explained), counterexamples, solved: challenge }];
@@ -77,6 +78,18 @@ async function byStages(
     lowest = explained;
   }
   return lowest === undefined ? [] : [lowest];
+}
+
+/** The run that failed the stage above also fails this one, if this one would play it too. Proving it again can take 15 s. */
+function failedAlike(above: Explained, challenge: Challenge): Explained | undefined {
+  const [found] = above.counterexamples;
+  const isShared = ({ text }: Plan): boolean => challenge.first.includes(text);
+  if (found?.level !== 'required' || challenge.nodes !== above.challenge.nodes || !isShared(found.trace.plan))
+    return undefined;
+  const alike = counterexampleIn(found.trace, challenge, 'required');
+  if (alike?.problem !== found.problem) return undefined;
+  const passed = above.passed.filter(isShared);
+  return { ...above, challenge, counterexamples: [alike], passed, inconclusive: [], generated: 0 };
 }
 
 async function byStage(

@@ -87,11 +87,11 @@ export async function findCounterexamples(
   const [simplestText = ''] = challenge.first;
   // Most wrong programs fail this one, so it has the machine to itself until it waits for timers.
   const alone = new Queue(1);
-  const trySimplest = search
-    .tryAll(RANKS.first, testCasesOf(challenge, 'required', [simplestText]), alone)
-    .then(([trace]) => trace && tryOthers(search, subject, levels, trace));
+  const simplest = search.tryAll(RANKS.first, testCasesOf(challenge, 'required', [simplestText]), alone);
+  const trySimplest = simplest.then(([trace]) => trace && tryOthers(search, subject, levels, trace));
   const tryLoad = async (): Promise<unknown> => {
-    await alone.run(async () => {});
+    // A single node has nobody to wait for, so it is soon known which load it needs.
+    await (challenge.nodes === 1 ? simplest : alone.run(async () => {}));
     return search.tryAll(
       RANKS.generated,
       testCasesOf(challenge, 'required', [loadOf(challenge, search.traceOf(simplestText))]),

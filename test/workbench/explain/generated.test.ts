@@ -225,6 +225,35 @@ test('the warnings of a stage that passes are kept when the next one fails, a li
   ]);
 });
 
+test('a plan that fails a stage is not played again for the stage below, which has it too', async () => {
+  const played = new Set<string>();
+  const results = await explain(['./node'], {
+    hostsOn: hosted(broadcast({ tells: () => [] })),
+    stages: ['3a', '3b', '3c'].map(lighter),
+    check: 'maelstrom',
+    plan: undefined,
+    stop: new AbortController().signal,
+    onPlayed: (_, { name }) => played.add(name),
+  });
+  expect(results).toMatchObject([
+    {
+      solved: { name: '3a' },
+      challenge: { name: '3b' },
+      counterexamples: [{ challenge: { name: '3b' }, cause: { id: 'tells-nobody' } }],
+    },
+  ]);
+  expect([...played]).toEqual(['3c', '3a']);
+});
+
+test('a single node that sends no messages gets the short load, also where runs wait in real time', async () => {
+  const waiting: HostsOn = (clock, onWait) => {
+    onWait?.(true);
+    return hosted(broadcast())(clock);
+  };
+  const { passed } = await findCounterexamples({ challenge: lighter('3a'), hostsOn: waiting });
+  expect(passed.map(({ text }) => text)).toContain('load 2000');
+});
+
 test('a program that is never idle is judged in real time, and a pass of 3c names 3d', async () => {
   const stepped: HostsOn = (clock) => ({
     ...hosted(broadcast())(clock),
