@@ -74,6 +74,7 @@ type Confirm = 'no' | 'once' | 'ladder' | 'ladder if timers';
  *
  * evidence     proof: the problem does not depend on timing. Otherwise a node stopped or gave no answer, or a wrong one.
  * timers       Can a timer still mend the answer? `long`: one is pending that is longer than the cluster had to settle.
+ *              `unseen`: the run was in real time already, where nobody knows.
  * firedEarly   Did a timeout of the program fire before it was due in virtual time, because the machine was slow?
  * clear        One quick run before shrinking; if it passes, so does the plan. It settles as long as before, or past the timer.
  * confirm      The runs that must fail too. `ladder`: all of LADDER_MS and Maelstrom's 10 s, side by side. `ladder if timers`:
@@ -81,22 +82,24 @@ type Confirm = 'no' | 'once' | 'ladder' | 'ladder if timers';
  */
 // prettier-ignore
 const SECOND_RUNS: readonly Row[] = [
-  // evidence      timers   firedEarly  clear         confirm
-  ['proof',        'any',   'any',      'no',         'no'],
-  ['no answer',    'any',   'any',      'no',         'once'],
-  ['wrong answer', 'none',  false,      'no',         'once'],
-  ['wrong answer', 'none',  true,       'same',       'once'],
-  ['wrong answer', 'short', false,      'no',         'ladder'],
-  ['wrong answer', 'short', true,       'past timer', 'ladder'],
-  ['wrong answer', 'long',  false,      'past timer', 'ladder if timers'],
-  ['wrong answer', 'long',  true,       'past timer', 'ladder'],
+  // evidence      timers    firedEarly  clear         confirm
+  ['proof',        'any',    'any',      'no',         'no'],
+  ['no answer',    'any',    'any',      'no',         'once'],
+  ['wrong answer', 'none',   false,      'no',         'once'],
+  ['wrong answer', 'none',   true,       'same',       'once'],
+  ['wrong answer', 'short',  false,      'no',         'ladder'],
+  ['wrong answer', 'short',  true,       'past timer', 'ladder'],
+  ['wrong answer', 'long',   false,      'past timer', 'ladder if timers'],
+  ['wrong answer', 'long',   true,       'past timer', 'ladder'],
+  ['wrong answer', 'unseen', 'any',      'no',         'ladder'],
 ];
 
 function secondRunsFor(found: Counterexample, { settleMs }: Setting): { clear: Clear; confirm: Confirm } {
-  const { pendingMs, timeoutFiredEarly } = found.trace;
+  const { pendingMs, timeoutFiredEarly, isRealTime } = found.trace;
   const answer = found.kind === 'violation' ? 'wrong answer' : 'no answer';
   const evidence = isTimingDependent(found) ? answer : 'proof';
-  const timers = !maySettle(found) ? 'none' : pendingMs > settleMs ? 'long' : 'short';
+  const pending = pendingMs > settleMs ? 'long' : 'short';
+  const timers = !maySettle(found) ? 'none' : isRealTime ? 'unseen' : pending;
   const facts = [evidence, timers, timeoutFiredEarly];
   const row = SECOND_RUNS.find((cells) =>
     facts.every((fact, at) => cells[at] === fact || cells[at] === 'any'),
@@ -177,7 +180,8 @@ async function firstRun(plan: Plan, setting: Aim): Promise<Attempt> {
     const fresh = await inLockstep(plan, setting, 'latest');
     if (fresh.kind === 'failed' && !isTimingDependent(fresh.counterexample)) return fresh;
     // A timer that fires between a write and the late message that undoes it can save the total.
-    const isLuck = !isFaultFree(plan) && trace.hasTimers && isOverwritten;
+    const isLate = plan.steps.flat().some(({ f }) => f === 'delay' || f === 'delay-told');
+    const isLuck = isLate && trace.hasTimers && isOverwritten;
     if (!isLuck || runs === MAX_RUNS) return fresh.kind === 'failed' ? fresh : stale;
   }
 }

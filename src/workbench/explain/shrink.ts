@@ -15,8 +15,11 @@ import { Queue } from './queue.ts';
 import { levelOf } from './select-plans.ts';
 import { KEY, requestsFor, slicesOf, stepsFor } from './slices.ts';
 
-/** No further candidate begins after the first time, and all end at the second: one may wait for a partition and 10 s more. */
-const [BUDGET_MS, LIMIT_MS] = [6000, 25_000];
+/**
+ * No further candidate begins after the first time, and all end at the second. In real time, one may wait for a partition twice,
+ * and 10 s more.
+ */
+const [BUDGET_MS, LIMIT_MS] = [6000, 38_000];
 const AT_ONCE = 3;
 /** Only the first messages of a plan are delayed. */
 const MAX_DELAYED = 30;
@@ -80,8 +83,10 @@ class Shrinker {
       ...each,
       node: trace.nodeIds.at(at === 1 ? 0 : -1) ?? each.node,
     }));
+    // In real time, a plan with the partition takes 10 s, so the few requests come first without it.
+    const few = requestsFor(selections[0] ?? [], challenge);
     return (
-      (await this.firstFailing(slices.slice(0, -2))) ??
+      (await this.firstFailing([few, ...slices.slice(0, -2)])) ??
       (await this.#withDelay(requestsFor(apart, challenge))) ??
       (await this.#withDelay(requestsFor(selections[1] ?? [], challenge))) ??
       (await this.firstFailing(slices.slice(-2)))

@@ -58,6 +58,7 @@ const LASTING_MS = 2000;
 export interface PlanTrace extends Trace, Timers {
   readonly plan: Plan;
   readonly storeModel: StoreModel;
+  readonly isRealTime: boolean;
   /** The messages between servers until the faults end, in the order in which `lose` and `delay` count them. */
   readonly counted: readonly Message[];
   /** Whether the messages between nodes multiplied until the run dropped them. */
@@ -403,6 +404,7 @@ class PlannedRun {
     return {
       plan: this.#plan,
       storeModel: this.#options.storeModel,
+      isRealTime: this.#hosting.realClock !== undefined,
       nodeIds: this.#nodeIds,
       operations: [...this.#recorder.operations],
       events: [...this.#recorder.events],
