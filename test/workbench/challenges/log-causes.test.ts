@@ -27,6 +27,22 @@ test.each<[what: string, steps: readonly Step[], anomaly: string, id: string | u
   expect([first?.anomaly, first?.why?.()?.id]).toEqual([anomaly, id]);
 });
 
+test('a gap that a later send fills is not said to have been taken', () => {
+  const [first] = anomaliesInLog(
+    traceOf([
+      poll(0, [
+        [0, 1],
+        [2, 3],
+      ]),
+      send(2, 1),
+    ]),
+  );
+  expect(first?.why?.()).toEqual({
+    id: 'skips-gap',
+    evidence: 'Offset 1 was still free when n0 returned a higher one, and n0 gave it to a later send.',
+  });
+});
+
 test('a node that passes a send on and answers another offset is told both', async () => {
   const node: Node = (ports) => {
     const handle = log({ store: '' })(ports);

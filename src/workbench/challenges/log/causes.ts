@@ -163,7 +163,7 @@ function whyMisplaced({ events }: Trace, polls: readonly Operation[], send: Oper
   return { id: 'wrong-offset', evidence };
 }
 
-/** A poll left out the message of `send`, which had not reached a store or the polled node yet. */
+/** A poll left out the message of `send`, which had not been sent, or not reached a store or the polled node yet. */
 export function whySkipped(
   trace: Trace,
   poll: Operation,
@@ -171,6 +171,10 @@ export function whySkipped(
   offset: number,
 ): Found | undefined {
   const { events } = trace;
+  if (send.invoked.index > poll.completed.index) {
+    const evidence = `Offset ${offset} was still free when ${poll.node} returned a higher one, and ${send.node} gave it to a later send.`;
+    return whyApart(trace, [poll, send]) ?? { id: 'skips-gap', evidence };
+  }
   const because = (how: string): Found => ({
     id: 'skips-gap',
     evidence: `Offset ${offset} was taken, but its message ${how} when the poll came to ${poll.node}.`,

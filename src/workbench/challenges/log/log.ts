@@ -118,7 +118,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
     'swaps-pair': 'Return each message as [offset, message].',
     'skips-gap':
       'End the answer at the first offset without a message: the client asks again from there. Or store the message and its ' +
-      'offset in one step.',
+      'offset in one step, behind the highest offset of its key.',
     'own-logs':
       'Keep each log in one place: in lin-kv, or at one node for each key, to which the others pass requests on.',
     'lost-update':
