@@ -4,10 +4,10 @@ import { dirname, join } from 'node:path';
 import { DecodeError } from '../../common/runtime/decode.ts';
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import { stderrLog, systemClock } from '../../common/runtime/system.ts';
-import { temporaryFolder } from '../../common/runtime/temporary-folder.ts';
 import { utf8Text } from '../../common/runtime/utf8.ts';
 import type { ConversationOptions } from '../replay/conversation.ts';
 import { processHosts } from '../hosts/process-host.ts';
+import { temporaryFolder } from '../hosts/temporary-folder.ts';
 import { record } from '../replay/record.ts';
 import {
   type Difference,

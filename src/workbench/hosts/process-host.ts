@@ -10,11 +10,11 @@ import { devNull } from 'node:os';
 import { join, resolve } from 'node:path';
 import { LineWriter, readLines } from '../../common/runtime/lines.ts';
 import { systemClock } from '../../common/runtime/system.ts';
-import { temporaryFolder } from '../../common/runtime/temporary-folder.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import type { Host, HostEvents, Unfinished } from './host.ts';
 import { receiveLine, toJson } from './node-lines.ts';
 import { refuseWindows } from './start-error.ts';
+import { temporaryFolder } from './temporary-folder.ts';
 
 interface ProcessHostOptions {
   /** The program, started once per node. */

@@ -3,13 +3,13 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock } from '../../common/runtime/clock.ts';
 import { afterThisTurn, systemClock } from '../../common/runtime/system.ts';
-import { temporaryFolder } from '../../common/runtime/temporary-folder.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import type { Hosting, Hosts, StartHost } from './host.ts';
 import { processHosts, type StartProcess } from './process-host.ts';
 import { Lockstep, START_MS } from './lockstep.ts';
 import { canSeeThreads, NEVER_MS, Threads } from './linux-idle.ts';
+import { temporaryFolder } from './temporary-folder.ts';
 
 /**
  * Hosts a program, with its arguments, in step with a clock, and in real time. Where threads cannot be seen, both are real time:

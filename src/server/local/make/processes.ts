@@ -15,8 +15,8 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { temporaryFolder } from '../../../common/runtime/temporary-folder.ts';
 import { portsInUse } from '../ports.ts';
 import { serverProcess } from '../launcher.ts';
 import { until } from './cluster.ts';
@@ -104,7 +104,7 @@ export class Processes implements Deployment {
     const { basePort } = this.#options;
     const [port, id] = [basePort + offset, nodeId(offset)];
     if ((await portsInUse([port])).length > 0) throw new Failure(`port ${port} for ${id} is in use`);
-    const dataDir = mkdtempSync(join(temporaryFolder(), 'g-counter-make-'));
+    const dataDir = mkdtempSync(join(tmpdir(), 'g-counter-make-'));
     const options = ['--node-id', id, '--data-dir', dataDir, '--cluster', `local-${basePort}`];
     // Only Linux carries beacons on the loopback device.
     if (!isFinding) options.push('--disable-discovery');
