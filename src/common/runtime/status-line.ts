@@ -1,9 +1,10 @@
 /**
- * Shows a status line at the end of a terminal's output.
+ * Shows progress in a status line at the end of the output.
  *
  * It is redrawn in place, never wider than the terminal, and gone when it is erased.
  */
 import type { Writable } from 'node:stream';
+import type { Clock, Timer } from './clock.ts';
 
 /** Where programs write text for people: a terminal, a pipe or a file. */
 export type Screen = Writable & { readonly isTTY?: boolean; readonly columns?: number | undefined };
@@ -39,4 +40,39 @@ export class StatusLine {
     if (this.#isShown) this.#terminal.write(ERASE);
     this.#isShown = false;
   }
+}
+
+const ON_TERMINAL_MS = 250;
+const ELSEWHERE_MS = 5000;
+
+interface Progress {
+  /** Shows a line that stays. */
+  log(text: string): void;
+  /** Stops. On a terminal, the status line disappears. */
+  end(): void;
+}
+
+/** Shows `status`: a terminal gets one line that is redrawn, anything else each new line, every five seconds. */
+export function showProgress(screen: Screen, clock: Clock, status: () => string): Progress {
+  const line = screen.isTTY ? new StatusLine(screen) : undefined;
+  let timer: Timer;
+  let last = '';
+  const show = (): void => {
+    const text = status();
+    if (line !== undefined) line.show(text);
+    else if (text !== last) screen.write(`${text}\n`);
+    last = text;
+    timer = clock.after(line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS, show);
+  };
+  timer = clock.after(line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS, show);
+  return {
+    log(text) {
+      line?.erase();
+      screen.write(`${text}\n`);
+    },
+    end() {
+      timer.cancel();
+      line?.erase();
+    },
+  };
 }

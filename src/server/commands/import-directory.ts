@@ -9,6 +9,7 @@ import { carriedOver, carriedOverAs } from '../../common/crdt/carried-over.ts';
 import { asError } from '../../common/runtime/error.ts';
 import type { Files } from '../../common/runtime/files.ts';
 import { uniqueIntegers } from '../../common/runtime/random.ts';
+import { showProgress } from '../../common/runtime/status-line.ts';
 import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../common/runtime/system.ts';
 import { type Directory, readDirectory } from '../store/disk/directory.ts';
 import { DiskStore } from '../store/disk/disk-store.ts';
@@ -22,7 +23,6 @@ import { dataDirError } from './data-dir-error.ts';
 import { type ConnectedEtcd, connectEtcd, say } from './etcd-command.ts';
 import type { EtcdCliOptions } from './etcd-options.ts';
 import { wasAloneAtFirst } from './import-origin.ts';
-import { Progress } from './progress.ts';
 
 /** Throws a UsageError, or an Error that says why the import is incomplete. */
 export async function importDirectory(from: string, options: EtcdCliOptions): Promise<void> {
@@ -109,7 +109,7 @@ async function carryOver(directory: Directory, name: string, etcd: ConnectedEtcd
   const origin = { identity, wasAlone: await wasAloneAtFirst(directory, name, etcd) };
   const startMs = nowMs();
   let done = 0;
-  const progress = new Progress(stderr, () => {
+  const progress = showProgress(stderr, systemClock, () => {
     const perSecond = Math.round((done * 1000) / (nowMs() - startMs));
     return `import: ${done} of ${counters.size} counters, ${perSecond}/s`;
   });

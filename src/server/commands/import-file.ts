@@ -10,13 +10,14 @@ import type { ValuesOf } from '../../common/cli/settings.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { asError } from '../../common/runtime/error.ts';
 import { wrap } from '../../common/runtime/fold.ts';
+import { showProgress } from '../../common/runtime/status-line.ts';
+import { systemClock } from '../../common/runtime/system.ts';
 import type { RemoteServer } from '../http/remote-server.ts';
 import { type Counts, countsOf } from './counts/counts.ts';
 import { MARKS } from './counts/numbers.ts';
 import { BadFile, shown } from './counts/table.ts';
 import { readBytes, textOf } from './counts/text.ts';
 import { type Plan, planImport } from './import-plan.ts';
-import { Progress } from './progress.ts';
 import { prefixFlag, withoutVariable } from './url-command.ts';
 
 const text = <Value>(usage: string, help: string, read: (given: string, name: string) => Value) =>
@@ -73,7 +74,11 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
 }
 
 async function planned(counts: Counts, server: RemoteServer, options: FileOptions): Promise<Plan> {
-  const progress = new Progress(stderr, () => `import: ${server.waitsFor || 'comparing with the server'}`);
+  const progress = showProgress(
+    stderr,
+    systemClock,
+    () => `import: ${server.waitsFor || 'comparing with the server'}`,
+  );
   try {
     // A dry run finds a wrong token too.
     await server.merge([]).next();
@@ -89,8 +94,9 @@ async function write({ changes, totalName }: Plan, server: RemoteServer): Promis
   }
   let done = 0;
   const state = (): string => `${done} of ${changes.length} counters`;
-  const progress = new Progress(
+  const progress = showProgress(
     stderr,
+    systemClock,
     () => `import: ${state()}${server.waitsFor && `; waiting: ${server.waitsFor}`}`,
   );
   try {
