@@ -9,9 +9,8 @@ import { ApiError } from '../store/api-error.ts';
 import { checkRead, isViewed } from './access.ts';
 import { badgeSvg } from './badge-svg.ts';
 import { storeErrors } from './errors.ts';
-import { idempotencyKeyInQuery, idempotencyKeyOf } from './idempotency-key.ts';
-import { checkOnce, onceInQuery } from './increment-routes.ts';
-import type { Parameter } from './query.ts';
+import { givenKeyOf, idempotencyKeyInQuery } from './idempotency-key.ts';
+import { firstText } from './query.ts';
 import { type HeaderWords, key as counterKey, type ResponseWords, route } from './route.ts';
 import { nameOf, optional } from './shape.ts';
 
@@ -106,28 +105,22 @@ export const badge = route('GET /badge/{key}.svg', {
 /** Some image proxies of code hosts keep a picture unless all of these forbid it. */
 const NOT_KEPT = { ...BADGE_HEADERS, 'cache-control': 'no-store, no-cache, max-age=0' };
 
-const onlyOne: Parameter<undefined> = {
-  schema: { type: 'integer' },
-  errors: ['invalid_amount'],
-  description: 'A view adds 1.',
-  example: 1,
-  isUnlisted: true,
-  decode(amount = 1) {
-    if (amount === 1) return undefined;
-    throw new ApiError('invalid_amount', 'a view adds 1: for another amount, use POST /counter/incr/KEY');
-  },
-};
-
 export const countView = route('GET /views/{key}.svg', {
   name: 'count_view',
   needs: 'store',
   isWrite: true,
   query: {
     ...query,
-    amount: onlyOne,
     once: {
-      ...onceInQuery,
+      schema: { type: 'string' },
+      isOptional: true,
+      example: 'visitor-1',
       description: 'A text that stands for a visitor, whose further views do not count.',
+      // A page cannot show why its picture was refused, so any text will do, and similar names are ignored.
+      errors: [],
+      spellings: /^once$/,
+      isList: true,
+      decode: firstText,
     },
     idempotency_key: idempotencyKeyInQuery,
   },
@@ -138,7 +131,7 @@ export const countView = route('GET /views/{key}.svg', {
       'For pages without scripts. The operator allows it for the counters below a prefix (`--count-views`). `HEAD` and ' +
       'prefetches do not count.',
     responses: { 200: picture },
-    errors: ['forbidden', 'overflow', 'not_supported', ...storeErrors.raiseTo],
+    errors: ['forbidden', 'overflow', ...storeErrors.raiseTo],
   },
   async handle({ store, access }, { request, key, query: asked }) {
     const { maxCounters = Infinity } = access;
@@ -149,9 +142,7 @@ export const countView = route('GET /views/{key}.svg', {
       );
     }
     // An idempotency key counts as a visitor. Anybody can make up both, and too many keys would lock others out.
-    const id = idempotencyKeyOf(request, asked.idempotency_key);
-    const once = asked.once ?? id;
-    if (once !== undefined) checkOnce(store);
+    const once = asked.once ?? givenKeyOf(request, asked.idempotency_key);
     const isView = request.method === 'GET' && !isPrefetch(request);
     // Anybody can make up keys, and must leave room for the counters of others.
     const isNearlyFull = isView && (await store.health()).counters >= maxCounters / 2;

@@ -108,7 +108,7 @@ const write = ['too_many_counters', 'removed', 'read_only', 'unknown_outcome', '
 
 /** The error codes of each store method, without those about the request itself. */
 export const storeErrors = {
-  increment: ['overflow', 'too_many_at_once', 'not_supported', ...write],
+  increment: ['overflow', 'too_many_at_once', ...write],
   merge: ['overflow', 'too_many_nodes', ...write],
   raiseTo: write,
   read: busy,

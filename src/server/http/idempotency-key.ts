@@ -1,15 +1,15 @@
 /**
  * Reads the idempotency key of a request, and fingerprints the request.
  *
- * The fingerprint tells a retry from another request that reuses the key. Each restricted token has keys of its own, so the
- * public token of a page can neither find out nor take those of a shop.
+ * The fingerprint tells a retry from another request that reuses the key.
  */
 import { hash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { ApiError } from '../store/api-error.ts';
-import type { Idempotency, Increment, Store } from '../store/store.ts';
-import type { Parameter } from './query.ts';
-import type { Shape } from './shape.ts';
+import { idOf, SHARED_OWNER } from '../store/key-owners.ts';
+import type { Idempotency, Increment } from '../store/store.ts';
+import { firstText, type Parameter } from './query.ts';
+import type { Context } from './route.ts';
 import { countOf } from './target.ts';
 import type { Grant } from './tokens.ts';
 
@@ -19,46 +19,55 @@ const IDEMPOTENCY_KEY = /^[\x20-\x7e]{1,255}$/;
 
 const invalid = (message: string): ApiError => new ApiError('invalid_idempotency_key', message);
 
-const validKey: Shape<string | undefined> = {
+const described = {
   schema: { type: 'string', pattern: IDEMPOTENCY_KEY.source },
-  errors: ['invalid_idempotency_key'],
+  example: 'order-17',
   isOptional: true,
-  decode(id) {
-    if (id === undefined || (typeof id === 'string' && IDEMPOTENCY_KEY.test(id))) return id;
-    throw invalid('the idempotency key must be 1 to 255 printable ASCII characters');
-  },
-};
+} as const;
 
 export const idempotencyKeyInQuery: Parameter<string | undefined> = {
-  ...validKey,
-  description:
-    'The same as the header `Idempotency-Key`, for forms and beacons. If both are there, they must be equal.',
-  example: 'order-17',
+  ...described,
+  errors: [],
+  description: 'Stands for the header `Idempotency-Key`, which forms and beacons cannot send.',
   spellings: SPELLINGS,
   isUnlisted: true,
+  isList: true,
+  decode: firstText,
 };
 
-export const idempotencyKeyHeader: Parameter = {
-  ...validKey,
-  errors: [...validKey.errors, 'idempotency_key_reused', 'other_server', 'too_many_idempotency_keys'],
+export const idempotencyKeyHeader: Omit<Parameter, 'decode'> = {
+  ...described,
+  errors: ['invalid_idempotency_key', 'idempotency_key_reused', 'other_server', 'too_many_idempotency_keys'],
   description:
     'A text that no other increment has, such as a UUID. A request that is repeated with the same key is counted once, ' +
     'and gets the response of the first. Forms and beacons can put it into the query, as `idempotency_key`.',
-  example: 'order-17',
 };
 
-/** The idempotency key in the headers or the query of a request; undefined without one. Throws an ApiError. */
-export function idempotencyKeyOf(request: IncomingMessage, inQuery: string | undefined): string | undefined {
-  const { rawHeaders } = request;
-  let id = inQuery;
+/**
+ * The first text that is meant as an idempotency key: in the standard header, the query, or another header. Gateways add
+ * headers of their own, and forms send empty fields.
+ */
+export function givenKeyOf(request: IncomingMessage, inQuery: string | undefined): string | undefined {
+  const { headers, rawHeaders } = request;
+  const preferred = firstText([headers['idempotency-key'], inQuery]);
+  if (preferred !== undefined) return preferred;
   for (let i = 0; i < rawHeaders.length; i += 2) {
-    if (!SPELLINGS.test(rawHeaders[i] ?? '')) continue;
-    const other = validKey.decode(rawHeaders[i + 1]);
-    if (id !== undefined && (id !== other || countOf(request, 'idempotency-key') > 1))
-      throw invalid('there is more than one idempotency key: send one of them');
-    id = other;
+    if (SPELLINGS.test(rawHeaders[i] ?? '') && rawHeaders[i + 1] !== '') return rawHeaders[i + 1];
   }
-  return id;
+  return undefined;
+}
+
+/** The idempotency key of a request; undefined without one. Throws an ApiError if the standard header is invalid. */
+export function idempotencyKeyOf(request: IncomingMessage, inQuery: string | undefined): string | undefined {
+  const standard = request.headers['idempotency-key'];
+  // Node joins several lines into one value with commas, which a retry with a single line would not match.
+  if (standard?.includes(',') && countOf(request, 'idempotency-key') > 1)
+    throw invalid('there is more than one header Idempotency-Key');
+  if (standard !== undefined && !IDEMPOTENCY_KEY.test(String(standard)))
+    throw invalid('the idempotency key must be 1 to 255 printable ASCII characters');
+  const given = givenKeyOf(request, inQuery);
+  // The other places have no rules, so any text there is a key.
+  return given === undefined || IDEMPOTENCY_KEY.test(given) ? given : hash('sha256', given, 'base64');
 }
 
 /**
@@ -70,10 +79,10 @@ export function idempotencyOf(
   grant: Grant,
   kind: 'one' | 'many',
   increments: readonly Increment[],
-  store: Pick<Store, 'isFor'>,
+  { store, access }: Pick<Context, 'store' | 'access'>,
 ): Idempotency {
-  // No key has a tab, so nobody can write that of another owner.
-  const id = grant === 'everything' || OF_OUR_CLIENT.test(given) ? given : `${grant.owner}\t${given}`;
+  const isOfOurClient = OF_OUR_CLIENT.test(given);
+  const id = idOf(grant === 'everything' || isOfOurClient ? SHARED_OWNER : grant.owner, given);
   const [, disk] = NAMED_DISK.exec(given) ?? [];
   if (disk !== undefined && store.isFor?.(disk, id) !== true) {
     throw new ApiError('other_server', 'this idempotency key is for another server behind this address');
@@ -84,7 +93,7 @@ export function idempotencyOf(
   const content = JSON.stringify([kind, ...parts]);
   return {
     id,
-    formerId: id === given ? undefined : given,
+    isRival: isOfOurClient ? undefined : access.tokens?.rivalsOf(grant),
     // Takes half as long as createHash.
     fingerprint: hash('sha256', content, 'base64').slice(0, FINGERPRINT_CHARS),
   };

@@ -63,7 +63,7 @@ const once: Shape<string | undefined> = optional(
   ),
 );
 
-export const onceInQuery: Parameter<string | undefined> = {
+const onceInQuery: Parameter<string | undefined> = {
   ...once,
   description: 'The same as `once` in the body. If both are there, they must be equal.',
   example: 'visitor-1',
@@ -139,12 +139,6 @@ interface Asking extends Exchange {
   readonly query: { readonly idempotency_key: string | undefined };
 }
 
-/** Throws an ApiError if the store does not know visitors. */
-export function checkOnce({ memory }: Store): void {
-  if (memory.onceWindowMs !== undefined) return;
-  throw new ApiError('not_supported', 'the store of this server cannot count once for each visitor');
-}
-
 const scope: HeaderWords = {
   'Idempotency-Scope': {
     description:
@@ -168,20 +162,19 @@ const FORMS =
 
 /**
  * Increments counters for a request with `one` or `many` results. All increments count or none does. Throws an
- * ApiError if the token does not permit it, the store does not know visitors or the idempotency key is invalid; rejects
+ * ApiError if the token does not permit it or the idempotency key is invalid; rejects
  * like `Store.increment`.
  */
 function countIncrements(
-  store: Store,
+  context: Context,
   { request, grant, query }: Asking,
   kind: 'one' | 'many',
   increments: readonly Increment[],
 ): Promise<Counted> {
   const permitted = withMaxAmounts(grant, increments);
-  if (increments.some((each) => each.once !== undefined)) checkOnce(store);
   const id = idempotencyKeyOf(request, query.idempotency_key);
-  const idempotency = id === undefined ? undefined : idempotencyOf(id, grant, kind, increments, store);
-  return store.increment(permitted, idempotency);
+  const idempotency = id === undefined ? undefined : idempotencyOf(id, grant, kind, increments, context);
+  return context.store.increment(permitted, idempotency);
 }
 
 /** The responses of a route that increments one counter. */
@@ -199,7 +192,7 @@ const responsesOf = (answer: typeof counted) => ({
  * badge, whose path is relative to that of the request. A browser that may not see the badge stays on its page.
  */
 async function countOne(
-  { store, access }: Context,
+  context: Context,
   exchange: Asking & {
     readonly query: Asked;
     readonly body: IncrementRequest;
@@ -208,12 +201,13 @@ async function countOne(
   badge: string,
   jsonOf: (result: Counted, one: Increment) => string,
 ): Promise<Reply> {
+  const { store, access } = context;
   const { request, query, body, grant, search } = exchange;
   const one = incrementOf(name, body, query);
   const token = badgeQuery(access, grant, search, name);
   const page =
     returnUrl(access, request, body.return_to) ?? (token === undefined ? undefined : badge + token);
-  const result = await countIncrements(store, exchange, 'one', [one]);
+  const result = await countIncrements(context, exchange, 'one', [one]);
   return countedReply(request, result.values[0] ?? 0, jsonOf(result, one), page, scopeHeader(store));
 }
 
@@ -303,11 +297,11 @@ export const incrementMany = route('POST /counters/incr', {
     },
     errors: storeErrors.increment,
   },
-  async handle({ store }, exchange) {
+  async handle(context, exchange) {
     const all = exchange.body.increments;
-    const result = await countIncrements(store, exchange, 'many', all);
+    const result = await countIncrements(context, exchange, 'many', all);
     const results = all.map((each, index) => incrementJson(result, each, index));
-    return jsonReply(`{"results":[${results.join(',')}]}`, 200, scopeHeader(store));
+    return jsonReply(`{"results":[${results.join(',')}]}`, 200, scopeHeader(context.store));
   },
 });
 

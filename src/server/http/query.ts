@@ -54,9 +54,21 @@ function isMistakeFor(
   text: string,
 ): boolean {
   if (spellings !== undefined) return false;
-  // `by=ann` and `n=0.731` are no amounts.
-  if (alsoCalled?.includes(word)) return schema['type'] !== 'integer' || /^[-+ ]?\d+(?:\.0*)?$/.test(text);
+  if (alsoCalled?.includes(word)) return schema['type'] !== 'integer' || isAmount(word, text);
   // Words of their own differ at the start: `nonce`, `ounce`, `account`.
   const start = name.slice(0, word.length > name.length ? 2 : 1);
   return word.startsWith(start) && didYouMean(word, [name]) !== '';
 }
+
+/** Whether a text is a number in any notation. `by=ann` is none, and `n=0.731` is a random number against caches. */
+function isAmount(word: string, text: string): boolean {
+  if (/^n(?:um)?$/.test(word) && /^0\.\d{3,}$/.test(text)) return false;
+  // A query turns a plus sign into a space. Thousands and decimals are separated in many ways.
+  return /^[-+ ]*[.,]?\d[\d.,_' ]*(?:e[-+ ]?\d+)?$/i.test(text);
+}
+
+/** Decodes a list to its first text that is not empty. */
+export const firstText = (texts: unknown): string | undefined =>
+  Array.isArray(texts)
+    ? texts.find((text): text is string => typeof text === 'string' && text !== '')
+    : undefined;

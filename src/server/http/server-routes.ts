@@ -119,14 +119,14 @@ export const health = route('GET /health', {
     const { isWritable, fault, counters } = await store.health();
     const isAccepting = isWritable && state === 'serving';
     const status = fault?.code ?? (isAccepting ? 'ok' : isWritable ? state : 'read-only');
-    const { scope, windowMs, freesNumbered = false, onceWindowMs = 0 } = store.memory;
+    const { scope, windowMs, onceWindowMs } = store.memory;
     const body = {
       status,
       node_id: store.nodeId,
       counters,
       idempotency_scope: scope,
       idempotency_window_s: windowMs / 1000,
-      idempotency_numbered: freesNumbered,
+      idempotency_numbered: true,
       idempotency_at: store.disk,
       once_days: onceWindowMs / DAY_MS,
       max_amount: maxAmountOf(context.access, request),

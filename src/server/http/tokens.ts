@@ -44,6 +44,8 @@ export class Tokens {
   version = 0;
   #secret = '';
   #grants: ReadonlyMap<string, Grant> = new Map();
+  /** What each owner may increment, or might when its token was revoked. */
+  readonly #scopes = new Map<string, string>();
 
   constructor(list: TokenList) {
     this.use(list);
@@ -58,6 +60,7 @@ export class Tokens {
       const owner = hash('sha256', token, 'base64url').slice(0, OWNER_CHARS);
       grants.set(digest, { owner, permissions: [...(grants.get(digest)?.permissions ?? []), permission] });
     }
+    for (const grant of grants.values()) this.#scopes.set(grant.owner, scopeOf(grant));
     this.#grants = new Map<string, Grant>([
       ...grants,
       ...full.map((token) => [this.#digest(token), 'everything'] as const),
@@ -71,9 +74,27 @@ export class Tokens {
   }
 
   /**
+   * Returns a function that says whether an owner is known to be another caller than the one with this grant. A token that
+   * replaces another is for the same counters. Undefined if the server has never had a restricted token.
+   */
+  rivalsOf(grant: Grant): ((owner: string) => boolean) | undefined {
+    if (this.#scopes.size === 0) return undefined;
+    const own = grant === 'everything' ? undefined : this.#scopes.get(grant.owner);
+    return (owner) => this.#scopes.has(owner) && this.#scopes.get(owner) !== own;
+  }
+
+  /**
    * Only this server can compute these digests, so the time of a look-up does not reveal how close a wrong token is.
    */
   #digest(token: string): string {
     return createHmac('sha256', this.#secret).update(token).digest('base64');
   }
 }
+
+/** The counters that a token may increment, as a text. */
+const scopeOf = ({ permissions }: RestrictedGrant): string =>
+  permissions
+    .filter(({ action }) => action === 'increment')
+    .map(({ keyOrPrefix, isPrefix }) => `${isPrefix ? 'prefix' : 'key'} ${keyOrPrefix}`)
+    .toSorted()
+    .join('\n');

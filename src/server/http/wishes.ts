@@ -37,17 +37,19 @@ const refused = (spellings: RegExp, wish: RegExp, message: string): Parameter<un
 
 export const noReset = { reset: refused(/^reset$/i, /^(?:|1|true|yes|on)$/i, RESET) };
 
-/** A date, `7d`, `week`, `last_30_days` or `today`. */
-const A_PERIOD =
-  /^(?:\d{4}-\d\d(?:-\d\d)?|\d+(?:[hdwy]|mo)|(?:last|this|past)?[-_ \d]*(?:hour|day|week|month|year)(?:s|ly)?|daily|today|yesterday)$/i;
+/** A date, `7d`, `last_30_days` or `today`. */
+const A_TIME =
+  /^(?:\d{4}-\d\d(?:-\d\d)?|\d+(?:[hdwy]|mo)|(?:last|this|past|\d)[-_ \d]*(?:hour|day|week|month|year)s?|today|yesterday)$/i;
+/** The same, or `week` or `daily`. */
+const A_PERIOD = new RegExp(`${A_TIME.source}|^(?:(?:hour|day|week|month|year)(?:s|ly)?|daily)$`, 'i');
 
-/** For routes that read. Other values are not refused: `from=feed`, the `start=0` of a table, a time stamp against caches. */
+/**
+ * For routes that read. Other values are not refused: the `from=daily` of a newsletter, the `start=0` of a table, a time stamp
+ * against caches.
+ */
 export const noPeriod = {
   ...noReset,
-  period: refused(
-    /^(?:period|range|interval|window|timeframe|since|until|from|to|start|end)$/i,
-    A_PERIOD,
-    PERIOD,
-  ),
+  period: refused(/^(?:period|range|interval|window|timeframe)$/i, A_PERIOD, PERIOD),
+  since: refused(/^(?:since|until|from|to|start|end)$/i, A_TIME, PERIOD),
   days: refused(/^days$/i, /^\d+$/, PERIOD),
 };

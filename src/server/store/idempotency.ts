@@ -5,6 +5,7 @@
  * request. The number of records and their bytes are bounded; no record is dropped within its window to make room for
  * another.
  */
+import { KeyOwners } from './key-owners.ts';
 import { packIntegers, unpackIntegers } from './packed-integers.ts';
 import type { IdempotencyLimits, Increment } from './store.ts';
 
@@ -110,6 +111,7 @@ interface NumberedRecord {
 export class IdempotencyRecords {
   readonly #byId = new Map<string, KeptRecord>();
   readonly #clients = new Map<string, NumberingClient>();
+  readonly #owners = new KeyOwners();
   #limits: IdempotencyLimits;
   /** The ends of a list by age. The Map has that order too, but to find its first entry, V8 passes all deleted ones. */
   #oldest: KeptRecord | undefined;
@@ -132,6 +134,16 @@ export class IdempotencyRecords {
   get(id: string, nowMs: number): IdempotencyRecord | undefined {
     const record = this.#byId.get(id)?.record;
     return record !== undefined && this.#isFresh(record, nowMs) ? record : undefined;
+  }
+
+  /** The owners that can have a record whose window has not passed. */
+  owners(nowMs: number): readonly string[] {
+    return this.#owners.since(nowMs - this.#limits.windowMs);
+  }
+
+  /** Counts the owner of a record among `owners` before the record is committed. */
+  expect(id: string, nowMs: number): void {
+    this.#owners.note(id, nowMs);
   }
 
   /** Whether the client of a request has said that it knows the outcome. */
@@ -267,6 +279,7 @@ export class IdempotencyRecords {
 
   #append(kept: KeptRecord): void {
     this.#byId.set(kept.id, kept);
+    this.#owners.note(kept.id, kept.record.timeMs);
     this.#bytes += bytesOfRecord(kept.id, kept.record);
     kept.older = this.#newest;
     kept.newer = undefined;

@@ -18,6 +18,7 @@ import type { GCounter } from '../../common/crdt/g-counter.ts';
 import type { Identity } from '../../common/crdt/replica-id.ts';
 import { ApiError, overflow } from './api-error.ts';
 import { hasCountedFrom, type IdempotencyRecord, valuesAfterEach } from './idempotency.ts';
+import { idOf, keyIn } from './key-owners.ts';
 import type { Counted, Idempotency, Increment, StoreLimits } from './store.ts';
 import { visitorHash } from './visitors.ts';
 
@@ -31,8 +32,8 @@ export interface Known {
   /** The entry that remembers a visitor of a counter from now on. */
   visitOf(key: string, hash: string): string;
   recordOf(id: string): IdempotencyRecord | undefined;
-  /** Whether an earlier version can have stored a record. */
-  isEarlier(record: IdempotencyRecord): boolean;
+  /** The owners that can have records. */
+  owners(): readonly string[];
   /** Whether the client of a request has said that it knows the outcome. */
   isDone(id: string): boolean;
   hasRoomForRecord(): boolean;
@@ -46,9 +47,24 @@ export const withHashes = (increments: readonly Increment[]): readonly Increment
       )
     : increments;
 
+/**
+ * Returns the idempotency of a request as it was first sent, perhaps with another token. This comes before the log, so it
+ * is no part of the format on etcd.
+ */
+export function asFirstSent(known: Known, idempotency: Idempotency): Idempotency {
+  const { id, fingerprint, isRival } = idempotency;
+  const key = keyIn(id);
+  const owners = known.owners();
+  if (key === id && owners.length === 1) return idempotency;
+  const ids = [id, ...owners.map((owner) => idOf(owner, key))];
+  const first = ids.find((each) => known.recordOf(each)?.fingerprint === fingerprint);
+  if (first !== undefined) return { id: first, fingerprint };
+  if (owners.some((owner) => known.isDone(idOf(owner, key)) && isRival?.(owner) !== true)) throw done();
+  return idempotency;
+}
+
 /** The answer to a retry, and the record that has it. */
 interface Retry extends Omit<Counted, 'nodeId'> {
-  readonly id: string;
   readonly record: IdempotencyRecord;
 }
 
@@ -56,23 +72,18 @@ interface Retry extends Omit<Counted, 'nodeId'> {
 export function retryOf(
   known: Known,
   increments: readonly Increment[],
-  { id, formerId, fingerprint }: Idempotency,
+  { id, fingerprint }: Idempotency,
 ): Retry | undefined {
-  const answer = (under: string, record: IdempotencyRecord): Retry => ({
-    id: under,
-    record,
-    values: valuesAfterEach(increments, record.values),
-    hasCounted: hasCountedFrom(increments, record.values),
-  });
   const record = known.recordOf(id);
-  if (record?.fingerprint === fingerprint) return answer(id, record);
-  if (record !== undefined) throw reused('this idempotency key belongs to another request');
-  if (formerId !== undefined) {
-    const former = known.recordOf(formerId);
-    // A record of this version under the former id belongs to another token.
-    if (former?.fingerprint === fingerprint && known.isEarlier(former)) return answer(formerId, former);
+  if (record?.fingerprint === fingerprint) {
+    return {
+      record,
+      values: valuesAfterEach(increments, record.values),
+      hasCounted: hasCountedFrom(increments, record.values),
+    };
   }
-  if (known.isDone(id)) throw reused('the client has said that it knows the outcome of this request');
+  if (record !== undefined) throw reused('this idempotency key belongs to another request');
+  if (known.isDone(id)) throw done();
   if (known.hasRoomForRecord()) return undefined;
   throw new ApiError(
     'too_many_idempotency_keys',
@@ -81,6 +92,7 @@ export function retryOf(
 }
 
 const reused = (message: string): ApiError => new ApiError('idempotency_key_reused', message);
+const done = (): ApiError => reused('the client has said that it knows the outcome of this request');
 
 interface Incremented {
   /** The changed counters. */

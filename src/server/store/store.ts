@@ -24,8 +24,8 @@ export interface Store {
   /**
    * Adds to all of the counters or to none. A retry (same idempotency key and fingerprint) at any server in the scope
    * of `memory` resolves with the same result and adds nothing. Rejects with `overflow`, `too_many_counters`,
-   * `too_many_idempotency_keys`, `idempotency_key_reused`, `read_only` or `unknown_outcome`. Increments with `once` need
-   * an engine with a `memory.onceWindowMs`. Rejects with `forbidden` past a `maxAmount`.
+   * `too_many_idempotency_keys`, `idempotency_key_reused`, `read_only` or `unknown_outcome`. Rejects with `forbidden`
+   * past a `maxAmount`.
    */
   increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted>;
   /**
@@ -101,11 +101,15 @@ export interface Counted {
 
 /** Tells a retry from a new request. */
 export interface Idempotency {
+  /** The idempotency key with its owner (key-owners.ts). */
   readonly id: string;
-  /** The id that earlier versions store this request under, if it is another. Their record of it answers a retry. */
-  readonly formerId?: string | undefined;
   /** Of the request's content, which a retry repeats. */
   readonly fingerprint: string;
+  /**
+   * Whether an owner is known to be another caller, whose word that a numbered request is done does not count. Undefined
+   * if nobody can send this key under another owner.
+   */
+  readonly isRival?: ((owner: string) => boolean) | undefined;
 }
 
 /** Which servers remember idempotency keys, and for how long. */
@@ -114,10 +118,8 @@ export interface IdempotencyMemory {
   readonly scope: 'server' | 'store';
   /** At least this long after the first request with a key. */
   readonly windowMs: number;
-  /** Whether clients that number their requests free the records of those whose outcomes they know. */
-  readonly freesNumbered?: boolean;
-  /** How long visitors are remembered for `Increment.once`. Undefined if the engine does not support it. */
-  readonly onceWindowMs?: number;
+  /** How long visitors are remembered for `Increment.once`. */
+  readonly onceWindowMs: number;
 }
 
 /** Positions number the changes of all counters during one run of the process. */

@@ -27,12 +27,19 @@ test.each([
   expect(await value('plain')).toBe(before + 1);
 });
 
-test.each(['onec=a', 'Once=a', 'ammount=5', 'anount=5'])(
-  'an increment with ?%s is refused',
-  async (query) => {
-    expect((await server.post(`/counter/incr/typo?${query}`)).status).toBe(400);
-  },
-);
+test.each([
+  'onec=a',
+  'Once=a',
+  'ammount=5',
+  'anount=5',
+  'value=9.99',
+  'delta=0.125',
+  'by=1,000',
+  'n=.5',
+  'quantity=1e+3',
+])('an increment with ?%s is refused', async (query) => {
+  expect((await server.post(`/counter/incr/typo?${query}`)).status).toBe(400);
+});
 
 describe('a view', () => {
   test.each([
@@ -45,11 +52,14 @@ describe('a view', () => {
     expect(await value(`views/${name}`)).toBe(1);
   });
 
-  test('cannot add more than 1, and says so', async () => {
-    expect(errorOf(await server.get('/views/views%2Fmany.svg?amount=5'))).toBe('400 invalid_amount');
-    expect((await server.get('/views/views%2Fmany.svg?amount=1&n=5&nonce=7')).status).toBe(200);
-    expect(await value('views/many')).toBe(1);
-  });
+  test.each(['amount=5', 'once=', `once=${'x'.repeat(300)}`, 'onec=a', 'once=a&once=b', 'idempotency_key='])(
+    'with ?%s is a picture, and adds 1',
+    async (query) => {
+      const before = await value('views/odd');
+      expect((await server.get(`/views/views%2Fodd.svg?${query}`)).status).toBe(200);
+      expect(await value('views/odd')).toBe(before + 1);
+    },
+  );
 });
 
 describe('an idempotency key', () => {
@@ -74,9 +84,14 @@ describe('an idempotency key', () => {
     expect(await value(name)).toBe(1);
   });
 
-  test('is refused if two places differ', async () => {
-    const answer = await server.post('/increment?idempotency_key=a', undefined, { 'idempotency-key': 'b' });
-    expect(errorOf(answer)).toBe('400 invalid_idempotency_key');
+  test('in the standard header wins over those that a gateway adds', async () => {
+    for (const other of ['a', 'b']) {
+      const headers = { 'x-idempotency-key': other, 'idempotency-key': 'wins' };
+      expect((await server.post(`/counter/incr/wins?idempotency_key=${other}`, {}, headers)).status).toBe(
+        200,
+      );
+    }
+    expect(await value('wins')).toBe(1);
   });
 });
 
@@ -123,6 +138,7 @@ test.each([
   '/counter/reset',
   '/counter/reset%2Fx',
   '/counter/x?from=weekly-letter',
+  '/counter/x?from=daily',
   '/counters?start=0&end=20',
   '/counter/x?since=1798230000000',
 ])('GET %s reads a counter', async (path) => {

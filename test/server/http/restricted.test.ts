@@ -8,7 +8,7 @@ import { describe, expect, test } from 'vitest';
 import { errorOf, lastResponse } from '../../support/http/api-error.ts';
 import { EventStream } from '../../support/http/event-stream.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
-import { isOnEtcd, type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
 const LINES = ['page increment:3 likes/', 'other increment likes/', 'shop increment orders/'];
@@ -65,10 +65,26 @@ describe('the idempotency keys of a restricted token', () => {
     expect(await add('shop', 'orders/all', 'order-18')).toBe(2);
   });
 
-  test('do not make the same request of another token a retry', async () => {
+  test('make the same request count once, whichever token it comes with first', async () => {
     const values = [];
     for (const token of ['page', 'other', 'main']) values.push(await add(token, 'likes/same', 'same'));
-    expect(values).toEqual([1, 2, 3]);
+    for (const token of ['main', 'page']) values.push(await add(token, 'likes/same', 'again'));
+    expect(values).toEqual([1, 1, 1, 2, 2]);
+  });
+
+  test('make it count once if several tokens send it at the same time', async () => {
+    for (let n = 1; n <= 20; n++) {
+      const values = ['page', 'other', 'main'].map((token) => add(token, 'likes/at-once', `at-once-${n}`));
+      expect(await Promise.all(values)).toEqual([n, n, n]);
+    }
+  });
+
+  test('stay apart from those of a revoked token for other counters', async () => {
+    const { server: own, replace } = await serverWith(LINES);
+    for (const id of ['order-17', 'shop;n=99;done=98']) await add('page', 'likes/x', id, own);
+    await replace('shop increment orders/');
+    expect(await add('shop', 'orders/x', 'order-17', own)).toBe(1);
+    expect(await add('shop', 'orders/x', 'shop;n=1;done=0', own)).toBe(2);
   });
 
   test('do not free the numbered keys of another token', async () => {
@@ -92,21 +108,6 @@ describe('the idempotency keys of a restricted token', () => {
     );
     expect(errorOf(reused)).toBe('422 idempotency_key_reused');
   });
-
-  // On etcd, the upgrade marks such records: store/etcd/upgrade.test.ts.
-  test.skipIf(isOnEtcd)(
-    'count once if they were stored without their token, as earlier versions do',
-    async () => {
-      const { server: first } = await serverWith(LINES);
-      await add('main', 'likes/x', 'k', first);
-      await first.kill('SIGTERM');
-      const second = await first.restart();
-      expect([await add('page', 'likes/x', 'k', second), await add('page', 'likes/y', 'k', second)]).toEqual([
-        1, 1,
-      ]);
-      expect((await second.read('likes/x')).value).toBe(1);
-    },
-  );
 });
 
 describe('a revoked token', () => {

@@ -19,9 +19,14 @@ export const ETCD_RELEASES = ['0d50b57', 'd001218', 'ee53c80'] as const;
 
 export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
+/** Those that today's server is compared with, request by request and step by step. The last is version 0.2.0. */
+export const ORACLES = ['ee53c80', 'a7cf8b44'] as const;
+
+export type Oracle = (typeof ORACLES)[number];
+
 const BUILT = 'dist/test/releases';
 
-export const hasReleases = [...RELEASES, ...ETCD_RELEASES].every(
+export const hasReleases = [...RELEASES, ...ETCD_RELEASES, ...ORACLES].every(
   (commit) => spawnSync('git', ['cat-file', '-e', `${commit}:src`]).status === 0,
 );
 
@@ -31,7 +36,7 @@ export const releasesSuffix = hasReleases
   : ' (skipped: git does not have their commits, as in a shallow clone)';
 
 /** Builds a release unless that has been done. Returns its directory. */
-function built(commit: Release | EtcdRelease): string {
+export function built(commit: Release | EtcdRelease | Oracle): string {
   const directory = resolve(BUILT, commit);
   if (existsSync(directory)) return directory;
   mkdirSync(BUILT, { recursive: true });
@@ -51,7 +56,7 @@ function built(commit: Release | EtcdRelease): string {
 }
 
 /** The server of a release, for the setting `launcher`. */
-export const launcherOf = (commit: Release | EtcdRelease): string =>
+export const launcherOf = (commit: Release | EtcdRelease | Oracle): string =>
   join(built(commit), 'bin/g-counter-server');
 
 /** The client of a release, which has all that a test uses of today's. */

@@ -29,7 +29,7 @@ import type { Counters } from '../counters.ts';
 import { type IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
-import { increment, type Known, merge, retryOf, withHashes } from '../state-machine.ts';
+import { asFirstSent, increment, type Known, merge, retryOf, withHashes } from '../state-machine.ts';
 import type {
   Changes,
   Counted,
@@ -132,7 +132,7 @@ export class DiskStore implements Store {
     const { files, limits, clock, afterThisTurn, minLogBytes, warn, onCommit } = options;
     const { windowMs, onceWindowMs = Infinity } = limits;
     this.#options = options;
-    this.memory = { scope: 'server', windowMs, freesNumbered: true, onceWindowMs };
+    this.memory = { scope: 'server', windowMs, onceWindowMs };
     this.#counters = found.counters;
     const turn = (): Promise<void> => new Promise(afterThisTurn);
     this.largest = largestAmong((prefix) => slicesOf(this.nodeId, this.#counters, prefix, turn));
@@ -163,7 +163,7 @@ export class DiskStore implements Store {
       onStall: () => this.#stop(new Error(`no response for ${PATIENCE_MS / 1000} s`), 'does not respond'),
       onResponse: () => this.#resume('the disk responds again'),
     });
-    const [pending, startMs] = [this.#groupCommit, found.nowMs];
+    const pending = this.#groupCommit;
     this.#known = {
       identity: () => this.#identity,
       counters: () => pending.counters,
@@ -171,7 +171,7 @@ export class DiskStore implements Store {
       hasVisitor: (hash) => pending.hasVisitor(hash),
       visitOf: (key, hash) => visitors.entryOf(key, hash, this.#nowMs()),
       recordOf: (id) => pending.idempotencyRecordOf(id)?.record,
-      isEarlier: ({ timeMs }) => timeMs <= startMs,
+      owners: () => idempotencyRecords.owners(this.#nowMs()),
       isDone: (id) => idempotencyRecords.isDone(id),
       hasRoomForRecord: () => pending.hasRoomForIdempotencyRecord(),
     };
@@ -228,11 +228,12 @@ export class DiskStore implements Store {
     };
   }
 
-  async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
+  async increment(increments: readonly Increment[], sent?: Idempotency): Promise<Counted> {
     const { nodeId } = this;
+    const idempotency = sent && asFirstSent(this.#known, sent);
     const retry = idempotency && retryOf(this.#known, increments, idempotency);
-    if (retry !== undefined) {
-      await this.#groupCommit.idempotencyRecordOf(retry.id)?.batch?.committed;
+    if (idempotency !== undefined && retry !== undefined) {
+      await this.#groupCommit.idempotencyRecordOf(idempotency.id)?.batch?.committed;
       return { nodeId, values: retry.values, hasCounted: retry.hasCounted };
     }
     if (this.refusal !== undefined) throw this.refusal;
@@ -255,6 +256,7 @@ export class DiskStore implements Store {
       const { id, fingerprint } = idempotency;
       const kept = valuesToKeep(increments, values, hasCounted);
       batch.remember(id, { fingerprint, values: kept, timeMs: this.#nowMs() });
+      this.#idempotencyRecords.expect(id, this.#nowMs());
     }
     await batch.committed;
     return { nodeId, values, hasCounted };

@@ -80,7 +80,8 @@ export interface IncrementRequest {
   readonly type: 'increment';
   /** With the hashes of visitors. */
   readonly increments: readonly Increment[];
-  readonly idempotency: Idempotency | undefined;
+  /** Only version 0.2.0 writes a `formerId`: the same key without its owner. */
+  readonly idempotency: (Idempotency & { readonly formerId?: string | undefined }) | undefined;
 }
 
 export type Request = IncrementRequest | ReturnType<typeof OtherRequest>;

@@ -13,6 +13,7 @@ import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
+import { keyIn } from '../key-owners.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
 import { withHashes } from '../state-machine.ts';
@@ -96,6 +97,8 @@ export class EtcdStore implements Store {
   readonly #slots: Slots;
   readonly #health: EtcdHealth;
   readonly #largest: Store['largest'];
+  /** The unanswered increments whose keys can come with several tokens, by fingerprint and key. */
+  readonly #underWay = new Map<string, Idempotency>();
   /** The names that this server has retired. */
   readonly #retired = new Set<string>();
   /** Why the upgrade has to wait. */
@@ -161,7 +164,7 @@ export class EtcdStore implements Store {
     const { windowMs, onceWindowMs } = this.#needsLimits
       ? limitsFrom(this.#options.limits)
       : this.#log.state.limits;
-    return { scope: 'store', windowMs, freesNumbered: true, onceWindowMs };
+    return { scope: 'store', windowMs, onceWindowMs };
   }
 
   get statistics(): EtcdStatistics {
@@ -172,7 +175,20 @@ export class EtcdStore implements Store {
 
   async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
     this.#checkUpgraded();
-    return this.#log.append({ type: 'increment', increments: withHashes(increments), idempotency });
+    const request = { type: 'increment', increments: withHashes(increments) } as const;
+    if (idempotency === undefined) return this.#log.append({ ...request, idempotency });
+    if (idempotency.isRival === undefined)
+      return this.#log.append({ ...request, idempotency: this.#log.state.asFirstSent(idempotency) });
+    // The log knows a retry only under the id of its first attempt, which another server can have just appended.
+    await this.#log.catchUp();
+    const content = idempotency.fingerprint + keyIn(idempotency.id);
+    const first = this.#underWay.get(content) ?? this.#log.state.asFirstSent(idempotency);
+    this.#underWay.set(content, first);
+    try {
+      return await this.#log.append({ ...request, idempotency: first });
+    } finally {
+      this.#underWay.delete(content);
+    }
   }
 
   async merge(key: string, parts: GCounter): Promise<NamedCounter> {

@@ -15,8 +15,8 @@ import { ApiError } from '../api-error.ts';
 import { type Counter, Counters } from '../counters.ts';
 import { IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { namedCounter } from '../named-counter.ts';
-import { increment, type Known, merge, retryOf } from '../state-machine.ts';
-import type { Counted, NamedCounter } from '../store.ts';
+import { asFirstSent, increment, type Known, merge, retryOf } from '../state-machine.ts';
+import type { Counted, Idempotency, NamedCounter } from '../store.ts';
 import { Visitors } from '../visitors.ts';
 import {
   type Entry,
@@ -100,7 +100,7 @@ export class LogState {
     hasVisitor: (hash) => this.visitors.has(hash, this.nowMs),
     visitOf: (key, hash) => this.visitors.entryOf(key, hash, this.nowMs),
     recordOf: (id) => this.records.get(id, this.nowMs),
-    isEarlier: ({ isEarlier = false }) => isEarlier,
+    owners: () => this.records.owners(this.nowMs),
     isDone: (id) => this.records.isDone(id),
     hasRoomForRecord: () => this.records.hasRoomFor(1, this.nowMs),
   };
@@ -139,6 +139,11 @@ export class LogState {
     after[lane] = (next[lane] ?? 0) + 1;
     this.place = { position: position + 1, bytes: bytes + length + ENTRY_BYTES, next: after, lane, revision };
     return outcomes;
+  }
+
+  /** Like `asFirstSent` of the state machine. Changes nothing. */
+  asFirstSent(idempotency: Idempotency): Idempotency {
+    return asFirstSent(this.#known, idempotency);
   }
 
   /** The answer that a request has had, if it is a retry. Changes nothing. */
@@ -205,7 +210,12 @@ export class LogState {
   }
 
   #retry({ increments, idempotency }: IncrementRequest): Counted | undefined {
-    const retry = idempotency && retryOf(this.#known, increments, idempotency);
+    if (idempotency === undefined) return undefined;
+    const { id, formerId = id, fingerprint } = idempotency;
+    // Under the former id, only a record that was taken over answers.
+    const former = formerId === id || this.#known.recordOf(id) ? undefined : this.#known.recordOf(formerId);
+    const isTakenOver = former?.isEarlier === true && former.fingerprint === fingerprint;
+    const retry = retryOf(this.#known, increments, { id: isTakenOver ? formerId : id, fingerprint });
     return retry && { nodeId: retry.record.nodeId ?? '', values: retry.values, hasCounted: retry.hasCounted };
   }
 

@@ -95,7 +95,7 @@ describe('what the server takes is what the schema permits:', () => {
 
   const cases = routes.flatMap(({ path, query = {}, body }): [string, Case][] => [
     ...Object.entries(query)
-      .filter(([, { isUnlisted = false }]) => !isUnlisted)
+      .filter(([, { isUnlisted = false, errors }]) => !isUnlisted && errors.length > 0)
       .map(([name, shape]): [string, Case] => {
         const { type } = shape.schema;
         const given = type === 'integer' ? text.map(numberIn) : type === 'array' ? fc.array(text) : text;

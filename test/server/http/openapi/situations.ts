@@ -220,14 +220,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
       ? accepting()
       : { ...accepting(), host: elsewhere, options: { access: { ...access, host: elsewhere } } },
   not_supported: () => ({
-    store: { ...memoryStore(LIMITS, () => 0), memory: { scope: 'server', windowMs: LIMITS.windowMs } },
-    change: (request) => ({
-      ...request,
-      body:
-        request.path === '/counters/incr'
-          ? '{"increments":[{"key":"k","once":"visitor-1"}]}'
-          : '{"once":"visitor-1"}',
-    }),
+    store: memoryStore(LIMITS, () => 0),
   }),
   other_server: () => usual(withHeaders({ 'idempotency-key': 'k3f9qz;at=q83vEjRWeJA1;n=17;done=15' })),
   overflow: refusing('overflow'),

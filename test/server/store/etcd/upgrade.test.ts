@@ -27,16 +27,11 @@ test('totals keep their names, whatever the limits, and a retry gets the answer 
   expect(await client.run(retry)).toMatchObject({ nodeId: 'node-2', values: [7] });
 });
 
-test('under its former id, only a record of an earlier version answers a retry', async () => {
+test('a record of an earlier version answers a retry that comes with a restricted token', async () => {
   const { client, store } = await siteWith({ 'c/a\0node-2': '7', 'idem/old': record('same', 7) }).open();
-  const add = async (id: string, formerId?: string): Promise<unknown> =>
-    (await client.run(store.increment([{ key: 'a', amount: 1 }], { id, formerId, fingerprint: 'same' })))
-      .values;
-  expect([await add('token\told', 'old'), await add('new'), await add('token\tnew', 'new')]).toEqual([
-    [7],
-    [8],
-    [9],
-  ]);
+  const add = async (id: string): Promise<unknown> =>
+    (await client.run(store.increment([{ key: 'a', amount: 1 }], { id, fingerprint: 'same' }))).values;
+  expect([await add('token\told'), await add('token\tnew')]).toEqual([[7], [8]]);
 });
 
 test('an upgrade that is interrupted after any entry is completed by the next server', async () => {
