@@ -92,7 +92,7 @@ const examples: readonly (readonly [rule: Rule, path: string, text: string, offe
     [
       layers,
       'workbench/run/x',
-      "import '../hosts/host.ts';\nimport '../causes/calls.ts';",
+      "import '../hosts/host.ts';\nimport '../causes/causes.ts';",
       ['imports workbench/causes'],
     ],
     [layers, 'workbench/x', '', ['is in src/workbench, for which there is no rule']],

@@ -17,8 +17,7 @@ import { programFlags, serverFlags } from '../src/server/commands/server-options
 import { tlsFlags } from '../src/server/commands/tls-files.ts';
 import type { Flags } from '../src/common/cli/settings.ts';
 import { explainFlags } from '../src/workbench/commands/explain-command.ts';
-import { remedies } from '../src/workbench/causes/causes.ts';
-import { ownCauses } from '../src/workbench/challenges/course.ts';
+import { REMEDIES } from '../src/workbench/causes/remedies.ts';
 import { serveFlags } from '../src/workbench/commands/serve-command.ts';
 import { etcdOnlyFlags, peersOnlyFlags } from '../src/workbench/commands/server-run-options.ts';
 import { searchFlags } from '../src/workbench/commands/simulate-command.ts';
@@ -329,12 +328,12 @@ test.each([
   expect(outputPattern(output, true).test(normalized(printed))).toBe(isExpected);
 });
 
-test.each([
-  ['docs/diagnoses.md', Object.keys(remedies)],
-  ['docs/course.md', [...ownCauses]],
-])('%s has a section for each cause that is recognised', (page, ids) => {
-  expect(sorted(sectionsOf(textOf(page)).map(({ id }) => id))).toEqual(sorted(ids));
-});
+test.each(Object.entries(REMEDIES))(
+  '%s has a section for each cause that is recognised',
+  (page, remedies) => {
+    expect(sorted(sectionsOf(textOf(page)).map(({ id }) => id))).toEqual(sorted(Object.keys(remedies)));
+  },
+);
 
 test('a block is runnable only if it says so in words that mean something', () => {
   const block = (info: string, ...lines: string[]) => ({ info, lines, line: 1 });

@@ -4,12 +4,12 @@
  * With a few steps and a dozen messages, its way can be followed: from its node to a store or other nodes, and from there to
  * the read. Where that way is not clear, no cause is named: the story says enough.
  */
-import { isEqual } from '../run/services.ts';
-import type { Event, Operation } from '../run/trace.ts';
+import type { Event, Operation, Trace } from '../run/trace.ts';
 import { listed, shown } from '../run/words.ts';
-import type { Call } from './calls.ts';
+import { type Call, hasSameKey } from '../facts/calls.ts';
+import { ignoredRefusalIn } from '../facts/facts.ts';
 import { because, type Found } from './causes.ts';
-import { contentOf, isPeerMessage, isWithin, peerMessagesFrom } from './peer-messages.ts';
+import { contentOf, isPeerMessage, isWithin, peerMessagesFrom } from '../facts/peer-messages.ts';
 
 export interface Missing {
   readonly events: readonly Event[];
@@ -25,7 +25,7 @@ export interface Missing {
   /** Whether a stored or sent value has it. */
   readonly includes: (value: unknown) => boolean;
   /** Finds what only one challenge has, for a value that a store has or not. */
-  readonly own: (missing: Missing, isStored: boolean) => Found | undefined;
+  readonly whyElse: (missing: Missing, isStored: boolean) => Found | undefined;
 }
 
 /** Returns why the value is missing, if the trace shows it. The first place on its way where it went astray is the cause. */
@@ -38,7 +38,7 @@ export function whyMissing(missing: Missing): Found | undefined {
   return (
     overwritten(missing, confirmed) ??
     readStale(missing, confirmed) ??
-    missing.own(missing, true) ??
+    missing.whyElse(missing, true) ??
     notRead(missing, confirmed)
   );
 }
@@ -47,13 +47,11 @@ const placeOf = ({ key, store }: Call): string => `${shown(key)} in ${store}`;
 
 /** The value was stored, and a later write replaced it. */
 function overwritten({ calls, read, includes, name }: Missing, confirmed: Call): Found | undefined {
-  const { store, key } = confirmed;
   const over = calls.find(
     (call) =>
       call.at > confirmed.at &&
       call.at < read.invoked.index &&
-      call.store === store &&
-      isEqual(call.key, key) &&
+      hasSameKey(call, confirmed) &&
       includes(call.held) &&
       call.written !== undefined &&
       !includes(call.written),
@@ -67,13 +65,13 @@ function overwritten({ calls, read, includes, name }: Missing, confirmed: Call):
 }
 
 /** The calls of the reading node: during the read, before its end, and those that its answer can come from. */
-function lookupsOf({ calls, read }: Missing, { store, key }: Call) {
+function lookupsOf({ calls, read }: Missing, confirmed: Call) {
   const asked = calls.filter(({ node, at }) => node === read.node && isWithin(read, at));
   // Some ask the store at intervals, and answer reads from memory.
   const polled = calls
     .filter(({ node, answeredAt }) => node === read.node && answeredAt < read.completed.index)
     .toSorted((one, other) => one.answeredAt - other.answeredAt);
-  const isSame = (call: Call): boolean => call.store === store && isEqual(call.key, key);
+  const isSame = (call: Call): boolean => hasSameKey(call, confirmed);
   const hasWaited = asked.some(({ answeredAt }) => answeredAt < read.completed.index);
   const reads = hasWaited ? asked.filter(isSame) : polled.filter(isSame).slice(-1);
   return { asked, polled, reads, isSame };
@@ -159,6 +157,17 @@ const doing = ({ type, key, request: { body } }: Call): string =>
     ? `Swapping ${shown(body['from'])} for itself`
     : `Writing ${shown(body['value'])} to ${shown(key)} again`;
 
+/** In any challenge, a node can take a refused swap for one that succeeded. */
+export function whyRefusalIgnored(trace: Pick<Trace, 'events'>, operation: Operation): Found | undefined {
+  const refused = ignoredRefusalIn(trace, operation);
+  if (refused === undefined) return undefined;
+  const { store, node, reply } = refused;
+  return because(
+    'swap-given-up',
+    `${store} refused ${node}’s swap (${shown(reply?.body['text'])}), and ${node} acknowledged the ${operation.f} all the same.`,
+  );
+}
+
 /** The value was in no store when the read ended. */
 function notWritten(missing: Missing, late: Call | undefined): Found | undefined {
   const { add, calls, read, events, noun, name } = missing;
@@ -175,20 +184,13 @@ function notWritten(missing: Missing, late: Call | undefined): Found | undefined
         : `${node} had ${name} in memory only, and forgot it when it was killed.`,
     );
   }
-  const refused = calls.findLast(
-    ({ node: by, type, at, reply }) =>
-      by === node && type === 'cas' && isWithin(add, at) && reply?.body['type'] === 'error',
-  );
-  if (refused !== undefined)
-    return because(
-      'swap-given-up',
-      `${refused.store} refused ${node}’s swap (${shown(refused.reply?.body['text'])}), and ${node} acknowledged the ${noun} all the same.`,
-    );
+  const refused = whyRefusalIgnored({ events }, add);
+  if (refused !== undefined) return refused;
   const early = `${node} acknowledged the ${noun} before`;
   if (late !== undefined)
     return because('acknowledged-early', `${early} it was in ${late.store}, and the read came in between.`);
-  const own = missing.own(missing, false);
-  if (own !== undefined) return own;
+  const other = missing.whyElse(missing, false);
+  if (other !== undefined) return other;
   const sent = peerMessagesFrom(events, node, add.invoked.index, read.completed.index);
   if (sent.length === 0 && peerMessagesFrom(events, node, read.completed.index, events.length).length > 0)
     return because('acknowledged-early', `${early} anybody else knew of it, and the read came in between.`);

@@ -1,16 +1,11 @@
-/**
- * Finds nodes that break the protocol in their output or their replies.
- */
+/** Finds nodes that break the protocol in their output or their replies. */
 import { isClient } from '../../common/sim/network.ts';
 import type { ProtocolProblem, Trace } from '../run/trace.ts';
 import { counted, cut, duration, seconds, shown } from '../run/words.ts';
-import type { CauseId, Found } from './causes.ts';
-import type { Messages, Sent } from './messages.ts';
-
-/** The nodes of a run, and what they sent. */
-export type Sending = Pick<Trace, 'nodeIds' | 'protocolProblems' | 'outputs'> & {
-  readonly messages: Messages;
-};
+import type { Found } from './causes.ts';
+import type { CauseId } from './remedies.ts';
+import { lacksLineEnd, START_TIMEOUT_MS } from '../facts/facts.ts';
+import { messagesOf, type Sent } from '../facts/messages.ts';
 
 /** Longer output is cut here; the problems have all of it. */
 export const TEXT_LENGTH = 200;
@@ -26,7 +21,7 @@ const byKind: Readonly<Record<ProtocolProblem['kind'], CauseId>> = {
 
 const reported =
   (...ids: readonly CauseId[]) =>
-  ({ protocolProblems }: Sending): Found<CauseId>[] =>
+  ({ protocolProblems }: Trace): Found[] =>
     protocolProblems
       .filter(({ kind }) => ids.includes(byKind[kind]))
       .map(({ node, timeMs, kind, text, silenced }) => ({
@@ -34,18 +29,15 @@ const reported =
         evidence: `At ${seconds(timeMs)}, ${node} ${cut(text, TEXT_LENGTH)}${silenced ? '. Nothing that it wrote after that was read' : ''}.`,
       }));
 
-/** A program may need this long to start. */
-const START_TIMEOUT_MS = 3000;
-
-const noLineEnd = ({ outputs }: Sending): Found<CauseId>[] =>
-  outputs.flatMap(({ node, unfinished, endedMs }) => {
-    if (unfinished === undefined || unfinished.ageMs < START_TIMEOUT_MS) return [];
+const noLineEnd = ({ outputs }: Trace): Found[] =>
+  outputs.filter(lacksLineEnd).flatMap(({ node, unfinished, endedMs }) => {
+    if (unfinished === undefined) return [];
     const { bytes, text, ageMs } = unfinished;
     const evidence = `${counted(bytes, 'byte')} arrived from ${node} at ${seconds(endedMs - ageMs)}, without a line end: ${shown(text)}`;
     return [{ id: 'no-line-end', evidence }];
   });
 
-const nothingArrives = ({ outputs, protocolProblems }: Sending): Found<CauseId>[] =>
+const nothingArrives = ({ outputs, protocolProblems }: Trace): Found[] =>
   outputs.flatMap(({ node, sent, lastSentMs, unanswered, endedMs, unfinished }) => {
     const silentMs = endedMs - lastSentMs;
     if (sent > 0 || silentMs < START_TIMEOUT_MS || unanswered === 0 || unfinished !== undefined) return [];
@@ -55,7 +47,7 @@ const nothingArrives = ({ outputs, protocolProblems }: Sending): Found<CauseId>[
     return [{ id: 'nothing-arrives', evidence }];
   });
 
-const withoutId = (run: Sending): Found<CauseId>[] =>
+const withoutId = (run: Trace): Found[] =>
   toClients(run)
     .filter(({ message }) => !isId(message.body['in_reply_to']))
     .map(({ message, open }) => ({
@@ -68,7 +60,7 @@ const withoutId = (run: Sending): Found<CauseId>[] =>
       messages: [...(open === undefined ? [] : [open.id]), message.id],
     }));
 
-const toWrongRequest = (run: Sending): Found<CauseId>[] =>
+const toWrongRequest = (run: Trace): Found[] =>
   toClients(run)
     .filter(
       ({ message, open }) =>
@@ -101,12 +93,12 @@ interface ToClient {
  * Returns the messages from nodes to clients, each with the request that its client was waiting for. A client has one
  * request open at a time.
  */
-function toClients({ messages, nodeIds }: Sending): ToClient[] {
+function toClients({ events, nodeIds }: Trace): ToClient[] {
   const nodes = new Set(nodeIds);
   const requests = new Map<string, Sent>();
   const numbers = new Set<string>();
   const found: ToClient[] = [];
-  for (const message of messages.all) {
+  for (const message of messagesOf(events).all) {
     const { src, dest, body } = message;
     const between = (node: string, client: string): string => `${node} ${client}`;
     if (isClient(src) && nodes.has(dest)) {
@@ -124,7 +116,7 @@ function toClients({ messages, nodeIds }: Sending): ToClient[] {
 }
 
 /** Returns what breaks the protocol, in the order in which one can be the reason for the next. */
-export const protocolCauses = (run: Sending): Found<CauseId>[] =>
+export const protocolCauses = (run: Trace): Found[] =>
   [
     nothingArrives,
     noLineEnd,

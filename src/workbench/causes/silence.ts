@@ -1,20 +1,14 @@
 /** Names the cause behind an operation of a small run that did not succeed. */
 import type { Message } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
-import { toJson } from '../hosts/node-lines.ts';
+import { dataRaceIn, missingHandlerIn } from '../facts/facts.ts';
 import { lastReason } from '../hosts/process-host.ts';
 import { isEqual } from '../run/services.ts';
 import { deliveriesIn, type Event, type Operation, type Trace } from '../run/trace.ts';
 import { cut, shown } from '../run/words.ts';
-import { type Call, callsOf } from './calls.ts';
-import { because, type Found, losesWrites, type Remedies } from './causes.ts';
-import { isWithin, peerMessagesFrom, sentBy } from './peer-messages.ts';
-
-/** For challenges in which every request has to succeed. */
-export const available: Remedies = {
-  'waits-for-others':
-    'Answer without the other nodes, which a partition can keep away for ten seconds. What they have to know can be told later.',
-};
+import { type Call, callsOf } from '../facts/calls.ts';
+import { because, type Found, losesWrites } from './causes.ts';
+import { isWithin, peerMessagesFrom, sentBy } from '../facts/peer-messages.ts';
 
 /** Returns what made a program end, or kept it from answering `failed` with success, if the trace shows it. */
 export function causeOfSilence(trace: Trace, failed: Operation | undefined): Found[] {
@@ -51,14 +45,11 @@ const messagesTo = (events: readonly Event[], node: string): Message[] =>
     .filter(({ message, receivedMs }) => message.dest === node && receivedMs !== undefined)
     .map(({ message }) => message);
 
-/** Libraries end a program at a message that it does not know, and say so. */
-export const saysNoHandler = (text: string): boolean => /\bno handler\b/i.test(text);
-
-function noHandler({ events, stopped }: Trace): Found | undefined {
-  if (stopped?.kind !== 'exit' && stopped?.kind !== 'refusal') return undefined;
+function noHandler(trace: Trace): Found | undefined {
+  const { events, stopped } = trace;
+  const said = missingHandlerIn(trace);
+  if (said === undefined || stopped === undefined || !('node' in stopped)) return undefined;
   const { node } = stopped;
-  const said = stopped.kind === 'exit' ? stopped.stderr.join('\n') : toJson(stopped.reply ?? null);
-  if (!saysNoHandler(said)) return undefined;
   const last = messagesTo(events, node).findLast(({ body }) => said.includes(String(body['type'])));
   if (last === undefined) return undefined;
   const { src, body } = last;
@@ -68,11 +59,10 @@ function noHandler({ events, stopped }: Trace): Found | undefined {
   );
 }
 
-/** Go ends a program in which two goroutines use a map at once, and says so. */
-function noLock({ stopped }: Trace): Found | undefined {
-  if (stopped?.kind !== 'exit') return undefined;
-  const [said] = /concurrent map[a-z ]*/.exec(stopped.stderr.join('\n')) ?? [];
-  if (said === undefined) return undefined;
+function noLock(trace: Trace): Found | undefined {
+  const { stopped } = trace;
+  const said = dataRaceIn(trace);
+  if (said === undefined || stopped?.kind !== 'exit') return undefined;
   return because(
     'no-lock',
     `${stopped.node} ended with “${cut(said, REASON_LENGTH)}”: two handlers used one map at once.`,

@@ -1,20 +1,8 @@
 /** Names why news of one node did not reach another. */
 import { isClient } from '../../common/sim/network.ts';
 import { deliveriesIn, type Event } from '../run/trace.ts';
-import type { Found, Remedies } from './causes.ts';
-import { type MessageEvent, peerMessagesFrom } from './peer-messages.ts';
-
-/** For challenges in which nodes tell each other what clients gave them. */
-export const telling: Remedies = {
-  'tells-nobody':
-    'Tell the other nodes of all news. Their names are in the node_ids of init. If the node collects a batch, use a timer to ' +
-    'send it: no further message may come.',
-  'no-timer': 'Use a timer to send the batch: after the last request, no further message comes.',
-  'told-once':
-    'Send it again until the other node confirms it: a partition loses messages. Or tell all values at intervals.',
-  'gives-up':
-    'Send it again until the other node confirms it, without a limit on the tries: a partition can last 20 s.',
-};
+import type { Found } from './causes.ts';
+import { type MessageEvent, peerMessagesFrom } from '../facts/peer-messages.ts';
 
 /** `carrying` are all messages between nodes that have the news. Returns a cause if all of them to `dest` were lost. */
 export function whyAllLost(carrying: readonly MessageEvent[], dest: string, name: string): Found | undefined {

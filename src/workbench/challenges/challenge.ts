@@ -2,15 +2,17 @@
  * Declares what one challenge of the course is about: what clients ask, in which runs, and what is wrong.
  *
  * Everything else is common: nodes, network, stores, faults, lockstep, the search for the smallest run, its story, and the
- * report. A new challenge needs its own files, and a line in course.ts.
+ * report. A new challenge needs a call of `challenge`, as in echo.ts, and a line in course.ts.
  */
 import type { Message } from '../../common/message.ts';
+import { below } from '../../common/sim/random.ts';
 import type { Ranges } from '../../common/sim/ranges.ts';
-import type { Found, Remedies } from '../causes/causes.ts';
+import type { Found } from '../causes/causes.ts';
+import type { Page } from '../causes/remedies.ts';
+import type { CreateNode } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
-import type { Operation, Trace } from '../run/trace.ts';
-import type { Cluster } from '../run/workload.ts';
-import { counted } from '../run/words.ts';
+import type { Fields, Operation, Trace } from '../run/trace.ts';
+import type { Exercise, Script, Session } from '../run/workload.ts';
 
 /**
  * What a program is held to, the most important first. Only `required` fails it, unless `--check strict` is given.
@@ -53,7 +55,7 @@ export interface Violation {
   readonly isContradiction?: boolean;
 }
 
-export interface Challenge extends Cluster {
+export interface Challenge extends Exercise {
   /** As at fly.io/dist-sys: `3b`. */
   readonly name: string;
   /** Another name of the same exercise. */
@@ -64,10 +66,14 @@ export interface Challenge extends Cluster {
   readonly refusal?: (options: RunOptions) => string | undefined;
   /** Whether a run asks for as much as this stage. A run belongs to the highest stage of its workload that it asks for. */
   readonly isAskedBy?: (options: RunOptions) => boolean;
+  /** How the heading says that a program returns wrong answers, if not as `fails challenge 4`. */
+  readonly wrong?: string;
   /** What the nodes do: `broadcast among five nodes`. */
   readonly title: string;
   /** Whether every request has to succeed, also while nodes cannot reach each other. */
   readonly isAvailable?: boolean;
+  /** The request that changes what nodes hold. Shrinking keeps earlier ones of this kind first. */
+  readonly write: string;
   /** The simplest plans. Most wrong programs fail one of these. */
   readonly first: readonly string[];
   /** The plan for programs that have only answered with errors: nodes may need time to start, and keys in the store. */
@@ -75,18 +81,67 @@ export interface Challenge extends Cluster {
   /** Further small plans, for mistakes that generated runs find slowly or not at all. A plan that fails is shrunk. */
   readonly plans: Readonly<Partial<Record<Level, readonly string[]>>>;
   readonly variations?: Readonly<Partial<Record<Level, readonly Variation[]>>>;
-  /**
-   * The heading of warnings, if the level `strict` is about what Maelstrom overlooks. The plans of that level then end with final
-   * reads as well.
-   */
-  readonly overlooked?: string;
+  readonly strict: StrictLevel;
   /** The checker, for small and for whole runs. Yields the violations, the plainest first, in about linear time. */
   readonly check: (trace: Trace, level: Level) => Iterable<Violation>;
   /** Says what else a whole run shows. */
   readonly review: (run: WholeRun) => Review;
-  /** What to change, for the causes that only this challenge has. docs/course.md has a section for each. */
-  readonly remedies?: Remedies;
+  /** Looks for what makes a whole run slower than it need be. */
+  readonly wasteIn?: (run: Summary, simulate: Simulate) => Promise<Found[]>;
+  /** The page of the manual that words its causes. */
+  readonly page: Page;
 }
+
+/** What a challenge demands at the level `strict`. */
+interface StrictLevel {
+  /** The name of its verdict on a whole run. */
+  readonly name: string;
+  /** The beginning of a warning. */
+  readonly warning: string;
+  /** Whether it is about the reads before the final ones. Its plans then need no final reads. */
+  readonly isEveryRead?: boolean;
+}
+
+type Declared = Pick<Challenge, 'name' | 'title' | 'workloads' | 'requests' | 'check'> & Partial<Challenge>;
+
+/** Completes a challenge. Unless it says otherwise, its first request writes, and its last one shows the result. */
+export function challenge(declared: Declared): Challenge {
+  const { requests, nodes = 1 } = declared;
+  const kinds = Object.keys(requests);
+  const { write = kinds[0] ?? '', last = kinds.at(-1) ?? '' } = declared;
+  const other = `${write} n${Math.min(1, nodes - 1)}`;
+  return {
+    nodes,
+    write,
+    last,
+    course: { rate: 10, seconds: 20 },
+    first: [`${write} n0`, `${write} n0, ${other}`, `${write} n0 + ${other}`],
+    afterStart: `rest, ${write} n0`,
+    plans: {},
+    generator(_, random): Script {
+      let count = 0;
+      const fieldsOf = (f: string): Fields => requests[f]?.fields([], count++, [], 'n0') ?? {};
+      const next = ({ ask }: Session, f = kinds[below(random, kinds.length)] ?? write): Promise<unknown> =>
+        ask(f, fieldsOf(f));
+      return last === write
+        ? { next }
+        : { next, final: ({ ask }) => ask(last, fieldsOf(last), { final: true }) };
+    },
+    review: () => ({}),
+    strict: { name: 'strict check', warning: 'Maelstrom overlooks this' },
+    page: 'docs/course.md',
+    ...declared,
+  };
+}
+
+/** A whole run that has been checked. */
+export interface Summary extends Pick<WholeRun, 'trace' | 'options' | 'messagesPerOperation'> {
+  /** By the strict check. */
+  readonly isValid: boolean;
+}
+
+/** Runs a node in virtual time. */
+export type Simulate = (options: RunOptions, node: CreateNode) => Promise<Summary>;
 
 export interface WholeRun {
   readonly trace: Trace;
@@ -104,12 +159,20 @@ export interface Problem {
   readonly operation: Operation;
   /** One sentence. */
   readonly text: string;
+  /** Whether a read only lags behind, as those of an eventually consistent program do. */
+  readonly isStale?: boolean;
 }
 
 /** What a challenge says of a whole run. The terminal and the report show all of it, whatever the challenge. */
 export interface Review {
   /** What a valid run has shown: `1000 values, and none was lost`. */
   readonly claim?: string;
+  /** The same for the strict check. */
+  readonly strictClaim?: string;
+  /** The problems, where the violations of the checker are worded for small runs only. */
+  readonly problems?: { readonly maelstrom: readonly string[]; readonly strict: readonly Problem[] };
+  /** Why a pass proves less than it seems to, one clause each. */
+  readonly remarks?: Readonly<Record<Check, readonly string[]>>;
   /** Why the run is invalid though no operation is wrong, and why only the strict check fails it. */
   readonly unmet?: Readonly<Partial<Record<Check, readonly string[]>>>;
   /** Why the run shows too little for a verdict, if it does. */
@@ -122,17 +185,11 @@ export interface Review {
   /** What to change, the most important first. */
   readonly advice?: readonly Found[];
   readonly spread?: Spread | undefined;
-  /** The findings of a challenge that words its verdicts itself. They take the place of those of `check`. */
-  readonly own?: OwnFindings;
+  readonly sums?: Sums;
 }
 
-export interface OwnFindings {
-  readonly maelstrom: readonly string[];
-  readonly strict: readonly Problem[];
-  /** Why a pass of Maelstrom's check proves little, and why a pass of either check does. */
-  readonly maelstromWarnings: readonly string[];
-  readonly warnings: readonly string[];
-  /** The sums that Maelstrom accepts of final reads, and what these returned. */
+/** The sums that Maelstrom accepts of final reads, and what these returned. */
+export interface Sums {
   readonly acceptable: Ranges;
   readonly finalReads: readonly { readonly node: string; readonly value: number | null }[];
 }
@@ -163,16 +220,8 @@ export interface Hop {
   readonly receivedMs: number;
 }
 
-/** A checker passes what was not answered, so a pass with less success than this proves little. */
-const FEW = 0.9;
-
-/** Warns of each kind of operation that often failed before the final ones. */
-export const failureWarnings = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
-  kinds.flatMap((f) => {
-    const all = operations.filter((each) => each.f === f && !each.final && !each.extra);
-    const ok = all.filter(({ outcome }) => outcome === 'ok').length;
-    return ok > 0 && ok < FEW * all.length ? [`only ${ok} of ${counted(all.length, f)} succeeded`] : [];
-  });
+export const median = (values: readonly number[]): number =>
+  values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
 
 /** The `others` of a violation, from candidates that can be missing, repeated, or the operation itself. */
 export const besides = (

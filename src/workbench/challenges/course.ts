@@ -25,10 +25,31 @@ export const stageNames = stages
   .flatMap(({ name, alias }) => [name, alias ?? []].flat())
   .toSorted((a, b) => (a < b ? -1 : 1));
 export const workloadNames = [...new Set(stages.flatMap(({ workloads }) => workloads))];
-/** The ids of the causes that belong to a challenge. */
-export const ownCauses: ReadonlySet<string> = new Set(
-  stages.flatMap(({ remedies = {} }) => Object.keys(remedies)),
-);
+
+/** The other workloads of Maelstrom's tutorial: two requests that show each, and the challenge whose requests have the same names. */
+export const otherWorkloads = [
+  {
+    name: 'g-set',
+    like: 'g-counter',
+    write: { type: 'add', element: 7 },
+    read: { type: 'read' },
+    gets: { value: [7] },
+  },
+  {
+    name: 'lin-kv',
+    write: { type: 'write', key: 1, value: 7 },
+    read: { type: 'read', key: 1 },
+    gets: { value: 7 },
+  },
+  {
+    name: 'txn-list-append',
+    like: 'txn-rw-register',
+    write: { type: 'txn', txn: [['append', 1, 7]] },
+    read: { type: 'txn', txn: [['r', 1, null]] },
+    gets: { txn: [['r', 1, [7]]] },
+  },
+].filter(({ name }) => !workloadNames.includes(name));
+
 export const challengeNamed = (name: string): Challenge | undefined =>
   stages.find((stage) => stage.name === name || stage.alias === name);
 

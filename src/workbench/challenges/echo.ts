@@ -3,12 +3,11 @@ import { below } from '../../common/sim/random.ts';
 import type { Found } from '../causes/causes.ts';
 import { isEqual } from '../run/services.ts';
 import { counted, shown } from '../run/words.ts';
-import { besides, type Challenge } from './challenge.ts';
+import { besides, challenge } from './challenge.ts';
 
-export const echo: Challenge = {
+export const echo = challenge({
   name: '1',
   title: 'echo',
-  nodes: 1,
   workloads: ['echo'],
   course: { rate: 5, seconds: 10 },
   generator: (_, random) => ({
@@ -20,11 +19,7 @@ export const echo: Challenge = {
       returns: { name: 'echo', valueOf: (json) => json, text: 'there' },
     },
   },
-  last: 'echo',
   isAvailable: true,
-  first: ['echo n0', 'echo n0, echo n0', 'echo n0 + echo n0'],
-  afterStart: 'rest, echo n0',
-  plans: {},
   *check({ operations }) {
     // Texts repeat in a long run, so the latest request of each counts. One that is still open comes later in the list.
     const byText = new Map(operations.toReversed().map((each) => [each.fields['echo'], each]));
@@ -45,8 +40,4 @@ export const echo: Challenge = {
     }
   },
   review: ({ trace }) => ({ claim: `${counted(trace.operations.length, 'request')}, each with its echo` }),
-  remedies: {
-    'changes-echo':
-      'Return the echo of the same request as it came. Keep it with the request, not in a variable that others change.',
-  },
-};
+});

@@ -8,20 +8,13 @@ import { type Cause, causesFrom } from '../causes/causes.ts';
 import type { RunOptions } from '../run/options.ts';
 import type { Run } from '../run/run.ts';
 import type { Operation, Trace } from '../run/trace.ts';
-import { counted, duration, grouped, seconds } from '../run/words.ts';
-import {
-  type Check,
-  failureWarnings,
-  type OwnFindings,
-  type Problem,
-  type Spread,
-  type Table,
-  type Violation,
-} from './challenge.ts';
+import { duration } from '../run/words.ts';
+import type { Check, Problem, Spread, Sums, Table } from './challenge.ts';
 import { challengeOf } from './course.ts';
+import { judge, type Verdict } from './verdicts.ts';
 
 /** The content of results.json. */
-export interface Results {
+export interface Results extends Partial<Sums> {
   /** Whether the program passed: true or false, for scripts. */
   readonly passed: boolean;
   /** The verdict of the check that decides. */
@@ -39,18 +32,15 @@ export interface Results {
     /** Between servers, per operation. */
     readonly serversPerOperation: number;
   };
-  /** Only for counters: the sums that Maelstrom accepts of final reads, and what these returned. */
-  readonly acceptable?: OwnFindings['acceptable'];
-  readonly finalReads?: OwnFindings['finalReads'];
-  /** Only for other workloads: the stage that the run belongs to. */
-  readonly challenge?: string;
-  /** Only for other workloads: what a valid run has shown, how often each anomaly was found, and the challenge's figures. */
-  readonly claim?: string;
+  /** The stage that the run belongs to. */
+  readonly challenge: string;
+  /** What a valid run has shown, how often each anomaly was found, and the challenge's figures. */
+  readonly claim: string;
   readonly anomalies?: Readonly<Record<string, number>>;
-  readonly figures?: Readonly<Record<string, unknown>>;
-  readonly headline?: Readonly<Record<string, string>>;
-  /** Only for other workloads: the operations per second that were reached, and how late the workbench's timers fired. */
-  readonly pace?: { readonly rate: number; readonly lagMs: number; readonly isOverloaded: boolean };
+  readonly figures: Readonly<Record<string, unknown>>;
+  readonly headline: Readonly<Record<string, string>>;
+  /** The operations per second that were reached, and how late the workbench's timers fired. */
+  readonly pace: { readonly rate: number; readonly lagMs: number; readonly isOverloaded: boolean };
   /** The causes that were recognised, if the run was searched for any. */
   readonly diagnoses: readonly Cause[];
   /** The smallest run that shows what is wrong: null if none was found, absent if none was looked for. */
@@ -110,20 +100,8 @@ export function checkRun(trace: Trace, run: Observed, described: Described): Che
   const isOverloaded = lagMs > MAX_LAG_MS || (busyShare > MAX_BUSY_SHARE && fallsShort(rate, options));
   const messagesPerOperation = perOperation(messageCounts.servers);
   const review = challenge.review({ trace, options, stage, messagesPerOperation, isOverloaded });
-  const { own, claim = '', figures = {}, headline = {}, unmet } = review;
-  const violations = own === undefined ? [...challenge.check(trace, 'required')] : [];
-  const found =
-    own ?? findingsOf(violations, [...challenge.check(trace, 'strict')], failureWarnings(operations, kinds));
-  const shared = [...unavailable, ...(unmet?.maelstrom ?? [])];
-  const verdicts = {
-    maelstrom: maelstroms(trace, found, [...inVain(regular, kinds), ...shared], review.unknown),
-    strict: strict(
-      trace,
-      found,
-      [...inVain(trace.operations, kinds), ...shared, ...(unmet?.strict ?? [])],
-      review.unknown,
-    ),
-  };
+  const { claim = '', figures = {}, headline = {} } = review;
+  const { verdicts, problems, anomalies } = judge(trace, challenge, review, unavailable);
   const results: Results = {
     passed: verdicts[check].valid === true,
     valid: verdicts[check].valid,
@@ -140,37 +118,24 @@ export function checkRun(trace: Trace, run: Observed, described: Described): Che
       perOperation: perOperation(messageCounts.all),
       serversPerOperation: messagesPerOperation,
     },
-    ...(own === undefined
-      ? {
-          // The options do not tell the stages with limits apart.
-          challenge: (challenge.hasLimits ? stage : undefined) ?? challenge.name,
-          claim,
-          anomalies: anomaliesIn(violations),
-          figures,
-          headline,
-          pace: { rate, lagMs, isOverloaded },
-        }
-      : { acceptable: own.acceptable, finalReads: own.finalReads }),
+    // The options do not tell the stages with limits apart.
+    challenge: (challenge.hasLimits ? stage : undefined) ?? challenge.name,
+    claim,
+    ...(anomalies && { anomalies }),
+    ...review.sums,
+    figures,
+    headline,
+    pace: { rate, lagMs, isOverloaded },
     // Figures of a run that was cut short, or is wrong, would mislead.
-    diagnoses: verdicts.maelstrom.valid === true ? causesFrom(review.advice ?? [], challenge.remedies) : [],
+    diagnoses: verdicts.maelstrom.valid === true ? causesFrom(review.advice ?? [], challenge.page) : [],
     options: { ...options, faults: [...options.faults] },
   };
   const { tables = [], spread } = trace.stopped === undefined ? review : {};
-  return { trace, problems: found.strict, results, tables, spread };
+  return { trace, problems, results, tables, spread };
 }
 
 /** The names of the kinds of operations in a run. */
 export const kindsIn = ({ stats }: Results): string[] => Object.keys(stats).filter((f) => f !== 'all');
-
-/** Says why a run of any workload but the counter has its verdict, without a full stop. */
-export function reasonFor(check: Check, { verdicts, claim = '', anomalies = {} }: Results): string {
-  const { valid, problems } = verdicts[check];
-  if (valid === true) return check === 'strict' ? 'no further problem was found' : claim;
-  if (valid === 'crashed') return 'no verdict, because a node crashed or could not be set up';
-  const named = Object.entries(anomalies).map(([name, count]) => `${name} (${grouped(count)})`);
-  if (valid === false && check === 'strict') return counted(problems.length, 'problem');
-  return valid === false && named.length > 0 ? named.join(', ') : (problems[0] ?? '');
-}
 
 /** A few operations may be missing by chance. */
 const fallsShort = (
@@ -180,7 +145,7 @@ const fallsShort = (
 
 /** Says if a run fell short of its rate or its machine was too busy, and whose doing that was. */
 export function paceNotes({ pace, options, verdicts }: Results): string[] {
-  if (pace === undefined || typeof verdicts.maelstrom.valid !== 'boolean') return [];
+  if (typeof verdicts.maelstrom.valid !== 'boolean') return [];
   const isShort = fallsShort(pace.rate, options);
   const reached = `${Math.round(pace.rate)} of ${options.rate} operations/s`;
   const sign = isShort
@@ -193,39 +158,6 @@ export function paceNotes({ pace, options, verdicts }: Results): string[] {
     ];
   return isShort ? [`Clients reached ${reached}: each waits for an answer before it asks again.`] : [];
 }
-
-type Findings = Omit<OwnFindings, 'acceptable' | 'finalReads'>;
-
-function findingsOf(
-  required: readonly Violation[],
-  more: readonly Violation[],
-  warnings: string[],
-): Findings {
-  const problemOf = ({ operation, anomaly, problem }: Violation): Problem => ({
-    operation,
-    text: `${anomaly} at ${seconds(operation.completed.timeMs)}: ${problem}`,
-  });
-  const problems = required.map(problemOf);
-  const maelstrom = problems.map(({ text }) => text);
-  // A checker that demands no more at the level `strict` yields the same again.
-  const known = new Set(maelstrom);
-  const others = more.map(problemOf).filter(({ text }) => !known.has(text));
-  return { maelstrom, strict: [...problems, ...others], maelstromWarnings: [], warnings };
-}
-
-function anomaliesIn(violations: readonly Violation[]): Record<string, number> {
-  const counts: Record<string, number> = {};
-  for (const { anomaly } of violations) counts[anomaly] = (counts[anomaly] ?? 0) + 1;
-  return counts;
-}
-
-/** Names the kinds of operations that never succeeded. */
-const inVain = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
-  kinds.flatMap((f) => {
-    const all = operations.filter((operation) => operation.f === f);
-    const hasFailed = all.length > 0 && all.every(({ outcome }) => outcome !== 'ok');
-    return hasFailed ? [`none of ${all.length} ${f} operations succeeded`] : [];
-  });
 
 const percent = (fraction: number): string => `${(100 * fraction).toFixed(2)} %`;
 
@@ -242,56 +174,6 @@ export interface SmallestRun {
   /** The command that repeats it. */
   readonly command: string;
 }
-
-export interface Verdict {
-  /**
-   * `unknown`: nothing was wrong, but the run was cut short or shows too little. `crashed`: a node ended or did not start, for
-   * which Maelstrom gives no verdict but an error.
-   */
-  readonly valid: boolean | 'unknown' | 'crashed';
-  /** Why it is not valid, one sentence each. */
-  readonly problems: readonly string[];
-  /** Why a pass proves less than it seems to, one clause each. */
-  readonly remarks: readonly string[];
-}
-
-/** Maelstrom judges only runs that come to their end, and does not ask whether nodes keep to the protocol. */
-function maelstroms(trace: Trace, found: Findings, unmet: string[], unknown?: string): Verdict {
-  const { stopped, protocolProblems } = trace;
-  if (stopped !== undefined)
-    return {
-      valid: stopped.kind === 'interrupted' ? 'unknown' : 'crashed',
-      problems: [stopped.text],
-      remarks: [],
-    };
-  const problems = [...found.maelstrom, ...unmet];
-  const silences = protocolProblems
-    .filter(({ silenced }) => silenced)
-    .map(({ node, timeMs, text }) => `nothing from ${node} was read after ${seconds(timeMs)}: it ${text}`);
-  const remarks = [...found.maelstromWarnings, ...silences, ...found.warnings];
-  return verdictOf(problems, remarks, unknown);
-}
-
-function strict(
-  trace: Trace,
-  { strict: problems, warnings }: Findings,
-  unmet: string[],
-  unknown?: string,
-): Verdict {
-  const { stopped, protocolProblems } = trace;
-  const breaches = protocolProblems.map(({ node, text }) => `${node} ${text}`);
-  const found = [...breaches, ...problems.map(({ text }) => text)];
-  if (stopped !== undefined) {
-    const valid = stopped.kind !== 'interrupted' || found.length > 0 ? false : 'unknown';
-    return { valid, problems: [stopped.text, ...found], remarks: [] };
-  }
-  return verdictOf([...found, ...unmet], warnings, unknown);
-}
-
-const verdictOf = (problems: string[], remarks: readonly string[], unknown: string | undefined): Verdict =>
-  problems.length === 0 && unknown !== undefined
-    ? { valid: 'unknown', problems: [unknown], remarks: [] }
-    : { valid: problems.length === 0, problems, remarks };
 
 /** Counts and latencies of a set of operations. */
 export interface FunctionStats {

@@ -92,7 +92,8 @@ function drifts(texts: readonly string[]): boolean {
   const surplus: Map<string, number>[] = [];
   for (const [nth, text] of texts.entries()) {
     for (let at = 0; at < text.length; at++) {
-      const [counts, character] = [(surplus[at] ??= new Map()), text.charAt(at)];
+      const counts = (surplus[at] ??= new Map());
+      const character = text.charAt(at);
       counts.set(character, (counts.get(character) ?? 0) + (nth < texts.length / 2 ? 1 : -1));
     }
   }

@@ -1,6 +1,4 @@
-/**
- * Runs `g-counter-workbench explain`: finds the smallest run in which a program does something wrong.
- */
+/** Runs `g-counter-workbench explain`: finds the smallest run in which a program does something wrong. */
 import { appendFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { notOf, splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';

@@ -2,11 +2,10 @@
 import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
 import { nodeNames } from '../../common/sim/network.ts';
 import type { Challenge } from '../challenges/challenge.ts';
-import { counter } from '../challenges/counter/counter.ts';
 import { challenges } from '../challenges/course.ts';
 import { type Checked, paceNotes } from '../challenges/results.ts';
-import type { Counterexample } from '../explain/counterexample.ts';
-import type { Explained, Verdict } from '../explain/explain.ts';
+import type { Diagnosed } from '../explain/diagnose.ts';
+import type { Explained, Judgement } from '../explain/explain.ts';
 import { commandToExplain, reached, smallestLines, smallestRun } from '../explain/smallest-run.ts';
 import { isLong } from '../run/plan.ts';
 import { counted, cut, listed } from '../run/words.ts';
@@ -19,22 +18,22 @@ export const EXIT = { right: 0, wrong: 1, broken: 3, undecided: 255 } as const;
 /** A verdict, with the program as people call it. */
 export type Named = Explained & { readonly name: string };
 
-const smallest = ({ program }: Explained, run: Counterexample) => smallestRun(run, program);
+const smallest = ({ program }: Explained, run: Diagnosed) => smallestRun(run, program);
 
 /** The counterexample that fails a program, if there is one. The others are warnings. */
-const failureOf = ({ verdict, counterexamples, measured }: Explained): Counterexample | undefined =>
+const failureOf = ({ verdict, counterexamples, measured }: Explained): Diagnosed | undefined =>
   (verdict === 'wrong' || verdict === 'broken') && measured === undefined ? counterexamples[0] : undefined;
 
 /** Each warning gets a line and the command that shows its run, unless that is the command which is being answered. */
 export function render(explained: Named, isOnePlan: boolean): string[] {
   const { counterexamples, inconclusive, measured, verdict } = explained;
   const failure = failureOf(explained);
-  const whole = (run: Counterexample): string[] => [
+  const whole = (run: Diagnosed): string[] => [
     '',
     ...smallestLines(smallest(explained, run), run.cause, reach),
   ];
   const warnings = counterexamples.filter((run) => run !== failure);
-  const brief = (run: Counterexample): string[] => [
+  const brief = (run: Diagnosed): string[] => [
     cut(`- ${labelOf(run)}: ${run.cause?.id ?? run.problem.replaceAll(/\s+/g, ' ')}`, COLUMNS),
     `  ${reached(smallest(explained, run).command, reach)}`,
   ];
@@ -43,7 +42,7 @@ export function render(explained: Named, isOnePlan: boolean): string[] {
     ...(failure === undefined ? [] : whole(failure)),
     ...(measured === undefined ? [] : measuredLines(measured, verdict)),
     ...(isOnePlan
-      ? warnings.flatMap((run) => ['', ...wrap(warningOn(run), ''), ...whole(run)])
+      ? warnings.flatMap((run) => ['', ...wrap(`${labelOf(run)}:`, ''), ...whole(run)])
       : warnings.length === 0
         ? []
         : ['', 'Warnings, each with the command that shows its run:', ...warnings.flatMap(brief)]),
@@ -53,16 +52,7 @@ export function render(explained: Named, isOnePlan: boolean): string[] {
 }
 
 function headingOf(explained: Named): string {
-  const {
-    challenge,
-    solved,
-    verdict,
-    counterexamples,
-    passed,
-    generated,
-    otherWorkload,
-    name: program,
-  } = explained;
+  const { challenge, solved, verdict, passed, generated, otherWorkload, name: program } = explained;
   if (otherWorkload !== undefined) return `${program} ${otherThanCourse(otherWorkload)}.`;
   const failure = failureOf(explained);
   const shows =
@@ -76,23 +66,12 @@ function headingOf(explained: Named): string {
     small ? counted(small, 'small run') : [],
     long ? `${counted(generated, 'request')} in ${counted(long, 'long run')}` : [],
   ].flat();
-  if (challenge !== counter) {
-    const solves = solved && `${program} solves challenge ${describe(solved)}`;
-    if (verdict === 'right')
-      return runs.length === 0 ? `${solves}.` : `${solves}: it passes ${listed(runs)}.`;
-    const fails = `${verdict === 'undecided' ? 'could not be judged by' : 'fails'} challenge ${describe(challenge)}.${shows}`;
-    return solves === undefined ? `${program} ${fails}` : `${solves}, and ${fails}`;
-  }
-  const hasErrors = counterexamples.some(({ level }) => level === 'errors');
-  return {
-    right:
-      runs.length === 0
-        ? `${program} passes what Maelstrom asks for.`
-        : `${program} passes ${listed(runs)}: in the end, every node ${hasErrors ? 'that answered ' : ''}returned the sum.`,
-    wrong: `${program} counts wrong.${shows}`,
-    broken: `${program} crashes, hangs or breaks the protocol.${shows}`,
-    undecided: `${program} could not be judged.`,
-  }[verdict];
+  const solves = solved && `solves challenge ${describe(solved)}`;
+  if (verdict === 'right')
+    return `${program} ${solves}${runs.length === 0 ? '' : `: it passes ${listed(runs)}`}.`;
+  const general = `${verdict === 'undecided' ? 'could not be judged by' : 'fails'} challenge ${describe(challenge)}`;
+  const fails = (verdict === 'wrong' ? challenge.wrong : undefined) ?? general;
+  return `${program} ${solves === undefined ? '' : `${solves}, and `}${fails}.${shows}`;
 }
 
 const describe = ({ name, title }: Challenge): string => `${name} (${title})`;
@@ -100,7 +79,7 @@ const otherThanCourse = (workload: string): string =>
   `answers Maelstrom’s workload ${workload}, which is no challenge of the course, so it is not judged`;
 
 /** The figures of a stage with limits. A program that misses one also gets where its messages and its time go. */
-function measuredLines({ results, tables }: Checked, verdict: Verdict): string[] {
+function measuredLines({ results, tables }: Checked, verdict: Judgement): string[] {
   const { problems, valid } = results.verdicts.maelstrom;
   return [
     ...(valid === true ? [] : ['', ...problems.slice(0, 3).flatMap((problem) => wrap(`- ${problem}`))]),
@@ -114,10 +93,7 @@ function measuredLines({ results, tables }: Checked, verdict: Verdict): string[]
 }
 
 /** Names the stages with limits: after the stage before them, or after a message to a node that only they have. */
-function nextLines(
-  { challenge, verdict, program }: Explained,
-  failure: Counterexample | undefined,
-): string[] {
+function nextLines({ challenge, verdict, program }: Explained, failure: Diagnosed | undefined): string[] {
   const stages = challenges.find((each) => each.includes(challenge)) ?? [];
   const next = stages.find(({ hasLimits }) => hasLimits);
   if (next === undefined || challenge.hasLimits) return [];
@@ -132,36 +108,16 @@ function nextLines(
   return ['', lead, `  ${reached(commandToExplain(program, { challenge: next.name }), reach)}`];
 }
 
-const warningOn = ({ level, challenge }: Counterexample): string =>
-  (level === 'strict' ? challenge.overlooked : undefined) ?? WARNINGS[level][1];
-const labelOf = ({ level, challenge }: Counterexample): string =>
-  level === 'strict' && challenge.overlooked !== undefined ? 'Maelstrom overlooks it' : WARNINGS[level][0];
-
-/** For each level, a few words for a list, and the sentence above a story. */
-const WARNINGS = {
-  required: ['', ''],
-  clients: [
-    'It fails with more load than the course has',
-    'With more clients or a higher rate than the course has, the program fails:',
-  ],
-  strict: [
-    'A read can miss an acknowledged add',
-    'It is eventually consistent, which is enough for the challenge. A read can miss what was acknowledged before it:',
-  ],
-  faults: [
-    'It fails with a fault that Maelstrom lacks',
-    'Maelstrom never injects the following fault. With it, the program fails:',
-  ],
-  protocol: [
-    'It breaks the protocol',
-    'It breaks the protocol. Maelstrom can stop reading such a node at any time:',
-  ],
-  errors: ['A request fails', 'Maelstrom skips requests that fail, so it accepts the following:'],
-  endless: [
-    'Its messages never end',
-    'Its nodes never stop telling each other what they know. Maelstrom accepts that:',
-  ],
-} as const;
+const labelOf = ({ level, challenge }: Diagnosed): string =>
+  ({
+    required: '',
+    clients: 'It fails with more load than the course has',
+    strict: challenge.strict.warning,
+    faults: 'It fails with a fault that Maelstrom lacks',
+    protocol: 'It breaks the protocol',
+    errors: 'A request fails, and Maelstrom skips it',
+    endless: 'Its messages never end',
+  })[level];
 
 function unjudged({ inconclusive, verdict, challenge }: Explained): string {
   const runs = `${counted(inconclusive.length, 'run')} ${verdict === 'right' ? 'that could only add warnings ' : ''}gave no verdict`;
@@ -177,13 +133,12 @@ export function inShort(explained: Named): string {
   if (otherWorkload !== undefined) return otherThanCourse(otherWorkload);
   const open =
     inconclusive.length === 0 ? [] : [`${counted(inconclusive.length, 'run')} could not be judged`];
-  const solves = challenge === counter || solved === undefined ? [] : [`solves ${solved.name}`];
-  if (verdict === 'right') return [solves[0] ?? 'passes', ...open].join('; ');
+  const solves = solved === undefined ? [] : [`solves ${solved.name}`];
+  if (verdict === 'right') return [...solves, ...open].join('; ');
   if (verdict === 'undecided') return [...solves, open[0] ?? 'could not be judged'].join('; ');
   const failure = failureOf(explained);
   const problem = (failure?.problem ?? missIn(explained) ?? '').replaceAll(/\s+/g, ' ');
-  const stage = challenge === counter ? '' : `${challenge.name}: `;
-  return [...solves, `${stage}${failure?.cause?.id ?? verdict}: ${problem}`].join('; ');
+  return [...solves, `${challenge.name}: ${failure?.cause?.id ?? verdict}: ${problem}`].join('; ');
 }
 
 /** The names that JSON has for two of the levels. */
@@ -216,7 +171,7 @@ const escapeXml = (text: string): string =>
 
 export function asJUnit(all: readonly Named[]): string {
   const unsolved = all.filter(({ solved }) => solved === undefined);
-  const count = (...verdicts: readonly Verdict[]): number =>
+  const count = (...verdicts: readonly Judgement[]): number =>
     unsolved.filter(({ verdict }) => verdicts.includes(verdict)).length;
   const resultOf = (explained: Named): string => {
     if (explained.solved !== undefined) return '';

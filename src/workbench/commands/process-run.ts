@@ -1,6 +1,4 @@
-/**
- * Runs one cluster of processes in real time, and records the run.
- */
+/** Runs one cluster of processes in real time, and records the run. */
 import { cpus } from 'node:os';
 import type { Screen } from '../../common/runtime/status-line.ts';
 import { systemClock, timestamp } from '../../common/runtime/system.ts';

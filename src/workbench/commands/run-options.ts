@@ -20,7 +20,7 @@ import { namesOf } from '../../common/sim/faults/fault.ts';
 import { latencyDistributions, networkModels, nodeNames } from '../../common/sim/network.ts';
 import { workloads } from '../../node/maelstrom/counter-node.ts';
 import { checks } from '../challenges/challenge.ts';
-import { workloadNames } from '../challenges/course.ts';
+import { otherWorkloads, workloadNames } from '../challenges/course.ts';
 import { nodesFaults, type RunOptions } from '../run/options.ts';
 import { storeModels } from '../run/services.ts';
 import { listed } from '../run/words.ts';
@@ -105,9 +105,6 @@ export const seedFlag = (unless: string): flag.Flag<number | undefined> =>
     integer: true,
   });
 
-/** Maelstrom's workloads that are no challenge of the course. */
-const MAELSTROM_ONLY = new Set(['g-set', 'lin-kv', 'txn-list-append']);
-
 export const workloadFlag = <Choice extends string>(
   choices: readonly Choice[],
 ): flag.Flag<Choice | undefined> =>
@@ -115,7 +112,7 @@ export const workloadFlag = <Choice extends string>(
     '-w, --workload NAME',
     `what clients do: ${listed(choices, 'or')}. g-counter adds 0 to 4, pn-counter −5 to 4`,
     (text, name) => {
-      if (MAELSTROM_ONLY.has(text))
+      if (otherWorkloads.some((other) => other.name === text))
         throw new UsageError(`the workload ${text} is Maelstrom's; the workbench has ${choices.join(', ')}`);
       if (workloadNames.includes(text) && !choices.some((choice) => choice === text))
         throw new UsageError(`simulate runs only ${choices.join(', ')}; for ${text}, use test`);

@@ -1,20 +1,10 @@
-/**
- * Formats the results of a run for a terminal of 80 columns.
- */
+/** Formats the results of a run for a terminal of 80 columns. */
 import { COLUMNS, fold, wrap } from '../../common/runtime/fold.ts';
 import { formatRanges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
-import type { Check, OwnFindings, Problem, Table } from '../challenges/challenge.ts';
-import { isReadProblem } from '../challenges/counter/every-read.ts';
-import {
-  type Checked,
-  type FunctionStats,
-  kindsIn,
-  paceNotes,
-  reasonFor,
-  type Results,
-  type Verdict,
-} from '../challenges/results.ts';
+import type { Problem, Sums, Table } from '../challenges/challenge.ts';
+import { type Checked, type FunctionStats, kindsIn, paceNotes, type Results } from '../challenges/results.ts';
+import { eventualNote, type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { commandToExplain, moreLines, type Reach, reached, smallestLines } from '../explain/smallest-run.ts';
 import { counted, cut } from '../run/words.ts';
 
@@ -44,7 +34,7 @@ export function formatResults(
     ...tables.flatMap(tableLines),
     ...paceNotes(results).flatMap((note) => ['', ...wrap(note, '')]),
     '',
-    ...(results.claim === undefined ? verdictLines(results, problems) : plainVerdictLines(results)),
+    ...verdictLines(results, problems),
     ...causeLines(
       causes.filter((cause) => !isShown(cause)),
       reach,
@@ -111,114 +101,45 @@ export function tableLines({ head, rows, notes }: Table): string[] {
   ];
 }
 
-/** The verdicts on any workload but the counter. */
-function plainVerdictLines(results: Results): string[] {
-  const { maelstrom, strict } = results.verdicts;
-  // Of wrong answers, the smallest run says more than ten of hundreds.
-  const shown =
-    strict.valid === 'unknown' ? [] : strict.problems.slice(0, results.smallest ? 3 : PROBLEMS_SHOWN);
-  const more = strict.valid === 'unknown' ? 0 : strict.problems.length - shown.length;
-  const line = (name: string, check: Check): string[] => {
-    const { valid, remarks } = results.verdicts[check];
-    const text =
-      valid === true && remarks.length > 0
-        ? 'VALID, though'
-        : `${words[`${valid}`]}: ${reasonFor(check, results)}`;
-    return wrap(text, '', COLUMNS - NAME_WIDTH).map(
-      (each, at) => (at === 0 ? name : '').padEnd(NAME_WIDTH) + each,
-    );
-  };
-  return [
-    ...shown.flatMap((problem) =>
-      problem.split('\n').flatMap((part, at) => (at === 0 ? wrap(`- ${cut(part, PROBLEM_LENGTH)}`) : [part])),
-    ),
-    ...(more > 0 ? [`- and ${more} more, in results.json`] : []),
-    ...line('strict check', 'strict'),
-    ...line("Maelstrom's check", 'maelstrom'),
-    ...warningLines(maelstrom)
-      .slice(0, PROBLEMS_SHOWN)
-      .flatMap((warning) => wrap(cut(warning, PROBLEM_LENGTH))),
-  ];
-}
-
-function verdictLines(
-  { check, verdicts, stats, finalReads = [], smallest }: Results,
-  problems: readonly Problem[],
-): string[] {
+function verdictLines({ check, verdicts, smallest }: Results, problems: readonly Problem[]): string[] {
   const { maelstrom, strict } = verdicts;
-  // Of wrong reads, the smallest run tells more than ten of hundreds.
-  const wrongReads = new Set(
-    problems
-      .filter(isReadProblem)
-      .filter(({ kind }) => kind !== 'unanswered')
-      .map(({ text }) => text),
+  const eventual = check === 'maelstrom' && !smallest ? eventualNote(verdicts, problems) : undefined;
+  if (eventual !== undefined) return [...linesOf(maelstrom), '', ...wrap(eventual, '')];
+  // Of wrong answers, the smallest run says more than ten of hundreds.
+  const told = new Set(
+    smallest ? problems.flatMap(({ operation, text }) => (operation.failure ? [] : [text])) : [],
   );
-  const listed = strict.problems.filter((problem) => !smallest || !wrongReads.has(problem));
-  const more = listed.length - PROBLEMS_SHOWN;
-  const isEventual =
-    maelstrom.valid === true &&
-    strict.problems.length === problems.filter(isReadProblem).filter(({ isStale }) => isStale).length;
-  if (check === 'maelstrom' && strict.valid === false && isEventual && !smallest) {
-    return [
-      `Maelstrom's check  ${maelstromsVerdict(maelstrom, finalReads.length)}`,
-      ...warningLines(maelstrom),
-      ...eventual(strict.problems.length),
-    ];
-  }
+  const all = strict.reason === strict.problems[0] ? [] : strict.problems.filter((text) => !told.has(text));
+  const shown = all.slice(0, PROBLEMS_SHOWN);
+  const isOnlyStrict = check === 'strict' && maelstrom.valid === true && strict.valid === false;
   return [
-    ...listed.slice(0, PROBLEMS_SHOWN).map((problem) => `- ${problem}`),
-    ...(more > 0 ? [`- and ${more} more, in results.json`] : []),
-    `every read         ${strictVerdict(strict, stats['read']?.ok ?? 0)}`,
-    ...warningLines(strict),
-    `Maelstrom's check  ${maelstromsVerdict(maelstrom, finalReads.length)}`,
-    ...warningLines(maelstrom),
-    ...(maelstrom.valid === true && strict.valid === false && check === 'strict' ? accepted : []),
+    ...shown.flatMap(itemLines),
+    ...(all.length > shown.length ? [`- and ${all.length - shown.length} more, in results.json`] : []),
+    ...linesOf(strict),
+    ...linesOf(maelstrom),
+    ...(isOnlyStrict ? ['', ...wrap(ACCEPTED, '')] : []),
   ];
 }
 
-const warningLines = ({ valid, remarks }: Verdict): string[] =>
-  valid === true ? remarks.map((remark) => `- ${remark}`) : [];
+const ACCEPTED = 'Maelstrom accepts this run. With --check maelstrom, its check decides the exit status.';
 
-/** For a node that is right in the end. */
-const eventual = (problems: number): string[] => [
-  '',
-  ...wrap(
-    `It looks eventually consistent, which is enough for the challenge: ${counted(problems, 'read')} missed something ` +
-      'that had been acknowledged, and the final reads have all of it. With --check strict, every read counts.',
-    '',
-  ),
-];
-
-/** For those who ask for more than Maelstrom does. */
-const accepted = [
-  '',
-  'Maelstrom accepts this run, since it judges only the final reads. With --check',
-  'maelstrom, its check decides the exit status.',
-];
-
-function strictVerdict({ valid, problems, remarks }: Verdict, reads: number): string {
-  if (valid === 'unknown') return 'UNKNOWN: the run was cut short; until then, nothing was wrong';
-  if (valid !== true) return `INVALID: ${counted(problems.length, 'problem')}`;
-  if (reads === 0) return 'VALID, though no read was answered';
-  if (remarks.length > 0) return 'VALID, though';
-  return `VALID: ${reads} reads, each with all adds acknowledged before it`;
+/** A stack trace follows some problems. Its paths stay whole, since people open them. */
+function itemLines(item: string): string[] {
+  const [sentence = '', ...trace] = item.split('\n');
+  return [...wrap(`- ${cut(sentence, PROBLEM_LENGTH)}`), ...trace];
 }
 
-function maelstromsVerdict({ valid, problems, remarks }: Verdict, finalReads: number): string {
-  switch (valid) {
-    case 'unknown':
-      return 'UNKNOWN: the run was cut short';
-    case 'crashed':
-      return 'NONE: no verdict, because a node crashed';
-    case false:
-      return `INVALID: ${problems[0]}${problems.length > 1 ? `, and ${problems.length - 1} more` : ''}`;
-    case true:
-      if (remarks.length > 0) return 'VALID, though';
-      return `VALID: ${counted(finalReads, 'final read')}, each an acceptable sum`;
-  }
+function linesOf(verdict: Verdict): string[] {
+  const remarks = verdict.valid === true ? verdict.remarks : [];
+  const text = remarks.length > 0 ? wordFor(verdict) : `${wordFor(verdict)}: ${verdict.reason}`;
+  const lines = wrap(text, '', COLUMNS - NAME_WIDTH);
+  return [
+    ...lines.map((line, at) => (at === 0 ? verdict.name : '').padEnd(NAME_WIDTH) + line),
+    ...remarks.slice(0, PROBLEMS_SHOWN).flatMap(itemLines),
+  ];
 }
 
-function finalValues(finalReads: OwnFindings['finalReads']): string[] {
+function finalValues(finalReads: Sums['finalReads']): string[] {
   const byNode = new Map<string, Set<number | string>>();
   for (const { node, value } of finalReads) {
     byNode.set(node, (byNode.get(node) ?? new Set()).add(value ?? 'no answer'));
@@ -270,16 +191,14 @@ const quantiles = ({ latencyMs }: FunctionStats): string =>
     ? '-'
     : [latencyMs.p50, latencyMs.p95, latencyMs.p99].map((ms) => ms.toFixed(1)).join(' / ');
 
-const words = { true: 'VALID', false: 'INVALID', unknown: 'UNKNOWN', crashed: 'NONE' } as const;
-
-const inShort = ({ valid, problems }: Verdict): string =>
-  valid === true ? words.true : `${words[`${valid}`]} (${counted(problems.length, 'problem')})`;
+const inShort = (verdict: Verdict): string =>
+  verdict.valid === true ? 'VALID' : `${wordFor(verdict)} (${counted(verdict.problems.length, 'problem')})`;
 
 type Row = readonly [label: string, cell: (results: Results) => string];
 
 const rowsFor = (first: Results | undefined): readonly Row[] => [
   ["Maelstrom's check", ({ verdicts }) => inShort(verdicts.maelstrom)],
-  [first?.claim === undefined ? 'every read' : 'strict check', ({ verdicts }) => inShort(verdicts.strict)],
+  [first?.verdicts.strict.name ?? '', ({ verdicts }) => inShort(verdicts.strict)],
   ['operations', ({ stats }) => `${stats.all.count}`],
   ['succeeded', ({ availability }) => `${(100 * availability.okFraction).toFixed(2)} %`],
   ['messages per operation', ({ messages }) => messages.perOperation.toFixed(2)],
@@ -288,5 +207,5 @@ const rowsFor = (first: Results | undefined): readonly Row[] => [
     `${f}, ms (p50 / p95 / p99)`,
     ({ stats }) => quantiles(stats[f] ?? stats.all),
   ]),
-  ...Object.keys(first?.headline ?? {}).map((name): Row => [name, ({ headline }) => headline?.[name] ?? '-']),
+  ...Object.keys(first?.headline ?? {}).map((name): Row => [name, ({ headline }) => headline[name] ?? '-']),
 ];

@@ -1,6 +1,4 @@
-/**
- * Tells how people reach the workbench and its manual from where they are.
- */
+/** Tells how people reach the workbench and its manual from where they are. */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
 import { NAME, type Reach } from '../explain/smallest-run.ts';

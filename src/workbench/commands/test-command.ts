@@ -1,6 +1,4 @@
-/**
- * Runs `g-counter-workbench test`: a cluster of processes in real time.
- */
+/** Runs `g-counter-workbench test`: a cluster of processes in real time. */
 import { constants } from 'node:os';
 import { UsageError } from '../../common/cli/arguments.ts';
 import { parseOptions, Settings, withoutIdleValues } from '../../common/cli/settings.ts';

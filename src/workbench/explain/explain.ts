@@ -1,4 +1,12 @@
-/** Judges a program by the stages of each challenge that it answers, and gives the verdicts. */
+/**
+ * Judges a program by the stages of each challenge that it answers.
+ *
+ * A program is not judged, and its verdict is `undecided`, in three cases:
+ *   - it answers a workload that the course does not have;
+ *   - no plan that decides fails, but one gives no verdict (second-runs.ts), also when it is tried again alone, or is left over
+ *     when such a plan has used up SEARCH_BUDGET_MS;
+ *   - it misses a limit on latency while the machine cannot keep up.
+ */
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge, Check } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
@@ -8,13 +16,13 @@ import { type Plan, planFrom } from '../run/plan.ts';
 import { courseOptions } from '../run/workload.ts';
 import { counterexampleIn } from './counterexample.ts';
 import { recognise } from './recognise.ts';
-import { findCounterexamples, type Findings, searchPlan } from './search.ts';
+import { findCounterexamples, type Findings, searchPlan, type Subject } from './search.ts';
 import { simulate } from './simulation.ts';
 
 /** How long to try a program whose time-outs are too short for this machine. */
 const SEARCH_BUDGET_MS = 18_000;
 
-interface Assignment extends Hosts {
+interface Assignment extends Hosts, Pick<Subject, 'diagnose'> {
   readonly check: Check;
   /** The stages to judge by, the easiest first; undefined to find them out. */
   readonly stages: readonly Challenge[] | undefined;
@@ -28,9 +36,9 @@ interface Assignment extends Hosts {
 /**
  * The values of `verdict` in the JSON output.
  *   right: it passes; wrong: the checker refuses an answer, or it misses a limit; broken: it ends, or gives no answer that clients
- *   understand; undecided: nothing failed, but a run that decides gave no verdict, or the workload is not one of the course.
+ *   understand; undecided: see above.
  */
-export type Verdict = 'right' | 'wrong' | 'broken' | 'undecided';
+export type Judgement = 'right' | 'wrong' | 'broken' | 'undecided';
 
 export interface Explained extends Findings {
   /** With its arguments. */
@@ -39,7 +47,7 @@ export interface Explained extends Findings {
   readonly challenge: Challenge;
   /** The highest stage that it passes. Its warnings follow the counterexample of the stage above. */
   readonly solved?: Challenge | undefined;
-  readonly verdict: Verdict;
+  readonly verdict: Judgement;
   /** The run of the course's command, for a stage with limits. */
   readonly measured?: Checked;
   /** The workload of Maelstrom that it answers, if the course has none such. */
@@ -89,7 +97,14 @@ function failedAlike(above: Explained, challenge: Challenge): Explained | undefi
   const alike = counterexampleIn(found.trace, challenge, 'required');
   if (alike?.problem !== found.problem) return undefined;
   const passed = above.passed.filter(isShared);
-  return { ...above, challenge, counterexamples: [alike], passed, inconclusive: [], generated: 0 };
+  return {
+    ...above,
+    challenge,
+    counterexamples: [{ ...alike, cause: found.cause }],
+    passed,
+    inconclusive: [],
+    generated: 0,
+  };
 }
 
 async function byStage(
@@ -101,7 +116,7 @@ async function byStage(
   const budget = new AbortController();
   const end = systemClock.after(SEARCH_BUDGET_MS, () => budget.abort());
   const onPlayed = (count: number): void => task.onPlayed(count, challenge);
-  const subject = { hostsOn, inRealTime, stop, challenge, onPlayed, budget: budget.signal };
+  const subject = { ...task, challenge, onPlayed, budget: budget.signal };
   const single = plan === undefined ? undefined : planFrom(plan, challenge);
   const search = single === undefined ? findCounterexamples(subject) : searchPlan(single, subject);
   const findings = await search.finally(() => end.cancel());
@@ -114,7 +129,7 @@ async function byStage(
   return { ...explained, measured, verdict: verdictOnLimits(measured, challenge) };
 }
 
-function verdictOf({ counterexamples, inconclusive }: Findings, check: Check): Verdict {
+function verdictOf({ counterexamples, inconclusive }: Findings, check: Check): Judgement {
   const decides = ({ level }: { readonly level: string }): boolean =>
     check === 'strict' || level === 'required';
   const first = counterexamples.find(decides);
@@ -122,7 +137,7 @@ function verdictOf({ counterexamples, inconclusive }: Findings, check: Check): V
   return inconclusive.some(decides) ? 'undecided' : 'right';
 }
 
-function verdictOnLimits({ results: { verdicts, figures } }: Checked, { name }: Challenge): Verdict {
+function verdictOnLimits({ results: { verdicts, figures } }: Checked, { name }: Challenge): Judgement {
   if (verdicts.maelstrom.valid === 'crashed') return 'broken';
   if (verdicts.maelstrom.valid === true && Object(figures?.['meets'])[name] === true) return 'right';
   // The strict check excuses a latency that the machine may be to blame for.

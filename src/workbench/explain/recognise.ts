@@ -6,10 +6,10 @@
  */
 import type { Body, OutgoingBody } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
-import { saysNoHandler } from '../causes/silence.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
-import { challenges } from '../challenges/course.ts';
+import { challenges, otherWorkloads } from '../challenges/course.ts';
+import { missingHandlerIn } from '../facts/facts.ts';
 import type { Hosts } from '../hosts/host.ts';
 import { planFrom, type Step } from '../run/plan.ts';
 import { isEqual } from '../run/services.ts';
@@ -27,37 +27,6 @@ export type Recognised =
 const PROBE_TIMEOUT_MS = 1000;
 const AT_ONCE = 4;
 const NONSENSE = { type: 'no_such_request', no_such_field: 1 };
-
-/** The workloads of Maelstrom's tutorial, each with the one of the course whose requests have the same names. */
-const OTHERS = [
-  {
-    workload: 'g-set',
-    like: 'g-counter',
-    asks: [{ type: 'add', element: 7 }, { type: 'read' }],
-    field: 'value',
-    gets: [7],
-  },
-  {
-    workload: 'lin-kv',
-    like: '',
-    asks: [
-      { type: 'write', key: 1, value: 7 },
-      { type: 'read', key: 1 },
-    ],
-    field: 'value',
-    gets: 7,
-  },
-  {
-    workload: 'txn-list-append',
-    like: 'txn-rw-register',
-    asks: [
-      { type: 'txn', txn: [['append', 1, 7]] },
-      { type: 'txn', txn: [['r', 1, null]] },
-    ],
-    field: 'txn',
-    gets: [['r', 1, [7]]],
-  },
-] as const;
 
 /** How a node treated a request. */
 interface Reaction {
@@ -86,8 +55,7 @@ async function reactionsTo(
     },
   );
   if (!hasStarted) return undefined;
-  const fate =
-    stopped?.kind !== 'exit' ? 'silent' : saysNoHandler(stopped.stderr.join()) ? 'no handler' : 'ended';
+  const fate = stopped?.kind !== 'exit' ? 'silent' : missingHandlerIn({ stopped }) ? 'no handler' : 'ended';
   return requests.map((request, at) => {
     const from = operations[at]?.invoked.index ?? events.findLastIndex(({ kind }) => kind === 'begun');
     const during = at > operations.length ? [] : events.slice(from, operations[at]?.completed.index);
@@ -153,13 +121,15 @@ export async function recognise(hosts: Hosts, stop: AbortSignal): Promise<Recogn
     const solved = probes.filter((each) => each.hasResult && each.isKnown).map(({ type }) => type);
     return { stages, probes, solved, known: probes.reduce((sum, { known }) => sum + known, 0) };
   };
-  const isOther = async ({ asks, field, gets }: (typeof OTHERS)[number]): Promise<boolean> =>
-    isEqual((await ask(asks)).at(-1)?.reply?.[field], gets);
+  const isOther = async ({ write, read, gets }: (typeof otherWorkloads)[number]): Promise<boolean> => {
+    const reply = (await ask([write, read])).at(-1)?.reply;
+    return Object.entries(gets).every(([field, value]) => isEqual(reply?.[field], value));
+  };
   const [all, areOthers] = await Promise.all([
     Promise.all(challenges.map((stages) => probe(stages.filter(({ hasLimits }) => !hasLimits)))),
-    Promise.all(OTHERS.map(isOther)),
+    Promise.all(otherWorkloads.map(isOther)),
   ]);
-  const other = OTHERS.find((_, at) => areOthers[at]);
+  const other = otherWorkloads.find((_, at) => areOthers[at]);
   // Counters and broadcasts both have `read`, and nodes of one challenge may use the names of another among themselves.
   const claimed = new Set(all.flatMap(({ solved }) => solved));
   const sure = all
@@ -172,7 +142,7 @@ export async function recognise(hosts: Hosts, stop: AbortSignal): Promise<Recogn
           claimed.size > 0),
     );
   if (sure.length > 0) return { kind: 'course', challenges: sure.map(({ stages }) => stages) };
-  if (other !== undefined) return { kind: 'other', workload: other.workload };
+  if (other !== undefined) return { kind: 'other', workload: other.name };
   // Some programs answer every request as they answer their own.
   const [likeliest] = all.filter(({ known }) => known > 0).toSorted((a, b) => b.known - a.known);
   const alike = all.find(({ probes }) => probes.some(({ hasResult }) => hasResult));

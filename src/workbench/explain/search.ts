@@ -10,6 +10,7 @@ import { isLong, type Plan } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import { type Attempt, attempt, type Setting, SETTLE_MS } from './attempt.ts';
 import { atLevel, type Counterexample, hasOtherFaults, warningsIn } from './counterexample.ts';
+import { diagnose, type Diagnosed } from './diagnose.ts';
 import { Queue } from './queue.ts';
 import {
   beforehandOf,
@@ -26,7 +27,7 @@ import { shrink } from './shrink.ts';
 /** The results of a search. */
 export interface Findings {
   /** The first counterexample of each level, the most important first. After one of `required`, no others are looked for. */
-  readonly counterexamples: readonly Counterexample[];
+  readonly counterexamples: readonly Diagnosed[];
   readonly passed: readonly Plan[];
   /** The plans whose attempt was inconclusive, and those that were left when the budget ended the search. */
   readonly inconclusive: readonly TestCase[];
@@ -37,11 +38,16 @@ export interface Findings {
 export interface Subject extends Pick<Setting, 'challenge' | 'hostsOn' | 'inRealTime' | 'stop'> {
   /** Once this is aborted, the next inconclusive attempt ends the search. */
   readonly budget?: AbortSignal | undefined;
+  /** Finds the causes. No verdict depends on it. */
+  readonly diagnose?: typeof diagnose;
   /** Whether to leave out the generated runs. */
   readonly isSmallOnly?: boolean;
   /** Called after each plan with how many are done. */
   readonly onPlayed?: (count: number) => void;
 }
+
+const withCauses = (all: readonly Counterexample[], setting: Setting & Subject): Promise<Diagnosed[]> =>
+  Promise.all(all.map((found) => (setting.diagnose ?? diagnose)(found, setting)));
 
 /** A race does not show in every run. */
 const TRIES_OF_LONG = 3;
@@ -63,12 +69,16 @@ export async function searchPlan(plan: Plan, subject: Subject): Promise<Findings
     const found = isLong(plan)
       ? await shrink(first.counterexample, setting)
       : atLevel(first.counterexample, levelOf(plan, challenge));
-    return { ...none, counterexamples: [hasOtherFaults(first.trace) ? atLevel(found, 'faults') : found] };
+    const counterexample = hasOtherFaults(first.trace) ? atLevel(found, 'faults') : found;
+    return { ...none, counterexamples: await withCauses([counterexample], setting) };
   }
   if (first.kind === 'inconclusive') return { ...none, inconclusive: [testCase] };
   const strict = isLong(plan) ? first : await attempt({ plan, level: 'strict' }, setting);
   const missed = strict.kind === 'failed' ? strict.counterexample : first.warning;
-  const counterexamples = [missed ?? [], warningsIn(first.trace, challenge)].flat();
+  const counterexamples = await withCauses(
+    [missed ?? [], warningsIn(first.trace, challenge)].flat(),
+    setting,
+  );
   return {
     ...none,
     counterexamples,
@@ -161,7 +171,7 @@ const SHORT_MS = 100;
 const atOnceAfter = ({ shortestTimerMs, hasTimers }: PlanTrace): number =>
   shortestTimerMs > SHORT_MS ? 4 : hasTimers ? 2 : 1;
 
-interface Entry extends TestCase {
+interface Trial extends TestCase {
   readonly rank: number;
   readonly abort: AbortController;
   result?: Attempt;
@@ -170,7 +180,7 @@ interface Entry extends TestCase {
 class Search {
   readonly #subject: Subject;
   readonly #levels: readonly Level[];
-  readonly #entries: Entry[] = [];
+  readonly #trials: Trial[] = [];
   /** How long the program needed until its answers were right. */
   #settleMs: number | undefined;
   /** Whether a run had messages without end. */
@@ -185,22 +195,22 @@ class Search {
 
   /** Plays plans, with ranks from `rank` on. Resolves with the traces of those that did not fail. */
   async tryAll(rank: number, testCases: readonly TestCase[], queue = new Queue(1)): Promise<PlanTrace[]> {
-    const entries = testCases
+    const trials = testCases
       .filter(
         ({ level, plan }) => this.#levels.includes(level) && !(this.#subject.isSmallOnly && isLong(plan)),
       )
-      .map(({ level, plan }, at): Entry => ({ level, plan, rank: rank + at, abort: new AbortController() }));
-    this.#entries.push(...entries);
+      .map(({ level, plan }, at): Trial => ({ level, plan, rank: rank + at, abort: new AbortController() }));
+    this.#trials.push(...trials);
     this.#abortNeedless();
-    await this.settled(entries.map((entry) => this.#try(entry, queue)));
-    return entries.flatMap(({ result }) =>
+    await this.settled(trials.map((trial) => this.#try(trial, queue)));
+    return trials.flatMap(({ result }) =>
       result === undefined || result.kind === 'failed' ? [] : [result.trace],
     );
   }
 
   /** The trace of a plan, if that has been played. */
   traceOf(text: string): PlanTrace | undefined {
-    return this.#entries.find(({ plan }) => plan.text === text)?.result?.trace;
+    return this.#trials.find(({ plan }) => plan.text === text)?.result?.trace;
   }
 
   /** Waits for all, so that no process is left behind if one rejects. */
@@ -214,15 +224,15 @@ class Search {
 
   async end(): Promise<Findings> {
     // Inconclusive plans get a second attempt, each with the machine to itself.
-    for (const entry of this.#inOrder())
-      if (entry.result?.kind === 'inconclusive') await this.#try(entry, new Queue(1));
-    const entries = this.#inOrder();
-    const passed = entries.filter(({ result }) => result?.kind === 'passed');
+    for (const trial of this.#inOrder())
+      if (trial.result?.kind === 'inconclusive') await this.#try(trial, new Queue(1));
+    const trials = this.#inOrder();
+    const passed = trials.filter(({ result }) => result?.kind === 'passed');
     const long = passed.filter(({ plan }) => isLong(plan));
     const known = new Set(passed.filter(({ level }) => level === 'required').map(({ plan }) => plan.text));
     const found: Counterexample[] = [];
     for (const level of this.#levels) {
-      const first = entries.flatMap(problemIn).find((each) => each.level === level);
+      const first = trials.flatMap(problemIn).find((each) => each.level === level);
       if (first === undefined || found.some((each) => each.level === 'required' || each.level === level))
         continue;
       found.push(await shrink(first, this.#setting(), level === 'required' ? known : undefined));
@@ -235,9 +245,12 @@ class Search {
       )
       .flatMap(({ result }) => (result === undefined ? [] : warningsIn(result.trace, challenge)));
     return {
-      counterexamples: required === undefined ? [...found, ...warnings.slice(0, 1)] : [required],
+      counterexamples: await withCauses(
+        required === undefined ? [...found, ...warnings.slice(0, 1)] : [required],
+        this.#setting(),
+      ),
       passed: passed.map(({ plan }) => plan),
-      inconclusive: entries.filter(
+      inconclusive: trials.filter(
         ({ result, abort }) =>
           !abort.signal.aborted && (result === undefined || result.kind === 'inconclusive'),
       ),
@@ -245,27 +258,27 @@ class Search {
     };
   }
 
-  #inOrder(): Entry[] {
-    return this.#entries.toSorted((a, b) => a.rank - b.rank);
+  #inOrder(): Trial[] {
+    return this.#trials.toSorted((a, b) => a.rank - b.rank);
   }
 
-  #setting(): Setting {
+  #setting(): Setting & Subject {
     return { ...this.#subject, wasEndless: this.#wasEndless, settleMs: this.#settleMs ?? SETTLE_MS };
   }
 
-  async #try(entry: Entry, queue: Queue): Promise<void> {
+  async #try(trial: Trial, queue: Queue): Promise<void> {
     const { stop: stopAll, budget, onPlayed } = this.#subject;
-    const stop = AbortSignal.any([entry.abort.signal, this.#givenUp.signal, stopAll ?? []].flat());
+    const stop = AbortSignal.any([trial.abort.signal, this.#givenUp.signal, stopAll ?? []].flat());
     try {
       await queue.run(async (onWait) => {
-        const result = (entry.result = await attempt(entry, { ...this.#setting(), stop, onWait }));
+        const result = (trial.result = await attempt(trial, { ...this.#setting(), stop, onWait }));
         this.#wasEndless ||= result.trace.isEndless;
-        if (result.kind !== 'failed' && entry.level !== 'strict')
+        if (result.kind !== 'failed' && trial.level !== 'strict')
           this.#settleMs = Math.max(this.#settleMs ?? 0, result.settleMs);
         if (result.kind === 'inconclusive' && budget?.aborted) this.#givenUp.abort();
         this.#abortNeedless();
       });
-      onPlayed?.(this.#entries.filter(({ result }) => result !== undefined).length);
+      onPlayed?.(this.#trials.filter(({ result }) => result !== undefined).length);
     } catch (error) {
       if (stopAll?.aborted || !(error instanceof Interrupted)) throw error;
     }
@@ -273,18 +286,18 @@ class Search {
 
   /** Ends the plans that could only find what would not be told. */
   #abortNeedless(): void {
-    for (const failed of this.#entries) {
+    for (const failed of this.#trials) {
       for (const { level } of problemIn(failed)) {
-        const isBehind = (entry: Entry): boolean =>
-          entry.level === level ? entry.rank > failed.rank : level === 'required';
-        for (const entry of this.#entries)
-          if (entry.result === undefined && isBehind(entry)) entry.abort.abort();
+        const isBehind = (trial: Trial): boolean =>
+          trial.level === level ? trial.rank > failed.rank : level === 'required';
+        for (const trial of this.#trials)
+          if (trial.result === undefined && isBehind(trial)) trial.abort.abort();
       }
     }
   }
 }
 
-function problemIn({ result }: Entry): Counterexample[] {
+function problemIn({ result }: Trial): Counterexample[] {
   const found = result?.kind === 'failed' ? result.counterexample : result?.warning;
   return found === undefined ? [] : [found];
 }

@@ -1,5 +1,5 @@
 /** Chooses the runs that a program has to pass: the written plans of its challenge, and generated ones. */
-import { isPeerMessage } from '../causes/peer-messages.ts';
+import { isPeerMessage } from '../facts/peer-messages.ts';
 import type { Challenge, Level } from '../challenges/challenge.ts';
 import { type Plan, planFrom, sharedNode } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';

@@ -109,7 +109,8 @@ class Shrinker {
 
   /** Tries candidates side by side, and resolves with the first in their order that fails. */
   async firstFailing(candidates: Iterable<Groups>): Promise<Counterexample | undefined> {
-    const [queue, others] = [new Queue(AT_ONCE), new AbortController()];
+    const queue = new Queue(AT_ONCE);
+    const others = new AbortController();
     const fresh = [...new Map([...candidates].map((groups) => [textOf(groups), groups]))].filter(
       ([text]) => !this.#tried.has(text),
     );

@@ -25,8 +25,7 @@ export function slicesOf(found: Counterexample): Operation[][] {
   const end = Math.max(...involved.map(({ completed }) => completed.index));
   const before = trace.operations.filter(({ invoked, final }) => invoked.index < end && !final);
   const related = before.filter((each) => wanted.size === 0 || keysOf(each).some((key) => wanted.has(key)));
-  const [write] = Object.keys(challenge.requests);
-  const writes = related.filter(({ f }) => f === write);
+  const writes = related.filter(({ f }) => f === challenge.write);
   const start = Math.min(...involved.map(({ invoked }) => invoked.index));
   const earlier = writes.filter(({ invoked }) => invoked.index < start);
   return [

@@ -2,11 +2,11 @@
 import { wrap } from '../../common/runtime/fold.ts';
 import type { Cause } from '../causes/causes.ts';
 import { TEXT_LENGTH } from '../causes/protocol.ts';
-import { counter } from '../challenges/counter/counter.ts';
+import { challengesOf } from '../challenges/course.ts';
 import type { SmallestRun } from '../challenges/results.ts';
 import { isLong } from '../run/plan.ts';
 import { commandLine } from '../run/words.ts';
-import type { Counterexample } from './counterexample.ts';
+import type { Diagnosed } from './diagnose.ts';
 import { excerptOf } from './excerpt.ts';
 import { storyOf } from './story.ts';
 
@@ -23,13 +23,12 @@ export interface Reach {
 export const reached = (command: string, reach: Reach): string => command.replace(NAME, () => reach.command);
 
 /** The run for people. `program` is the program with its arguments. */
-export function smallestRun(found: Counterexample, program: readonly string[]): SmallestRun {
+export function smallestRun(found: Diagnosed, program: readonly string[]): SmallestRun {
   const { level, challenge, trace, operation, problem, cause } = found;
   const plan = trace.plan.text;
-  const command = commandToExplain(program, {
-    plan,
-    challenge: challenge.name === counter.name ? undefined : challenge.name,
-  });
+  // Without a name, `explain` takes the first stage in which the plan means something.
+  const isImplied = challengesOf(plan)[0]?.name === challenge.name;
+  const command = commandToExplain(program, { plan, challenge: isImplied ? undefined : challenge.name });
   // All went well in a run that only broke the protocol.
   const story = level === 'protocol' ? [] : isLong(trace.plan) ? excerptOf(found) : storyOf(trace, operation);
   return { plan, problem, story, diagnosis: cause?.id, command };

@@ -1,9 +1,7 @@
-/**
- * Tells what happened in a small run, for a terminal of 80 columns.
- */
+/** Tells what happened in a small run, for a terminal of 80 columns. */
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import type { Delivery } from '../../common/sim/network.ts';
-import { type Call, callsOf } from '../causes/calls.ts';
+import { type Call, callsOf } from '../facts/calls.ts';
 import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
 import { ExactNumber } from '../hosts/node-lines.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';

@@ -1,20 +1,14 @@
-/**
- * Explains a whole run: names the causes that its messages show, and adds the smallest run that fails.
- */
+/** Explains a whole run: names the causes that its messages show, and adds the smallest run that fails. */
 import { systemClock } from '../../common/runtime/system.ts';
 import { causesFrom } from '../causes/causes.ts';
-import { Messages } from '../causes/messages.ts';
 import { protocolCauses } from '../causes/protocol.ts';
-import { sharedKeys } from '../causes/shared-key.ts';
-import { type Challenge, type Level, LEVELS } from '../challenges/challenge.ts';
-import { counter } from '../challenges/counter/counter.ts';
+import { type Challenge, type Level, LEVELS, type Simulate, type Summary } from '../challenges/challenge.ts';
 import { challengeOf } from '../challenges/course.ts';
 import type { Checked, Results } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
-import { deliveriesIn } from '../run/trace.ts';
-import { comparedWithBest } from './far-from-best.ts';
 import { findCounterexamples } from './search.ts';
+import { simulate } from './simulation.ts';
 import { smallestRun } from './smallest-run.ts';
 
 /** Resolves with the run, the causes that its messages show, and the smallest run that fails. */
@@ -24,28 +18,31 @@ export async function explainRun(
   hosts: Hosts & { readonly stop?: AbortSignal },
 ): Promise<Checked> {
   const results = await withCauses(run, options);
-  const challenge = challengeOf(options);
-  // A counter with a wrong read may have been lucky. Of other workloads, small runs show no missed limit.
+  // A program with a wrong answer that Maelstrom overlooks may have been lucky. A missed limit shows in no small run.
   const isWrong =
-    results.verdicts.maelstrom.valid !== true || (results.check === 'strict' && run.problems.length > 0);
-  return {
-    ...run,
-    results: challenge === counter || isWrong ? await withSmallestRun(results, hosts, challenge) : results,
-  };
+    results.verdicts.maelstrom.valid !== true || run.problems.length + run.trace.protocolProblems.length > 0;
+  return { ...run, results: isWrong ? await withSmallestRun(results, hosts, challengeOf(options)) : results };
 }
 
+const summaryOf = ({ trace, results }: Checked, options: RunOptions): Summary => ({
+  trace,
+  options,
+  messagesPerOperation: results.messages.serversPerOperation,
+  isValid: results.verdicts.strict.valid === true,
+});
+
+const summarised: Simulate = async (options, node) =>
+  summaryOf(await simulate(options, node, { keepsMessages: true }), options);
+
 /** Resolves with the results and the causes that the messages show. */
-export async function withCauses({ trace, results }: Checked, options: RunOptions): Promise<Results> {
-  const { nodeIds } = trace;
-  const messages = new Messages(deliveriesIn(trace.events));
+export async function withCauses(run: Checked, options: RunOptions): Promise<Results> {
+  const { wasteIn, page } = challengeOf(options);
   // Causes that keep a node from being heard come first, then those that cost time.
   const found = [
-    ...protocolCauses({ ...trace, messages }),
-    ...(challengeOf(options) === counter
-      ? [...sharedKeys(messages, nodeIds), ...(await comparedWithBest({ messages, results }, options))]
-      : []),
+    ...protocolCauses(run.trace),
+    ...((await wasteIn?.(summaryOf(run, options), summarised)) ?? []),
   ];
-  return { ...results, diagnoses: [...causesFrom(found), ...results.diagnoses] };
+  return { ...run.results, diagnoses: [...causesFrom(found, page), ...run.results.diagnoses] };
 }
 
 /** The longest that a run is kept waiting for its explanation. */

@@ -1,6 +1,4 @@
-/**
- * Adds the node's messages to a fixture that lacks them.
- */
+/** Adds the node's messages to a fixture that lacks them. */
 import { isDeepStrictEqual } from 'node:util';
 import { type Body, type Message, isMessageId } from '../../common/message.ts';
 import { isObject } from '../../common/runtime/json.ts';

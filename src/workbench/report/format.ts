@@ -1,8 +1,6 @@
-/**
- * Writes signs, shares and sentences for reports.
- */
+/** Writes signs, shares and sentences for reports. */
 import type { Operation } from '../run/trace.ts';
-import { counted, duration, grouped, seconds, shown } from '../run/words.ts';
+import { duration, grouped, seconds, shown } from '../run/words.ts';
 
 /** With the sign always shown: +3, −4. */
 export const signed = (n: number): string => (n < 0 ? grouped(n) : `+${grouped(n)}`);
@@ -12,10 +10,6 @@ export const percent = (fraction: number): string => {
   // Readers would take 100 % to mean all.
   return fraction < 1 && digits === '100.0' ? '> 99.9 %' : `${Number(digits)} %`;
 };
-
-/** `The only read`, `Each of 2 reads`. */
-export const eachOf = (n: number, singular: string): string =>
-  n === 1 ? `The only ${singular}` : `Each of ${counted(n, singular)}`;
 
 /** Capitalises the text, unless it begins with the name of a node. */
 export const sentence = (text: string, nodeIds: readonly string[]): string =>

@@ -57,10 +57,10 @@ export function problemsHtml(view: View, picture: Picture | undefined): string {
 }
 
 /** Names the check that found the problems, unless they only say why the run never started or was cut short. */
-function headingHtml({ results: { stats, verdicts }, isCounter }: View): string {
-  const { valid, problems } = verdicts.strict;
+function headingHtml({ results: { stats, verdicts } }: View): string {
+  const { name, valid, problems } = verdicts.strict;
   if (valid !== false || stats.all.count === 0) return '';
-  return `<p class="note">What ${isCounter ? '“every read”' : 'the checks'} found: ${counted(problems.length, 'problem')}</p>`;
+  return `<p class="note">What “${name}” found: ${counted(problems.length, 'problem')}</p>`;
 }
 
 const wordsFor = (problem: Problem, { operations }: View): ReturnType<typeof inWords> =>

@@ -32,7 +32,7 @@ export function report(input: ReportInput): Report {
     view.operations.length === 0
       ? []
       : [
-          ...(view.isCounter ? [valuePicture(view)] : []),
+          ...(view.results.acceptable === undefined ? [] : [valuePicture(view)]),
           ...(view.spread === undefined ? [] : [spreadPicture(view.spread)]),
           latencyRawPicture(view),
           latencyQuantilesPicture(view),

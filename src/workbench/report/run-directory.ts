@@ -158,7 +158,9 @@ const isWithin =
 /** Decodes a line of messages.jsonl if it is wanted. Most are not, and not worth parsing. */
 function deliveryIf(line: string, isWanted: (times: Times) => boolean): Delivery | undefined {
   const times = /"id":(\d+),.*?"sentMs":([\d.e+-]+),"receivedMs":([\d.e+-]+|null)/.exec(line);
-  const [id, sentMs, received] = [Number(times?.[1]), Number(times?.[2]), times?.[3]];
+  const id = Number(times?.[1]);
+  const sentMs = Number(times?.[2]);
+  const received = times?.[3];
   const receivedMs = received === 'null' ? undefined : Number(received);
   if (!isWanted({ id, sentMs, receivedMs })) return undefined;
   const message = decodeMessage(line);

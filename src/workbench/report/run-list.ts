@@ -5,10 +5,10 @@
  */
 import { isObject } from '../../common/runtime/json.ts';
 import { type Check, checks } from '../challenges/challenge.ts';
-import type { Verdict } from '../challenges/results.ts';
+import { type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { commandLine, counted, cut, duration, grouped } from '../run/words.ts';
 import { sentence } from './format.ts';
-import { checkNames, doubtsInShort, stateOf } from './summary.ts';
+import { doubtsInShort, type Judged, lookOf } from './summary.ts';
 import { escape, fillIn } from './svg.ts';
 import template from './run-list.html';
 
@@ -36,13 +36,18 @@ const NUMBERS = [
   ['p99 ms', 1, ['stats', 'all', 'latencyMs', 'p99']],
 ] as const;
 
+const checkNames: Readonly<Record<Check, string>> = {
+  maelstrom: "Maelstrom's check",
+  strict: 'strict check',
+};
+
 const HEADINGS =
   `<th>run</th>${checks.map((check) => `<th>${checkNames[check]}</th>`).join('')}` +
   `${NUMBERS.map(([heading]) => `<th class="n">${heading}</th>`).join('')}<th>program and options</th><th class="files">files</th>`;
 
 const NOTE =
-  'Each run is judged twice. Maelstrom’s check judges the final reads, as Maelstrom does; “every read” judges all of ' +
-  'them, and for other workloads stands for the strict check. The one that is marked “decides” gives the exit status.';
+  'Each run is judged twice: as Maelstrom does, and by the strict check, which for a counter is every read. The verdict that ' +
+  'is marked “decides” gives the exit status.';
 
 export function runListPage(runs: readonly StoredRun[]): string {
   const newestFirst = runs.toSorted((a, b) => compare(b.timestamp, a.timestamp) || compare(a.test, b.test));
@@ -72,26 +77,26 @@ function verdictCells(results: unknown): string {
   if (verdicts.maelstrom === undefined && verdicts.strict === undefined) {
     return `<td class="verdict muted" colspan="${checks.length}">unfinished</td>`;
   }
-  const answered = at(results, 'stats', 'read', 'ok');
   return checks
     .map((name) => {
       const verdict = verdicts[name];
       if (verdict === undefined)
         return `<td class="verdict muted" data-name="${escape(checkNames[name])}">–</td>`;
-      const state = stateOf(name, verdict, typeof answered === 'number' ? answered : undefined);
-      const notes = [doubtsInShort(state, 1, DOUBT_LENGTH), check === name ? 'decides' : ''];
+      const notes = [doubtsInShort(verdict, 1, DOUBT_LENGTH), check === name ? 'decides' : ''];
       return (
-        `<td class="verdict ${state.look}" data-name="${escape(checkNames[name])}">${state.word}` +
+        `<td class="verdict ${lookOf(verdict)}" data-name="${escape(checkNames[name])}">${wordFor(verdict)}` +
         `${notes.map((note) => (note === '' ? '' : `<small>${escape(note)}</small>`)).join('')}</td>`
       );
     })
     .join('');
 }
 
+type StoredVerdict = Judged & Pick<Verdict, 'problems'>;
+
 interface Verdicts {
   /** Which verdict decides, if there is more than one. */
   readonly check: unknown;
-  readonly verdicts: Readonly<Record<Check, Verdict | undefined>>;
+  readonly verdicts: Readonly<Record<Check, StoredVerdict | undefined>>;
 }
 
 /** Reads the verdicts. In results with only one, `valid` and `problems` are about every read. */
@@ -105,7 +110,7 @@ function verdictsIn(results: unknown): Verdicts {
   };
 }
 
-function verdictIn(value: unknown): Verdict | undefined {
+function verdictIn(value: unknown): StoredVerdict | undefined {
   const valid = at(value, 'valid');
   if (typeof valid !== 'boolean' && valid !== 'unknown' && valid !== 'crashed') return undefined;
   return { valid, problems: textsIn(at(value, 'problems')), remarks: textsIn(at(value, 'remarks')) };

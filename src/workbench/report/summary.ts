@@ -1,140 +1,51 @@
-/**
- * Sums up a run in its report: verdicts, figures and causes.
- */
+/** Sums up a run in its report: verdicts, figures and causes. */
 import type { Delivery } from '../../common/sim/network.ts';
 import { formatRanges, type Ranges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
 import { type Check, checks } from '../challenges/challenge.ts';
-import { sumOf } from '../challenges/counter/every-read.ts';
-import { type FunctionStats, paceNotes, reasonFor, type Verdict } from '../challenges/results.ts';
+import { type FunctionStats, paceNotes } from '../challenges/results.ts';
+import { eventualNote, type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { counted, cut, duration, grouped, seconds } from '../run/words.ts';
-import { eachOf, percent, sentence } from './format.ts';
+import { percent, sentence } from './format.ts';
 import { messageAnchor, shownMessages } from './message-layout.ts';
 import { escape } from './svg.ts';
 import type { View } from './view.ts';
 
-/** How many doubts are shown, and how much of each. The protocolProblems behind them are among the problems in full. */
+/** How many doubts are shown, and how much of each. The breaches behind them are among the problems in full. */
 const DOUBTS = 3;
 const DOUBT_LENGTH = 120;
 
-/** For learners whose node passes Maelstrom's check and fails the strict one. */
-const MEANING =
-  'Maelstrom accepts this run, since it judges only the final reads: eventual consistency is enough for the challenge.';
 const LUCKY =
   'Maelstrom accepts this run by luck. The smallest run that fails, below, shows what can happen in another.';
 
 export function verdictsHtml(view: View): string {
   const { verdicts, smallest } = view.results;
-  const { maelstrom, strict } = verdicts;
-  const meaning =
-    view.isCounter && maelstrom.valid === true && strict.valid === false
-      ? `\n<p>${smallest ? LUCKY : MEANING}</p>`
-      : '';
-  return `<div class="verdicts">${checks.map((check) => verdictHtml(check, view)).join('')}</div>${meaning}`;
+  const note = smallest && verdicts.maelstrom.valid === true ? LUCKY : eventualNote(verdicts, view.problems);
+  const both = checks.map((check) => verdictHtml(check, view)).join('');
+  return `<div class="verdicts">${both}</div>${note === undefined ? '' : `\n<p>${note}</p>`}`;
 }
 
-function verdictHtml(check: Check, view: View): string {
-  const { results } = view;
-  const state = stateOf(check, results.verdicts[check], results.stats['read']?.ok);
-  const doubts = doubtsInShort(state, DOUBTS, DOUBT_LENGTH);
-  const text = doubts === '' ? reasonOf(check, view) : doubts.replace(/(?<!…)$/, '.');
+function verdictHtml(check: Check, { results, nodeIds }: View): string {
+  const verdict = results.verdicts[check];
+  const text = doubtsInShort(verdict, DOUBTS, DOUBT_LENGTH) || sentence(verdict.reason, nodeIds);
   const decides = results.check === check ? ' <span>decides the exit status</span>' : '';
-  return `<div class="verdict ${state.look}"><h2>${view.isCounter || check === 'maelstrom' ? checkNames[check] : 'strict check'}${decides}</h2>
-<p><strong>${state.word}</strong> <span>${escape(text)}</span></p></div>`;
+  return `<div class="verdict ${lookOf(verdict)}"><h2>${verdict.name}${decides}</h2>
+<p><strong>${wordFor(verdict)}</strong> <span>${escape(text.replace(/(?<!…)$/, '.'))}</span></p></div>`;
 }
 
-const reasonOf = (check: Check, view: View): string =>
-  view.isCounter ? reasons[check](view) : `${sentence(reasonFor(check, view.results), view.nodeIds)}.`;
+export type Judged = Pick<Verdict, 'valid' | 'remarks'>;
 
-/** The reason for each verdict on a counter, in a sentence. */
-const reasons: Readonly<Record<Check, (view: View) => string>> = {
-  maelstrom: ({ results }) => {
-    const { valid, problems } = results.verdicts.maelstrom;
-    const [first = '', ...others] = problems;
-    switch (valid) {
-      case true:
-        return `${eachOf(results.finalReads?.length ?? 0, 'final read')} is the sum of all acknowledged adds, and of any whose outcome is unknown.`;
-      case false:
-        return `${sentence(first, results.options.nodeIds)}${others.length === 0 ? '' : `, and ${counted(others.length, 'more problem')}`}.`;
-      case 'unknown':
-        return 'The run was cut short.';
-      case 'crashed':
-        return 'No verdict: Maelstrom ends a test with an error when a node crashes.';
-    }
-  },
-  strict: (view) => {
-    const { stats, verdicts } = view.results;
-    switch (verdicts.strict.valid) {
-      case true:
-        return `${eachOf(stats['read']?.ok ?? 0, 'read')} had every add acknowledged before it, and nothing that was never added.`;
-      case 'unknown':
-        return 'The run was cut short. Until then nothing was seen to be wrong, which proves little.';
-      case false:
-      case 'crashed':
-        if (stats.all.count === 0) return 'The run failed, for the reason below.';
-        return brokenPromises(view) ?? `${counted(verdicts.strict.problems.length, 'problem')}, below.`;
-    }
-  },
-};
-
-/** How many operations broke their promises, if any. */
-function brokenPromises({ results, offenders }: View): string | undefined {
-  const wrong = [...offenders].filter((operation) => sumOf(operation) !== undefined).length;
-  const unanswered = offenders.size - wrong;
-  const parts = [
-    wrong === 0
-      ? ''
-      : `${grouped(wrong)} of ${counted(results.stats['read']?.count ?? 0, 'read')} broke the promise: every read includes every add acknowledged before it, and nothing else.`,
-    unanswered === 0
-      ? ''
-      : `${counted(unanswered, 'final operation')} had no answer although all faults had healed.`,
+/** The class that gives a verdict its colours. A pass that proves little has one of its own. */
+export const lookOf = ({ valid, remarks }: Judged): string =>
+  ({ true: remarks.length > 0 ? 'doubtful' : 'good', false: 'bad', unknown: 'unsure', crashed: 'bad' })[
+    `${valid}`
   ];
-  return parts.join(' ').trim() || undefined;
-}
 
-/** The names of the two verdicts on a run. Safe between tags. */
-export const checkNames: Readonly<Record<Check, string>> = {
-  maelstrom: "Maelstrom's check",
-  strict: 'every read',
-};
-
-/** The state of a verdict. A pass that proves little has one of its own. */
-interface State {
-  /** Safe between tags. */
-  readonly word: string;
-  /** The class that gives it its colours. */
-  readonly look: 'good' | 'doubtful' | 'bad' | 'unsure';
-  /** Why a pass proves less than it seems to, one clause each; empty if it does not, or is none. */
-  readonly doubts: readonly string[];
-}
-
-/** `answeredReads` is the number of reads that were answered, undefined if it is not known. */
-export function stateOf(
-  check: Check,
-  { valid, remarks }: Pick<Verdict, 'valid' | 'remarks'>,
-  answeredReads: number | undefined,
-): State {
-  switch (valid) {
-    case true: {
-      const silent = check === 'strict' && answeredReads === 0 ? ['no read was answered'] : [];
-      const doubts = [...silent, ...remarks];
-      return doubts.length === 0
-        ? { word: 'VALID', look: 'good', doubts }
-        : { word: 'VALID, though', look: 'doubtful', doubts };
-    }
-    case false:
-      return { word: 'INVALID', look: 'bad', doubts: [] };
-    case 'unknown':
-      return { word: 'UNKNOWN', look: 'unsure', doubts: [] };
-    case 'crashed':
-      return { word: 'NONE', look: 'bad', doubts: [] };
-  }
-}
-
-/** The first doubts in a line, for where there is little room. */
-export function doubtsInShort({ doubts }: State, shown: number, length: number): string {
-  const more = doubts.length - shown;
-  const parts = doubts.slice(0, shown).map((doubt) => cut(doubt, length));
+/** The first reasons why a pass proves little, in a line; empty if there are none. */
+export function doubtsInShort({ valid, remarks }: Judged, shown: number, length: number): string {
+  if (valid !== true) return '';
+  const more = remarks.length - shown;
+  const parts = remarks.slice(0, shown).map((doubt) => cut(doubt, length));
   return parts.join('; ') + (more > 0 ? `, and ${more} more` : '');
 }
 
@@ -273,7 +184,7 @@ ${articles.join('\n')}</section>`;
 
 function causeHtml(
   { id, count, evidence, remedy, docs, messages }: Cause,
-  { evidence: deliveries, isCounter }: View,
+  { evidence: deliveries }: View,
   drawn: ReadonlySet<number>,
 ): string {
   const often = count === 1 ? '' : ` <span>${counted(count, 'time')}; the first:</span>`;
@@ -289,7 +200,7 @@ function causeHtml(
   return `<article class="diagnosis"><h3>${escape(id)}${often}</h3>
 <p>${escape(evidence)}</p>
 ${table}<p><b>Try:</b> ${escape(remedy)}</p>
-<p class="where">${isCounter ? 'The manual has the lines that make this mistake, and those that fix it' : 'More in the manual'}: ${escape(docs)}</p></article>`;
+<p class="where">More in the manual: ${escape(docs)}</p></article>`;
 }
 
 function rowHtml(

@@ -4,7 +4,6 @@
  * The upper part shows the whole run with a row for each node, the lower one a part of it with a lane for each
  * client.
  */
-import { deltaOf, sumOf } from '../challenges/counter/every-read.ts';
 import type { Operation } from '../run/trace.ts';
 import { counted, cut, seconds } from '../run/words.ts';
 import { faultStrips, type Frame, stripsHeight, TIME_AXIS_HEIGHT, timeAxis, timeFrame, xOf } from './axes.ts';
@@ -210,7 +209,7 @@ function mostRelevant({ offenders }: View, lanes: readonly Lane[]): Lane[] {
 }
 
 function bar(
-  { offenders, kinds, isCounter }: View,
+  { offenders, kinds }: View,
   frame: Frame,
   top: number,
   operation: Operation,
@@ -221,8 +220,9 @@ function bar(
   const x1 = xOf(frame, invoked.timeMs);
   const x2 = Math.max(x1 + 2, xOf(frame, completed.timeMs));
   const colour = wrong ? 'bad' : outcome === 'ok' ? (f === kinds[0] ? 'ok' : 'ok-soft') : outcome;
-  const sum = f === 'add' ? signed(deltaOf(operation)) : outcome === 'ok' ? String(sumOf(operation)) : '';
-  const text = isCounter ? sum : f;
+  const { delta } = operation.fields;
+  const number = f === 'read' && typeof operation.value === 'number' ? String(operation.value) : undefined;
+  const text = typeof delta === 'number' ? signed(delta) : (number ?? f);
   const free = next === undefined ? frame.right : xOf(frame, next.invoked.timeMs);
   const isFinal = operation.final;
   const room = isFinal ? 8 : 0;

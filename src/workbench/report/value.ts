@@ -121,9 +121,7 @@ function legendOf(view: View): LegendEntry[] {
   ];
 }
 
-/**
- * From 0 to the highest allowed value. A read far outside is drawn at the edge: it would flatten everything else.
- */
+/** From 0 to the highest allowed value. A read far outside is drawn at the edge: it would flatten everything else. */
 function valueDomain(steps: readonly BoundsStep[], readings: readonly Reading[]): [number, number] {
   let [low, high] = [0, 1];
   for (const step of steps) [low, high] = [Math.min(low, step.low), Math.max(high, step.high)];

@@ -42,8 +42,6 @@ export interface View extends ReportInput {
   readonly nodeIds: readonly string[];
   /** The kinds of operations. */
   readonly kinds: readonly string[];
-  /** Whether the run is a counter's, which has pictures and words of its own. */
-  readonly isCounter: boolean;
   readonly offenders: ReadonlySet<Operation>;
   /** From the beginning of the run to the last thing that happened. */
   readonly whole: TimeWindow;
@@ -60,7 +58,6 @@ export function viewOf(input: ReportInput): View {
     ...input,
     nodeIds: results.options.nodeIds,
     kinds: kindsIn(results),
-    isCounter: results.claim === undefined,
     offenders: new Set(problems.map((problem) => problem.operation)),
     whole: { fromMs: 0, toMs },
     // A fault that was still active when the run was cut short has no end.

@@ -16,6 +16,8 @@ const BURST_MS = 1500;
 /** Nodes that send messages have had a long load beside the burst, so it goes on only if it can be complete in this time. */
 const WHOLE_BURST_MS = 6000;
 
+type Burst = Extract<Generated, { f: 'burst' }>;
+
 export class Load {
   readonly #step: Generated;
   readonly #ports: WorkerPorts;
@@ -23,6 +25,8 @@ export class Load {
   readonly #random: Random;
   readonly #script: Script;
   readonly #workers: readonly Worker[];
+  readonly #idle: Set<Worker>;
+  #onIdle: () => void = () => {};
 
   constructor(step: Generated, options: RunOptions, random: Random, ports: Omit<WorkerPorts, 'concurrency'>) {
     const clients = step.f === 'burst' ? step.clients : undefined;
@@ -33,52 +37,74 @@ export class Load {
     this.#random = random;
     this.#script = ports.workload.generator(this.#options, random, ports.clock);
     this.#workers = Array.from({ length: concurrency }, (_, process) => new Worker(process, this.#ports));
+    this.#idle = new Set(this.#workers);
   }
 
   /**
    * Resolves with whether the run can go on to its final reads. It cannot after `isOver`, or if a burst ran out of time.
    * `haveSent` tells whether the nodes have sent a message to a server.
    */
-  async apply(isOver: () => boolean, haveSent: () => boolean): Promise<boolean> {
-    const [step, random, { clock }] = [this.#step, this.#random, this.#ports];
-    const isBurst = step.f === 'burst';
-    const startMs = clock.nowMs();
-    let left = isBurst ? step.requests : Infinity;
-    const lengthMs = (): number => {
-      if (!isBurst) return step.ms;
-      if (step.clients !== undefined) return BURST_MS;
-      const answered = step.requests - left - this.#workers.length + idle.size;
-      // Only the course's number of requests shows ids that repeat, and a busy machine must not cut that short.
-      const eachMs = haveSent() ? WHOLE_BURST_MS / step.requests : 1000 / this.#options.rate;
-      return Math.max(BURST_MS, answered * eachMs);
-    };
-    const leftMs = (): number => startMs + lengthMs() - clock.nowMs();
-    const idle = new Set(this.#workers);
-    let onIdle: () => void = () => {};
-    // Nodes may take very long for the requests of a burst, so nobody waits for those that are open at its end.
-    const untilIdle = (): Promise<void> => {
-      const idled = new Promise<void>((resolve) => (onIdle = resolve));
-      return isBurst ? within(clock, Math.max(1, leftMs()), idled, () => {}) : idled;
-    };
-    let dueMs = clock.nowMs();
-    while (left > 0 && leftMs() > 0) {
+  apply(isOver: () => boolean, haveSent: () => boolean): Promise<boolean> {
+    return this.#step.f === 'load'
+      ? this.#atRate(this.#step.ms, isOver)
+      : this.#atOnce(this.#step, isOver, haveSent);
+  }
+
+  async #atRate(ms: number, isOver: () => boolean): Promise<boolean> {
+    const { clock } = this.#ports;
+    const endMs = clock.nowMs() + ms;
+    for (let dueMs = clock.nowMs(); clock.nowMs() < endMs;) {
       if (isOver()) return false;
-      const size = Math.min(left, isBurst ? idle.size : 1 + below(random, idle.size));
-      for (const worker of shuffled(random, [...idle]).slice(0, size)) {
-        idle.delete(worker);
-        left--;
-        void this.#script.next(worker).then(() => idle.add(worker) && onIdle());
-      }
-      if (!isBurst) dueMs += (2000 * random.next() * size) / this.#options.rate;
-      if (idle.size === 0) await untilIdle();
+      const size = this.#begin(1 + below(this.#random, this.#idle.size));
+      dueMs += (2000 * this.#random.next() * size) / this.#options.rate;
+      if (this.#idle.size === 0) await this.#untilIdle();
       dueMs = Math.max(dueMs, clock.nowMs());
-      await pause(clock, Math.max(0, Math.min(dueMs - clock.nowMs(), leftMs())));
+      await pause(clock, Math.max(0, Math.min(dueMs, endMs) - clock.nowMs()));
     }
-    while (idle.size < this.#workers.length) {
-      if (isOver() || (isBurst && leftMs() <= 0)) return false;
-      await untilIdle();
+    while (this.#open > 0 && !isOver()) await this.#untilIdle();
+    return this.#open === 0;
+  }
+
+  async #atOnce(
+    { requests, clients }: Burst,
+    isOver: () => boolean,
+    haveSent: () => boolean,
+  ): Promise<boolean> {
+    const { clock } = this.#ports;
+    const startMs = clock.nowMs();
+    let begun = 0;
+    const leftMs = (): number => {
+      // Only the course's number of requests shows ids that repeat, and a busy machine must not cut that short.
+      const eachMs = haveSent() ? WHOLE_BURST_MS / requests : 1000 / this.#options.rate;
+      const earnedMs = clients === undefined ? (begun - this.#open) * eachMs : 0;
+      return startMs + Math.max(BURST_MS, earnedMs) - clock.nowMs();
+    };
+    while (begun < requests || this.#open > 0) {
+      // Nodes may take very long for the requests of a burst, so nobody waits for those that are open at its end.
+      if (isOver() || leftMs() <= 0) return false;
+      begun += this.#begin(requests - begun);
+      if (this.#open > 0) await within(clock, Math.max(1, leftMs()), this.#untilIdle(), () => {});
+      await pause(clock, 0);
     }
-    return left === 0 || !isBurst;
+    return true;
+  }
+
+  /** Lets up to so many idle clients begin a request, and returns how many did. */
+  #begin(most: number): number {
+    const workers = shuffled(this.#random, [...this.#idle]).slice(0, most);
+    for (const worker of workers) {
+      this.#idle.delete(worker);
+      void this.#script.next(worker).then(() => this.#idle.add(worker) && this.#onIdle());
+    }
+    return workers.length;
+  }
+
+  #untilIdle(): Promise<void> {
+    return new Promise((resolve) => (this.#onIdle = resolve));
+  }
+
+  get #open(): number {
+    return this.#workers.length - this.#idle.size;
   }
 
   /** Whether the workload ends with final operations. */

@@ -259,7 +259,8 @@ export class Nodes implements NodeControl {
     const { host, sent, lastSentMs, unanswered, paused, silenced } = incarnation;
     if (paused || silenced) return [];
     const endedMs = this.#options.clock.nowMs();
-    const [unfinished, error] = [host.unfinished?.(), host.lastError?.()];
+    const unfinished = host.unfinished?.();
+    const error = host.lastError?.();
     const hasUnread = host.hasUnread?.() === true;
     return [{ node, sent, lastSentMs, unanswered, unfinished, error, hasUnread, endedMs }];
   }

@@ -5,7 +5,7 @@
  */
 import { nodeNames } from '../../common/sim/network.ts';
 import { type Control, type Fields, nodeSteps, type Operation, plainSteps } from './trace.ts';
-import type { Cluster, Workload } from './workload.ts';
+import type { Exercise, Workload } from './workload.ts';
 
 export type Step =
   | {
@@ -69,7 +69,8 @@ function controlFrom(step: string): Control | undefined {
   const plain = plainSteps.find((name) => name === step);
   if (plain !== undefined) return { f: plain };
   const [, f, digits, by] = /^(\w+) ([1-9]\d{0,4})(?: by ([1-9]\d{0,2}))?$/.exec(step) ?? [];
-  const [number, second] = [Number(digits), by === undefined ? undefined : Number(by)];
+  const number = Number(digits);
+  const second = by === undefined ? undefined : Number(by);
   if (f === 'burst') return { f, requests: number, clients: second };
   if (number > MAX_PAUSE_MS) return undefined;
   if (f === 'delay') return { f, message: number, ms: second };
@@ -79,7 +80,7 @@ function controlFrom(step: string): Control | undefined {
 }
 
 /** Returns undefined for a text that means nothing in the cluster. */
-export function planFrom(text: string, { requests, nodes }: Cluster): Plan | undefined {
+export function planFrom(text: string, { requests, nodes }: Exercise): Plan | undefined {
   const names = nodeNames(nodes);
   const counts = new Map<string, number>();
   const stepFrom = (step: string): Step | undefined => {

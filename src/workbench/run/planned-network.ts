@@ -154,11 +154,12 @@ export class PlannedNetwork extends Network {
     if (count <= MAX_PEER_MESSAGES) return true;
     // Timers can send as much while a cluster settles, but not at once.
     const isQuick = count > ENDLESS_PER_MS * (clock.nowMs() - this.#askedMs);
-    if (isQuick && !wasEndless && !this.isEndless && count > FLOOD_PER_HOP * this.#hopsFrom(src)) {
-      if (count <= FLOOD) return true;
-      this.isFlooded = true;
-    }
-    this.isEndless ||= wasEndless || isQuick || (hosting.realClock === undefined && !hosting.hasTimers);
+    const isKnown = wasEndless || this.isEndless;
+    const isMultiplying = isQuick && !isKnown && count > FLOOD_PER_HOP * this.#hopsFrom(src);
+    if (isMultiplying && count <= FLOOD) return true;
+    const lacksTimers = hosting.realClock === undefined && !hosting.hasTimers;
+    this.isFlooded ||= isMultiplying;
+    this.isEndless = isKnown || isQuick || lacksTimers;
     return !this.isEndless;
   }
 

@@ -35,7 +35,7 @@ import {
   type Stop,
   type Trace,
 } from './trace.ts';
-import { type Cluster, courseOptions } from './workload.ts';
+import { type Exercise, courseOptions } from './workload.ts';
 
 /** How long faults go on after the last step. */
 const AFTERMATH_MS = 10;
@@ -70,7 +70,7 @@ export interface PlanTrace extends Trace, Timers {
 }
 
 export interface PlanOptions {
-  readonly cluster: Cluster;
+  readonly cluster: Exercise;
   readonly hostsOn: HostsOn;
   /** How long the cluster settles before the final reads; undefined for a run without them. */
   readonly settleMs: number | undefined;
@@ -284,11 +284,9 @@ class PlannedRun {
 
   async #applyLoad(step: Generated): Promise<void> {
     const { cluster, isWrong } = this.#options;
-    const [options, random, recorder] = [
-      { ...courseOptions(cluster), ...cluster.dense },
-      streams(1),
-      this.#recorder,
-    ];
+    const options = { ...courseOptions(cluster), ...cluster.dense };
+    const random = streams(1);
+    const recorder = this.#recorder;
     let hasTimedOut = false;
     this.#network.beginLoad(options.latencyMs, random('latency'));
     this.#load = new Load(step, options, random('workload'), {

@@ -1,6 +1,4 @@
-/**
- * Writes numbers, moments, values and lists for people.
- */
+/** Writes numbers, moments, values and lists for people. */
 
 import { toJson } from '../hosts/node-lines.ts';
 

@@ -42,7 +42,9 @@ export class Worker implements Session {
   readonly ask = async (f: string, fields: Fields, when?: When): Promise<Completion> => {
     if (!this.isWell) this.#replace();
     const { workload, recorder, onOperation } = this.#ports;
-    const [process, node, client] = [this.#process, this.#node, this.#client];
+    const process = this.#process;
+    const node = this.#node;
+    const client = this.#client;
     const invocation = { process, node, f, fields, final: when?.final ?? false, extra: when?.extra };
     const invoked = recorder.begin(invocation);
     this.open = { invocation, invoked };

@@ -9,7 +9,7 @@ import type { RunOptions, WorkloadOptions } from './options.ts';
 import type { Completion, Fields, Invocation, Operation } from './trace.ts';
 
 export interface Workload {
-  readonly requests: Readonly<Record<string, Request>>;
+  readonly requests: Readonly<Record<string, RequestKind>>;
   /** The request that every node gets before the first operation. */
   readonly setUp?: (nodeIds: readonly string[], options: WorkloadOptions) => OutgoingBody;
   readonly generator: (options: RunOptions, random: Random, clock: Clock) => Script;
@@ -22,7 +22,7 @@ export interface Workload {
 }
 
 /** A workload as the course runs it. */
-export interface Cluster extends Workload {
+export interface Exercise extends Workload {
   readonly nodes: number;
   /** The values of Maelstrom's `-w` that run it. The first is the course's. */
   readonly workloads: readonly string[];
@@ -44,7 +44,7 @@ export interface Cluster extends Workload {
 }
 
 /** The options of the course's command, without its partitions. */
-export const courseOptions = ({ nodes, workloads, defaults, course }: Cluster): RunOptions => ({
+export const courseOptions = ({ nodes, workloads, defaults, course }: Exercise): RunOptions => ({
   ...defaults,
   seed: 1,
   workload: workloads[0] ?? '',
@@ -63,7 +63,7 @@ export const courseOptions = ({ nodes, workloads, defaults, course }: Cluster): 
 });
 
 /** A kind of request. In plans, it stands as `word n0`, with more words where it needs them: `send k1 n0`. */
-export interface Request extends Expected {
+export interface RequestKind extends Expected {
   /** The type of its body, if that is not the word. The reply's type has `_ok` behind it. */
   readonly type?: string;
   /** Whether Maelstrom counts it as a part of the operation before it. */

@@ -15,7 +15,7 @@ const values = ['common/runtime', 'common/crdt'];
 const simulated = [...values, 'common', 'common/sim'];
 
 /** The rooms of src/workbench, from the bottom up. Each imports only from those below it, and no file lies outside of them. */
-const rooms = ['hosts', 'run', 'causes', 'challenges', 'explain', 'replay', 'report', 'commands'];
+const rooms = ['hosts', 'run', 'facts', 'causes', 'challenges', 'explain', 'replay', 'report', 'commands'];
 
 /**
  * What each folder of src/ may import besides itself and Node's own modules. A file belongs to the longest of these

@@ -1,13 +1,21 @@
 /** What is recognised in messages that are written here by hand. */
 import { expect, test } from 'vitest';
-import { Messages } from '../../../src/workbench/causes/messages.ts';
-import { protocolCauses, type Sending } from '../../../src/workbench/causes/protocol.ts';
+import type { Trace } from '../../../src/workbench/run/trace.ts';
+import { protocolCauses } from '../../../src/workbench/causes/protocol.ts';
 import type { Delivery } from '../../../src/common/sim/network.ts';
 import { delivery } from '../../support/workbench/report-runs.ts';
 
 /** Returns the causes in a run of one node. */
-const causesIn = (deliveries: readonly Delivery[], outputs: Sending['outputs'] = []) =>
-  protocolCauses({ nodeIds: ['n0'], messages: new Messages(deliveries), protocolProblems: [], outputs });
+const causesIn = (deliveries: readonly Delivery[], outputs: Trace['outputs'] = []) =>
+  protocolCauses({
+    nodeIds: ['n0'],
+    events: deliveries.map((each) => ({ kind: 'message', delivery: each })),
+    operations: [],
+    isEndless: false,
+    stopped: undefined,
+    protocolProblems: [],
+    outputs,
+  });
 
 const asked = delivery(1, 'c0', 'n0', { type: 'add', delta: 3, msg_id: 7 });
 
@@ -33,7 +41,7 @@ test('a second reply to the same request is to the wrong one', () => {
 
 test('a node is silent only if clients wait, and has no line end only if it has not gone on', () => {
   const output = { node: 'n0', sent: 0, lastSentMs: 0, unanswered: 1, unfinished: undefined, endedMs: 5000 };
-  const find = (of: Partial<Sending['outputs'][number]>) => causesIn([], [{ ...output, ...of }]);
+  const find = (of: Partial<Trace['outputs'][number]>) => causesIn([], [{ ...output, ...of }]);
   expect(find({})).toEqual([
     {
       id: 'nothing-arrives',

@@ -42,15 +42,6 @@ test('no other read is judged', () => {
   expect(checkFinalReads([add(1), read(77, false), read(1)]).problems).toEqual([]);
 });
 
-test('a pass that rests on few final reads, or none, says so', () => {
-  expect(checkFinalReads([add(1), read(1), read(1)]).warnings).toEqual([]);
-  expect(checkFinalReads([add(1), read(1), read(undefined)]).warnings).toEqual([
-    '1 of 2 final reads was not answered',
-  ]);
-  expect(checkFinalReads([add(1), read(undefined)]).warnings).toEqual(['no final read was answered']);
-  expect(checkFinalReads([add(1)]).warnings).toEqual(['there was no final read']);
-});
-
 test('the acceptable sums are exactly those of the acknowledged adds and a subset of the others', () => {
   const adds = fc.array(
     fc.record({

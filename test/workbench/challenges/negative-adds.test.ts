@@ -47,10 +47,16 @@ test('it is not said if one succeeded, nor about silence, nor about adds that ar
 test('both verdicts on the run say it', async () => {
   const { results } = await simulate({ ...standard, workload: 'pn-counter' }, shippedNode);
   const remark = expect.stringMatching(/^all \d+ negative adds were refused$/);
-  expect(results.verdicts.strict).toEqual({ valid: true, problems: [], remarks: [remark] });
-  expect(results.verdicts.maelstrom).toEqual({ valid: true, problems: [], remarks: [remark] });
+  expect(results.verdicts.strict).toMatchObject({
+    valid: true,
+    remarks: [remark, expect.stringMatching(/^only /)],
+  });
+  expect(results.verdicts.maelstrom).toMatchObject({
+    valid: true,
+    remarks: [remark, expect.stringMatching(/^only /)],
+  });
   expect(formatResults({ results, problems: [] }, reach)).toMatch(
-    /^every read +VALID, though\n- all \d+ negative adds were refused\nMaelstrom's check +VALID, though\n- all/m,
+    /^every read +VALID, though\n- all \d+ negative adds were refused\n.*\nMaelstrom's check +VALID, though\n- all/m,
   );
 });
 

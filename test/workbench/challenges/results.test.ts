@@ -42,3 +42,16 @@ test('adds that fail until the faults heal are in vain to Maelstrom alone', () =
   expect(maelstrom).toMatchObject({ valid: false, problems: ['none of 1 add operations succeeded'] });
   expect(strict).toMatchObject({ valid: true, problems: [] });
 });
+
+test('a pass that rests on few final reads, or none, says so', () => {
+  const remarksWith = (...outcomes: Outcome[]) =>
+    resultsOf([
+      add(0, 1, 1),
+      read(2, 3, 1),
+      ...outcomes.map((outcome, at) => read(4 + 2 * at, 5 + 2 * at, 1, { final: true, outcome })),
+    ]).verdicts.maelstrom.remarks;
+  expect(remarksWith('ok', 'ok')).toEqual([]);
+  expect(remarksWith('ok', 'fail')).toEqual(['1 of 2 final reads was not answered']);
+  expect(remarksWith('fail')).toEqual(['no final read was answered']);
+  expect(remarksWith()).toEqual(['there was no final read']);
+});

@@ -1,12 +1,12 @@
 /** Plays a written plan with a node in memory, and returns the first thing that is wrong. */
 import assert from 'node:assert';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
-import type { Counterexample } from '../../../src/workbench/explain/counterexample.ts';
+import type { Diagnosed } from '../../../src/workbench/explain/diagnose.ts';
 import { searchPlan } from '../../../src/workbench/explain/search.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
 import { hosted, type Node } from './nodes.ts';
 
-export async function foundIn(stage: string, text: string, node: Node): Promise<Counterexample> {
+export async function foundIn(stage: string, text: string, node: Node): Promise<Diagnosed> {
   const challenge = challengeNamed(stage);
   const plan = challenge && planFrom(text, challenge);
   assert(challenge && plan, 'there is such a plan');

@@ -21,7 +21,7 @@ test.each<[stage: string, node: Node, claim: RegExp]>([
 ])('a right node passes both checks of %s', async (stage, node, claim) => {
   const { results } = await wholeRun(stage, node, SHORT);
   const valid = { valid: true, problems: [], remarks: [] };
-  expect(results.verdicts).toEqual({ maelstrom: valid, strict: valid });
+  expect(results.verdicts).toMatchObject({ maelstrom: valid, strict: valid });
   expect(results.claim).toMatch(claim);
   expect(results.stats.all.count).toBeGreaterThan(300);
 });
@@ -133,3 +133,10 @@ test.each<[stage: string, node: Node, spread: boolean]>([
     expect(text.split('\n').filter((line) => line.length > 80)).toEqual([]);
   },
 );
+
+test('a node that answers nothing is noticed in any challenge, though it fails few requests', async () => {
+  const lone: Node = (ports) => (ports.node === 'n0' ? log()(ports) : () => undefined);
+  const { maelstrom, strict } = (await wholeRun('5b', lone, SHORT)).results.verdicts;
+  expect([maelstrom.valid, strict.valid]).toEqual([true, false]);
+  expect(maelstrom.remarks).toContain('n1 answered nothing after init');
+});

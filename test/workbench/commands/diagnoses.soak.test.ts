@@ -3,6 +3,9 @@ import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
+import { stagesNamed } from '../../../src/workbench/challenges/course.ts';
+import { explain } from '../../../src/workbench/explain/explain.ts';
+import { programHosts } from '../../../src/workbench/hosts/program-hosts.ts';
 import { lessonsIn, programsIn } from '../../support/docs/diagnosis-programs.ts';
 import { textOf } from '../../support/docs/documents.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
@@ -42,20 +45,36 @@ async function explained(bin: string, options: readonly string[]) {
   const [result] = listFrom(parseJson(stdout)).map(objectFrom);
   const [first] = listFrom(result?.['failures']).map(objectFrom);
   const id = first?.['diagnosis'] && objectFrom(first['diagnosis'])['id'];
-  return { id, passed: result?.['passed'], stdout };
+  return { id, passed: result?.['passed'], verdict: result?.['verdict'], stdout };
+}
+
+/** Judges a program with all finding of causes switched off. */
+async function verdictWithoutCauses(bin: string, stage: string, flags: readonly string[]) {
+  const given = (flag: string) => (flags.includes(flag) ? flags[flags.indexOf(flag) + 1] : undefined);
+  const [result] = await explain([bin], {
+    ...programHosts([bin], process.env),
+    check: given('--check') === 'strict' ? 'strict' : 'maelstrom',
+    stages: stagesNamed(stage),
+    plan: given('--plan'),
+    stop: new AbortController().signal,
+    onPlayed() {},
+    diagnose: async (found) => ({ ...found, cause: undefined }),
+  });
+  return result?.verdict;
 }
 
 describe('a program with the mistake', () => {
   // One after the other: side by side, they starve each other, and `explain` cannot judge a program with short timeouts.
   test.each(lessons.filter(({ command }) => command === 'explain'))(
-    'a small run of $name shows $id',
+    'a small run of $name shows $id, and its verdict does not depend on that',
     async ({ id, name, wrong, flags }) => {
-      const told = await explained(written(`${id}-${name}`, wrong), [
-        ...flags,
-        '--challenge',
-        stages[name] ?? '4',
+      const bin = written(`${id}-${name}`, wrong);
+      const stage = stages[name] ?? '4';
+      const [told, verdict] = await Promise.all([
+        explained(bin, [...flags, '--challenge', stage]),
+        verdictWithoutCauses(bin, stage, flags),
       ]);
-      expect(told).toEqual({ ...told, id });
+      expect(told).toEqual({ ...told, id, verdict });
     },
   );
 

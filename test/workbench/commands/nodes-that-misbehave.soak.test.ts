@@ -42,7 +42,7 @@ test.each([
     const { status, stdout } = await workbenches.run([...single, '--bin', bad]);
     expect(stdout).toContain(complaint);
     expect(stdout).toMatch(/^every read +INVALID: 1 problem$/m);
-    expect(stdout).toMatch(/^Maelstrom's check +NONE: no verdict, because a node crashed$/m);
+    expect(stdout).toMatch(/^Maelstrom's check +NONE: no verdict, because a node crashed /m);
     expect(status).toBe(255);
   },
 );
@@ -97,7 +97,7 @@ test.concurrent.each([
     const said = `n0 ${complaint}`;
     expect(stderr).toContain(said);
     expect(stdout).toContain(`\n- ${said}`);
-    expect(stdout).toMatch(/^every read +INVALID: [23] problems$/m);
+    expect(stdout).toMatch(/^every read +INVALID: [23] problems/m);
     expect(stdout).toMatch(
       /^Maelstrom's check +VALID, though\n- 1 of 3 final reads was not answered\n- nothing from n0 was read after \d\.\d{3} s: it /m,
     );

@@ -87,7 +87,7 @@ describe('test', () => {
     expect(status).toBe(1);
     expect(stdout).toMatch(/^The smallest run that shows what is wrong:$/m);
     expect(stdout).toMatch(/^Maelstrom's check +INVALID: the final read of 0 from n\d is not in /m);
-    expect(stdout).toMatch(/^every read +INVALID: \d+ problems?$/m);
+    expect(stdout).toMatch(/^every read +INVALID: \d+ problems?, in \d+ of \d+ reads$/m);
   });
 
   describe('with nodes, logs and arguments of their own', () => {
@@ -185,7 +185,7 @@ describe('test', () => {
     const args = [...short, '--bin', forgetful, '--time-limit', '1', '--concurrency', '0'];
     const { status, stdout } = await workbench(args);
     expect(unfolded(stdout)).toMatch(/, 0 clients, /);
-    expect(stdout).toMatch(/^every read +VALID, though no read was answered$/m);
+    expect(stdout).toMatch(/^every read +VALID, though\n- no read was answered$/m);
     expect(status).toBe(0);
   });
 });

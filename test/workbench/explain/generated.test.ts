@@ -220,8 +220,8 @@ test('the warnings of a stage that passes are kept when the next one fails, a li
     { challenge: '5a', demand: 'reads', diagnosis: { id: 'forgets-commit' } },
   ]);
   expect(named && render(named, false).slice(-2)).toEqual([
-    '- Maelstrom overlooks it: forgets-commit',
-    expect.stringMatching(/ explain --challenge 5a --bin \.\/node --plan '.*list n0'$/),
+    '- Maelstrom overlooks this: forgets-commit',
+    expect.stringMatching(/ explain --bin \.\/node --plan '.*list n0'$/),
   ]);
 });
 

@@ -103,7 +103,7 @@ describe('the first screen', () => {
     const text = before(report(inputOf([add(0, 1, 3), read(2, 3, 3), read(4, 5, 3, { final: true })])).html);
     expect(text).toContain('VALID');
     expect(text).not.toContain('INVALID');
-    expect(text).toContain('Each of 2 reads had every add');
+    expect(text).toContain('2 reads, each with all adds');
   });
 
   test('names the problems of a run that was interrupted', () => {
@@ -157,32 +157,32 @@ describe('the verdicts', () => {
     [
       'a right run',
       inputOf([...right, final(3)]),
-      'good VALID The only final read is the sum of all acknowledged adds, and of any whose outcome is unknown.',
-      'good VALID Each of 2 reads had every add acknowledged before it, and nothing that was never added.',
+      'good VALID 1 final read, each an acceptable sum.',
+      'good VALID 2 reads, each with all adds acknowledged before it.',
     ],
     [
       'a stale read before the end',
       inputOf([...stale, final(3)]),
-      'good VALID The only final read is the sum',
-      'bad INVALID 1 of 2 reads broke the promise',
+      'good VALID 1 final read',
+      'bad INVALID 1 problem, in 1 of 2 reads',
     ],
     [
       'wrong final reads',
       inputOf([...right, final(2), read(10, 11, 1, { node: 'n2', final: true })]),
-      'bad INVALID The final read of 2 from n1 is not in [3 3], and 1 more problem.',
-      'bad INVALID 2 of 3 reads broke the promise',
+      'bad INVALID The final read of 2 from n1 is not in [3 3], and 1 more.',
+      'bad INVALID 2 problems, in 2 of 3 reads',
     ],
     [
       'a final read without an answer',
       inputOf([...right, unanswered(8, 9, { final: true })]),
       'doubtful VALID, though no final read was answered.',
-      'bad INVALID 1 final operation had no answer',
+      'bad INVALID 1 problem, in 1 of',
     ],
     [
       'a silenced node',
       inputOf([...right, final(3)], {}, {}, { protocolProblems: [silencing(0)] }),
       'doubtful VALID, though nothing from n0 was read after 0.002 s: it wrote line 0.',
-      'bad INVALID 1 problem, below.',
+      'bad INVALID 1 problem.',
     ],
     [
       'no reads at all',
@@ -193,14 +193,14 @@ describe('the verdicts', () => {
     [
       'a node that crashed at once',
       inputOf([], {}, {}, { stopped: { kind: 'protocol', text: 'n0 exited' } }),
-      'bad NONE No verdict: Maelstrom ends a test with an error when a node crashes.',
-      'bad INVALID The run failed, for the reason below.',
+      'bad NONE No verdict, because a node crashed',
+      'bad INVALID 1 problem.',
     ],
     [
       'an interruption',
       inputOf(right, {}, {}, { stopped: INTERRUPTED }),
       'unsure UNKNOWN The run was cut short.',
-      'unsure UNKNOWN The run was cut short. Until then nothing was seen to be wrong',
+      'unsure UNKNOWN The run was cut short; until then, nothing was wrong',
     ],
   ])('on %s are both given, each with a sentence', (_, input, maelstrom, strict) => {
     const { html } = report(input);
@@ -225,7 +225,7 @@ describe('the verdicts', () => {
     ['where both are valid', [...right, final(3)], false],
     ['where both are invalid', [...stale, final(2)], false],
   ])('%s, the page says what it means for the node, and only there', (_, operations, says) => {
-    expect(report(inputOf(operations)).html.includes('Maelstrom accepts this run')).toBe(says);
+    expect(report(inputOf(operations)).html.includes('enough for the challenge')).toBe(says);
   });
 });
 

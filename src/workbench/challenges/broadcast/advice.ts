@@ -1,28 +1,9 @@
 /** Says what to change first in a broadcast that misses the limits of 3d or 3e. */
-import type { Found, Remedies } from '../../causes/causes.ts';
+import { because, type Found } from '../../causes/causes.ts';
+import type { CauseId } from '../../causes/remedies.ts';
 import { counted, duration } from '../../run/words.ts';
-import type { Spread } from '../challenge.ts';
+import { median, type Spread } from '../challenge.ts';
 import type { Traffic } from './traffic.ts';
-
-export const efficiencyRemedies: Remedies = {
-  'too-many-hops':
-    'Ignore the topology that you are offered, and build a flat tree from node_ids. With one hub that has all others as its ' +
-    'neighbours, no way is longer than two hops. Keep the retries, so that it survives partitions.',
-  'waits-at-nodes':
-    'Send sooner: shorten the interval of the batches, and send to all neighbours at once, without waiting for an answer in between.',
-  'early-retries': 'Wait longer than a round trip before you send a value again, such as 500 ms.',
-  'sends-back': 'Leave out the node that a value came from when you pass it on.',
-  'sends-no-news':
-    'Let nodes confirm what they receive. Send each neighbour only the values that it has not confirmed, and nothing if there ' +
-    'are none.',
-  'too-many-links':
-    'Pass values on along a tree, where each reaches a node once. If the first node sends a value to all, nobody needs to pass it on.',
-  'single-values':
-    'Collect the values for each neighbour, and send them in one message at intervals. Each hop then adds up to one interval ' +
-    'to the latency.',
-  'small-batches':
-    'Send less often, or to fewer neighbours: in a tree, 25 nodes have 24 links. Each hop adds up to one interval to the latency.',
-};
 
 /** The three figures of the course, or the limits that they must stay below. */
 export interface Speed {
@@ -48,9 +29,6 @@ const MAX_ADVICE = 3;
 /** Returns advice for the limits that are missed. The ways come first: another topology changes the messages, too. */
 export const adviceOn = (run: Measured): Found[] =>
   [...onLatency(run), ...onMessages(run)].slice(0, MAX_ADVICE);
-
-const median = (values: readonly number[]): number =>
-  values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
 
 export const waitOf = ({ way }: Spread): number => way.reduce((sum, { waitedMs }) => sum + waitedMs, 0);
 
@@ -92,7 +70,7 @@ function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: 
   const roundTripMs = 2 * latencyMs;
   // An answer needs a little more than the wire. Without answers, a repeat is no retry.
   const early = uses.reply === 0 ? [] : repeatedAfterMs.filter((ms) => ms < 1.05 * roundTripMs);
-  const wastes: readonly (readonly [id: string, count: number, what: string])[] = [
+  const wastes: readonly (readonly [id: CauseId, count: number, what: string])[] = [
     [
       'early-retries',
       early.length,
@@ -110,7 +88,7 @@ function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: 
     .filter(([, count]) => withReplies(count) >= WORTH * messagesPerOperation)
     .toSorted((a, b) => b[1] - a[1]);
   // On a machine that cannot keep up, answers come late, and a node is right to repeat.
-  const isExcused = (id: string): boolean => id === 'sends-no-news' && isOverloaded && uses.reply > 0;
+  const isExcused = (id: CauseId): boolean => id === 'sends-no-news' && isOverloaded && uses.reply > 0;
   const advice = worthwhile
     .filter(([id]) => !isExcused(id))
     .map(([id, count, what]) => ({
@@ -123,13 +101,13 @@ function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: 
   const need = `${stage} needs fewer than ${limits.messagesPerOperation} messages per operation`;
   const batching =
     singles >= 0.75 * batches
-      ? {
-          id: 'single-values',
-          evidence: `${Math.round((100 * singles) / batches)} % of the messages that pass values on bring just one that is new, and ${need}.`,
-        }
-      : {
-          id: 'small-batches',
-          evidence: `The batches that bring news cost ${withReplies(uses.new).toFixed(1)} messages per operation, and ${need}.`,
-        };
+      ? because(
+          'single-values',
+          `${Math.round((100 * singles) / batches)} % of the messages that pass values on bring just one that is new, and ${need}.`,
+        )
+      : because(
+          'small-batches',
+          `The batches that bring news cost ${withReplies(uses.new).toFixed(1)} messages per operation, and ${need}.`,
+        );
   return [...advice, batching];
 }

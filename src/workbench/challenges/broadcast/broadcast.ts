@@ -1,13 +1,10 @@
 /** Challenge 3: every value that a client gives to one node reaches all. */
-import { ending } from '../../causes/endless.ts';
-import { telling } from '../../causes/untold.ts';
-import type { Challenge } from '../challenge.ts';
-import { efficiencyRemedies } from './advice.ts';
+import { type Challenge, challenge } from '../challenge.ts';
 import { lostValues } from './checker.ts';
 import { reviewBroadcast } from './efficiency.ts';
 import { neighboursIn } from './topology.ts';
 
-const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'plans'> = {
+const base = {
   requests: {
     // Other numbers in messages are small.
     broadcast: {
@@ -28,12 +25,10 @@ const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'p
       isRead: true,
     },
   },
-  last: 'read',
   setUp: (nodeIds, { topology = 'grid' }) => ({
     type: 'topology',
     topology: neighboursIn(topology, nodeIds),
   }),
-  afterStart: 'rest, broadcast n0',
   workloads: ['broadcast'],
   defaults: { topology: 'grid' },
   generator(_, random) {
@@ -45,23 +40,9 @@ const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'p
   },
   check: lostValues,
   review: reviewBroadcast,
-  remedies: {
-    ...ending,
-    ...telling,
-    ...efficiencyRemedies,
-    'changes-value': 'Keep and return values as they came: a number stays a number.',
-    forgets:
-      'Add each value to what the node keeps, whoever tells it, also 0. Use a lock if handlers run at once.',
-    'knows-by-number':
-      'Recognize a value by the value itself, not by the msg_id of their message: each sender counts its messages on its own.',
-    'memory-only':
-      'Acknowledge a value only when another node has it. When a node starts, let it ask the others for their values.',
-    'not-passed-on': 'Pass each new value on to all neighbours but the one that it came from.',
-  },
-};
+} satisfies Partial<Challenge>;
 
 const alone = ['broadcast n0', 'broadcast 0 n0', 'broadcast n0, broadcast n0', 'broadcast n0 + broadcast n0'];
-const course = { rate: 10, seconds: 20 };
 // As in the course. With fewer nodes, Maelstrom's grid has no circle in which messages could run for ever.
 const among = {
   ...base,
@@ -74,25 +55,23 @@ const measured = {
   course: { rate: 100, seconds: 20, latencyMs: 100, hasPartitions: true },
   hasLimits: true,
   first: ['broadcast n0'],
-  plans: {},
 };
 
 /** From 3c on, nodes lose each other now and then. */
 export const broadcast: readonly Challenge[] = [
-  { ...base, name: '3a', title: 'broadcast to one node', nodes: 1, course, first: alone, plans: {} },
-  {
+  challenge({ ...base, name: '3a', title: 'broadcast to one node', first: alone }),
+  challenge({
     ...among,
     name: '3b',
     title: 'broadcast among five nodes',
-    course,
     isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
     plans: { required: ['broadcast n0 + broadcast n0'] },
-  },
-  {
+  }),
+  challenge({
     ...among,
     name: '3c',
     title: 'broadcast with partitions',
-    course: { ...course, hasPartitions: true },
+    course: { rate: 10, seconds: 20, hasPartitions: true },
     isAskedBy: ({ nodeIds, faults }) => nodeIds.length > 1 && faults.size > 0,
     // Some tell again what a client gave them, but not what they pass on: n2 is two steps away.
     plans: {
@@ -102,13 +81,18 @@ export const broadcast: readonly Challenge[] = [
         'broadcast n0 + broadcast n0',
       ],
     },
-  },
+  }),
   // The course has one command for both, which stands for the first.
-  {
+  challenge({
     ...measured,
     name: '3d',
     title: 'a quick broadcast among 25 nodes',
     isAskedBy: ({ nodeIds }) => nodeIds.length === measured.nodes,
-  },
-  { ...measured, name: '3e', title: 'a broadcast with few messages among 25 nodes', isAskedBy: () => false },
+  }),
+  challenge({
+    ...measured,
+    name: '3e',
+    title: 'a broadcast with few messages among 25 nodes',
+    isAskedBy: () => false,
+  }),
 ];

@@ -1,10 +1,10 @@
 /** Names why a read of a small run lacks a value. */
 import type { Message } from '../../../common/message.ts';
 import { isObject } from '../../../common/runtime/json.ts';
-import { callsOf, hasNumber } from '../../causes/calls.ts';
-import type { Found } from '../../causes/causes.ts';
+import { callsOf, hasNumber } from '../../facts/calls.ts';
+import { because, type Found } from '../../causes/causes.ts';
 import { type Missing, whyMissing } from '../../causes/missing.ts';
-import { contentOf, isPeerMessage, type MessageEvent } from '../../causes/peer-messages.ts';
+import { contentOf, isPeerMessage, type MessageEvent } from '../../facts/peer-messages.ts';
 import { whyAllLost, whyHeldBack } from '../../causes/untold.ts';
 import type { Event, Operation, Trace } from '../../run/trace.ts';
 import { listed, shown } from '../../run/words.ts';
@@ -24,7 +24,7 @@ export function whyLost({ events, nodeIds }: Trace, read: Operation, add: Operat
     noun: 'value',
     name: `value ${value}`,
     includes,
-    own: (found, isStored) => (isStored ? undefined : whyNotSpread(found, nodeIds)),
+    whyElse: (found, isStored) => (isStored ? undefined : whyNotSpread(found, nodeIds)),
   };
   const wasKilled = events
     .slice(add.completed.index)
@@ -49,8 +49,8 @@ function whyNotSpread(
   { events, calls, read, add, name, includes }: Missing,
   nodeIds: readonly string[],
 ): Found | undefined {
-  const [from, reader] = [add.node, read.node];
-  const because = (id: string, evidence: string): Found => ({ id, evidence });
+  const from = add.node;
+  const reader = read.node;
   if (listOf(read).some((each) => String(each) === String(valueOf(add))))
     return because('changes-value', `${reader} returned ${name} as ${shown(String(valueOf(add)))}: as text.`);
   const carryingUntil = (end: number): MessageEvent[] =>
@@ -58,7 +58,8 @@ function whyNotSpread(
       .slice(add.invoked.index, end)
       .filter(isPeerMessage)
       .filter((event) => includes(contentOf(event)));
-  const [sent, all] = [carryingUntil(read.invoked.index), carryingUntil(events.length)];
+  const sent = carryingUntil(read.invoked.index);
+  const all = carryingUntil(events.length);
   const heardBy = (node: string): boolean => node === from || sent.some(isArrivalAt(node));
   if (heardBy(reader)) {
     const arrivals = events.filter((event) => event.kind === 'message').filter(isArrivalAt(reader));

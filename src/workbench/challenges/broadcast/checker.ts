@@ -4,7 +4,7 @@
  * One rule differs. Jepsen orders even the final reads, and misses a lost value if the last of them happens to have it. Here, a
  * value is lost if any final read lacks it.
  */
-import { listIn } from '../../causes/messages.ts';
+import { listIn } from '../../facts/messages.ts';
 import type { Moment, Operation, Trace } from '../../run/trace.ts';
 import { counted, listed, shown } from '../../run/words.ts';
 import { succeeded, type Violation } from '../challenge.ts';

@@ -1,8 +1,8 @@
 /** Follows every value through the messages between servers: what each message was good for, and which way each value took. */
 import { isClient } from '../../../common/sim/network.ts';
-import { listIn, Messages, type Sent } from '../../causes/messages.ts';
+import { listIn, messagesOf, type Sent } from '../../facts/messages.ts';
 import { isNode } from '../../hosts/addresses.ts';
-import { deliveriesIn, type Operation, type Trace } from '../../run/trace.ts';
+import { type Operation, type Trace } from '../../run/trace.ts';
 import type { Hop, Spread } from '../challenge.ts';
 import { valueOf } from './causes.ts';
 import { inOrderOfTime, valueReader } from './value-fields.ts';
@@ -54,9 +54,7 @@ const PROMPT_MS = 50;
 
 /** Returns undefined if most values cannot be found in the messages, for example because they are packed as ranges. */
 export function trafficIn({ events, operations, nodeIds }: Trace): Traffic | undefined {
-  const messages = new Messages(deliveriesIn(events)).all.filter(
-    ({ src, dest }) => !isClient(src) && !isClient(dest),
-  );
+  const messages = messagesOf(events).all.filter(({ src, dest }) => !isClient(src) && !isClient(dest));
   const adds = new Map(operations.filter(({ f }) => f === 'broadcast').map((add) => [valueOf(add), add]));
   const valuesIn = valueReader(messages, adds);
   // Lists by value: the first arrival at each node, and when each link first carried it.
@@ -70,7 +68,8 @@ export function trafficIn({ events, operations, nodeIds }: Trace): Traffic | und
   const onSend = (sent: Sent): void => {
     const { src, dest, body, sentMs } = sent;
     const values = valuesIn(body);
-    const [link, had] = [listIn(firstSentMs, `${src} ${dest}`), listIn(arrivals, src)];
+    const link = listIn(firstSentMs, `${src} ${dest}`);
+    const had = listIn(arrivals, src);
     let [firsts, ageMs, isBack] = [0, Infinity, values.length > 0];
     for (const value of values) {
       if (link[value] === undefined) firsts++;

@@ -6,7 +6,7 @@
  */
 import type { Body } from '../../../common/message.ts';
 import { isObject } from '../../../common/runtime/json.ts';
-import type { Sent } from '../../causes/messages.ts';
+import type { Sent } from '../../facts/messages.ts';
 import { ExactNumber } from '../../hosts/node-lines.ts';
 import type { Operation } from '../../run/trace.ts';
 

@@ -1,6 +1,7 @@
 /** Names what is wrong with a sum of a small run. */
 import { includes as isOneOf, subsetSums } from '../../../common/sim/ranges.ts';
-import { type Call, callsOf, hasNumber } from '../../causes/calls.ts';
+import { type Call, callsOf, hasNumber } from '../../facts/calls.ts';
+import { lossyWriteIn } from '../../facts/facts.ts';
 import { because, type Found, losesWrites } from '../../causes/causes.ts';
 import { type Missing, whyMissing } from '../../causes/missing.ts';
 import {
@@ -11,22 +12,19 @@ import {
   peerMessagesFrom,
   peerMessagesTo,
   typeOf,
-} from '../../causes/peer-messages.ts';
+} from '../../facts/peer-messages.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
 import { counted, listed, shown } from '../../run/words.ts';
 import { deltaOf } from './every-read.ts';
 
 /** Returns why a read did not return the sum, if the trace shows it. `sum` is that of all adds. */
-export function whyWrong(
-  { events, operations, isEndless }: Trace,
-  read: Operation,
-  sum: number,
-): Found | undefined {
+export function whyWrong(trace: Trace, read: Operation, sum: number): Found | undefined {
+  const { events, operations, isEndless } = trace;
   const value = Number(read.value);
   const adds = operations.filter(({ f }) => f === 'add');
   const calls = callsOf(events);
-  const forgetful = calls.find(({ store, written }) => store === 'lww-kv' && written !== undefined);
+  const forgetful = lossyWriteIn(trace);
   if (forgetful !== undefined) return losesWrites(forgetful.node);
   const caseOf = (add: Operation): Missing => ({
     events,
@@ -36,7 +34,7 @@ export function whyWrong(
     noun: 'add',
     name: `the add of ${deltaOf(add)}`,
     includes: (stored) => includesAdd(stored, deltaOf(add), sum),
-    own: (missing, isStored) =>
+    whyElse: (missing, isStored) =>
       silent(missing) ?? (isStored ? undefined : (oneTotal(missing) ?? outOfOrder(missing))),
   });
   if (value > sum && isEndless) {

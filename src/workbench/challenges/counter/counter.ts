@@ -5,19 +5,25 @@ import { isBetweenNodes } from '../../hosts/addresses.ts';
 import { wholeNumber } from '../../run/client.ts';
 import { isSlow, type RunOptions } from '../../run/options.ts';
 import type { Fields, Operation } from '../../run/trace.ts';
+import { counted } from '../../run/words.ts';
 import type { Script, Session } from '../../run/workload.ts';
-import { type Challenge, failureWarnings, type Review, succeeded, type WholeRun } from '../challenge.ts';
+import { challenge, type Review, succeeded, type WholeRun } from '../challenge.ts';
 import { whyWrong } from './causes.ts';
 import { checkEveryRead, deltaOf, sumOf } from './every-read.ts';
+import { comparedWithBest } from './far-from-best.ts';
 import { checkFinalReads } from './final-reads.ts';
 import { negativeAddWarnings } from './negative-adds.ts';
+import { sharedKeys } from './shared-key.ts';
 
 /** Larger sums would have as many digits as ids. */
 const BITS = 18;
 
-export const counter: Challenge = {
+export const counter = challenge({
   name: '4',
   title: 'a grow-only counter',
+  wrong: 'counts wrong',
+  page: 'docs/diagnoses.md',
+  strict: { name: 'every read', warning: 'A read can miss an acknowledged add', isEveryRead: true },
   nodes: 3,
   workloads: ['g-counter', 'pn-counter'],
   course: { rate: 100, seconds: 20, hasPartitions: true },
@@ -36,7 +42,6 @@ export const counter: Challenge = {
       isRead: true,
     },
   },
-  last: 'read',
   generator,
   /**
    * In programs with a leader, that is mostly n0, so an add elsewhere takes more messages. Two clients at one node come
@@ -104,27 +109,32 @@ export const counter: Challenge = {
     }
   },
   review,
-};
+  wasteIn: async (run, simulate) => [...sharedKeys(run.trace), ...(await comparedWithBest(run, simulate))],
+});
 
 /** Words the findings of the same two checkers for a whole run, where adds can be negative and have no bit to themselves. */
 function review({ trace, options }: WholeRun): Review {
   const operations = trace.operations.filter(({ extra }) => !extra);
-  const { problems, warnings, acceptable, reads } = checkFinalReads(operations);
+  const { problems, acceptable, reads } = checkFinalReads(operations);
   const refused = negativeAddWarnings(operations);
-  // Negative adds that were refused are reported once.
-  const others = operations.filter((each) => refused.length === 0 || deltaOf(each) >= 0);
   const place = ({ node }: Operation): number => options.nodeIds.indexOf(node);
-  const own = {
-    maelstrom: problems,
-    strict: checkEveryRead(trace.operations, options.workload === 'g-counter', isSlow(options)),
-    maelstromWarnings: warnings,
-    warnings: [...refused, ...failureWarnings(others, ['add', 'read'])],
-    acceptable,
-    finalReads: reads
-      .toSorted((a, b) => place(a) - place(b))
-      .map((read) => ({ node: read.node, value: sumOf(read) ?? null })),
+  const finalReads = reads
+    .toSorted((a, b) => place(a) - place(b))
+    .map((read) => ({ node: read.node, value: sumOf(read) ?? null }));
+  const answered = succeeded(operations, 'read').length;
+  return {
+    claim: `${counted(reads.length, 'final read')}, each an acceptable sum`,
+    strictClaim: `${counted(answered, 'read')}, each with all adds acknowledged before it`,
+    problems: {
+      maelstrom: problems,
+      strict: checkEveryRead(trace.operations, options.workload === 'g-counter', isSlow(options)),
+    },
+    remarks: {
+      maelstrom: [...(reads.length === 0 ? ['there was no final read'] : []), ...refused],
+      strict: [...(answered === 0 ? ['no read was answered'] : []), ...refused],
+    },
+    sums: { acceptable, finalReads },
   };
-  return { own };
 }
 
 /** How often a client asks again on a slow network. */

@@ -25,8 +25,6 @@ export interface ReadProblem extends Problem {
   readonly allowed: Ranges;
   /** For a read that goes back: the earlier read, and the least that follows from it. */
   readonly earlier?: { readonly read: Operation; readonly atLeast: number };
-  /** Whether the read only lags behind, as reads of an eventually consistent counter do. */
-  readonly isStale?: boolean;
 }
 
 export const isReadProblem = (problem: Problem | undefined): problem is ReadProblem =>

@@ -17,8 +17,6 @@ export interface FinalReads {
   readonly wrong: readonly Operation[];
   /** One sentence for each of these. */
   readonly problems: readonly string[];
-  /** Why a pass proves less than it seems to, one clause each. */
-  readonly warnings: readonly string[];
 }
 
 export function checkFinalReads(operations: readonly Operation[]): FinalReads {
@@ -33,13 +31,5 @@ export function checkFinalReads(operations: readonly Operation[]): FinalReads {
     ({ node, value }) =>
       `the final read of ${Number(value)} from ${node} is not in ${formatRanges(acceptable)}`,
   );
-  const unanswered = reads.filter(({ value }) => value === undefined).length;
-  const warnings = unanswered === 0 && reads.length > 0 ? [] : [describe(unanswered, reads.length)];
-  return { reads, acceptable, wrong, problems, warnings };
-}
-
-function describe(unanswered: number, all: number): string {
-  if (all === 0) return 'there was no final read';
-  if (unanswered === all) return 'no final read was answered';
-  return `${unanswered} of ${all} final reads ${unanswered === 1 ? 'was' : 'were'} not answered`;
+  return { reads, acceptable, wrong, problems };
 }

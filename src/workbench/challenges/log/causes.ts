@@ -1,7 +1,7 @@
 /** Names why the log of a small run lost a message, has two at one place, or returns them out of order. */
-import { type Call, callsOf, hasNumber } from '../../causes/calls.ts';
+import { type Call, callsOf, hasNumber } from '../../facts/calls.ts';
 import type { Found } from '../../causes/causes.ts';
-import { contentOf, isPeerMessage, isWithin, peerMessagesTo } from '../../causes/peer-messages.ts';
+import { contentOf, isPeerMessage, isWithin, peerMessagesTo } from '../../facts/peer-messages.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
 import { shown } from '../../run/words.ts';

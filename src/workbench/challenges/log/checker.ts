@@ -4,7 +4,7 @@
  * Offsets can have gaps of any size, so they count by their rank among the offsets of their key that anybody was told of.
  */
 import { isObject } from '../../../common/runtime/json.ts';
-import { listIn } from '../../causes/messages.ts';
+import { listIn } from '../../facts/messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual, mapKey } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
@@ -20,7 +20,7 @@ import {
   whySwapped,
   whyTwice,
 } from './causes.ts';
-import { entriesOf, type Entry, fromOf, keyOf, keysIn } from './entries.ts';
+import { entriesOf, type LogEntry, fromOf, keyOf, keysIn } from './entries.ts';
 
 /** All that the answers of a run say of one key. Messages stand as keys of maps. */
 interface Log {
@@ -76,7 +76,7 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
     if (outcome !== 'ok' || (f !== 'send' && f !== 'poll')) continue;
     for (const key of f === 'send' ? [keyOf(operation)] : keysIn(operation)) {
       const log = logIn(logs, key);
-      const entries: readonly Entry[] =
+      const entries: readonly LogEntry[] =
         f === 'send' ? [[Number(value), fields['msg']]] : entriesOf(operation, key);
       for (const [at, message] of entries) {
         const name = mapKey(message);
@@ -90,11 +90,13 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
         }
         if (f === 'poll') log.polled.add(name);
         if (f === 'poll') log.highestPolled = Math.max(log.highestPolled, at);
-        const [other, otherAt] = [log.messageAt.get(at), log.offsetOf.get(name)];
+        const other = log.messageAt.get(at);
+        const otherAt = log.offsetOf.get(name);
         const isTaken = !isEqual(other, message);
         if (!isTaken && otherAt === at) continue;
         // Every later poll would show the same again.
-        if (reported.size === reported.add(`${key} ${at}`).size) continue;
+        if (reported.has(`${key} ${at}`)) continue;
+        reported.add(`${key} ${at}`);
         const others = isTaken
           ? besides(operation, log.namerOfOffset.get(at), sendAt(log, at), log.sendOf.get(name))
           : besides(operation, log.namerOfMessage.get(name), log.sendOf.get(name));

@@ -5,8 +5,8 @@ import type { Operation } from '../../run/trace.ts';
 /** The key of a send. */
 export const keyOf = ({ fields }: Operation): string => String(fields['key']);
 
-export type Entry = readonly [offset: number, message: unknown];
-export const entriesOf = ({ value }: Operation, key: string): readonly Entry[] => {
+export type LogEntry = readonly [offset: number, message: unknown];
+export const entriesOf = ({ value }: Operation, key: string): readonly LogEntry[] => {
   const entries = isObject(value) ? value[key] : undefined;
   return Array.isArray(entries) ? entries.map(([at, message]) => [Number(at), message]) : [];
 };

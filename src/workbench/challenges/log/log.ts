@@ -1,12 +1,12 @@
 /** Challenge 5: logs whose messages keep their offsets. */
 import { isObject } from '../../../common/runtime/json.ts';
 import { isClient } from '../../../common/sim/network.ts';
-import { Messages } from '../../causes/messages.ts';
+import { messagesOf } from '../../facts/messages.ts';
 import { isService } from '../../hosts/addresses.ts';
 import { wholeNumber } from '../../run/client.ts';
-import { deliveriesIn, type Fields, type Operation } from '../../run/trace.ts';
+import { type Fields, type Operation } from '../../run/trace.ts';
 import { counted, cut, grouped, shown } from '../../run/words.ts';
-import { type Challenge, type Review, succeeded, type WholeRun } from '../challenge.ts';
+import { type Challenge, challenge, type Review, succeeded, type WholeRun } from '../challenge.ts';
 import { keyDefaults } from '../keys.ts';
 import { messageTable } from '../message-table.ts';
 import { anomaliesInLog, overlookedInLog } from './checker.ts';
@@ -37,7 +37,7 @@ const objectOf =
 /** Clients commit what they have polled. */
 const COMMITTED = 'send k1 n0, poll n0, commit k1 n0, list n0';
 
-const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
+const base = {
   requests: {
     send: {
       fields(words, nth) {
@@ -95,7 +95,6 @@ const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
   hasMore: (poll) => keysIn(poll).some((key) => entriesOf(poll, key).some(([at]) => at >= fromOf(poll, key))),
   afterStart: 'rest, send k1 n0, pause 1000, poll n0, commit k1 n0, list n0',
   course: { rate: 1000, seconds: 20, clients: 2 },
-  overlooked: 'Maelstrom overlooks the following:',
   workloads: ['kafka'],
   defaults: keyDefaults,
   // In the course, a client rarely polls a key that is still being written.
@@ -103,44 +102,19 @@ const base: Omit<Challenge, 'name' | 'title' | 'nodes' | 'first' | 'plans'> = {
   generator: consumers,
   check: (trace, level) => (level === 'strict' ? overlookedInLog(trace) : anomaliesInLog(trace)),
   review,
-  remedies: {
-    'drops-message':
-      'Look at what the store returns, with its types: a list that was written as JSON comes back as a list, and numbers as ' +
-      'numbers.',
-    'stores-twice':
-      'Store each message once. After a refused swap, read again, and swap from what is there then.',
-    'wrong-offset':
-      'Answer a send with the offset at which its message is stored, also if another node stored it.',
-    'sorted-as-text': 'Sort and compare offsets as numbers. In JavaScript, sort() needs (a, b) => a - b.',
-    'refused-but-stored':
-      'Answer with a definite error, such as 11 or 22, only if the message is not stored and never will be. Otherwise try ' +
-      'again, or answer with error 13 (crash).',
-    'swaps-pair': 'Return each message as [offset, message].',
-    'skips-gap':
-      'End the answer at the first offset without a message: the client asks again from there. Or store the message and its ' +
-      'offset in one step, behind the highest offset of its key.',
-    'own-logs':
-      'Keep each log in one place: in lin-kv, or at one node for each key, to which the others pass requests on.',
-    'lost-update':
-      'Take offsets with cas: it refuses if the key has changed since the node read it. Then read it again.',
-    'stale-read': 'Use lin-kv for what nodes share: seq-kv may answer from an old state.',
-    'forgets-commit':
-      'Keep the committed offset of each key where all nodes find it, and return it in offsets, by key, as a number.',
-  },
-};
+} satisfies Partial<Challenge>;
 
 const LISTED = 'send k1 n0, send k1 n0, poll n0, commit k1 n0, list n0';
 
 export const log: readonly Challenge[] = [
-  {
+  challenge({
     ...base,
     name: '5a',
     title: 'a log at one node',
-    nodes: 1,
     first: ['send k1 n0', 'send k1 n0, send k1 n0', 'send k1 n0 + send k1 n0', COMMITTED],
     plans: { strict: ['send k1 n0', LISTED] },
-  },
-  {
+  }),
+  challenge({
     ...base,
     name: '5b',
     alias: '5c',
@@ -149,7 +123,7 @@ export const log: readonly Challenge[] = [
     nodes: 2,
     first: ['send k1 n0', 'send k1 n1', 'send k1 n0, send k1 n1', 'send k1 n0 + send k1 n1', COMMITTED],
     plans: { strict: ['send k1 n0', LISTED, 'send k1 n0, poll n0, commit k1 n0, list n1'] },
-  },
+  }),
 ];
 
 const nextOf = (before: readonly Operation[], key: string, node: string): number =>
@@ -168,7 +142,7 @@ const KINDS_SHOWN = 8;
 function review(run: WholeRun): Review {
   const { operations, events } = run.trace;
   const claim = `${counted(succeeded(operations, 'send').length, 'message')}, each polled at its offset`;
-  const exchanges = new Messages(deliveriesIn(events)).exchanges.filter(
+  const exchanges = messagesOf(events).exchanges.filter(
     ({ request }) => !isClient(request.src) && !isClient(request.dest),
   );
   if (exchanges.length === 0) return { claim };

@@ -1,7 +1,7 @@
 /** Names why a transaction of a small run saw a part of another, or why nodes end with different values. */
-import { callsOf, hasNumber } from '../../causes/calls.ts';
+import { callsOf, hasNumber } from '../../facts/calls.ts';
 import type { Found } from '../../causes/causes.ts';
-import { contentOf, isPeerMessage, type MessageEvent } from '../../causes/peer-messages.ts';
+import { contentOf, isPeerMessage, type MessageEvent } from '../../facts/peer-messages.ts';
 import { whyAllLost, whyHeldBack } from '../../causes/untold.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Event, Operation, Trace } from '../../run/trace.ts';
@@ -94,10 +94,8 @@ export function whyDifferent(trace: Trace, key: unknown): Found | undefined {
   );
   const [untold] = pairs.flatMap(({ operation: { node }, lacked }) => {
     if (lacked.operation.node === node) return [];
-    const [messages, name] = [
-      carrying(events, lacked),
-      `the write of ${shown(lacked.value)} to key ${shown(key)}`,
-    ];
+    const messages = carrying(events, lacked);
+    const name = `the write of ${shown(lacked.value)} to key ${shown(key)}`;
     return whyAllLost(messages, node, name) ?? whyHeldBack(events, messages, name) ?? [];
   });
   const isLast = (read: Operation, kept: Written, lacked: Written): boolean =>

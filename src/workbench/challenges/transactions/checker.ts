@@ -5,7 +5,7 @@
  * the two in order. Read uncommitted forbids circles in that order (G0). Read committed also forbids reading what was aborted
  * (G1a) or replaced within its transaction (G1b), and circles that include who has read from whom (G1c).
  */
-import { listIn } from '../../causes/messages.ts';
+import { listIn } from '../../facts/messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
@@ -42,7 +42,8 @@ function accessesOf(operation: Operation): {
   readonly read: Map<unknown, unknown>;
   readonly written: Set<unknown>;
 } {
-  const [read, written] = [new Map<unknown, unknown>(), new Set<unknown>()];
+  const read = new Map<unknown, unknown>();
+  const written = new Set<unknown>();
   for (const [f, key, value] of partsOf(operation)) {
     if (f === 'w') written.add(key);
     else if (!written.has(key) && !read.has(key)) read.set(key, value);
@@ -63,7 +64,8 @@ function* anomaliesIn(trace: Trace, isCommitted: boolean): Iterable<Violation> {
   yield* refusedAnswers(answered);
   if (isCommitted) for (const operation of answered) yield* dirtyReads(trace, operation, writes);
   // For each transaction, those that overwrote it, and those that read from it.
-  const [overwriters, readers] = [new Map<Operation, Operation[]>(), new Map<Operation, Operation[]>()];
+  const overwriters = new Map<Operation, Operation[]>();
+  const readers = new Map<Operation, Operation[]>();
   for (const operation of answered) {
     const { read, written } = accessesOf(operation);
     for (const [key, value] of read) {

@@ -1,10 +1,7 @@
 /** Challenge 6: transactions that always succeed, also in a partition. */
 import { below } from '../../../common/sim/random.ts';
-import { ending } from '../../causes/endless.ts';
-import { available } from '../../causes/silence.ts';
-import { telling } from '../../causes/untold.ts';
 import { counted, listed, shown } from '../../run/words.ts';
-import { type Challenge, succeeded } from '../challenge.ts';
+import { type Challenge, challenge, succeeded } from '../challenge.ts';
 import { type Access, accesses, keyDefaults } from '../keys.ts';
 import { checkerOf, hasDependencies } from './checker.ts';
 import type { Part } from './parts.ts';
@@ -23,7 +20,7 @@ const isPart = (json: unknown): boolean =>
 
 const MODELS = ['read-uncommitted', 'read-committed'];
 
-const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'plans' | 'check'> = {
+const base = {
   requests: {
     txn: {
       fields(words, nth) {
@@ -38,7 +35,6 @@ const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'p
       },
     },
   },
-  last: 'txn',
   workloads: ['txn-rw-register'],
   defaults: { ...keyDefaults, maxTxnLength: 4, consistencyModels: ['strict-serializable'] },
   refusal({ consistencyModels = [] }) {
@@ -65,25 +61,7 @@ const base: Omit<Challenge, 'name' | 'title' | 'course' | 'nodes' | 'first' | 'p
   }),
   isAvailable: true,
   afterStart: 'rest, txn w1 n0',
-  overlooked: 'Maelstrom overlooks the following:',
-  remedies: {
-    ...available,
-    ...ending,
-    ...telling,
-    'changes-transaction':
-      'Answer with the operations of the request, in their order, with the values that were read in place of null. ' +
-      'Keys stay numbers.',
-    'half-applied':
-      'Tell the other nodes all writes of a transaction in one message, the last one for each key, and apply them at once, ' +
-      'under one lock.',
-    'in-circles':
-      'Do one transaction after the other: let each hold a lock from its first operation to its last.',
-    'misses-own-write':
-      'Keep each write where reads look for it, under a key of the same type, and put the value that was read into the answer.',
-    'last-arrived':
-      'Give each write a version that all nodes order in the same way, such as a counter and the name of the node, and keep the highest.',
-  },
-};
+} satisfies Partial<Challenge>;
 
 const alone = ['txn w1 n0', 'txn r1 w1 r2 n0', 'txn w1 n0, txn r1 w1 n0', 'txn w1 r2 n0 + txn w2 r1 n0'];
 const among = {
@@ -110,30 +88,29 @@ const courseWith = (model: string, hasPartitions: boolean): Challenge['course'] 
 });
 
 export const transactions: readonly Challenge[] = [
-  {
+  challenge({
     ...base,
     name: '6a',
     course: courseWith('read-uncommitted', false),
     title: 'transactions at one node',
-    nodes: 1,
     first: alone,
     plans: { strict: ['txn w1 n0, txn r1 n0', 'txn w1 r2 n0'] },
     check: checkerOf(false),
-  },
-  {
+  }),
+  challenge({
     ...among,
     name: '6b',
     course: courseWith('read-uncommitted', true),
     isAskedBy: ({ nodeIds }) => nodeIds.length > 1,
     title: 'transactions with read uncommitted',
     check: checkerOf(false),
-  },
-  {
+  }),
+  challenge({
     ...among,
     name: '6c',
     course: courseWith('read-committed', true),
     isAskedBy: ({ consistencyModels = [] }) => consistencyModels.includes('read-committed'),
     title: 'transactions with read committed',
     check: checkerOf(true),
-  },
+  }),
 ];

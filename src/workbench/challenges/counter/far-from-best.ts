@@ -1,0 +1,100 @@
+/**
+ * Compares a correct node's messages and latency with the shipped node's.
+ *
+ * The shipped node is simulated with the same options. Only nodes that use a service are compared: how much gossiping
+ * nodes send depends on time, not on operations.
+ */
+import { silent } from '../../../common/runtime/log.ts';
+import { counterNodeDefaults, createCounterNode } from '../../../node/maelstrom/counter-node.ts';
+import { because, type Found } from '../../causes/causes.ts';
+import { messagesOf } from '../../facts/messages.ts';
+import { isService } from '../../hosts/addresses.ts';
+import type { CreateNode } from '../../hosts/host.ts';
+import type { RunOptions } from '../../run/options.ts';
+import type { Trace } from '../../run/trace.ts';
+import { counted } from '../../run/words.ts';
+import { median, type Simulate, type Summary } from '../challenge.ts';
+
+const MIN_MESSAGES_RATIO = 1.5;
+/** A smaller difference hardly costs anything. */
+const MIN_EXTRA_MESSAGES = 1;
+const MIN_EXTRA_ROUND_TRIPS = 1;
+/** With less latency, parallel requests cannot be told from sequential ones. */
+const LEAST_LATENCY_MS = 5;
+/** Bounds the time of the comparison, which grows with the number of operations and of nodes. */
+const OPERATIONS_BY_NODES = 6000;
+
+/** Resolves with a cause if the node needs noticeably more. */
+export async function comparedWithBest(run: Summary, simulate: Simulate): Promise<Found[]> {
+  if (!isComparable(run)) return [];
+  const { options } = run;
+  const other = figuresOf(await simulate(shortened(options), shippedNode(options)));
+  const { messages, add, read } = figuresOf(run);
+  const isWasteful =
+    messages >= MIN_MESSAGES_RATIO * other.messages && messages >= other.messages + MIN_EXTRA_MESSAGES;
+  const isSlow = add >= other.add + MIN_EXTRA_ROUND_TRIPS || read >= other.read + MIN_EXTRA_ROUND_TRIPS;
+  if (!isWasteful && !isSlow) return [];
+  const times =
+    options.latencyMs < LEAST_LATENCY_MS
+      ? ''
+      : `. It waited for ${counted(add, 'round trip')} in the median add and ${read} in the median read; ` +
+        `the other waits for ${other.add} and ${other.read}`;
+  const evidence =
+    `This node sent ${messages.toFixed(1)} messages between servers per operation, where the node of this project ` +
+    `needs ${other.messages.toFixed(1)} on the same options${times}.`;
+  return [because('far-from-best', evidence)];
+}
+
+/** Faults that cut a node off from the store decide more than its design does. */
+const isComparable = ({ trace, options, isValid }: Summary): boolean =>
+  isValid &&
+  trace.operations.some(({ outcome, extra }) => outcome === 'ok' && !extra) &&
+  [...options.faults].every((fault) => fault === 'partition') &&
+  messagesOf(trace.events).all.some(({ dest }) => isService(dest));
+
+function shortened(options: RunOptions): RunOptions {
+  const operations = OPERATIONS_BY_NODES / options.nodeIds.length;
+  const enoughMs = (1000 * operations) / Math.max(1, options.rate);
+  return { ...options, recoveryTimeMs: 0, timeLimitMs: Math.min(options.timeLimitMs, enoughMs) };
+}
+
+const shippedNode =
+  ({ workload }: RunOptions): CreateNode =>
+  (ports) =>
+    createCounterNode({
+      ...ports,
+      ...counterNodeDefaults,
+      workload: workload === 'pn-counter' ? workload : 'g-counter',
+      log: silent,
+    });
+
+/** Returns the messages between servers per operation, and the round trips of the median add and read. */
+function figuresOf({
+  trace,
+  options,
+  messagesPerOperation,
+}: Summary): Record<'messages' | 'add' | 'read', number> {
+  const medianOf = (type: string): number =>
+    options.latencyMs < LEAST_LATENCY_MS
+      ? 0
+      : median(trace.nodeIds.flatMap((node) => roundTrips(node, type, trace)));
+  return { messages: messagesPerOperation, add: medianOf('add'), read: medianOf('read') };
+}
+
+/** Counts the round trips, one after the other, that a node needed for each operation of a type. Adding 0 needs none. */
+function roundTrips(node: string, type: string, { events }: Trace): number[] {
+  const { exchanges } = messagesOf(events);
+  const asked = exchanges.filter(({ request }) => request.src === node);
+  return exchanges.flatMap(({ request: { dest, body, sentMs }, replies: [reply] }) => {
+    if (dest !== node || body['type'] !== type || body['delta'] === 0 || reply === undefined) return [];
+    let count = 0;
+    let freeMs = sentMs;
+    for (const { request, replies } of asked) {
+      const receivedMs = replies[0]?.receivedMs ?? Infinity;
+      if (request.sentMs < freeMs || receivedMs > reply.sentMs) continue;
+      count++;
+      freeMs = receivedMs;
+    }
+    return [count];
+  });
+}

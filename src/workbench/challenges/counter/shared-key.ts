@@ -1,0 +1,35 @@
+/** Finds nodes that disturb each other with swaps of one key. */
+import type { Found } from '../../causes/causes.ts';
+import { type Exchange, listIn, messagesOf } from '../../facts/messages.ts';
+import type { Trace } from '../../run/trace.ts';
+import { counted, listed, shown } from '../../run/words.ts';
+
+const REFUSED = 22;
+/** Some refusals are normal: seq-kv may judge a swap by an old state. */
+const MANY = 5;
+const MANY_SHARE = 0.2;
+
+export function sharedKeys({ events, nodeIds }: Trace): Found[] {
+  const byKey = new Map<string, Exchange[]>();
+  for (const exchange of messagesOf(events).exchanges) {
+    const { src, dest, body } = exchange.request;
+    // Nodes that ask each other can share a key, with one of them swapping for many.
+    if (nodeIds.includes(src) && nodeIds.includes(dest)) return [];
+    if (body['type'] === 'cas') listIn(byKey, `${shown(body['key'])} of ${dest}`).push(exchange);
+  }
+  return [...byKey].flatMap(([key, swaps]) => {
+    const nodes = [...new Set(swaps.map(({ request }) => request.src))];
+    const refused = swaps.filter(({ replies }) => replies[0]?.body['code'] === REFUSED);
+    if (nodes.length < 2 || refused.length < MANY || refused.length < MANY_SHARE * swaps.length) return [];
+    const [first] = refused;
+    return [
+      {
+        id: 'shared-key',
+        evidence:
+          `${listed(nodes.toSorted())} all swap the key ${key}: of ${counted(swaps.length, 'swap')}, ` +
+          `${refused.length} were refused with error ${REFUSED}, and had to be tried again.`,
+        messages: first === undefined ? [] : [first.request.id, ...first.replies.map(({ id }) => id)],
+      },
+    ];
+  });
+}
