@@ -1,9 +1,13 @@
 /**
  * Imports a file of counts into a running server.
  *
- * Counters only grow, so it checks the whole file, and compares it with the server, before it writes anything.
+ * Counters only grow, so it checks the whole file, and compares it with the server, before it writes anything. In a
+ * terminal, it shows what it will do, and asks.
  */
-import { stderr, stdout } from 'node:process';
+import { openSync } from 'node:fs';
+import { stderr, stdin, stdout } from 'node:process';
+import { createInterface } from 'node:readline';
+import { ReadStream } from 'node:tty';
 import { choiceFrom, notOf, printable, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import type { ValuesOf } from '../../common/cli/settings.ts';
@@ -16,7 +20,7 @@ import type { RemoteServer } from '../http/remote-server.ts';
 import { type Counts, countsOf } from './counts/counts.ts';
 import { MARKS } from './counts/numbers.ts';
 import { BadFile, shown } from './counts/table.ts';
-import { readBytes, textOf } from './counts/text.ts';
+import { readBytes, STDIN, textOf } from './counts/text.ts';
 import { type Plan, planImport } from './import-plan.ts';
 import { prefixFlag, withoutVariable } from './url-command.ts';
 
@@ -26,13 +30,15 @@ const toggle = (usage: string, help: string) => withoutVariable(flag.toggle(usag
 
 export const fileFlags = {
   dryRun: toggle('--dry-run', 'show what would happen, and write nothing'),
+  yes: toggle('--yes', 'in a terminal, write without asking'),
   prefix: prefixFlag('put this before each key'),
+  paths: toggle('--paths', 'the keys are paths or URLs: write them as pages do'),
   source: text(
     '--source NAME',
     'a name for where the counts come from; those of different sources add up',
     sourceFrom,
   ),
-  update: toggle('--update', 'the file is a later state of --source: raise its counts'),
+  update: toggle('--update', 'the file has newer totals of --source: raise its counts'),
   keyColumn: text('--key-column COLUMN', 'the column with the keys: its name, or its number from 1', String),
   countColumn: text('--count-column COLUMN', 'the column with the counts', String),
   countRows: toggle('--count-rows', 'each row is one visit, and counts 1'),
@@ -47,6 +53,7 @@ export const fileFlags = {
   ),
   table: text('--table PATH', 'the part of a JSON file that has the counts, such as data.Counter', String),
   sumTotals: toggle('--sum-totals', 'each key of a JSON object has several totals: add them up'),
+  force: toggle('--force', 'import rows that look like sums, or an --update that looks like an export'),
 };
 
 type FileOptions = ValuesOf<typeof fileFlags>;
@@ -58,19 +65,53 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
   if (options.countRows && options.countColumn !== undefined) {
     throw new UsageError('give either --count-rows or --count-column');
   }
+  const name = path === STDIN ? 'standard input' : path;
   const refuse = (error: unknown): never => {
-    const line = error instanceof BadFile && error.line !== undefined ? `, line ${error.line}` : '';
-    const place = error instanceof BadFile ? `${path}${line}: ` : '';
+    let place = '';
+    if (error instanceof BadFile) {
+      for (const line of error.listing) stderr.write(`${wrap(line, '    ').join('\n')}\n`);
+      place = error.line === undefined ? `${name}: ` : `${name}, line ${error.line}: `;
+    }
     throw new Error(`${place}${asError(error).message}. Nothing was imported`, { cause: error });
   };
   const counts = await readBytes(path)
     .then((bytes) => countsOf(textOf(bytes, options.encoding), options))
     .catch(refuse);
   const [format, ...columns] = counts.reading;
-  for (const line of [`${printable(path)}: ${format}`, ...columns]) say(line);
+  for (const line of [`${printable(name)}: ${format}`, ...columns]) say(line);
   const plan = await planned(counts, server, options).catch(refuse);
-  if (!options.dryRun) await write(plan, server);
-  report(counts, plan, options.dryRun);
+  describe(counts, plan);
+  if (options.dryRun) return say(`would add ${summaryOf(plan)}`);
+  const keyboard = options.yes || plan.changes.length === 0 ? undefined : keyboardOf(path);
+  if (keyboard !== undefined) {
+    say(`would add ${summaryOf(plan)}`);
+    if (!(await isConfirmed(keyboard))) throw new Error('nothing was imported');
+  }
+  await write(plan, server);
+  say(`added ${summaryOf(plan)}`);
+}
+
+/** Returns what a person answers on. Undefined in a script, where nobody would see or answer a question. */
+function keyboardOf(path: string): ReadStream | undefined {
+  if (!stdout.isTTY) return undefined;
+  if (path !== STDIN) return stdin.isTTY ? stdin : undefined;
+  try {
+    return new ReadStream(openSync('/dev/tty', 'r'));
+  } catch {
+    return undefined;
+  }
+}
+
+async function isConfirmed(keyboard: ReadStream): Promise<boolean> {
+  stdout.write('This cannot be undone. Import? [y/N] ');
+  try {
+    for await (const answer of createInterface({ input: keyboard })) return /^y(?:es)?$/i.test(answer.trim());
+    // Ctrl-D leaves the cursor behind the question.
+    stdout.write('\n');
+    return false;
+  } finally {
+    keyboard.destroy();
+  }
 }
 
 async function planned(counts: Counts, server: RemoteServer, options: FileOptions): Promise<Plan> {
@@ -82,7 +123,7 @@ async function planned(counts: Counts, server: RemoteServer, options: FileOption
   try {
     // A dry run finds a wrong token too.
     await server.merge([]).next();
-    return await planImport(counts.byKey, (prefix) => server.list(prefix), options);
+    return await planImport(counts, (prefix) => server.list(prefix), options);
   } finally {
     progress.end();
   }
@@ -109,16 +150,13 @@ async function write({ changes, totalName }: Plan, server: RemoteServer): Promis
   }
 }
 
-/** How many counters a dry run shows. */
+/** How many counters are shown. */
 const EXAMPLES = 10;
 
-function report(
-  { byKey, rows, skipped }: Counts,
-  { source, changes, same, larger }: Plan,
-  isDryRun: boolean,
-): void {
+function describe(counts: Counts, plan: Plan): void {
+  const { byKey, rows, skipped } = counts;
+  const { changes, same, larger } = plan;
   const zeros = byKey.size - changes.length - same - larger;
-  const added = changes.reduce((sum, { before, after }) => sum + BigInt(after - before), 0n);
   const notes: readonly (readonly [count: number, what: string])[] = [
     [same, 'imported before'],
     [larger, 'with a larger count from this source, which stays'],
@@ -128,14 +166,17 @@ function report(
     `${some(rows, 'row')}, ${some(byKey.size, 'key')}${skipped > 0 ? `; ${some(skipped, 'row')} left out` : ''}`,
   );
   for (const [count, what] of notes) if (count > 0) say(`unchanged: ${some(count, 'key')} ${what}`);
-  if (isDryRun) {
-    for (const { key, before, after } of changes.slice(0, EXAMPLES))
-      say(`  ${shown(key)}: ${before} -> ${after}`);
-    if (changes.length > EXAMPLES) say(`  and ${changes.length - EXAMPLES} more`);
-  }
-  say(
-    `${isDryRun ? 'would add' : 'added'} ${added} to ${some(changes.length, 'counter')}, as the source ${source}`,
-  );
+  // A wrong column or a row of totals shows among the largest.
+  const largest = changes.toSorted((a, b) => b.after - b.before - (a.after - a.before)).slice(0, EXAMPLES);
+  for (const { key, before, after } of largest) say(`  ${shown(key)}: ${before} -> ${after}`);
+  if (changes.length > EXAMPLES) say(`  and ${changes.length - EXAMPLES} more`);
+  for (const remark of counts.remarks) say(remark);
+  for (const warning of plan.warnings) say(`warning: ${warning}`);
+}
+
+function summaryOf({ changes, source }: Plan): string {
+  const added = changes.reduce((sum, { before, after }) => sum + BigInt(after - before), 0n);
+  return `${added} to ${some(changes.length, 'counter')}, as the source ${source}`;
 }
 
 const some = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;

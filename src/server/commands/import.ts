@@ -11,7 +11,9 @@ import { HELP_COLUMN } from './server-options.ts';
 import { remoteServerFrom, urlFlags, withoutVariable } from './url-command.ts';
 
 const common = {
-  from: withoutVariable(flag.custom('--from PATH', 'the file, or the data directory', String)),
+  from: withoutVariable(
+    flag.custom('--from PATH', 'the file, - for standard input, or the data directory', String),
+  ),
   help: helpFlag,
 };
 const forFile = { ...urlFlags, ...fileFlags };
@@ -24,7 +26,8 @@ ${helpOf(common, HELP_COLUMN)}
 
 With --url, adds the counts in a CSV or JSON file of up to ${MAX_FILE_MIB} MiB to a running server. It finds the columns of keys and
 counts, or says which flags choose them, and sums rows with one key. It stops at a bad row before it writes anything.
-Counters only grow, so an import cannot be undone; repeating it counts nothing twice.
+Counters only grow, so an import cannot be undone: in a terminal, it shows what it will do, and asks. Repeating it
+counts nothing twice.
 
 ${helpOf(forFile, HELP_COLUMN)}
 

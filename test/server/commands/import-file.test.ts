@@ -1,4 +1,5 @@
 /** `import --url` and `export --url`, with real servers. */
+import { spawnSync } from 'node:child_process';
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
@@ -7,7 +8,7 @@ import { nameFault } from '../../../src/common/crdt/names.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { eventually } from '../../support/eventually.ts';
 import { counterFrom, listFrom, objectFrom, textFrom } from '../../support/json.ts';
-import { type Exit, run, temporaryDirectory } from '../../support/process/program.ts';
+import { type Exit, Program, run, temporaryDirectory } from '../../support/process/program.ts';
 import { type Fate, Proxy } from '../../support/http/proxy.ts';
 import { jsonOf, type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { addressOf, freePort, trio } from '../../support/process/servers.ts';
@@ -44,7 +45,7 @@ test('a dry run shows what an import does, and a repeat in any format counts not
   await server.increment('v/a', 2);
   const file = 'path,count\n/a,5\n/a,1\n/b,7\n/c,0\n';
   expect((await importing(server, file, '--prefix', 'v', '--dry-run')).stdout).toMatch(
-    /3 keys\nunchanged: 1 key with a count of 0\n {2}"v\/a": 2 -> 8\n {2}"v\/b": 0 -> 7\nwould add 13 to 2 counters/,
+    /3 keys\nunchanged: 1 key with a count of 0\n {2}"v\/b": 0 -> 7\n {2}"v\/a": 2 -> 8\n.*\nwould add 13 to 2 counters/,
   );
   expect(await valuesOf(server)).toEqual({ 'v/a': 2 });
   expect((await importing(server, file, '--prefix', 'v')).status).toBe(0);
@@ -70,7 +71,7 @@ test('a second source is neither swallowed nor doubled: the user says what it is
   const [, first = ''] = /--source (\w+) --update/.exec(await refusal('/a,5\n/c,1\n')) ?? [];
   await importing(server, '/a,5\n/c,1\n', '--source', 'blog');
   expect(await valuesOf(server)).toEqual({ '/a': 10, '/b': 5, '/c': 1 });
-  expect(await refusal('/a,2\n', '--source', 'blog')).toContain('"/a" has 5 from the source blog, but 2');
+  expect(await refusal('/a,2\n', '--source', 'blog')).toContain('"/a" has 5 from the source blog, and 2');
   expect(await refusal('/a,9\n', '--source', 'bolg', '--update')).toContain('correct --source');
   const { stdout } = await importing(server, '/a,9\n/b,4\n/d,1\n', '--source', first, '--update');
   expect(stdout).toContain('1 key with a larger count from this source');
@@ -81,6 +82,153 @@ test('a second source is neither swallowed nor doubled: the user says what it is
   expect(await refusal('/x,1\n/y,2\n/z,many\n')).toMatch(
     /^g-counter-server: \S+, line 3: .* Nothing was imported\n$/,
   );
+});
+
+/** The flags that a refusal says to add, unless they have a placeholder for a column or a part. */
+const proposalsIn = (refusal: string): string[] =>
+  [...refusal.matchAll(/\badd ((?: ?--[a-z-]+(?: (?!if |with |--)(?:'.*?'|[\w.]*\w))?)+)/g)]
+    .map(([, flags = '']) => flags)
+    .filter((flags) => !/COLUMN|PATH/.test(flags));
+
+interface Refused {
+  readonly file: string;
+  /** A file that is imported first. */
+  readonly earlier?: string;
+  /** Counters that the server has counted itself. */
+  readonly counted?: Record<string, number>;
+  /** The counters after each proposal. */
+  readonly results: readonly Record<string, number>[];
+}
+
+describe('a refusal writes nothing, and each command that it proposes does what it says', () => {
+  const long = `/${'茶'.repeat(30)}`;
+  const cases: readonly Refused[] = [
+    { file: 'ID,Titel,Zahl der Aufrufe,url\n812,A,400,/a\n815,B,3,/b\n', results: [{ '/a': 400, '/b': 3 }] },
+    {
+      file: '{"made": {"by": "x"}, "all": {"/a": {"n": 5}, "/b": {"n": 4}}}',
+      results: [{ '/a': 5, '/b': 4 }],
+    },
+    { file: '{"v": 2, "d": {"by page": {"/a": 5, "/b": 4}}}', results: [{ '/a': 5, '/b': 4 }] },
+    {
+      file: '{"posts": {"/a": {"id": 1, "t": "A", "n": 50}, "/b": {"id": 2, "t": "B", "n": 4}}}',
+      results: [{ '/a': 50, '/b': 4 }],
+    },
+    { file: '/a\n/b\n/a\n', results: [{ '/a': 2, '/b': 1 }] },
+    { file: `${encodeURI(long)}/,40\n`, results: [{ [long]: 40 }] },
+    { file: '/a;1.000\n', results: [{ '/a': 1000 }] },
+    { file: '/a,10\n/b,5\nalles,15\n', results: [{ '/a': 10, '/b': 5, alles: 15 }] },
+    { earlier: '/a,100\n/b,50\n', file: '/a,80\n/b,70\n', results: [{ '/a': 180, '/b': 120 }] },
+    {
+      earlier: '/a,100\n/b,50\n',
+      file: '/a,110\n/b,70\n',
+      results: [
+        { '/a': 210, '/b': 120 },
+        { '/a': 110, '/b': 70 },
+      ],
+    },
+    {
+      earlier: '/a,100\n/b,50\n/c,9\n',
+      file: '/a,100\n/b,50\n/c,12\n',
+      results: [
+        { '/a': 100, '/b': 50, '/c': 12 },
+        { '/a': 200, '/b': 100, '/c': 21 },
+      ],
+    },
+    { counted: { '/a': 9, '/b': 8 }, file: '/a,9\n/b,8\n/c,1\n', results: [{ '/a': 18, '/b': 16, '/c': 1 }] },
+  ];
+
+  test.each(cases)('$file', async ({ file, earlier, counted = {}, results }) => {
+    for (const [index, expected] of results.entries()) {
+      const server = await startServer();
+      if (earlier !== undefined) await importing(server, earlier);
+      for (const [key, amount] of Object.entries(counted)) await server.increment(key, amount);
+      const before = await valuesOf(server);
+      const { status, stderr } = await importing(server, file);
+      expect([status, await valuesOf(server)]).toEqual([1, before]);
+      const proposals = proposalsIn(stderr);
+      expect(proposals).toHaveLength(results.length);
+      await run('sh', [
+        '-c',
+        `${SERVER} import --from ${fileOf(file)} --url ${urlOf(server)} ${proposals[index]}`,
+      ]);
+      expect(await valuesOf(server)).toEqual(expected);
+      await server.kill('SIGKILL');
+    }
+  });
+});
+
+test("the server's own export is not added to it, edited or not", async () => {
+  const server = await startServer();
+  const isRefused = async (text: string, ...args: string[]): Promise<boolean> =>
+    (await importing(server, text, '--dry-run', ...args)).stderr.includes('its own export');
+  for (const [key, amount] of Object.entries({ '007': 40, fog: 100, tea: 200, a: 1, b: 2 })) {
+    await server.increment(key, amount);
+  }
+  expect(await isRefused('7,40\nfog,100\ntea,200\n')).toBe(true);
+  expect(await isRefused('007,90\nfog,97\ntea,195\n')).toBe(true);
+  expect(await isRefused('fog,100\ntea,200\nx,1\ny,1\nz,1\n')).toBe(true);
+  expect(await isRefused('a,1\nb,2\nc,3\n')).toBe(false);
+  expect(await isRefused('007,90\nfog,300\ntea,200\n')).toBe(false);
+
+  await importing(server, 'v/ink,100\nv/moss,30\n', '--source', 'old');
+  await server.increment('v/ink', 5);
+  const exported = async (format: string): Promise<string> =>
+    (await exporting(server, '--prefix', 'v/', '--format', format)).stdout;
+  const [csv, json] = [await exported('csv'), await exported('json')];
+  const update = ['--source', 'old', '--update'];
+  expect([await isRefused(csv), await isRefused(csv, ...update)]).toEqual([true, true]);
+  await server.increment('v/ink', 50);
+  expect([await isRefused(json), await isRefused(json, ...update)]).toEqual([true, true]);
+  expect(await isRefused('v/ink,120\nv/moss,30\n', ...update)).toBe(false);
+  await importing(server, json, ...update, '--force');
+  expect(await valuesOf(server)).toMatchObject({ 'v/ink': 160, 'v/moss': 30 });
+});
+
+test('--from - reads the standard input', async () => {
+  const server = await startServer();
+  await run('sh', ['-c', `echo /a,5 | ${SERVER} import --from - --url ${urlOf(server)}`]);
+  expect(await valuesOf(server)).toEqual({ '/a': 5 });
+});
+
+test('a JSON string with millions of escapes is read', async () => {
+  const server = await startServer();
+  await importing(server, `[{"path": "/", "note": "${'a\\n'.repeat(8e6)}", "views": 5}]`);
+  expect(await valuesOf(server)).toEqual({ '/': 5 });
+});
+
+const hasTerminal = spawnSync('script', ['-qec', 'true', '/dev/null']).status === 0;
+
+const terminalSuffix = hasTerminal ? '' : ' (skipped: script of util-linux is not installed)';
+
+describe.skipIf(!hasTerminal)(`in a terminal${terminalSuffix}`, () => {
+  function start(command: string, server: ServerProcess): Program {
+    const line = command
+      .replace('IMPORT', `${SERVER} import --url ${urlOf(server)} --from`)
+      .replace('FILE', fileOf('/a/,5\n'));
+    return new Program('script', ['-qec', line, '/dev/null'], { stdin: 'pipe' });
+  }
+
+  test.each([
+    ['IMPORT FILE', 'y\n', 0],
+    ['IMPORT FILE', '\n', 1],
+    ['IMPORT FILE', '\x04', 1],
+    ['IMPORT - < FILE', 'yes\n', 0],
+  ])('%s shows what it will do, and after the answer %j ends with %d', async (command, answer, status) => {
+    const server = await startServer();
+    const program = start(command, server);
+    await program.until(() => program.stdout.includes('[y/N]'));
+    expect(program.stdout).toMatch(/keys from column 1[^]*0 -> 5[^]*warning[^]*would add 5/);
+    expect(await valuesOf(server)).toEqual({});
+    program.child.stdin?.write(answer);
+    expect((await program.exit).status).toBe(status);
+    expect(await valuesOf(server)).toEqual(status === 0 ? { '/a/': 5 } : {});
+  });
+
+  test.each(['IMPORT FILE --yes', 'IMPORT FILE < /dev/null'])('%s does not ask', async (command) => {
+    const server = await startServer();
+    expect((await start(command, server).exit).status).toBe(0);
+    expect(await valuesOf(server)).toEqual({ '/a/': 5 });
+  });
 });
 
 test('429, 503 and lost answers are waited out, and a failed import is completed by a repeat', async () => {

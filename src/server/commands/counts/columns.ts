@@ -1,6 +1,7 @@
 /** Chooses the columns of keys and of counts, or says which flags choose them. */
 import { looksLikeNumber } from './numbers.ts';
-import { asArgument, BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
+import { looksLikePath } from './paths.ts';
+import { asArgument, BadFile, type Cell, firstRows, shown, someOf, type Table } from './table.ts';
 
 /** What the user has said. A column is given by its name or by its number, from 1. */
 export interface ColumnOptions {
@@ -27,6 +28,12 @@ export const isKeyName = (name: string): boolean =>
 export const isCountName = (name: string): boolean =>
   /\b(?:count|value|total|(?:page)?views|hits|visits|likes|clicks|downloads)$/.test(wordsOf(name));
 
+/** Unlike `meta_key` or `name`, these leave no doubt. */
+const isPlainKeyName = (name: string): boolean =>
+  /\b(?:path|pathname|url|uri|slug)\b|^(?:key|page|counter)$/.test(wordsOf(name));
+
+const isIdName = (name: string): boolean => /\bid$/.test(wordsOf(name));
+
 /** Numbers that count nothing. */
 const isLabelName = (name: string): boolean =>
   /\b(?:id|index|rank|no|nr|row|status|code|year|month|week|day|hour|date|time|timestamp|ts|at)$|^(?:#|unnamed.*)$/.test(
@@ -35,6 +42,12 @@ const isLabelName = (name: string): boolean =>
 
 /** Seconds or milliseconds since 1970, from 2001 to 2033. */
 const isTimestamp = (cell: Cell): boolean => /^1\d{9}(?:\d{3})?$/.test(String(cell));
+
+const hasTimeOfDay = (cell: Cell): boolean => isTimestamp(cell) || /(?:^|[ T])\d\d?:\d\d/.test(String(cell));
+
+const isDate = (cell: Cell): boolean =>
+  hasTimeOfDay(cell) ||
+  /^(?:(?:19|20)\d\d(?:$|[-/.W]|[01]\d[0-3]\d$)|\d\d?[-/.]\d\d?[-/.]\d\d)/.test(String(cell));
 
 interface Column {
   readonly index: number;
@@ -45,22 +58,26 @@ interface Column {
   readonly isNumeric: boolean;
 }
 
-/** Throws a BadFile. */
-export function chooseColumns(table: Table, { keyColumn, countColumn, countRows }: ColumnOptions): Columns {
+function columnsOf(table: Table): Column[] {
   const rows = firstRows(table.rows());
-  const all = table.names.map((name, index): Column => {
+  return table.names.map((name, index): Column => {
     const cells = rows.map((row) => row.cells[index] ?? '').filter((cell) => cell !== '');
     const isNumeric = cells.length > 0 && 2 * cells.filter(looksLikeNumber).length >= cells.length;
     return { index, name, cells, isNumeric };
   });
-  const columns = all.filter(({ name, cells }) => name !== '' || cells.length > 0);
-  const refusal = (why: string, remedy: string): BadFile =>
-    new BadFile(`${why}. Its columns are ${listed(columns)}. ${remedy}`);
+}
+
+const isUsed = ({ name, cells }: Column): boolean => name !== '' || cells.length > 0;
+
+/** Throws a BadFile. */
+export function chooseColumns(table: Table, { keyColumn, countColumn, countRows }: ColumnOptions): Columns {
+  const all = columnsOf(table);
+  const columns = all.filter(isUsed);
   const find = (flag: string, given: string | undefined): Column | undefined => {
     if (given === undefined) return undefined;
     const found = only(all.filter(({ name }) => isSameName(name, given))) ?? all[Number(given) - 1];
     if (found !== undefined) return found;
-    throw refusal(`${shown(given)} names no single column`, `Give ${flag} a name or a number`);
+    throw refusal(`${shown(given)} names no single column: give ${flag} a name or a number`, columns);
   };
   const givenKey = find('--key-column', keyColumn);
   const givenCount = find('--count-column', countColumn);
@@ -70,30 +87,110 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   const others = columns.filter((each) => each !== givenKey && !isKeyName(each.name));
   const counts = others.filter(({ name, isNumeric }) => isNumeric || isCountName(name));
   const count = countRows ? undefined : (givenCount ?? plainCount(counts, columns));
-  const keys = columns.filter((each) => each !== count);
-  const key = givenKey ?? plainKey(keys);
-  if (key !== undefined && (countRows || count !== undefined)) return { key: key.index, count: count?.index };
+  const keyBeside = (other: Column | undefined): Column | undefined =>
+    givenKey ?? plainKey(columns.filter((each) => each !== other));
+  const key = keyBeside(count);
+  const hasCount = countRows || count !== undefined;
+  if (key !== undefined && hasCount) return { key: key.index, count: count?.index };
 
-  const likelyKey =
-    key ?? keys.find(({ name }) => isKeyName(name)) ?? keys.find((each) => !each.isNumeric) ?? keys[0];
-  const rest = counts.filter((each) => each !== likelyKey);
-  const likelyCount = rest.find(({ name }) => isCountName(name)) ?? rest[0];
-  const flagFor = (flag: string, { name, index } = { name: '', index: 0 }): string => {
-    const isUsable =
-      /^[^-\p{Cc}]\P{Cc}*$/u.test(name) && all.filter((each) => isSameName(each.name, name)).length === 1;
-    return `${flag} ${isUsable ? asArgument(name) : index + 1}`;
-  };
-  const keyFlag = key === undefined ? `${flagFor('--key-column', likelyKey)} ` : '';
-  if (countRows || count !== undefined) {
-    throw refusal('it is not clear which column has the keys', `Choose one, as in ${keyFlag.trim()}`);
+  if (hasUnsplitPairs(columns)) {
+    throw refusal(
+      'keys and counts are not in columns: put each pair on a line, with a comma between',
+      columns,
+    );
   }
-  const visits = `If each row is one visit, add ${keyFlag}--count-rows`;
-  if (likelyCount === undefined) throw refusal('no column has counts', visits);
-  const choose = `Choose one, as in ${keyFlag}${flagFor('--count-column', likelyCount)}`;
-  throw refusal(
-    'it is not clear which column has the counts',
-    isCountName(likelyCount.name) ? choose : `${choose}. ${visits}`,
-  );
+  const tableFlag = table.missingFlag === undefined ? '' : `${table.missingFlag} `;
+  if (hasCount) {
+    throw refusal(`it is not clear which column has the keys: add ${tableFlag}--key-column COLUMN`, columns);
+  }
+  const sole = soleCount(counts, columns);
+  if (sole !== undefined && isWithoutRepeats(keyBeside(sole))) {
+    const flags = `${tableFlag}--count-column ${argumentFor(sole, all)}`;
+    throw refusal(`only column ${labelOf(sole.name, sole.index)} can have the counts: add ${flags}`, columns);
+  }
+  const flags = tableFlag + (key === undefined ? '--key-column COLUMN ' : '');
+  const why =
+    counts.length === 0
+      ? 'no column has counts'
+      : `it is not clear which column has the counts: add ${flags}--count-column COLUMN`;
+  const looksLikeVisits = counts.length === 0 || !isWithoutRepeats(key) || hasMoments(columns);
+  if (!looksLikeVisits || counts.some(({ name }) => isCountName(name))) throw refusal(why, columns);
+  const caution = columns.length > 1 ? 'remove any rows of bots and events, which would count too, and ' : '';
+  throw refusal(`${why}. If each row is one visit, ${caution}add ${flags}--count-rows`, columns);
+}
+
+/** Whether keys and counts take turns in one row or one column, or share their cells. */
+function hasUnsplitPairs(columns: readonly Column[]): boolean {
+  const isOneRow = columns.every(({ name, cells }) => name === '' && cells.length === 1);
+  if (columns.length > 1 && !isOneRow) return false;
+  const cells = columns.flatMap((column) => column.cells);
+  const takeTurns = cells.length > 1 && cells.every((cell, at) => looksLikeNumber(cell) === (at % 2 === 1));
+  const shared = cells.filter((cell) => /^\d[\d,.]*\s+\S|\S(?:\s|[:=] ?)\d[\d,.]*$/.test(String(cell)));
+  return takeTurns || (columns.length === 1 && 2 * shared.length > cells.length);
+}
+
+/** The only column of numbers besides ids, unless the rows can be visits, whose numbers count nothing. */
+function soleCount(candidates: readonly Column[], columns: readonly Column[]): Column | undefined {
+  if (hasMoments(columns)) return undefined;
+  const column = only(candidates.filter(({ name }) => !isIdName(name)));
+  if (column === undefined || isLabelName(column.name) || column.cells.every(isDate)) return undefined;
+  // Flags and types have few values.
+  return column.cells.some((cell) => !/^\d$/.test(String(cell))) ? column : undefined;
+}
+
+const hasMoments = (columns: readonly Column[]): boolean =>
+  columns.some(({ cells }) => cells.some(hasTimeOfDay));
+
+const isWithoutRepeats = (column: Column | undefined): boolean =>
+  column !== undefined && new Set(column.cells).size === column.cells.length;
+
+/** The name of a column if it can stand on a command line, or else its number. */
+function argumentFor({ name, index }: Column, all: readonly Column[]): string {
+  const isUnique = all.filter((each) => isSameName(each.name, name)).length === 1;
+  return isUnique && /^[^-\p{Cc}]\P{Cc}*$/u.test(name) ? asArgument(name) : String(index + 1);
+}
+
+/** With fewer rows, one value in a column says nothing. */
+const MIN_ROWS_OF_ONE_VALUE = 3;
+
+/**
+ * Throws a BadFile if the column that was taken for the keys would add up different things. `keys` are its different values.
+ * Rows of one path, such as those of several days, belong together.
+ */
+export function checkSummedKeys(table: Table, chosen: Columns, keys: readonly string[]): void {
+  const columns = columnsOf(table).filter(isUsed);
+  const key = columns.find(({ index }) => index === chosen.key);
+  if (key === undefined) return;
+  const others = columns.filter(({ index }) => index !== chosen.key && index !== chosen.count);
+  const varying = others.filter(({ cells }) => new Set(cells).size > 1);
+  const rivals = varying.filter(({ cells }) => !cells.every(isDate));
+  const doubt = (why: string, choices: readonly Column[]): BadFile => {
+    const labels = choices.slice(0, 5).map(({ name, index }) => labelOf(name, index));
+    const choose =
+      labels.length > 0 ? `choose ${labels.join(' or ')}` : 'add a column of keys, and choose it';
+    const own = labelOf(key.name, key.index);
+    return refusal(`${why}: ${choose} with --key-column. To add up these rows, choose ${own}`, columns);
+  };
+
+  const [first = ''] = keys;
+  const isPage = looksLikePath(first) && !/^https?:\/\/[^/]*\/?$/i.test(first);
+  const isExplained = rivals.length === 0 && (varying.length > 0 || isPlainKeyName(key.name));
+  if (keys.length === 1 && key.cells.length >= MIN_ROWS_OF_ONE_VALUE && !isPage && !isExplained) {
+    throw doubt(`all rows would become one counter, ${shown(first)}`, rivals);
+  }
+
+  const ids = isPlainKeyName(key.name) ? [] : others.filter(({ name }) => isIdName(name));
+  if (ids.length === 0) return;
+  const idsByKey = new Map<string, string>();
+  for (const { cells } of table.rows()) {
+    const name = String(cells[key.index] ?? '');
+    const own = ids.map(({ index }) => cells[index]).join();
+    if (name === '' || looksLikePath(name)) continue;
+    if ((idsByKey.get(name) ?? own) !== own) {
+      throw doubt(`rows with different ids would become one counter, ${shown(name)}`, ids);
+    }
+    idsByKey.set(name, own);
+  }
 }
 
 const only = <T>(all: readonly T[]): T | undefined => (all.length === 1 ? all[0] : undefined);
@@ -121,12 +218,12 @@ export const labelOf = (name: string, index: number): string => (name === '' ? `
 
 const MAX_LISTED = 30;
 
-function listed(columns: readonly Column[]): string {
-  const labels = columns
+function refusal(message: string, columns: readonly Column[]): BadFile {
+  const lines = columns
     .slice(0, MAX_LISTED)
     .map(
-      ({ name, index, cells: [first] }) =>
-        labelOf(name, index) + (first === undefined ? '' : ` (${shown(first).slice(1, -1)})`),
+      ({ name, index, cells }) => `  ${index + 1}${name === '' ? '' : ` ${shown(name)}`}: ${someOf(cells)}`,
     );
-  return labels.join(', ') + (columns.length > MAX_LISTED ? ', …' : '');
+  const rest = columns.length > MAX_LISTED ? [`  and ${columns.length - MAX_LISTED} more`] : [];
+  return new BadFile(message, undefined, ['The columns:', ...lines, ...rest]);
 }

@@ -1,17 +1,20 @@
 /** Reads the counts of a CSV or JSON text by key, and never guesses. */
 import { plus } from '../../../common/crdt/g-counter.ts';
 import { nameFault } from '../../../common/crdt/names.ts';
-import { chooseColumns, labelOf } from './columns.ts';
+import { checkSummedKeys, chooseColumns, type Columns, labelOf } from './columns.ts';
 import { csvTable } from './csv.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
-import { BadFile, firstRows, shown } from './table.ts';
+import { keyOfPath, looksLikePath } from './paths.ts';
+import { type KeyOptions, remarksOnKeys } from './remarks.ts';
+import { checkSums, type CountedRow } from './sums.ts';
+import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 
-export interface ReadOptions extends JsonOptions {
-  /** Goes before each key. */
-  readonly prefix?: string;
+export interface ReadOptions extends JsonOptions, KeyOptions {
   readonly thousands?: Mark | undefined;
   readonly skipEmpty?: boolean;
+  /** Whether rows that look like sums are counters. */
+  readonly force?: boolean;
 }
 
 export interface Counts {
@@ -20,22 +23,26 @@ export interface Counts {
   readonly rows: number;
   /** The rows that were left out, for lack of a key or a count. */
   readonly skipped: number;
+  /** The names of the totals, if the file is an export that has them. */
+  readonly totalNames: ReadonlySet<string>;
   /** Lines that tell people how the file was read. */
   readonly reading: readonly string[];
+  /** Warnings, and other lines about what may be wrong. */
+  readonly remarks: readonly string[];
 }
-
-const SUM =
-  /^(?:(?:grand |sub)?totals?(?: .*)?|totale|totaal|sum|summe|gesamt(?:summe|ergebnis)?|[合总]计|合計):?$/i;
 
 /** Throws a BadFile. */
 export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const table = looksLikeJson(text) ? jsonTable(text, options) : csvTable(text, options);
+  const { format, totalNames = new Set<string>() } = table;
   const byKey = new Map<string, number>();
-  if (firstRows(table.rows()).length === 0) return { byKey, rows: 0, skipped: 0, reading: [table.format] };
+  if (firstRows(table.rows()).length === 0) {
+    return { byKey, rows: 0, skipped: 0, totalNames, reading: [format], remarks: [] };
+  }
   const columns = chooseColumns(table, options);
   const reader = new CountReader(options.thousands, table.mayHaveDecimalComma);
-  let [rows, skipped, largest] = [0, 0, 0];
-  let sumRow: { readonly name: string; readonly count: number; readonly line: number } | undefined;
+  const rows: CountedRow[] = [];
+  let skipped = 0;
   for (const { line, cells } of table.rows()) {
     const name = cells[columns.key] ?? '';
     const cell = columns.count === undefined ? 1 : (cells[columns.count] ?? '');
@@ -45,30 +52,48 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
       const what = name === '' ? 'the key is empty' : `${shown(name)} has no count`;
       throw new BadFile(`${what}: correct the row, or leave out such rows with --skip-empty`, line);
     }
-    // A larger number has been rounded.
-    if (typeof name === 'number' && !Number.isSafeInteger(name)) {
-      throw new BadFile('the key is a fraction or a very large number: put quotes around it', line);
-    }
-    const key = `${options.prefix ?? ''}${name}`;
-    const fault = nameFault(key);
-    if (fault !== undefined)
-      throw new BadFile(`the key ${shown(key)} ${fault}: correct or remove the row`, line);
+    const key = keyOf(name, line, options);
     const count = reader.read(cell, line);
     const sum = plus(byKey.get(key) ?? 0, count);
     if (sum === undefined) throw new BadFile(`the rows of ${shown(key)} add up to more than 2^53 - 1`, line);
     byKey.set(key, sum);
-    if (table.mayHaveSumRow && SUM.test(String(name))) sumRow = { name: String(name), count, line };
-    else largest = Math.max(largest, count);
-    rows++;
+    rows.push({ name: String(name), count, line });
   }
-  // It need not be exact: a report can leave out rows, and a visitor of two pages counts once.
-  if (sumRow !== undefined && largest > 0 && sumRow.count >= largest) {
-    throw new BadFile(
-      `${shown(sumRow.name)} looks like the sum of the other rows: remove it. If it is a counter, give the file the header key,value`,
-      sumRow.line,
-    );
+  const names = [...new Set(rows.map(({ name }) => name))];
+  if (options.keyColumn === undefined && names.length < rows.length) checkSummedKeys(table, columns, names);
+  const remarks = remarksOnKeys(names, options);
+  if (columns.count !== undefined) remarks.push(...checkSums(table, rows, options.force ?? false));
+  else if (table.names.length > 1) remarks.push('warning: all rows count, also any of bots or events');
+  // Only now is it certain that this flag leads to an import.
+  if (table.missingFlag !== undefined) {
+    throw new BadFile(`only one part of it has counts: add ${table.missingFlag}`);
   }
-  const label = (index: number): string => `column ${labelOf(table.names[index] ?? '', index)}`;
-  const counts = columns.count === undefined ? 'each row counts 1' : `counts from ${label(columns.count)}`;
-  return { byKey, rows, skipped, reading: [table.format, `keys from ${label(columns.key)}, ${counts}`] };
+  const reading = [format, ...readingOf(table, columns)];
+  return { byKey, rows: rows.length, skipped, totalNames, reading, remarks };
+}
+
+/** Throws a BadFile. */
+function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOptions): string {
+  // A larger number has been rounded.
+  if (typeof cell === 'number' && !Number.isSafeInteger(cell)) {
+    throw new BadFile('the key is a fraction or a very large number: put quotes around it', line);
+  }
+  const name = String(cell);
+  const key = paths ? keyOfPath(prefix, name) : prefix + name;
+  if (key === undefined) throw new BadFile(`${shown(name)} is not a URL: correct or remove the row`, line);
+  const fault = nameFault(key);
+  if (fault === undefined) return key;
+  const isEncoded = looksLikePath(name) && !/\p{Cc}/u.test(name) && !nameFault(keyOfPath(prefix, name) ?? '');
+  const remedy = isEncoded
+    ? 'add --paths, which decodes paths and drops queries'
+    : 'correct or remove the row';
+  throw new BadFile(`the key ${shown(key)} ${fault}: ${remedy}`, line);
+}
+
+function readingOf({ names }: Table, { key, count }: Columns): string[] {
+  const label = (index: number): string => labelOf(names[index] ?? '', index);
+  const counts = count === undefined ? 'each row counts 1' : `counts from column ${label(count)}`;
+  const unused = [...names.keys()].filter((index) => index !== key && index !== count).map(label);
+  const others = `not used: ${unused.slice(0, 10).join(', ')}${unused.length > 10 ? ', …' : ''}`;
+  return [`keys from column ${label(key)}, ${counts}`, ...(unused.length > 0 ? [others] : [])];
 }

@@ -5,7 +5,8 @@
  */
 import { type ColumnOptions, isCountName, isKeyName, isSameName } from './columns.ts';
 import { looksLikeNumber } from './numbers.ts';
-import { BadFile, firstRows, lineBreaksIn, type Row, shown, type Table } from './table.ts';
+import { looksLikePath } from './paths.ts';
+import { BadFile, firstRows, lineBreaksIn, type Row, shown, someOf, type Table } from './table.ts';
 
 export const EXPORT_HEADER = 'key,value';
 
@@ -33,6 +34,8 @@ interface CsvRow extends Row {
   readonly width: number;
   /** Whether it begins like a comment. A key such as `#tea` does not. */
   readonly isRemark: boolean;
+  /** Whether an empty row is above it. */
+  readonly followsGap: boolean;
   /** What is wrong with its quotes. */
   readonly fault: string | undefined;
 }
@@ -41,6 +44,7 @@ interface CsvRow extends Row {
 function* rowsOf(text: string, delimiter: string): Generator<CsvRow, void, void> {
   const plain = new RegExp(`[^${delimiter}\\r\\n]*`, 'y');
   let at = 0;
+  let followsGap = false;
   const readPlain = (): string => {
     plain.lastIndex = at;
     plain.test(text);
@@ -69,7 +73,8 @@ function* rowsOf(text: string, delimiter: string): Generator<CsvRow, void, void>
     } while (text[at++] === delimiter);
     if (text[at - 1] === '\r' && text[at] === '\n') at++;
     const width = cells.findLastIndex((cell) => cell !== '') + 1;
-    if (width > 0 || fault !== undefined) yield { line, cells, width, isRemark, fault };
+    if (width > 0 || fault !== undefined) yield { line, cells, width, isRemark, followsGap, fault };
+    followsGap = width === 0;
   }
 }
 
@@ -91,12 +96,19 @@ export function csvTable(marked: string, options: ColumnOptions): Table {
   const later = sample.slice(sample.length >> 1);
   const usualWidth = commonest(later.map(({ width }) => width));
   const header = headerOf(sample, usualWidth, options);
+  // Rows above the header are titles, unless they have pages with counts, and the user has not named the header.
+  const isTableAbove = sample.some((row) => row.line < (header?.line ?? 0) && isPageWithCount(row));
+  const isChosen = /\D/.test(options.countColumn ?? '');
+  checkIsOneTable(rowsOf(text, delimiter), isTableAbove && !isChosen ? 0 : (header?.line ?? 0));
   const width = header?.width ?? usualWidth;
   const names = header?.cells.slice(0, width) ?? Array.from({ length: width }, () => '');
   const mostCells = Math.max(header?.cells.length ?? 0, commonest(later.map(({ cells }) => cells.length)));
   const faultOf = ({ cells, fault, isRemark, width: filled }: CsvRow): string | undefined => {
     if (fault !== undefined) return `${fault}: write a quote within quotes as ""`;
     if (isRemark) return 'this can be a comment or a counter: remove it, or put quotes around its key';
+    if (filled > width && cells[0] === '') {
+      return 'the row begins with an empty cell, and has more cells than the table: if it is the total, remove it';
+    }
     // With more than two columns, even an empty cell too many can mean that the others have shifted.
     if (filled > width || (width > 2 && cells.length > mostCells)) {
       return `the row has more cells than the table: put quotes around a cell that contains ${name}`;
@@ -110,7 +122,8 @@ export function csvTable(marked: string, options: ColumnOptions): Table {
     format: `CSV with ${usualWidth > 1 ? `${name} and ` : ''}${where}`,
     names,
     mayHaveDecimalComma: delimiter === ';',
-    mayHaveSumRow: names.join() !== EXPORT_HEADER,
+    isReport: names.join() !== EXPORT_HEADER,
+    isExport: names.join() === EXPORT_HEADER,
     *rows() {
       for (const row of uncommented(rowsOf(text, delimiter))) {
         if (row.line <= (header?.line ?? 0)) continue;
@@ -120,6 +133,50 @@ export function csvTable(marked: string, options: ColumnOptions): Table {
       }
     },
   };
+}
+
+const isPageWithCount = ({ cells }: CsvRow): boolean =>
+  cells.some(looksLikePath) && cells.some(looksLikeNumber);
+
+/** Whether a row has a number below a name in the row above. */
+const hasNumberBelow = (names: CsvRow, { cells, width }: CsvRow): boolean =>
+  width === names.width && cells.some((cell, index) => looksLikeNumber(cell) && names.cells[index] !== '');
+
+const MAX_LISTED_TABLES = 20;
+
+/** Throws a BadFile if another header stands below rows of data, and above more of them. */
+function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
+  const tables: { readonly first: CsvRow; lastLine: number }[] = [];
+  let candidate: CsvRow | undefined;
+  let hasData = false;
+  let isSetApart = false;
+  for (const row of rows) {
+    if (row.line < firstLine) continue;
+    // Comments and titles stand between tables too.
+    const isTitle = isComment(row) || row.width < 2;
+    isSetApart ||= row.followsGap || isTitle;
+    if (isTitle) continue;
+    const isData = !isNames(row);
+    const first = candidate !== undefined && hasNumberBelow(candidate, row) ? candidate : undefined;
+    if (first !== undefined || tables.length === 0) tables.push({ first: first ?? row, lastLine: row.line });
+    const table = tables.at(-1);
+    if (isData && table !== undefined) table.lastLine = row.line;
+    // Without a gap, a row of words is a header only if its names leave no doubt.
+    const mayBeHeader = !isData && (isSetApart || (row.cells.some(isCountName) && row.cells.some(isKeyName)));
+    candidate = hasData && mayBeHeader ? row : undefined;
+    hasData ||= isData;
+    isSetApart = false;
+  }
+  const second = tables[1]?.first;
+  if (second === undefined) return;
+  const listed = tables
+    .slice(0, MAX_LISTED_TABLES)
+    .map(({ first, lastLine }) => `  lines ${first.line} to ${lastLine}: ${someOf(first.cells, 5)}`);
+  throw new BadFile(
+    'a second table begins here: keep only the table with the counts. If they are parts of one, remove the later headers',
+    second.line,
+    ['The tables:', ...listed],
+  );
 }
 
 function* uncommented(rows: Iterable<CsvRow>): Generator<CsvRow, void, void> {

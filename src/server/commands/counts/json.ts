@@ -7,7 +7,18 @@ import { LOWER_BOUND } from '../../../common/crdt/counter-state.ts';
 import { isTotal, value as sumOf } from '../../../common/crdt/g-counter.ts';
 import { parseJson } from '../../../common/runtime/json.ts';
 import { type ColumnOptions, isCountName, isKeyName } from './columns.ts';
-import { asArgument, BadFile, type Cell, lineBreaksIn, type Row, shown, type Table } from './table.ts';
+import { looksLikeNumber } from './numbers.ts';
+import { looksLikePath } from './paths.ts';
+import {
+  asArgument,
+  BadFile,
+  type Cell,
+  lineBreaksIn,
+  type Row,
+  shown,
+  someOf,
+  type Table,
+} from './table.ts';
 
 export interface JsonOptions extends ColumnOptions {
   /** The path to the counts: `data.Counter`. */
@@ -44,7 +55,9 @@ const MAX_DEPTH = 32;
 /** Each takes about 150 bytes of memory. */
 const MAX_VALUES = 10_000_000;
 const SPACE = /\s*/y;
-const TOKEN = /[^\s"{}[\],:]+|"[^"\\]*(?:\\.[^"\\]*)*"|/y;
+const WORD = /[^\s"{}[\],:]*/y;
+/** A pattern for a whole string would need stack for each escape in it. */
+const UNESCAPED = /[^"\\]*/y;
 
 /** Parses a text with one value, or with several as a list. Throws a BadFile. */
 function parse(text: string): Json {
@@ -68,8 +81,14 @@ function parse(text: string): Json {
         : `it has ${shown(text.slice(at, at + 20).split(/[\r\n]/)[0] ?? '')}`;
     throw new BadFile(`this is not JSON: ${expected} is expected, but ${found}`, line);
   };
+  const quoted = (): string => {
+    const start = at++;
+    for (take(UNESCAPED); text[at] === '\\' && at + 2 <= text.length; take(UNESCAPED)) at += 2;
+    if (text[at] === '"') at++;
+    return text.slice(start, at);
+  };
   const scalar = (): Cell => {
-    const token = take(TOKEN);
+    const token = text[at] === '"' ? quoted() : take(WORD);
     try {
       const json = parseJson(token);
       return typeof json === 'number' || typeof json === 'string' ? json : json === null ? '' : token;
@@ -103,42 +122,83 @@ function parse(text: string): Json {
   return first !== undefined && second === undefined ? first.json : { isList: true, members };
 }
 
+const MAX_LISTED = 20;
+
 /** Throws a BadFile. */
 export function jsonTable(text: string, options: JsonOptions): Table {
   const branches = [...branchesOf(parse(text), '')];
-  const lists = branches.filter(([, { isList, members }]) => isList && isBranch(members[0]?.json));
   const { table: given } = options;
-  const [path, branch] =
-    (given === undefined ? branches[0] : branches.find(([each]) => each === given)) ?? [];
-  if (path !== undefined && branch !== undefined) {
-    const table = branch.isList ? listTable(branch) : objectTable(branch, options);
-    if (table !== undefined) return { ...table, format: path === '' ? 'JSON' : `JSON, below ${shown(path)}` };
+  const tableAt = ([path, branch]: Part): Table | undefined => {
+    const rows = branch.isList ? listTable(branch) : objectTable(branch, options);
+    return rows && { ...rows, format: path === '' ? 'JSON' : `JSON, below ${shown(path)}` };
+  };
+  const chosen = given === undefined ? branches[0] : branches.find(([path]) => path === given);
+  const lists = branches.filter(([, { isList, members }]) => isList && isBranch(members[0]?.json));
+  const table = chosen && tableAt(chosen);
+  if (table !== undefined) return table;
+
+  const parts = [...tablesIn(chosen ?? branches[0], options)];
+  const [list, another] = given === undefined ? lists : [];
+  const hasPaths = parts.some(([, { members }]) => members.some(({ name }) => looksLikePath(name)));
+  const listed = list && !another && !hasPaths ? tableAt(list) : undefined;
+  if (listed !== undefined) return listed;
+
+  const [first, second] = parts;
+  if (first === undefined) {
+    throw new BadFile(
+      given === undefined
+        ? 'it has no table of counts: write an object such as {"/tea": 5}, or a list of rows'
+        : 'it has no parts to choose from: leave out --table',
+    );
   }
-  const [list, another] = lists;
-  if (given === undefined && list !== undefined && another === undefined) {
-    return { ...listTable(list[1]), format: `JSON, below ${shown(list[0])}` };
+  const [path, { members }] = first;
+  // The numbers beside a small part can be the counts just as well.
+  const beside = chosen?.[1].members.filter(({ json }) => !isBranch(json) && looksLikeNumber(json)) ?? [];
+  const sole = chosen && !second && members.length > Math.max(1, beside.length) ? tableAt(first) : undefined;
+  if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
+  throw new BadFile('it is not clear which part has the counts: add --table PATH', undefined, [
+    'The parts:',
+    ...parts.slice(0, MAX_LISTED).map(([each, branch]) => `  ${shown(each)}: ${outlineOf(branch)}`),
+  ]);
+}
+
+type Part = readonly [path: string, branch: Branch];
+
+const pathTo = (path: string, name: string): string => (path === '' ? name : `${path}.${name}`);
+
+/** Yields the outermost parts below an object that can be tables of counts. */
+function* tablesIn(outer: Part | undefined, options: JsonOptions): Generator<Part, void, void> {
+  if (outer === undefined || outer[1].isList) return;
+  for (const { name, json } of outer[1].members.slice(0, MAX_PARTS)) {
+    if (!isBranch(json) || json.members.length === 0) continue;
+    const part: Part = [pathTo(outer[0], name), json];
+    const isCounts = json.members.every((each) => !isBranch(each.json) && looksLikeNumber(each.json));
+    const hasKeysBelow = json.members.some((each) => innerOf(each).some((inner) => inner.name.includes('/')));
+    if (json.isList || isCounts || (hasRows(json, options) && !hasKeysBelow)) yield part;
+    else yield* tablesIn(part, options);
   }
-  const paths = (lists.length > 0 ? lists : branches.slice(1)).slice(0, 10).map(([each]) => each);
-  if (paths.length === 0) throw new BadFile('it has no parts to choose from: leave out --table');
-  const likely = paths.find((each) => /count|view/i.test(each)) ?? paths[0] ?? '';
-  throw new BadFile(
-    `it is not clear where the counts are. It has ${paths.map(shown).join(', ')}. Choose one, as in --table ${asArgument(likely)}`,
-  );
+}
+
+/** Shows the size of a part, and how it begins. */
+function outlineOf({ isList, members }: Branch): string {
+  const first = members[0]?.json;
+  const shownMembers = isList && isBranch(first) ? first.members : members;
+  const cells = shownMembers
+    .slice(0, 4)
+    .map(({ name, json }) => (isBranch(json) ? name : `${name} ${json}`.trim()));
+  return `${members.length} ${members.length === 1 ? 'row' : 'rows'}; ${someOf(cells)}`;
 }
 
 /** An object with more members than this has counters, not parts to choose from. */
 const MAX_PARTS = 100;
 
 /** Yields a value and the lists and objects that objects lead to, by path. */
-function* branchesOf(
-  json: Json,
-  path: string,
-): Generator<readonly [path: string, branch: Branch], void, void> {
+function* branchesOf(json: Json, path: string): Generator<Part, void, void> {
   if (!isBranch(json)) return;
   yield [path, json];
   if (json.isList) return;
   for (const member of json.members.slice(0, MAX_PARTS)) {
-    yield* branchesOf(member.json, path === '' ? member.name : `${path}.${member.name}`);
+    yield* branchesOf(member.json, pathTo(path, member.name));
   }
 }
 
@@ -151,7 +211,8 @@ const tableOf = (
 ): Rows => ({
   names,
   mayHaveDecimalComma: false,
-  mayHaveSumRow: false,
+  isReport: false,
+  isExport: false,
   *rows(): Generator<Row, void, void> {
     for (const member of members) yield { line: member.line, cells: cellsOf(member) };
   },
@@ -186,10 +247,36 @@ function rowsTable(members: readonly Member[], hasKeys: boolean): Rows {
   return tableOf([...(hasKeys ? ['key'] : []), ...indexes.keys()], members, cellsOf);
 }
 
-const listTable = ({ members }: Branch): Rows => rowsTable(members, false);
+function listTable({ members }: Branch): Rows {
+  const rows = rowsTable(members, false);
+  // As `GET /counters` lists them.
+  return { ...rows, isExport: rows.names[0] === 'key' && rows.names[1] === 'value' };
+}
+
+const innerOf = ({ json }: Member): readonly Member[] => (isBranch(json) ? json.members : []);
+
+const isNumbers = (member: Member): boolean => innerOf(member).every(({ json }) => typeof json === 'number');
+
+/** Whether the members of an object are objects that each describe a key, unlike `{"meta": {…}, "paths": {…}}`. */
+function hasRows({ members }: Branch, { countColumn = '' }: JsonOptions): boolean {
+  const isTable = ({ json }: Member): boolean =>
+    isBranch(json) && json.isList && isBranch(json.members[0]?.json);
+  if (members.some((each) => !isBranch(each.json) || each.json.isList || innerOf(each).some(isTable))) {
+    return false;
+  }
+  if (members.every(isNumbers) || members.some(({ name }) => looksLikePath(name))) return true;
+  const inner = members.slice(0, MAX_PARTS).flatMap(innerOf);
+  const names = new Set(inner.map(({ name }) => name));
+  if (names.has(countColumn.split('.')[0] ?? '')) return true;
+  if (inner.some(({ name }) => looksLikePath(name))) return false;
+  // Rows have columns in common.
+  const filled = members.filter((each) => innerOf(each).length > 0);
+  return filled.length === 1 ? !inner.every(({ json }) => isBranch(json)) : names.size < inner.length;
+}
 
 /** Reads an object whose names are keys. Returns undefined if it holds something else. Throws a BadFile. */
-function objectTable(object: Branch, { sumTotals, keyColumn, countColumn }: JsonOptions): Rows | undefined {
+function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
+  const { sumTotals, keyColumn, countColumn } = options;
   const { members } = object;
   const pairs = (countOf: (member: Member) => Cell): Rows =>
     tableOf(['key', 'value'], members, (member) => [member.name, countOf(member)]);
@@ -201,28 +288,30 @@ function objectTable(object: Branch, { sumTotals, keyColumn, countColumn }: Json
     if (isRow) return rowsTable([{ name: '', line: members[0]?.line ?? 1, json: object }], false);
     return pairs(({ json }) => (isBranch(json) ? '' : json));
   }
+  if (!hasRows(object, options)) return undefined;
   const names = new Set<string>();
-  for (const { json } of members) {
-    if (!isBranch(json) || json.isList) return undefined;
-    for (const each of json.members) {
-      if (isBranch(each.json) && each.json.isList && isBranch(each.json.members[0]?.json)) return undefined;
-      names.add(each.name);
-    }
-  }
-  if (sumTotals) return pairs(valueOfTotals);
+  for (const member of members) for (const { name } of innerOf(member)) names.add(name);
   const all = [...names];
-  const isNumbers = members.every(
-    ({ json }) => isBranch(json) && json.members.every((each) => typeof each.json === 'number'),
-  );
-  if (!isNumbers || countColumn !== undefined) return rowsTable(members, true);
-  if (all.some(isReplicaId)) return pairs(valueOfTotals);
+  const totals = { ...pairs(valueOfTotals), isExport: all.some(isReplicaId), totalNames: names };
+  if (sumTotals) return totals;
+  if (!members.every(isNumbers) || countColumn !== undefined) return rowsTable(members, true);
+  if (totals.isExport) return totals;
   // The inner names can be the keys: `{"counts": {"/tea": 5}}`.
   if (all.some((name) => name.includes('/'))) return undefined;
   const outer = members[0]?.name ?? '';
-  if (all.length <= 1 && !/^(?:data|counts|counters|results?)$/i.test(outer)) return pairs(valueOfTotals);
-  const likely = all.find(isCountName) ?? all[0] ?? '';
+  if (all.length <= 1 && !/^(?:data|counts|counters|results?)$/i.test(outer)) return totals;
+  const isCommon = (name: string): boolean =>
+    members.every((member) => innerOf(member).some((each) => each.name === name));
+  if (members.length > 1 && all.filter(isCountName).some(isCommon)) return rowsTable(members, true);
   throw new BadFile(
-    `it is not clear what ${all.slice(0, 10).map(shown).join(', ')} are. If they are columns, choose one, as in --count-column ${asArgument(likely)}; if totals of servers, add --sum-totals; if keys, add --table ${asArgument(outer)}`,
+    'it is not clear what the inner names are. For columns, add --count-column COLUMN; for keys, add --table with an outer name; for totals of servers, add --sum-totals',
+    undefined,
+    [
+      'The outer names, with the inner:',
+      ...members
+        .slice(0, 5)
+        .flatMap(({ name, json }) => (isBranch(json) ? `  ${shown(name)}: ${outlineOf(json)}` : [])),
+    ],
   );
 }
 
@@ -230,9 +319,10 @@ function objectTable(object: Branch, { sumTotals, keyColumn, countColumn }: Json
 const isReplicaId = (name: string): boolean => name === LOWER_BOUND || /^node-\d+$|^[^/]+~\w+$/.test(name);
 
 /** Returns the value of a counter in the form of `counters.json`. Throws a BadFile. */
-function valueOfTotals({ line, json }: Member): number {
+function valueOfTotals(member: Member): number {
+  const { line } = member;
   const totals = new Map<string, number>();
-  for (const { name, json: total } of isBranch(json) ? json.members : []) {
+  for (const { name, json: total } of innerOf(member)) {
     if (totals.has(name)) throw new BadFile(`${shown(name)} stands twice: remove one`, line);
     if (!isTotal(total)) throw new BadFile(`${shown(name)} needs a whole number from 0 to 2^53 - 1`, line);
     totals.set(name, total);

@@ -7,8 +7,14 @@ export interface Table {
   readonly names: readonly string[];
   /** Whether a comma may mark decimals, as in countries whose spreadsheets write semicolons. */
   readonly mayHaveDecimalComma: boolean;
-  /** Whether a row can hold the sum of the others, as in a spreadsheet. */
-  readonly mayHaveSumRow: boolean;
+  /** Whether it can be a report or a spreadsheet, in which a row called "Total" need not be an exact sum. */
+  readonly isReport: boolean;
+  /** Whether it has the form that a server exports. Then each row is a counter, even one that is the sum of others. */
+  readonly isExport: boolean;
+  /** The names of the totals that its counts are sums of. */
+  readonly totalNames?: ReadonlySet<string>;
+  /** The flag that chooses this table, if the user has yet to give it. */
+  readonly missingFlag?: string;
   /** Starts at the first row each time. Throws a BadFile. */
   rows(): Iterable<Row>;
 }
@@ -34,10 +40,13 @@ export function firstRows<T>(rows: Iterable<T>): T[] {
 /** The file cannot be read without guessing. The message says what to do. */
 export class BadFile extends Error {
   readonly line: number | undefined;
+  /** Lines that show what there is to choose from. */
+  readonly listing: readonly string[];
 
-  constructor(message: string, line?: number) {
+  constructor(message: string, line?: number, listing: readonly string[] = []) {
     super(message);
     this.line = line;
+    this.listing = listing;
   }
 }
 
@@ -60,6 +69,13 @@ export function shown(cell: Cell): string {
   const text = String(cell);
   const half = MAX_SHOWN / 2;
   return `"${escaped(text.length > MAX_SHOWN ? `${text.slice(0, half)}…${text.slice(-half)}` : text)}"`;
+}
+
+/** Shows the first few different values of a column or row. */
+export function someOf(cells: readonly Cell[], most = 3): string {
+  const different = [...new Set(cells.filter((cell) => cell !== ''))];
+  const values = different.slice(0, most).map((cell) => shown(cell).slice(1, -1));
+  return [...values, ...(different.length > most ? ['…'] : [])].join(', ');
 }
 
 /** Writes a name as an argument that is safe to paste into a shell. */

@@ -1,59 +1,130 @@
 /** Reads a file of counts as text, in the encoding that it has. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { stdin } from 'node:process';
+import type { Readable } from 'node:stream';
 import { asError } from '../../../common/runtime/error.ts';
-import { BadFile, lineAt } from './table.ts';
+import { BadFile, lineAt, shown } from './table.ts';
 
 /** The whole file is checked in memory before anything is written. */
 export const MAX_FILE_MIB = 64;
 const MAX_FILE_BYTES = MAX_FILE_MIB * 2 ** 20;
+
+/** The path that stands for the standard input. */
+export const STDIN = '-';
 
 /** Works for pipes too, whose length is unknown. Rejects with a BadFile. */
 export async function readBytes(path: string): Promise<Buffer> {
   const refuse = (error: unknown): never => {
     throw new BadFile(`it cannot be read: ${asError(error).message}`);
   };
-  const found = await stat(path).catch(refuse);
-  if (found.isDirectory()) throw new BadFile('it is a directory: name a CSV or JSON file');
-  if (found.size <= MAX_FILE_BYTES) {
-    const chunks: Buffer[] = await createReadStream(path, { end: MAX_FILE_BYTES }).toArray().catch(refuse);
-    const bytes = Buffer.concat(chunks);
-    if (bytes.length <= MAX_FILE_BYTES) return bytes;
-  }
+  const found = path === STDIN ? undefined : await stat(path).catch(refuse);
+  if (found?.isDirectory()) throw new BadFile('it is a directory: name a CSV or JSON file');
+  const bytes = await upToLimit(path === STDIN ? stdin : createReadStream(path)).catch(refuse);
+  if (bytes !== undefined) return bytes;
   throw new BadFile(`it is larger than ${MAX_FILE_MIB} MiB: split it, and import each part`);
 }
 
-/** By the first bytes of a file, in hex. */
-const NOT_TEXT: readonly (readonly [start: string, remedy: string])[] = [
-  ['504b0304', 'it is a workbook or a zip archive: save the sheet as CSV, or unpack it'],
-  ['d0cf11e0', 'it is a workbook: save the sheet as CSV'],
-  ['606060', 'it is a code block of Markdown: remove the lines with ```'],
-  ['1f8b', 'it is compressed: unpack it with gunzip'],
+async function upToLimit(stream: Readable): Promise<Buffer | undefined> {
+  const chunks: Buffer[] = [];
+  let length = 0;
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    length += chunk.length;
+    if (length > MAX_FILE_BYTES) return undefined;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+/** By the first bytes of a file, read as Latin-1. No key begins like these. */
+const NOT_COUNTS: readonly (readonly [starts: readonly string[], remedy: string])[] = [
+  [['PK\x03\x04'], 'it is a workbook or a zip archive: save the sheet as CSV, or unpack it'],
+  [['\xd0\xcf\x11\xe0'], 'it is a workbook: save the sheet as CSV'],
+  [['```'], 'it is a code block of Markdown: remove the lines with ```'],
+  [['\x1f\x8b'], 'it is compressed: unpack it with gunzip'],
+  [['\xfd7zXZ', '(\xb5\x2f\xfd', '7z\xbc\xaf', 'Rar!\x1a', 'BZh91AY'], 'it is compressed: unpack it'],
+  [['SQLite format 3\0', '\0\x01\0\0Standard '], 'it is a database: export the table as CSV'],
+  [['PGDMP\x01', 'REDIS00'], 'it is the dump of a database: load it, and export the counts as CSV'],
+  [['PAR1\x15'], 'it is a Parquet file: convert it to CSV'],
+  [['%PDF-'], 'it is a PDF document: export the counts as CSV'],
+  [['\x89PNG', '\xff\xd8\xff'], 'it is a picture: export the counts as CSV'],
 ];
+
+const BINARY = 'it is a binary file, not text: export the counts as CSV or JSON';
 
 /** Decodes UTF-8, UTF-16 or the `named` encoding. Throws a BadFile. */
 export function textOf(bytes: Buffer, named: string | undefined): string {
-  const start = bytes.toString('hex', 0, 4);
-  const [, remedy] = NOT_TEXT.find(([magic]) => start.startsWith(magic)) ?? [];
+  const start = bytes.toString('latin1', 0, 16);
+  const [, remedy] = NOT_COUNTS.find(([starts]) => starts.some((each) => start.startsWith(each))) ?? [];
   if (remedy !== undefined) throw new BadFile(remedy);
-  const encoding = unicodeOf(start) ?? named ?? 'utf-8';
-  let text: string;
-  try {
-    // Some versions of Node take windows-1252 for Latin-1, except in a stream.
-    const decoder = new TextDecoder(encoding, { fatal: true });
-    text = decoder.decode(bytes, { stream: encoding !== 'utf-8' }) + decoder.decode();
-  } catch {
+  const marked = unicodeOf(bytes.toString('hex', 0, 4));
+  const encoding = marked ?? named ?? 'utf-8';
+  const text = decoded(bytes, encoding);
+  if (text === undefined) {
     const lossy = new TextDecoder(encoding).decode(bytes);
+    if (hasControls(lossy)) throw new BadFile(BINARY);
+    const line = lineAt(lossy, lossy.indexOf('\ufffd'));
+    const why = `this is not ${encoding.toUpperCase()}: save the file as UTF-8`;
+    if (marked !== undefined) throw new BadFile(why, line);
+    const listing = [`Line ${line} in other encodings:`, ...readingsOf(bytes, line)];
     throw new BadFile(
-      `this is not ${encoding.toUpperCase()}: save the file as UTF-8, or name its encoding, as in --encoding windows-1252`,
-      lineAt(lossy, lossy.indexOf('\ufffd')),
+      `${why}, or add --encoding NAME with the encoding in which it reads right`,
+      line,
+      listing,
     );
   }
-  if (text.includes('\0')) throw new BadFile('it is not text in UTF-8 or UTF-16: name a CSV or JSON file');
+  if (text.includes('\0')) throw new BadFile(BINARY);
   if (/^(?:[\da-f]{8} ){3}\{"segment"/.test(text))
     throw new BadFile('it is a backup: use g-counter-server restore');
   // The `copy` command of Windows ends a text with Ctrl-Z.
   return text.endsWith('\x1a') ? text.slice(0, -1) : text;
+}
+
+/** Undefined if the bytes are not in this encoding, or this Node does not know it. */
+function decoded(bytes: Buffer, encoding: string): string | undefined {
+  try {
+    // Some versions of Node take windows-1252 for Latin-1, except in a stream.
+    const decoder = new TextDecoder(encoding, { fatal: true });
+    return decoder.decode(bytes, { stream: encoding !== 'utf-8' }) + decoder.decode();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether it has control characters of ASCII that no text has. */
+const hasControls = (text: string): boolean => /(?![\s\x7f-\x9f])\p{Cc}./u.test(text);
+
+/** Those with several bytes to a letter come first: few files can be read in them by chance. */
+const ENCODINGS = ['gbk', 'big5', 'shift_jis', 'euc-jp', 'euc-kr'].concat(
+  [1252, 1250, 1251, 1253, 1254, 1255, 1256, 1257, 874].map((page) => `windows-${page}`),
+  ['koi8-r', 'ibm866', 'macintosh'],
+);
+
+/** What a wrong encoding makes of words. */
+const GARBLED = new RegExp(
+  [
+    String.raw`[\x80-\x9f\p{Co}\u2500-\u25ff]`,
+    // Runs of accented letters and signs.
+    String.raw`[\xa1-\u02ff\u2010-\u22ff]{5}`,
+    // A capital or another alphabet within a word.
+    String.raw`\p{Ll}(?![A-Z])\p{Lu}|[a-z][\u0370-\u0e7f]|[\u0370-\u0e7f][a-z]`,
+  ].join('|'),
+  'u',
+);
+
+/** Shows a line in the encodings that can read the file, without those that garble it. */
+function readingsOf(bytes: Buffer, line: number): string[] {
+  const encodingsOf = new Map<string, string[]>();
+  for (const encoding of ENCODINGS) {
+    const text = decoded(bytes, encoding)?.split(/\r\n?|\n/, line)[line - 1];
+    if (text === undefined) continue;
+    const start = Math.max(0, text.search(/\P{ASCII}/u) - 10);
+    const part = text.slice(start, start + 40).replaceAll('\t', ' ');
+    encodingsOf.set(part, [...(encodingsOf.get(part) ?? []), encoding]);
+  }
+  const all = [...encodingsOf];
+  const likely = all.filter(([part]) => !GARBLED.test(part));
+  return (likely.length > 0 ? likely : all).map(([part, names]) => `  ${names.join(', ')}: ${shown(part)}`);
 }
 
 /** Recognises a byte-order mark, or the zero bytes that ASCII has in UTF-16. */

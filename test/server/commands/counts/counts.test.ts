@@ -8,13 +8,13 @@ import { textOf } from '../../../../src/server/commands/counts/text.ts';
 import { exportText } from '../../../../src/server/commands/export.ts';
 import type { NamedCounter } from '../../../../src/server/store/store.ts';
 
-/** The counts, or the refusal with its line. */
+/** The counts, or the refusal with its line and its listing. */
 function read(file: string | Buffer, options: ReadOptions = {}, encoding?: string): object | string {
   try {
     return Object.fromEntries(countsOf(textOf(Buffer.from(file), encoding), options).byKey);
   } catch (error) {
     if (!(error instanceof BadFile)) throw error;
-    return `${error.line ?? '-'}: ${error.message}`;
+    return [`${error.line ?? '-'}: ${error.message}`, ...error.listing].join('\n');
   }
 }
 
@@ -137,17 +137,21 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
   ['path,count\n/a,5\n"/b,5\n/c,5\n', /^3: a quote is never closed/],
   ['path,count\n/a,5\n/b,6\nTotal,11\n', /^4: "Total" looks like the sum/],
   ['path,users\nGrand total,8\n/a,5\n/b,6\n', /^2: "Grand total" looks like the sum/],
-  ['path,count\n/a,5\npath,count\n/a,5\n', /^3: the header stands here again/],
+  ['path,count\n/a,5\npath,count\n/a,5\n', /^3: a second table begins here/],
+  ['path,count\n/a,5\npath,count\n', /^3: the header stands here again/],
   ['# Saved Jan 5, 2026\n/a,5\n', /^1: this can be a comment or a counter/],
   ['path,count\n/a\x1b[2J\x9b,5\n', /^2: the key "\/a\\u001b\[2J\\u009b" has control characters/],
   [`/${'a'.repeat(250)},5\n`, /^1: the key .* is longer than 256 bytes/, { prefix: 'views/' }],
   ['/a,9007199254740991\n/a,1\n', /^2: the rows of "\/a" add up to more/],
-  ['path,views,users\n/a,5,3\n', /"path" \(\/a\), "views" \(5\), "users" \(3\)\. .* --count-column views$/],
+  [
+    'path,views,users\n/a,5,3\n/b,6,3\n',
+    /COLUMN\n.*\n {2}1 "path": \/a, \/b\n {2}2 "views": 5, 6\n {2}3 "users": 3$/,
+  ],
   ['path,views,users\n/a,n/a,3\n', /not clear which column has the counts/],
-  ['path,time\n/a,5\n', /--count-column time\. .* --count-rows$/],
-  ['/a,1733047200\n/a,1733047201\n', /--count-rows$/],
-  ['Land,Stadt,views\nDE,Ulm,5\n', /has the keys.* --key-column Land$/],
-  ["It's $(x),b,views\nDE,Ulm,5\n", /--key-column 'It'\\''s \$\(x\)'$/],
+  ['path,time\n/a,5\n', /add --count-column COLUMN$/m],
+  ['/a,1733047200\n/a,1733047201\n', /--count-rows$/m],
+  ['Land,Stadt,views\nDE,Ulm,5\n', /has the keys: add --key-column COLUMN$/m],
+  ["path,title,It's $(x)\n/a,A,50\n", /--count-column 'It'\\''s \$\(x\)'$/m],
   ['path,count\n/a,5\n', /"hits" names no single column/, { countColumn: 'hits' }],
   ['tea\nfog\ntea\n', /^1: "tea" can be a header or a key/, { countRows: true }],
   ['{\n"/a": 5,\n"/b": 1.5\n}', /^3: "1.5" is not a count/],
@@ -156,17 +160,172 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
   ['[\n{"x": "/a", "y": 5},\n{"x": "/b"', /^3: this is not JSON: .* the file ends$/],
   ['[{"x": "/a", "y": 5, "y": 6}]', /"y" stands twice/],
   ['[{"id": 12345678901234567890, "views": 5}]', /put quotes around it/],
-  ['{"/a": {"users": 3, "views": 5}}', /--count-column views; .* --sum-totals/],
-  ['{"data": {"tea": 5}}', /--table data$/],
-  ['{"data": {"Users": [{"a": 1}], "Counter": [{"a": 1}]}}', /--table data.Counter$/],
+  ['{"/a": {"users": 3, "views": 5}}', /--count-column COLUMN; .* --sum-totals/],
+  ['{"data": {"tea": 5}}', /--table with an outer name[^]*data.: 1 row; tea 5$/],
+  [
+    '{"data": {"Users": [{"a": 1}], "Counter": [{"a": 1}]}}',
+    /--table PATH\n.*\n {2}.data.Users.: 1 row; a 1\n {2}.data.Counter/,
+  ],
   ['['.repeat(40), /nested more than/],
-  [Buffer.from(PLAIN, 'latin1'), /^3: this is not UTF-8: .* --encoding windows-1252$/],
+  [Buffer.from(PLAIN, 'latin1'), /^3: this is not UTF-8: .* --encoding NAME/],
   [Buffer.from(`\ufeff${PLAIN}`, 'utf16le').subarray(0, -1), /this is not UTF-16/],
   ['00000081 7f545edf 13ca6e06 {"segment":{"format":2}}', /use g-counter-server restore/],
+  ['SQLite format 3\0\x10', /it is a database: export the table as CSV/],
+  [Buffer.from('%PDF-1.7\n\xe2\xe3', 'latin1'), /it is a PDF/],
+  [Buffer.from('\x7fELF\x02\x01\x01\x00\xff', 'latin1'), /^-: it is a binary file[^\n]*$/],
   ['PK\x03\x04', /save the sheet as CSV/],
   ['\n\n', /it has no rows/],
 ])('%j is refused with %s', (file, refusal, options) => {
   expect(read(file, options)).toMatch(refusal);
+});
+
+test.each([
+  ['gbk', '2fb2e8d2b6', '/茶叶'],
+  ['big5', '2fafF9b8ad', '/茶葉'],
+  ['shift_jis', '2f82a89283', '/お茶'],
+  ['euc-kr', '2fb3ecc2f7', '/녹차'],
+  ['windows-1251', '2fd7e0e9', '/Чай'],
+  ['koi8-r', '2ffec1ca', '/Чай'],
+  ['windows-1253', '2ff4f3dce9', '/τσάι'],
+  ['windows-1250', '2fb3b96b61', '/łąka'],
+  ['windows-1252', '2f7468e9', '/thé'],
+  ['macintosh', '2f74688e', '/thé'],
+])('a file in %s is refused with its line in that encoding, among few others', (encoding, hex, key) => {
+  const file = Buffer.concat([Buffer.from('path,views\n'), Buffer.from(hex, 'hex'), Buffer.from(',5\n')]);
+  const refusal = read(file);
+  expect(refusal).toMatch(new RegExp(`^ .*${encoding}.*: "${key},5"$`, 'm'));
+  expect(refusal).not.toMatch(/(?:\n.*){14}/);
+  expect(read(file, {}, encoding)).toEqual({ [key]: 5 });
+});
+
+describe('a sum of other rows', () => {
+  test.each([
+    ['Seite;Aufrufe\n/a;10\n/b;5\nInsgesamt;15\n', [4]],
+    ['页面\t浏览量\n全部\t15\n/a\t10\n/b\t5\n', [2]],
+    ['10,tea\n15,Yhteensä\n5,fog\n', [2]],
+    ['tea,1207\nfog,335\nrazem,1542\n', [3]],
+    ['post_id,likes\n17,10\n18,5\n0,0\nσύνολο,15\n', [5]],
+    ['/a,1207\n/b,335\n/c,18\n/all,1560\n', [4]],
+    ['{"tea": 10,\n"fog": 5,\n"total": 15}', [3]],
+    ['[{"page": "/a", "n": 10},\n{"page": "/b", "n": 5},\n{"page": "*", "n": 15}]', [3]],
+    ['{"/a": {"views": 10},\n"/b": {"views": 5},\n"alle": {"views": 15}}', [3]],
+    ['/a,5\n/a,5\n/a Ergebnis,10\n/b,3\n/b Ergebnis,3\n', [3, 5]],
+    ['/a,5\n/a,2\n/a 集計,7\n/b,3\n/b 集計,3\n総計,10\n', [3, 5, 6]],
+    ['Blog,15\n/blog/a,10\n/blog/b,5\nShop,7\n/shop/a,3\n/shop/b,4\n', [1, 4]],
+  ])('in %j is refused by its lines, unless it is forced', (file, lines) => {
+    const refusal = JSON.stringify(read(file));
+    expect(refusal).toMatch(/sums? of other rows.* --force/);
+    const named = [...refusal.matchAll(/(?:^"|line )(\d+):/g)].map(([, line]) => Number(line));
+    expect([...new Set(named)]).toEqual(lines);
+    expect(countsOf(file, { force: true }).remarks.join()).toContain('looks like the sum');
+  });
+
+  test.each([
+    'a,1\nb,2\nc,3\n',
+    '/a,1\n/b,2\nhome,3\n',
+    'fog,100\nink,200\ntea,300\n',
+    '/,15\n/a,10\n/b,5\n',
+    'a,7\nb,7\nc,50\nd,50\n',
+    'a,1\nb,2\nc,3\nd,1\ne,2\nf,3\n',
+    'key,value\nhits,1542\nhits/a,1207\nhits/b,335\n',
+    '{"Hits": {"node-1": 1542}, "a": {"node-1": 1207}, "b": {"node-1": 335}}',
+  ])('is not seen in %j', (file) => expect(read(file)).toBeTypeOf('object'));
+
+  test('is seen by chance in few files of three to eight counters', () => {
+    const counts = fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 3, maxLength: 8 });
+    const files = fc.sample(fc.noBias(counts), { seed: 71, numRuns: 1000 });
+    const refused = files.filter(
+      (all) => typeof read(all.map((n, i) => `p${i},${n}\n`).join('')) === 'string',
+    );
+    expect(refused.length).toBeLessThan(5);
+  });
+});
+
+describe('a column that was taken for the keys', () => {
+  test.each([
+    ['row_id,page_id,meta_key,meta_value\n1,7,hits,5\n2,8,hits,6\n3,9,hits,7\n', 'page_id'],
+    ['row_id;page_id;meta_key;meta_value\n1;7;hits;5\n2;7;likes;6\n3;9;hits;7\n', 'page_id'],
+    [
+      'url,post,views\nhttps://a.example/,tea,5\nhttps://a.example/,fog,6\nhttps://a.example/,ink,7\n',
+      'post',
+    ],
+    ['views,name,ID\n5,Notes,7\n6,Notes,8\n', 'ID'],
+    ['[{"postId": 7, "title": "Notes", "likes": 5}, {"postId": 8, "title": "Notes", "likes": 6}]', 'postId'],
+  ])('is refused if it adds up different things: %j', (file, keyColumn) => {
+    expect(read(file)).toMatch(new RegExp(`one counter.* choose .*"${keyColumn}".* --key-column`));
+    expect(Object.keys(read(file, { keyColumn })).length).toBeGreaterThan(1);
+  });
+
+  test.each([
+    ['id,path,views\n1,/a,5\n2,/a,6\n3,/a,7\n', { '/a': 18 }],
+    ['date,post,likes\n2026-01-01,tea,5\n2026-01-02,tea,6\n2026-01-03,tea,7\n', { tea: 18 }],
+    ['slug,likes\ntea,5\ntea,6\ntea,7\n', { tea: 18 }],
+    ['id,slug,likes\n1,tea,5\n2,tea,6\n3,fog,7\n', { tea: 11, fog: 7 }],
+    ['id,title,likes\n1,Tea,5\n1,Tea,6\n2,Fog,7\n', { Tea: 11, Fog: 7 }],
+  ])('adds up the rows of one thing: %j', (file, counts) => expect(read(file)).toEqual(counts));
+});
+
+describe('a second table', () => {
+  const pages = 'Seite;Aufrufe\n/a;5\n/b;6\n';
+  const days = `Tag;Nutzer\n${Array.from({ length: 250 }, (_, n) => `${n};3\n`).join('')}`;
+
+  test.each([
+    [`${pages}\n${days}`, 5, '1 to 3', '5 to 255'],
+    [`${days};\nSeiten;\n${pages}`, 254, '1 to 251', '254 to 256'],
+    [`${pages}# Tage\n${days}`, 5, '1 to 3', '5 to 255'],
+    ['path,views\n/a,5\n\nLand,Code,Besuche\nPeru,PE,1\nMali,ML,2\nLaos,LA,4\n', 4, '1 to 2', '4 to 7'],
+  ])('is refused with the lines of each (%#)', (file, line, first, second) => {
+    expect(read(file, { skipEmpty: true })).toMatch(
+      new RegExp(`^${line}: a second table.*\\n.*\\n  lines ${first}: .*\\n  lines ${second}: .*$`),
+    );
+  });
+
+  test.each<[string, ReadOptions?]>([
+    ['path,views\n\n/a,5\n\n/b,6\n'],
+    ['Visitors,Visits\n3,4\n\npath,title,views\n/a,A,5\n/b,B,6\n'],
+    ['path,views,title\n/a,5,A\n\ndraft,,Draft\n/b,6,B\n', { skipEmpty: true }],
+  ])('is not seen in %j', (file, options) => expect(read(file, options)).toEqual({ '/a': 5, '/b': 6 }));
+});
+
+test.each([
+  'id,path,Aufrufe,Nutzer\n1,/a,50,30\n2,/b,60,40\n',
+  'path,browser,type\n/a,Firefox,1\n/b,Firefox,2\n',
+  'path,browser,width\n/a,Firefox,1280\n/a,Firefox,390\n',
+  'path,when,width\n/a,2026-01-01 10:00,1280\n/b,2026-01-01 10:01,390\n',
+  '{"url": "/a", "time": 1312, "reaction": 40}\n{"url": "/b", "time": 7, "reaction": 0}',
+  '{"posts": {"tea": {"views": 10, "likes": 2}, "fog": {"views": 3, "likes": 1}}}',
+  '{"total": {"views": 11, "users": 3}, "pages": {"/a": {"views": 5}, "/b": {"views": 6}}}',
+  '{"pages": {"/a": 5, "/b": 6}, "referrers": [{"name": "a.example", "count": 3}]}',
+  '{"/a": 5, "/b": 6, "/c": 7, "meta": {"version": 1, "year": 2026}}',
+])('%j has several readings, and its refusal proposes none', (file) => {
+  expect(read(file)).toMatch(/add (?:--table posts )?(?:--count-column COLUMN|--table PATH)/);
+});
+
+test.each([
+  '  120 /a\n   15 /b\n',
+  '/a 120\n/b 15\n',
+  'tea: 120\nfog: 15\n',
+  '/a\n120\n/b\n15\n',
+  '/a;120;/b;15\n',
+  '["/a", "120", "/b", "15"]',
+])('the pairs in %j are not taken for visits', (file) => {
+  expect(read(file)).toMatch(/put each pair on a line|can be a header or a key/);
+  expect(read(file)).not.toContain('--count-rows');
+});
+
+test.each<[file: string, options: ReadOptions, remark: string]>([
+  ['/a/,5\n/b,6\n', { prefix: 'v' }, 'miss 1 of these keys. For such pages, --paths turns "v/a/" into "v/a"'],
+  ['/a,5\n', { prefix: 'v/' }, '--paths turns "v//a" into "v/a"'],
+  ['/a,5\n', {}, '--paths is not needed'],
+  ['/?p=1,5\n/?p=2,6\n', {}, 'but adds up "/?p=1" and "/?p=2"'],
+  ['http://a.example/x,5\nhttp://b.example/x,6\n', { paths: true }, 'become one counter'],
+  ['/a,5\n(not set),3\n', { paths: true }, 'neither a path nor a URL'],
+  ['tea,5\n', { prefix: 'likes' }, 'in "likestea": end --prefix with a slash'],
+  ['path_id,count\n31,5\n', {}, 'If they are ids'],
+  ['/a,5\n/b,6\nВсего,8\n', {}, 'if it is a total, remove it'],
+  ['path,bot\n/a,1\n', { countRows: true }, 'bots or events'],
+])('%j with %j is read with the remark %j', (file, options, remark) => {
+  expect(countsOf(file, options).remarks).toContainEqual(expect.stringContaining(remark));
 });
 
 test('a named encoding is used, unless the file has a byte-order mark', () => {

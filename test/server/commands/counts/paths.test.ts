@@ -1,0 +1,70 @@
+/** `import --paths` and the snippet of the recipe make the same key of an address. */
+import { runInNewContext } from 'node:vm';
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { keyOfPath } from '../../../../src/server/commands/counts/paths.ts';
+import { textOf } from '../../../support/docs/documents.ts';
+import { blocksOf } from '../../../support/docs/markdown.ts';
+
+const snippet = blocksOf(textOf('docs/recipes.md')).find(({ info }) => info === 'js');
+const count: unknown = runInNewContext(`(location, Image) => {${snippet?.lines.join('\n')}}`);
+
+const locationOf = (address: string): URL =>
+  new URL(address.startsWith('/') ? `https://www.example.org${address}` : address);
+
+/** Returns the key that the snippet counts under, on the page at this address. */
+function keyOnPage(address: string): string {
+  const image = { src: '' };
+  function Image(): object {
+    return image;
+  }
+  if (typeof count === 'function') Reflect.apply(count, undefined, [locationOf(address), Image]);
+  return decodeURIComponent(/\/views\/(.*)\.svg$/.exec(image.src)?.[1] ?? '');
+}
+
+test.each([
+  ['/', 'views/index.html'],
+  ['/index.html', 'views/index.html'],
+  ['https://www.example.org', 'views/index.html'],
+  ['/tea', 'views/tea'],
+  ['/tea/', 'views/tea'],
+  ['/Tea.html', 'views/Tea.html'],
+  ['/tea/index.html', 'views/tea'],
+  ['/tea/my-index.html', 'views/tea/my-index.html'],
+  ['/tea/?utm_source=a/b#top', 'views/tea'],
+  ['HTTP://example.org:8080/tea/#/a', 'views/tea'],
+  ['/a/../tea', 'views/tea'],
+  ['//tea', 'views//tea'],
+  ['/%E8%8C%B6/', 'views/茶'],
+  ['/%e8%8c%b6', 'views/茶'],
+  ['/茶/', 'views/茶'],
+  ['/green%20tea', 'views/green tea'],
+  ['/green tea', 'views/green tea'],
+  ['/a+b%2Fc%3F', 'views/a+b%2Fc%3F'],
+  ['/50%25-off', 'views/50%-off'],
+  ['/50%-off', 'views/50%-off'],
+  ['/茶/50%-off', 'views/茶/50%-off'],
+  ['/caf%E9', 'views/caf%E9'],
+])('%s counts as %s', (address, key) => {
+  expect([keyOnPage(address), keyOfPath('views', address), keyOfPath('views/', address)]).toEqual([
+    key,
+    key,
+    key,
+  ]);
+});
+
+test('both agree on any path, and a path that can be decoded whole has the key of its decoded form', () => {
+  const unit = fc.constantFrom(...'/ % 25 %2F %E8 %8C%B6 %20 茶 . a - ? # \\ index.html'.split(' '));
+  const property = fc.property(fc.string({ unit, maxLength: 8 }), (rest) => {
+    const key = keyOnPage(`/${rest}`);
+    expect(keyOfPath('views', `/${rest}`)).toBe(key);
+    let decoded: string;
+    try {
+      decoded = decodeURI(locationOf(`/${rest}`).pathname);
+    } catch {
+      return;
+    }
+    expect(key).toBe(`views${decoded.replace(/\/(index\.html)?$/, '') || '/index.html'}`);
+  });
+  fc.assert(property, { seed: 71, numRuns: 1000 });
+});
