@@ -3,6 +3,13 @@
 globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   const FORMS = 'form[action*="/counter/incr/"]';
   const VISITOR = 'g-counter.visitor';
+  const FIRST_WAIT_MS = 1000;
+  const LONGEST_WAIT_MS = 10_000;
+  const TIMEOUT_MS = 15_000;
+  /** Forms that appear within this time share their requests. */
+  const GATHER_MS = 50;
+  /** Proxies refuse addresses of more than 8 KiB. */
+  const MAX_QUERY_LENGTH = 6000;
 
   /** What local storage has refused, because it is blocked or full. It is known until the page is left. */
   const unsaved = new Map();
@@ -33,6 +40,10 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   /** The likes of each post, and the posts whose like is on its way. */
   const likes = new Map();
   const sending = new Set();
+  /** The posts whose badges are out of date. */
+  const changed = new Set();
+  /** The actions of the forms whose likes are yet to be asked for. */
+  const unread = new Set();
   /** The action that each button was last seen with. */
   const actions = new WeakMap();
 
@@ -45,12 +56,29 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     return url.href;
   }
 
-  /** Resolves with undefined if the counters are private, and the token may not read them. */
-  const read = (url) => fetch(url).then((answer) => (answer.ok ? answer.json() : undefined));
+  /** Returns the address of another route on the server of an action, with the action's token. */
+  const routeOf = (action, route) =>
+    action.replace(/counter\/incr\/[^?]*\??/, () => `${route}&`).replace(/&$/, '');
+  const keyOf = (action) => postOf(action).replace(/^.*?\/counter\/incr\//, '');
+  /** As on the badge. */
+  const formatted = (count) => count.toLocaleString('en');
+  const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+  /** Repeats a request until the server accepts or refuses it. */
+  async function ask(url, request) {
+    for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LONGEST_WAIT_MS)) {
+      const signal = AbortSignal.timeout?.(TIMEOUT_MS);
+      const answer = await fetch(url, { ...request, signal }).catch(() => undefined);
+      const json = await answer?.json().catch(() => undefined);
+      const isFinal = answer?.ok ? json : answer && ![408, 429, 500, 502, 503, 504].includes(answer.status);
+      if (isFinal) return { ok: answer.ok, status: answer.status, json };
+      // The visitors of a page should not all come back at once.
+      await pause(waitMs * (0.5 + Math.random() / 2));
+    }
+  }
 
   /** Brings all forms up to date. It changes only what differs, because each change calls it again. */
   function update() {
-    const fresh = new Map();
     for (const form of document.querySelectorAll(FORMS)) {
       const [button, output, badge] = ['button', 'output', 'img[src*="/badge/"]'].map((each) =>
         form.querySelector(each),
@@ -62,28 +90,58 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
         // The site uses the form again, for another post.
         if (output && actions.has(button)) output.value = '';
         actions.set(button, action);
-        fresh.set(post, action);
+        if (unread.size === 0) setTimeout(readAll, GATHER_MS);
+        unread.add(action);
+        // The page was left before the server had answered.
+        if (recall(post) === 'sent' && !sending.has(post)) void like(action);
       }
       const pressed = String(Boolean(recall(post)));
       if (button.getAttribute('aria-pressed') !== pressed) button.setAttribute('aria-pressed', pressed);
       if (!likes.has(post)) continue;
-      const count = String(likes.get(post));
-      if (output && output.value !== count) output.value = count;
-      const picture = badge && withQuery(badge.src, 'likes', count);
-      if (badge && badge.src !== picture) badge.src = picture;
+      const count = likes.get(post);
+      if (output && output.value !== formatted(count)) output.value = formatted(count);
+      // A badge that is complete without a width has failed to load.
+      if (badge && (changed.has(post) || (badge.complete && badge.naturalWidth === 0))) {
+        const picture = withQuery(badge.src, 'likes', count);
+        if (badge.src !== picture) badge.src = picture;
+      }
     }
-    for (const [post, action] of fresh) {
-      // The page was left before the server had answered.
-      if (recall(post) === 'sent' && !sending.has(post)) void like(action);
-      else void read(action.replace('/incr/', '/')).then((json) => json && show(post, json.value));
-    }
-    const [first] = fresh.values();
-    if (first) void showMost(first);
   }
 
-  function show(post, count) {
+  function learn(post, count) {
     // Answers can arrive in another order.
     likes.set(post, Math.max(count, likes.get(post) ?? 0));
+  }
+
+  /** Reads the likes of the new forms, in as few requests as their servers and tokens permit. */
+  function readAll() {
+    const all = [...unread];
+    unread.clear();
+    const batches = new Map();
+    for (const action of all) {
+      const server = routeOf(action, '?');
+      const batch = batches.get(server) ?? [];
+      if (queryOf([...batch, action]).length > MAX_QUERY_LENGTH) void read(batch.splice(0));
+      batches.set(server, [...batch, action]);
+    }
+    for (const batch of batches.values()) void read(batch);
+    void showMost(all[0]);
+  }
+
+  /** A plus is itself in a path, but a space in a query. */
+  const queryOf = (batch) =>
+    batch.map((action) => `key=${keyOf(action).replace(/[+&]/g, encodeURIComponent)}`).join('&');
+
+  async function read(batch) {
+    if (batch.length === 1) {
+      const { ok, json } = await ask(batch[0].replace('/incr/', '/'));
+      if (ok) learn(postOf(batch[0]), json.value);
+    } else if (batch.length > 1) {
+      const { ok, status, json } = await ask(routeOf(batch[0], `counters/values?${queryOf(batch)}`));
+      if (ok) for (const [index, { value }] of json.counters.entries()) learn(postOf(batch[index]), value);
+      // One key that is invalid, or that the token may not read, makes the server refuse them all.
+      else if (status !== 401) for (const action of batch) void read([action]);
+    }
     update();
   }
 
@@ -94,39 +152,35 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
       await new Promise((resolve) => document.addEventListener('DOMContentLoaded', resolve));
     }
     const list = document.querySelector('#most-liked');
-    const most = 'counters?prefix=likes/&order=balance&limit=10&';
-    const json = list && (await read(action.replace(/counter\/incr\/[^?]*\??/, most)));
-    if (!json) return;
+    if (!list) return;
+    const { ok, json } = await ask(routeOf(action, 'counters?prefix=likes/&order=balance&limit=10'));
+    if (!ok) return;
     const items = json.counters.map(({ key, balance }) => {
       const item = document.createElement('li');
-      const count = Object.assign(document.createElement('output'), { value: balance });
-      item.append(key.slice('likes/'.length), count);
+      const count = Object.assign(document.createElement('output'), { value: formatted(balance) });
+      item.append(key.slice('likes/'.length) || key, count);
       return item;
     });
     list.replaceChildren(...items);
     list.parentElement.hidden = false;
   }
 
-  async function like(action, waitMs = 1000) {
+  async function like(action) {
     const post = postOf(action);
     sending.add(post);
     // The server counts each visitor once, so it does no harm to repeat this, nor to leave the page meanwhile.
     const request = { method: 'POST', keepalive: true };
-    const answer = await fetch(withQuery(action, 'once', visitor()), request).catch(() => undefined);
-    const json = await answer?.json().catch(() => undefined);
-    if (!answer || (answer.ok && !json) || [429, 500, 502, 503, 504].includes(answer.status)) {
-      setTimeout(like, waitMs, action, 2 * waitMs);
-      return;
-    }
+    const { ok, status, json } = await ask(withQuery(action, 'once', visitor()), request);
     sending.delete(post);
-    remember(post, answer.ok ? 'liked' : '');
-    if (answer.ok) {
-      show(post, json.new_value);
+    remember(post, ok ? 'liked' : '');
+    if (ok) {
+      learn(post, json.new_value);
+      changed.add(post);
       void showMost(action);
     } else {
-      update();
-      console.error(`likes.js: ${post} was not counted: ${json?.error?.message ?? answer.status}`);
+      console.error(`likes.js: ${post} was not counted: ${json?.error?.message ?? status}`);
     }
+    update();
   }
 
   // Clicks, because a sandboxed frame can forbid forms, which then submit nothing and say nothing.

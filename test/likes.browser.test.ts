@@ -1,18 +1,19 @@
 /** The page of docs/ that counts likes, set up as its recipe says, in Chromium, with a server of another origin. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium, servePages } from './support/http/chromium.ts';
 import { textOf } from './support/docs/documents.ts';
 import { eventually } from './support/eventually.ts';
-import { blocksOf } from './support/docs/markdown.ts';
-import { temporaryDirectory } from './support/process/program.ts';
+import { blocksOf, spansOf } from './support/docs/markdown.ts';
+import { run, temporaryDirectory } from './support/process/program.ts';
 import { type ServerProcess, startServer } from './support/process/server-process.ts';
 
 /** Over plain HTTP, where browsers withhold much of what pages of `localhost` have. */
 const ORIGIN = 'http://www.example.org';
+const TOKEN = 'the-token-of-the-server';
 /** The posts of the recipe, and as many more. */
 const POSTS =
   'bees bread chess counting fog ink kites moss rain tea ants birds clay dust elms figs glass hay ice jam'.split(
@@ -32,7 +33,25 @@ const blog = likesPage.replace(
 
 const SCRIPT = '<script src="/likes.js"></script>';
 const formOf = (post: string): string => form.replaceAll('counting', post);
-const pathRecipe = blocksOf(textOf('docs/recipes.md')).find(({ info }) => info === 'js');
+const recipes = textOf('docs/recipes.md');
+const pathRecipe = blocksOf(recipes).find(({ info }) => info === 'js');
+const showBadge = spansOf(recipes).find((span) => span.includes('currentScript'));
+const viewedPage = `<body><script>${pathRecipe?.lines.join('\n').replace('https:', 'http:')}\n${showBadge}</script>`;
+
+/** Paths of pages, each with the text that a file has for it, and its count there. */
+const VIEWED: readonly (readonly [path: string, inFile: string, count: number])[] = [
+  ['/', '/', 48_210],
+  ['/green/', '/green/', 1312],
+  [`/${encodeURI('茶'.repeat(30))}`, `/${encodeURI('茶'.repeat(30))}/`, 77],
+  ['/black/index.html', 'https://www.example.org/black?from=feed', 9],
+  ['/50%-off', '/50%-off', 4],
+  ['/caf%E9', '/caf%E9', 6],
+];
+
+/** Keys that need care in a query, and many more. */
+const MANY = ['a+b', 'a&b=c', '$&', ...Array.from({ length: 97 }, (_, n) => `${'茶'.repeat(10)}${n}`)];
+const buttonOf = (post: string): string =>
+  form.replace(/<img[^>]*>/, '').replace('counting', () => encodeURI(post).replaceAll('&', '&amp;'));
 
 /** Sites that we did not write. */
 const foreignPages = {
@@ -43,17 +62,14 @@ const foreignPages = {
   '/own-visitor': `<script>localStorage.visitor ??= 'returning'</script>${formOf('chess')}${SCRIPT}`,
   '/two-buttons': `${formOf('fog')}${formOf('ink')}${formOf('fog')}${SCRIPT}`,
   '/unknown-post': `${formOf('unknown')}${SCRIPT}`,
-  ...Object.fromEntries(
-    [`/${encodeURI('茶'.repeat(30))}`, `/${encodeURI('茶'.repeat(30))}/`].map((path) => [
-      path,
-      `<script>${pathRecipe?.lines.join('\n').replace('https:', 'http:')}</script>`,
-    ]),
-  ),
+  '/many': SCRIPT + MANY.map(buttonOf).join(''),
+  ...Object.fromEntries(VIEWED.map(([path]) => [path, viewedPage])),
 };
 
 describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () => {
   let server: ServerProcess;
   let browser: Browser;
+  let directory: string;
 
   beforeAll(async () => {
     const site = await servePages({
@@ -68,10 +84,10 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
       '/likes.css': readFileSync('docs/likes.css', 'utf8'),
       '/likes.js': readFileSync('docs/likes.js', 'utf8'),
     });
-    const directory = temporaryDirectory();
+    directory = temporaryDirectory();
     const commands = blocksOf(textOf('docs/recipes.md')).flatMap(({ lines }) => lines);
     const command = commands.find((line) => line.endsWith('> tokens')) ?? '';
-    writeFileSync(join(directory, 'token'), 'the-token-of-the-server');
+    writeFileSync(join(directory, 'token'), TOKEN);
     const posts = / in (.*?);/.exec(command)?.[1] ?? '';
     spawnSync('sh', ['-c', command.replace(posts, POSTS.join(' '))], { cwd: directory });
     const start = commands.find((line) => line.includes('--tokens-file tokens')) ?? '';
@@ -94,6 +110,15 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     const page = await visitor(options);
     await page.goto(ORIGIN + path);
     return page;
+  }
+
+  /** Runs the first import of a page of the manual, on these rows. */
+  async function importAsIn(page: string, rows: string): Promise<void> {
+    const [command = '', file = ''] = /bin\/g-counter-server import --from (\S+).*/.exec(textOf(page)) ?? [];
+    writeFileSync(join(directory, file), rows);
+    const line = command.replace('bin', resolve('bin')).replace('localhost:8080', `127.0.0.1:${server.port}`);
+    const token = line.includes('--token-file') ? '' : ' --token-file token';
+    expect(await run('sh', ['-c', line + token], { cwd: directory })).toMatchObject({ status: 0 });
   }
 
   const likesOf = async (post: string): Promise<number> => (await server.read(`likes/${post}`)).value;
@@ -151,7 +176,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
   test('of a private server, whose counters its token may not read, counts and shows as well', async () => {
     const before = await likesOf('counting');
     const page = await visitor();
-    await page.route(/\/counter(?:s\?|\/(?!incr))/, (route) =>
+    await page.route(/\/counter(?:s|\/(?!incr))/, (route) =>
       route.fulfill({ status: 403, headers: { 'access-control-allow-origin': '*' }, json: {} }),
     );
     await page.goto(`${ORIGIN}/counting`);
@@ -306,11 +331,56 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('by the recipe, a long path in Chinese has one counter, with or without a slash', async () => {
-    const path = `/${'茶'.repeat(30)}`;
-    const pages = [await visit(path), await visit(`${path}/`)];
-    await eventually(async () => expect((await server.read(`views${path}`)).value).toBe(2));
-    await Promise.all(pages.map((page) => page.close()));
+  test('pages that count by their path show what was imported for them, plus one', async () => {
+    await importAsIn('docs/moving.md', VIEWED.map(([, inFile, count]) => `${inFile},${count}\n`).join(''));
+    for (const [path, , count] of VIEWED) {
+      const page = await visitor();
+      const badge = page.waitForResponse(/\.svg$/);
+      await page.goto(ORIGIN + path);
+      expect(await (await badge).text()).toContain(`${(count + 1).toLocaleString('en')}</title>`);
+      expect(await page.getByAltText('views').isVisible()).toBe(true);
+      await page.close();
+    }
+  });
+
+  test('100 buttons get their imported counts in a few requests, once the server is back', async () => {
+    await importAsIn('docs/recipes.md', MANY.map((post, n) => `${post},${1000 + n}\n`).join(''));
+    const page = await visitor();
+    const errors: Error[] = [];
+    page.on('pageerror', (error) => void errors.push(error));
+    const asked: string[] = [];
+    await page.route('http://count.example.org/**', (route) => {
+      const url = route.request().url();
+      const isFirst = !asked.includes(url);
+      asked.push(url);
+      return isFirst ? route.abort() : route.continue();
+    });
+    await page.goto(`${ORIGIN}/many`);
+    const counts = MANY.map((_, n) => (1000 + n).toLocaleString('en'));
+    await eventually(async () => expect(await page.locator('output').allTextContents()).toEqual(counts));
+    expect(errors).toEqual([]);
+    expect(new Set(asked).size).toBeLessThanOrEqual(3);
+    await page.close();
+  });
+
+  test('where the token may read some counters, their buttons show them', async () => {
+    const page = await visitor();
+    await page.route(/\/counter.*fog/, (route) =>
+      route.fulfill({ status: 403, headers: { 'access-control-allow-origin': '*' }, json: {} }),
+    );
+    await page.goto(`${ORIGIN}/two-buttons`);
+    const counts = ['', String(await likesOf('ink')), ''];
+    await eventually(async () => expect(await page.locator('output').allTextContents()).toEqual(counts));
+    await page.close();
+  });
+
+  test('has a button that screen readers call by its purpose and count', async () => {
+    const page = await visit('/counting');
+    const count = await likesOf('counting');
+    await shown(page, `♥ ${count}`);
+    const { nodes } = await (await page.context().newCDPSession(page)).send('Accessibility.getFullAXTree');
+    expect(nodes.find(({ role }) => role?.value === 'button')?.name?.value).toBe(`Like ${count}`);
+    await page.close();
   });
 
   test('has a token that permits nothing else', async () => {
@@ -326,9 +396,17 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     }
   });
 
-  test('fits a phone', async () => {
-    const page = await visit('/blog', { viewport: { width: 390, height: 844 } });
-    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+  test('fits a phone, also with long keys, and names each post in its list', async () => {
+    const long = 'notes_from_a_long_winter_of_green_tea_and_rainy_mornings';
+    await importAsIn('docs/recipes.md', `${long},1234567\n`);
+    await server.post('/counter/incr/likes%2F', { amount: 9000 }, { authorization: `Bearer ${TOKEN}` });
+    const page = await visit('/blog', { viewport: { width: 360, height: 740 } });
+    await page.locator('li').first().waitFor();
+    expect((await page.locator('li').allTextContents()).slice(0, 2)).toEqual([
+      `${long}1,234,567`,
+      'likes/9,000',
+    ]);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
     await page.close();
   });
 });
