@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { notOf, splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
+import { showProgress } from '../../common/runtime/status-line.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
@@ -24,7 +25,6 @@ import {
   StartError,
   withCommandApart,
 } from './program.ts';
-import { showProgress } from './progress.ts';
 import { checkFlag, helpFlag } from './run-options.ts';
 import * as flag from '../../common/cli/flags.ts';
 

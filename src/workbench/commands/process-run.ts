@@ -1,6 +1,6 @@
 /** Runs one cluster of processes in real time, and records the run. */
 import { cpus } from 'node:os';
-import type { Screen } from '../../common/runtime/status-line.ts';
+import { type Screen, showProgress } from '../../common/runtime/status-line.ts';
 import { systemClock, timestamp } from '../../common/runtime/system.ts';
 import type { Check } from '../challenges/challenge.ts';
 import { watchNegativeAdds } from '../challenges/counter/negative-adds.ts';
@@ -12,8 +12,7 @@ import { processHosts } from '../hosts/process-host.ts';
 import { programHosts } from '../hosts/program-hosts.ts';
 import { type RecordingError, RunDirectory } from '../report/run-directory.ts';
 import type { RunOptions } from '../run/options.ts';
-import { Run } from '../run/run.ts';
-import { describeStatus, showProgress } from './progress.ts';
+import { Run, type Status } from '../run/run.ts';
 
 export interface ProcessRunOptions {
   readonly bin: string;
@@ -94,6 +93,11 @@ export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunRe
   });
   const failure = await directory.finish(explained, nodes.faultIntervals);
   return { ...explained, directory: directory.path, failure, overhead };
+}
+
+export function describeStatus({ phase, elapsedMs, operations, ok, inFlight, fault }: Status): string {
+  const time = `${(elapsedMs / 1000).toFixed(1).padStart(6)} s`;
+  return `${time}  ${phase}  ${operations} operations, ${ok} ok, ${inFlight} in flight  ${fault === '' ? 'no fault' : fault}`;
 }
 
 /** Measures how busy all cores are from now on, for so long at most. The returned function ends that, and returns the share. */

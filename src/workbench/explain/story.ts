@@ -8,7 +8,7 @@ import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
 import { DELAY_MS } from '../run/planned-network.ts';
 import { type PlanTrace, REST_STEP_MS, WAIT_MS } from '../run/planned-run.ts';
 import type { Control, Event, Operation } from '../run/trace.ts';
-import { cut, duration, shown } from '../run/words.ts';
+import { cut, duration, listed, shown } from '../run/words.ts';
 
 /** A program that polls sends any number of messages, and a burst any number of requests. */
 const MAX_IN_A_ROW = 12;
@@ -104,7 +104,10 @@ const stepLines: Readonly<Record<Control['f'], (step: Control) => string[]>> = {
   pause: (step) => (step.f === 'pause' && step.ms >= WAIT_MS ? [`a pause of ${duration(step.ms)}`] : []),
   load: () => [],
   burst: () => [],
-  partition: (step) => [`${nodeOf(step)} is cut off from the other nodes`],
+  partition(step) {
+    const nodes = 'node' in step ? [...(step.others ?? []), step.node] : [];
+    return [`${listed(nodes)} ${nodes.length === 1 ? 'is' : 'are'} cut off from the other nodes`];
+  },
   'isolate-store': (step) => [`${nodeOf(step)} is cut off from the stores`],
   kill: (step) => [`${nodeOf(step)} is killed and started again`],
   heal: () => ['all reach each other again'],

@@ -90,6 +90,8 @@ export function planFrom(text: string, { requests, nodes }: Exercise): Plan | un
     const request = Object.hasOwn(requests, word) ? requests[word] : undefined;
     if (request === undefined) {
       const kind = nodeSteps.find((name) => name === word);
+      if (kind === 'partition' && words.every((name) => names.includes(name)))
+        return { f: kind, node, others: words };
       return kind && words.length === 0 ? { f: kind, node } : undefined;
     }
     const nth = counts.get(word) ?? 0;

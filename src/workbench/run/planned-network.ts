@@ -36,6 +36,7 @@ interface PlannedNetworkOptions {
   readonly onDelivery: (delivery: Delivery) => void;
 }
 
+type Cut = 'partition' | 'isolate-store';
 type Hit = Extract<Control, { f: 'lose' | 'delay' }>;
 
 export class PlannedNetwork extends Network {
@@ -45,8 +46,8 @@ export class PlannedNetwork extends Network {
   isEndless = false;
   isFlooded = false;
   readonly #options: PlannedNetworkOptions;
-  /** The nodes that are cut off from the others, and from the stores. */
-  readonly #apart = { partition: new Set<string>(), 'isolate-store': new Set<string>() };
+  /** The groups of nodes that are cut off from the others, and from the stores. */
+  #cuts: { readonly fault: Cut; readonly nodes: readonly string[] }[] = [];
   readonly #hits = new Map<number, Hit>();
   readonly #overtaken = new Set<Message>();
   /** The messages on their way, by sender and receiver. */
@@ -92,12 +93,12 @@ export class PlannedNetwork extends Network {
     this.#areFaultsOn = areOn;
   }
 
-  cutOff(fault: 'partition' | 'isolate-store', node: string): void {
-    this.#apart[fault].add(node);
+  cutOff(fault: Cut, nodes: readonly string[]): void {
+    this.#cuts.push({ fault, nodes });
   }
 
   heal(): void {
-    for (const nodes of Object.values(this.#apart)) nodes.clear();
+    this.#cuts = [];
   }
 
   hit(step: Hit): void {
@@ -170,7 +171,9 @@ export class PlannedNetwork extends Network {
 
   #isBlocked(src: string, dest: string): boolean {
     if (src === dest || isClient(src) || isClient(dest)) return false;
-    const cutOff = this.#apart[isNode(src) && isNode(dest) ? 'partition' : 'isolate-store'];
-    return cutOff.has(src) || cutOff.has(dest);
+    const kind = isNode(src) && isNode(dest) ? 'partition' : 'isolate-store';
+    return this.#cuts.some(
+      ({ fault, nodes }) => fault === kind && nodes.includes(src) !== nodes.includes(dest),
+    );
   }
 }

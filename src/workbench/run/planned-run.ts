@@ -272,7 +272,7 @@ class PlannedRun {
         });
       case 'partition':
       case 'isolate-store':
-        return this.#network.cutOff(step.f, step.node);
+        return this.#network.cutOff(step.f, [step.node, ...(step.others ?? [])]);
       case 'heal':
         return this.#network.heal();
       case 'kill':

@@ -46,7 +46,8 @@ export const nodeSteps = ['partition', 'isolate-store', 'kill', 'wait'] as const
 
 /** A step of a plan that is no request. */
 export type Control =
-  | { readonly f: (typeof nodeSteps)[number]; readonly node: string }
+  /** A partition can cut off `others` together with the node. */
+  | { readonly f: (typeof nodeSteps)[number]; readonly node: string; readonly others?: readonly string[] }
   /** `delay-told`: messages between nodes arrive late, until a request is answered. */
   | { readonly f: (typeof plainSteps)[number] }
   /** The steps behind it in its group begin so much later. */

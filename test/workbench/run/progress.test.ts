@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { describeStatus, showProgress } from '../../../src/workbench/commands/progress.ts';
+import { showProgress } from '../../../src/common/runtime/status-line.ts';
+import { describeStatus } from '../../../src/workbench/commands/process-run.ts';
 import type { Status } from '../../../src/workbench/run/run.ts';
 import { TestScreen } from '../../support/process/screen.ts';
 
