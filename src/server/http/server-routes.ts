@@ -245,14 +245,7 @@ export const metrics = route('GET /metrics', {
     // Sums of increments tell values too.
     checkReadAll(grant, '');
     const { store, watchers, state } = context;
-    const {
-      isWritable,
-      counters,
-      idempotencyRecords,
-      visitors = 0,
-      logBytes,
-      snapshots,
-    } = await store.health();
+    const { isWritable, counters, idempotencyRecords, visitors, logBytes, snapshots } = await store.health();
     const body = context.metrics.text([
       { name: 'counters', help: 'Counters there are.', value: counters },
       { name: 'log_bytes', help: 'Size of the log on the disk.', value: logBytes },

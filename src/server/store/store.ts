@@ -4,7 +4,7 @@
  * An engine is a folder beside this file that implements `Store` and passes the conformance suite
  * (test/server/store/conformance.ts). Every engine guarantees: acknowledged or visible increments are never lost; retries
  * with the same idempotency key count once; a read includes all writes that were acknowledged before it began; values
- * never fall. Every method can reject with an ApiError.
+ * never fall. Every method can reject with an ApiError; unless that is `unknown_outcome`, nothing has changed.
  */
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import type { VisitorLimits } from './visitors.ts';
@@ -168,8 +168,8 @@ export interface Health {
   readonly fault?: Fault | undefined;
   readonly counters: number;
   readonly idempotencyRecords: number;
-  /** The visitors that are remembered; undefined for engines that remember none. */
-  readonly visitors?: number;
+  /** The visitors that are remembered. */
+  readonly visitors: number;
   /** The length of the log in bytes. */
   readonly logBytes: number;
   /** Snapshots written since the start. */
@@ -179,7 +179,7 @@ export interface Health {
 export interface Fault {
   /**
    * In this order: the disk does not store anything; etcd does not respond; etcd is full, so only reads work; etcd is
-   * healthy, but what earlier versions have stored there is not taken over.
+   * healthy, but the server waits for its slot, or what earlier versions have stored there is not taken over.
    */
   readonly code: 'read-only' | 'etcd-unavailable' | 'etcd-full' | 'no-slot';
   readonly message: string;

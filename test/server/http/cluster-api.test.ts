@@ -1,11 +1,8 @@
 /** An operator's decisions about a cluster, and the disk that must keep them. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Connection, type Reply, requestText } from '../../support/http/connection.ts';
-import { type HttpServerFixture, openHttpServer } from '../../support/http/http-server.ts';
-import { memoryStore } from '../../support/store/memory-store.ts';
+import { type HttpServerFixture, openHttpServer, openStore } from '../../support/http/http-server.ts';
 import { SimCluster, type SimServer } from '../../support/cluster/sim-cluster.ts';
-
-const limits = { maxCounters: 10, maxNodes: 10, windowMs: 1000, maxIdempotencyRecords: 10 };
 
 let sim: SimCluster;
 let a: SimServer;
@@ -17,7 +14,7 @@ beforeEach(async () => {
   a.cluster.addConfiguredPeer(b.address);
   await sim.pass(10_000);
   fixture = await openHttpServer();
-  fixture.server.serve({ store: memoryStore(limits, () => 0), cluster: a.cluster, state: 'serving' });
+  fixture.server.serve({ store: await openStore(), cluster: a.cluster, state: 'serving' });
 });
 afterEach(() => fixture.server.close());
 

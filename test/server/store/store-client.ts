@@ -8,6 +8,8 @@ export interface StoreUnderTest {
   readonly store: Store;
   /** The name of the store's own totals, if that is not its node id. */
   readonly replicaId?: string;
+  /** What the engine keeps for good, in any form that can be compared. */
+  stored?(): unknown;
   /** Lets time pass until `work` is done. */
   run<T>(work: Promise<T>): Promise<T>;
   /** Lets so much time pass. */
@@ -115,7 +117,7 @@ export const shownOf = (counter: Awaited<ReturnType<Store['read']>>): Shown => [
   counter.lowerBound,
 ];
 
-const orCode = <T>(request: Promise<T>): Promise<T | string> =>
+export const orCode = <T>(request: Promise<T>): Promise<T | string> =>
   request.catch((error: unknown) => {
     if (error instanceof ApiError) return error.code;
     throw error;

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { subscribe } from 'node:diagnostics_channel';
 import { ServerResponse } from 'node:http';
 import { vi } from 'vitest';
+import type { Files } from '../../../src/common/runtime/files.ts';
 import { isObject } from '../../../src/common/runtime/json.ts';
 import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../../src/common/runtime/system.ts';
 import { Metrics } from '../../../src/server/http/metrics.ts';
@@ -9,13 +10,14 @@ import { openApiText } from '../../../src/server/http/openapi.ts';
 import { HttpServer, type ServerOptions, type Timeouts } from '../../../src/server/http/server.ts';
 import { DiskStore } from '../../../src/server/store/disk/disk-store.ts';
 import { openDirectory } from '../../../src/server/store/disk/system-files.ts';
+import type { StoreLimits } from '../../../src/server/store/store.ts';
 import { documentedAs } from './api-document.ts';
 import { objectFrom } from '../json.ts';
 import { temporaryDirectory } from '../process/program.ts';
 
-export const openStore = async (): Promise<DiskStore> =>
+export const openStore = async (limits: Partial<StoreLimits> = {}, files?: Files): Promise<DiskStore> =>
   DiskStore.open({
-    files: await openDirectory(temporaryDirectory()),
+    files: files ?? (await openDirectory(temporaryDirectory())),
     nodeId: undefined,
     limits: {
       maxCounters: 1000,
@@ -23,6 +25,7 @@ export const openStore = async (): Promise<DiskStore> =>
       windowMs: 60_000,
       maxIdempotencyRecords: 1000,
       onceWindowMs: 86_400_000,
+      ...limits,
     },
     clock: systemClock,
     random: systemRandom,

@@ -57,7 +57,8 @@ async function responseIn(situation: Situation, example: Request, isOfCluster: b
   const { timeouts, options, host, store, earlier, change = (request) => request } = situation;
   const cluster = isOfCluster ? await situation.cluster?.() : undefined;
   const { server, port } = await openHttpServer(timeouts, options, host);
-  if (store !== undefined) server.serve({ store, cluster: cluster?.one.cluster, state: 'serving' });
+  if (store !== undefined)
+    server.serve({ store: await store, cluster: cluster?.one.cluster, state: 'serving' });
   if (earlier !== undefined) await exchangeBytes({ port }, textOf(earlier));
   const asked = change(example);
   const to = host === undefined ? { port } : { port, host };
@@ -96,7 +97,7 @@ describe('the server gives each response of the document', () => {
   test('GET /counters/watch 200', async () => {
     const { server, port } = await openHttpServer();
     const { store } = accepting();
-    if (store !== undefined) server.serve({ store, cluster: undefined, state: 'serving' });
+    if (store !== undefined) server.serve({ store: await store, cluster: undefined, state: 'serving' });
     const stream = await EventStream.open(port);
     expect(await stream.next()).toMatchObject({ type: 'reset' });
     await server.close();

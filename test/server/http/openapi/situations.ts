@@ -5,7 +5,8 @@ import type { ServerOptions, Timeouts } from '../../../../src/server/http/server
 import { Tokens } from '../../../../src/server/http/tokens.ts';
 import { ApiError, type ErrorCode } from '../../../../src/server/store/api-error.ts';
 import type { Store, StoreLimits } from '../../../../src/server/store/store.ts';
-import { memoryStore } from '../../../support/store/memory-store.ts';
+import { openStore } from '../../../support/http/http-server.ts';
+import { MemoryFiles } from '../../../support/store/memory-files.ts';
 import { SimCluster, type SimServer } from '../../../support/cluster/sim-cluster.ts';
 
 export interface Request {
@@ -27,7 +28,7 @@ export interface Situation {
   readonly timeouts?: Partial<Timeouts>;
   readonly options?: Partial<ServerOptions>;
   /** Undefined while the server is starting. */
-  readonly store?: Store | undefined;
+  readonly store?: Promise<Store> | undefined;
   /** Makes the cluster, for requests about it; undefined for a server that has no peers. */
   readonly cluster?: () => Promise<TestedCluster>;
   /** What was asked before. */
@@ -36,30 +37,22 @@ export interface Situation {
   readonly change?: (request: Request) => Request | string;
 }
 
-const LIMITS: StoreLimits = {
-  maxCounters: 10,
-  maxNodes: 10,
-  windowMs: 60_000,
-  maxIdempotencyRecords: 10,
-};
-
-const usualStore = (limits: Partial<StoreLimits> = {}): Store => ({
-  ...memoryStore({ ...LIMITS, ...limits }, () => 0),
-  async *backup() {
-    yield Buffer.from('a backup');
-  },
-  slots: async () => [{ slot: 'node-1', heldBy: '192.0.2.1:8080', isRetired: false }],
-});
+/** The disk engine in memory, with slots as on etcd, and with some methods replaced. */
+const usualStore = async (limits: Partial<StoreLimits> = {}, methods: object = {}): Promise<Store> =>
+  Object.assign(await openStore(limits, new MemoryFiles()), {
+    slots: async () => [{ slot: 'node-1', heldBy: '192.0.2.1:8080', isRetired: false }],
+    ...methods,
+  });
 
 /** A store whose methods reject with a code, those of them that may. */
-function refusingStore(code: ErrorCode): Store {
+function refusingStore(code: ErrorCode): Promise<Store> {
   const refuse = (): Promise<never> => Promise.reject(new ApiError(code, `this is refused: ${code}`));
   const refusing: Partial<Pick<Store, keyof typeof storeErrors>> = Object.fromEntries(
     Object.entries(storeErrors)
       .filter(([, codes]) => codes.some((each) => each === code))
       .map(([method]) => [method, refuse]),
   );
-  return { ...usualStore(), ...refusing };
+  return usualStore({}, refusing);
 }
 
 /** The address in the examples of the document. */
@@ -176,7 +169,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
     change: withHeaders({ 'idempotency-key': 'order-17' }),
   }),
   internal: () => ({
-    store: { ...usualStore(), read: () => Promise.reject(new TypeError('a mistake')) },
+    store: usualStore({}, { read: () => Promise.reject(new TypeError('a mistake')) }),
   }),
   invalid_amount: () => usual(withQuery('amount=0')),
   invalid_body: () =>
@@ -220,7 +213,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
       ? accepting()
       : { ...accepting(), host: elsewhere, options: { access: { ...access, host: elsewhere } } },
   not_supported: () => ({
-    store: memoryStore(LIMITS, () => 0),
+    store: usualStore({}, { backup: undefined, slots: undefined }),
   }),
   other_server: () => usual(withHeaders({ 'idempotency-key': 'k3f9qz;at=q83vEjRWeJA1;n=17;done=15' })),
   overflow: refusing('overflow'),
