@@ -19,6 +19,7 @@ const asking = (etcd: Etcd, change: Change): Etcd => ({
   keepLeaseAlive: (...request) => etcd.keepLeaseAlive(...request),
   revokeLease: (...request) => etcd.revokeLease(...request),
   logIn: (...request) => etcd.logIn(...request),
+  logOut: () => etcd.logOut(),
   status: (...request) => etcd.status(...request),
 });
 
@@ -43,7 +44,10 @@ const withIncrement =
 const placeNotCompared = without((compare) => 'isAbsent' in compare && compare.key.startsWith(LOG));
 
 /** Does not compare whether its last entry is still there: behind a snapshot, it takes the cut for the end of the log. */
-const cutNotNoticed = without((compare) => 'modRevision' in compare && compare.key.startsWith(LOG));
+const cutNotNoticed = without((compare) => !('isAbsent' in compare) && compare.key.startsWith(LOG));
+
+/** Recognizes its last entry by key and revision alone: after a restore, another entry can have both. */
+const restoreNotNoticed = without((compare) => 'startsWith' in compare);
 
 /** Reads every lane, but misses the last entry of each that has several. */
 const shortPages = withTxns(async (txn, ask) => {
@@ -71,6 +75,10 @@ const oneLogin: CreateFrontEnd = (ports) =>
     etcd: { ...asking(ports.etcd, (txn, ask) => ask(txn)), logIn: async () => {} },
   });
 
+/** Keeps a token whose requests get no answer. */
+const keepsToken: CreateFrontEnd = (ports) =>
+  shippedFrontEnd({ ...ports, etcd: { ...asking(ports.etcd, (txn, ask) => ask(txn)), logOut: () => {} } });
+
 /** Reads from whichever member it asks. Each request takes time: at once, the engine would ask a stale member for ever. */
 const serializableReads: CreateFrontEnd = (ports) => {
   const etcd = asking(ports.serializable, (txn, ask) => pause(ports.clock, 1).then(() => ask(txn)));
@@ -83,6 +91,16 @@ const unknownIsRefused = withIncrement(
     increment(increments, idempotency).catch((error: unknown) => {
       const isUnknown = error instanceof ApiError && error.code === 'unknown_outcome';
       throw isUnknown ? new ApiError('unavailable', 'this does not count') : error;
+    }),
+);
+
+/** Repeats a request whose outcome is unknown, and relies on a record that can have expired. */
+const repeatsLate = withIncrement(
+  (increment) => (increments, idempotency) =>
+    increment(increments, idempotency).catch((error: unknown) => {
+      const isUnknown = error instanceof ApiError && error.code === 'unknown_outcome';
+      if (!isUnknown || idempotency === undefined) throw error;
+      return increment(increments, idempotency).catch(() => Promise.reject(error));
     }),
 );
 
@@ -102,11 +120,14 @@ const answersAnew = withIncrement((increment, store) => async (increments, idemp
 export const etcdMutants: Readonly<Record<string, CreateFrontEnd>> = {
   'place-not-compared': placeNotCompared,
   'cut-not-noticed': cutNotNoticed,
+  'restore-not-noticed': restoreNotNoticed,
   'short-pages': shortPages,
   'cuts-too-much': cutsTooMuch,
   'one-login': oneLogin,
+  'keeps-token': keepsToken,
   'serializable-reads': serializableReads,
   'unknown-is-refused': unknownIsRefused,
+  'repeats-late': repeatsLate,
   'keys-of-its-own': keysOfItsOwn,
   'retry-answered-anew': answersAnew,
 };

@@ -66,6 +66,14 @@ export class TimeoutQueue<Item> {
     return true;
   }
 
+  /** Yields the items, oldest first. They can be deleted meanwhile. */
+  *[Symbol.iterator](): Generator<Item, void, void> {
+    for (let ticket = this.#oldest; ticket < this.#next; ticket++) {
+      const item = this.get(ticket);
+      if (item !== undefined) yield item;
+    }
+  }
+
   /** Removes and returns all items, oldest first, and stops the timer. */
   drain(): Item[] {
     const items: Item[] = [];

@@ -40,7 +40,7 @@ export async function connectEtcd(options: EtcdCliOptions): Promise<ConnectedEtc
   await checkEtcdAtStart(etcd, endpoints, prefix, timeoutMs, say, systemClock.nowMs() + PATIENCE_MS);
   const system = { clock: systemClock, random: systemRandom };
   const connection = {
-    endpoints: new Endpoints({ ...system, etcd, endpoints, timeoutMs }),
+    endpoints: new Endpoints({ ...system, etcd, endpoints, timeoutMs, warn: say }),
     keys: new Keyspace(prefix),
     untilMs: () => systemClock.nowMs() + PATIENCE_MS,
   };

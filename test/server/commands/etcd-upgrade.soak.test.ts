@@ -1,11 +1,11 @@
-/** The upgrade from releases without the log, and the way back, as docs/etcd.md describes them, on a real etcd. */
+/** The upgrades from earlier releases, and the ways back, as the manual describes them, on a real etcd. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { eventually, until } from '../../support/eventually.ts';
-import { Load } from '../../support/http/load.ts';
+import { ask, Load } from '../../support/http/load.ts';
 import { run, temporaryDirectory } from '../../support/process/program.ts';
 import {
   ETCD_RELEASES,
@@ -26,7 +26,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
   const storeOf = (prefix: string): string[] => ['--store', `etcd://${etcd.endpoint}/${prefix}`];
 
   /** A server of a release, or of this version, that may not serve yet. */
-  const start = (prefix: string, release?: EtcdRelease, port = 0): ServerProcess =>
+  const start = (prefix: string, release?: EtcdRelease | 'a7cf8b44', port = 0): ServerProcess =>
     new ServerProcess({
       isBare: true,
       args: ['--port', String(port), ...storeOf(prefix)],
@@ -62,6 +62,29 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
       await stop(...fresh);
     },
   );
+
+  test('from a7cf8b44 and back, one server at a time under load, counts what was acknowledged', async () => {
+    const ports = [await freePort(), await freePort(), await freePort()];
+    const servers = await Promise.all(ports.map((port) => start('rolling', 'a7cf8b44', port).serving()));
+    const load = new Load({ clients: 16, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
+    const increments = Array.from({ length: 230 }, (_, n) => ({ key: `${n}`.padEnd(245, 'x') }));
+    const filling = { method: 'POST', path: '/counters/incr', body: JSON.stringify({ increments }) } as const;
+    for (const release of [undefined, 'a7cf8b44'] as const) {
+      // Enough for a snapshot, which the servers of the other version start from.
+      for (let batch = 0; batch < 160; batch++) await ask({ port: ports[0] ?? 0 }, filling, 60_000);
+      for (const [index, port] of ports.entries()) {
+        await servers[index]?.kill(index === 1 ? 'SIGKILL' : 'SIGTERM');
+        servers[index] = await start('rolling', release, port).serving();
+        await load.more(50);
+      }
+    }
+    await load.end();
+    for (const server of servers) {
+      for (const key of KEYS) expect((await server.read(key)).value).toBe(load.acknowledged(key));
+      expect(server.stderr).not.toContain('other outcomes');
+    }
+    await stop(...servers);
+  });
 
   // Each step starts a server, or stops the one that runs. `o` is old, `n` and `m` are new.
   test.each(['onom', 'nooo', 'oono', 'nnoomo', 'nomoo', 'onnnoo'])(

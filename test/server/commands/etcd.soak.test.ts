@@ -91,25 +91,6 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     await eventually(async () => expect(await statusOf(server)).toEqual([200, 'ok']));
   });
 
-  test('counts on when etcd was restored from an earlier snapshot, and says what happened', async () => {
-    const { members, endpoints } = await EtcdCluster.start(1);
-    const servers = [await serverOn(endpoints).serving(), await serverOn(endpoints).serving()];
-    const count = async (amount: number): Promise<void> => {
-      for (const server of servers) await incrementOnce(server, 'likes', `${server.pid}-${amount}`, amount);
-    };
-    await count(1);
-    const snapshot = join(temporaryDirectory(), 'snapshot');
-    await members[0]?.save(snapshot);
-    await count(10);
-    await members[0]?.restore(snapshot);
-    await count(100);
-    await count(1000);
-    for (const server of servers) {
-      expect(await valueOf(server, 'likes')).toBe(2 * 1101);
-      expect(saidBy(server, 'etcd has gone back to an earlier state')).toHaveLength(1);
-    }
-  });
-
   test('counts on when it has lost its slot while it stood still, takes another, and says so', async () => {
     const { etcd, endpoint } = await realEtcdUnderTest();
     const server = await serverOn([endpoint]).serving();

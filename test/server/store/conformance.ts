@@ -2,10 +2,11 @@
  * The conformance suite of the store port: what every engine must do, whatever it keeps its counters in. To add an
  * engine, call `describeStore` with a way to open an empty store (see conformance.test.ts).
  */
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
-import type { Increment, StoreLimits } from '../../../src/server/store/store.ts';
-import { StoreClient, type StoreUnderTest, shownOf } from './store-client.ts';
+import type { Increment, Store, StoreLimits } from '../../../src/server/store/store.ts';
+import { orCode, StoreClient, type StoreUnderTest, shownOf } from './store-client.ts';
 
 export type OpenStore = (limits: StoreLimits) => Promise<StoreUnderTest>;
 
@@ -16,6 +17,54 @@ const LIMITS: StoreLimits = {
   windowMs: 60_000,
   maxIdempotencyRecords: 1000,
 };
+
+/** So low that a few requests reach each. */
+const TIGHT = { maxCounters: 2, maxNodes: 3, maxIdempotencyRecords: 1, maxVisitors: 2 };
+
+const someKey = fc.constantFrom('a', 'b', 'c');
+const someAmount = fc.constantFrom(1, 2, 3, MOST - 3, MOST);
+const someIncrement = fc.record(
+  { key: someKey, amount: someAmount, once: fc.constantFrom('ann', 'bob', 'cy'), maxAmount: fc.constant(2) },
+  { requiredKeys: ['key', 'amount'] },
+);
+
+/** `own` stands for the store's replica id. `more` adds so many totals with long names. */
+const someRequest = fc.oneof(
+  fc.record({
+    type: fc.constant('increment'),
+    increments: fc.array(someIncrement, { minLength: 1, maxLength: 3 }),
+    id: fc.constantFrom(undefined, 'x', 'y', 'c;n=1;done=0', 'c;n=2;done=1'),
+  }),
+  fc.record({
+    type: fc.constant('merge'),
+    key: someKey,
+    parts: fc.array(fc.tuple(fc.constantFrom('own', LOWER_BOUND, 'p', 'q', 'r', 's~k3f9qz'), someAmount), {
+      maxLength: 4,
+    }),
+    more: fc.constantFrom(0, 0, 0, 0, 0, 0, 4, 1100, 3200),
+  }),
+  fc.record({ type: fc.constant('raise'), key: someKey, lowerBound: someAmount }),
+);
+
+function send(
+  store: Store,
+  replicaId: string,
+  request: typeof someRequest extends fc.Arbitrary<infer T> ? T : never,
+): Promise<unknown> {
+  if (request.type === 'raise') return store.raiseTo(request.key, request.lowerBound);
+  if (request.type === 'increment') {
+    const { increments, id } = request;
+    return store.increment(
+      increments,
+      id === undefined ? id : { id, fingerprint: JSON.stringify(increments) },
+    );
+  }
+  const parts = new Map<string, number>(
+    request.parts.map(([name, total]) => [name === 'own' ? replicaId : name, total]),
+  );
+  for (let n = 0; n < request.more; n++) parts.set(`${n}`.padEnd(250, 'x'), 1);
+  return store.merge(request.key, parts);
+}
 
 /** Declares the tests of an engine that is opened, empty, by `open`. */
 export function describeStore(engine: string, open: OpenStore): void {
@@ -203,6 +252,41 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await client.merge('likes', { d: 1 })).toBe('too_many_nodes');
         expect(await client.merge('likes', { b: 2 })).toEqual([3, { b: 2, c: 1 }, 0]);
       });
+    });
+
+    test('a refused request changes nothing, at whichever limit', async () => {
+      const codes = new Set<string>();
+      const property = fc.asyncProperty(
+        fc.array(someRequest, { minLength: 20, maxLength: 20 }),
+        async (requests) => {
+          const under = await open({ ...LIMITS, ...TIGHT });
+          const { store, replicaId = store.nodeId } = under;
+          const everything = async (): Promise<unknown> => {
+            const { counters, idempotencyRecords, visitors } = await under.run(store.health());
+            const listed = (await under.run(store.list('', undefined, 10))).map(shownOf);
+            const { position } = await under.run(store.changesAfter(undefined, '', 1));
+            return [listed, position, counters, idempotencyRecords, visitors, under.stored?.()];
+          };
+          let before = await everything();
+          for (const request of requests) {
+            const outcome = await under.run(orCode(send(store, replicaId, request)));
+            const after = await everything();
+            const isRefused = typeof outcome === 'string';
+            if (isRefused) codes.add(outcome);
+            expect(after).toEqual(isRefused ? before : after);
+            before = after;
+          }
+        },
+      );
+      await fc.assert(property, { numRuns: 12, seed: 1 });
+      expect([...codes].toSorted()).toEqual([
+        'forbidden',
+        'idempotency_key_reused',
+        'overflow',
+        'too_many_counters',
+        'too_many_idempotency_keys',
+        'too_many_nodes',
+      ]);
     });
 
     describe('a lower bound', () => {

@@ -30,10 +30,8 @@ export interface SiteServer {
 
 export class EtcdSite {
   readonly clock = new VirtualClock();
-  model = new EtcdModel({ nowMs: () => this.clock.nowMs() });
+  readonly model = new EtcdModel({ nowMs: () => this.clock.nowMs() });
   readonly #streams = streams(1);
-  /** The transactions that servers and the test have sent, for `backUp`. */
-  readonly #history: Txn[] = [];
   #servers = 0;
 
   async open(settings: Partial<EtcdStoreOptions> = {}, fate: Fate = () => 'whole'): Promise<SiteServer> {
@@ -92,25 +90,9 @@ export class EtcdSite {
     return this.model.range({ range: `${folder}/`, rangeEnd: `${folder}0` }).found;
   }
 
-  /** Returns a function that puts etcd back to its present keys and revision, without leases. */
-  backUp(): () => void {
-    const history = [...this.#history];
-    return () => {
-      this.model = new EtcdModel({ nowMs: () => this.clock.nowMs() });
-      for (const txn of history) {
-        const success = txn.success.map((each) =>
-          'put' in each ? { put: each.put, value: each.value } : each,
-        );
-        this.model.txn({ ...txn, success });
-      }
-    };
-  }
-
   #txn(txn: Txn): ReturnType<EtcdModel['txn']> {
     this.model.expireLeases();
-    const result = this.model.txn(txn);
-    this.#history.push(txn);
-    return result;
+    return this.model.txn(txn);
   }
 }
 

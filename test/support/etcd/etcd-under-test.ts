@@ -40,11 +40,12 @@ export const modelEtcd = (model: EtcdModel): Etcd => ({
   keepLeaseAlive: async (_, id) => model.keepLeaseAlive(id),
   revokeLease: async (_, id) => model.revokeLease(id),
   logIn: async () => {},
+  logOut: () => {},
   status: async () => ({
     version: '3.4.23',
     revision: model.revision,
     dbBytes: model.dbBytes,
-    clusterId: '1',
+    clusterId: model.clusterId,
     memberId: '1',
     leaderId: '1',
   }),

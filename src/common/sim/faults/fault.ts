@@ -97,6 +97,8 @@ export interface EtcdControl {
   endLease(slot: string): void;
   /** Deletes all revisions except the latest. */
   compact(): void;
+  /** Returns a function that puts etcd back to its present state, as a new cluster with the same id or another. */
+  backUp(): (hasOtherId: boolean) => void;
   /** Ends all logins, as a change of etcd's users does. */
   endLogins(): void;
   /** Turns the alarm CORRUPT on or off. While it is on, only reads work. */

@@ -13,7 +13,7 @@ import {
   type Txn,
   type TxnResult,
 } from '../../store/etcd/etcd.ts';
-import type { Member, Members } from './members.ts';
+import type { Member, Members, Token } from './members.ts';
 import { isReadOnly } from './requests.ts';
 
 interface EtcdClientOptions {
@@ -29,8 +29,7 @@ interface EtcdClientOptions {
 export class EtcdClient implements Etcd {
   readonly #options: EtcdClientOptions;
   #hasEnded = false;
-  /** The number of the login that it holds. */
-  #login = 0;
+  #token: Token | undefined;
 
   constructor(options: EtcdClientOptions) {
     this.#options = options;
@@ -68,7 +67,7 @@ export class EtcdClient implements Etcd {
       version: '3.4.23',
       revision,
       dbBytes: model.dbBytes,
-      clusterId: '1',
+      clusterId: model.clusterId,
       memberId: name,
       leaderId: members.leader?.name ?? '0',
     });
@@ -77,7 +76,11 @@ export class EtcdClient implements Etcd {
 
   async logIn(endpoint: Endpoint, timeoutMs: number): Promise<void> {
     const { members } = this.#options;
-    this.#login = await this.#ask(endpoint, timeoutMs, () => members.logins, { needsLogin: false });
+    this.#token = await this.#ask(endpoint, timeoutMs, () => members.logIn(), { needsLogin: false });
+  }
+
+  logOut(): void {
+    this.#token = undefined;
   }
 
   #ask<T>(
@@ -87,7 +90,7 @@ export class EtcdClient implements Etcd {
     { isLocal = false, needsLogin = true } = {},
   ): Promise<T> {
     const { members, clock, name } = this.#options;
-    const login = this.#login;
+    const token = needsLogin ? this.#token : undefined;
     return new Promise((resolve, reject) => {
       if (this.#hasEnded) return;
       let isSettled = false;
@@ -101,7 +104,8 @@ export class EtcdClient implements Etcd {
       const timer = clock.after(timeoutMs, refuse(new EtcdError('timeout', 'no answer in time')));
       const apply = (member: Member): (() => void) => {
         try {
-          if (needsLogin && login !== members.logins)
+          if (members.holdsBack(token)) return () => {};
+          if (needsLogin && !members.accepts(token))
             throw new EtcdError('expired', 'etcdserver: invalid auth token');
           const result = work(member);
           return () => settle(() => resolve(result));

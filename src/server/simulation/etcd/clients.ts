@@ -7,7 +7,7 @@
 import type { Clock } from '../../../common/runtime/clock.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../../store/api-error.ts';
-import type { Counted, NamedCounter, Store } from '../../store/store.ts';
+import type { Counted, Idempotency, NamedCounter, Store } from '../../store/store.ts';
 import { below, pick, type Streams } from '../../../common/sim/random.ts';
 import type { EtcdOperation, IncrementOperation, OtherOperation } from './checker.ts';
 import type { Host } from './host.ts';
@@ -41,6 +41,8 @@ const REPEATED = 0.2;
 
 interface ClientsOptions {
   readonly hosts: readonly Host[];
+  /** Whether servers remember idempotency keys for long enough. Otherwise each request is sent once. */
+  readonly retries: boolean;
   readonly clock: Clock;
   readonly streams: Streams;
 }
@@ -51,7 +53,11 @@ export class Clients {
   readonly #options: ClientsOptions;
   readonly #random: Random;
   /** The request that has counted for each visitor. */
-  readonly #likes = new Map<string, string>();
+  readonly #likes = new Map<string, { readonly id: string; readonly operations: readonly EtcdOperation[] }>();
+  /** When requests with several copies were refused. */
+  readonly #refusedMs = new Map<IncrementOperation, number>();
+  /** The times from each backup to its restore. */
+  readonly #undone: { readonly fromMs: number; readonly toMs: number }[] = [];
   #requests = 0;
   #claimed = 0;
   /** How many idempotent requests have no answer yet. */
@@ -67,6 +73,22 @@ export class Clients {
     return this.#open === 0;
   }
 
+  /** etcd has lost what happened since a time. The operations of that time may count or not. */
+  onRestore(backupMs: number): void {
+    this.#undone.push({ fromMs: backupMs, toMs: this.#options.clock.nowMs() });
+    for (const operation of this.operations) {
+      if (!this.#mayBeUndone(operation)) continue;
+      operation.answeredMs = undefined;
+      operation.value = undefined;
+    }
+    for (const [operation, refusedMs] of this.#refusedMs)
+      if (refusedMs >= backupMs) operation.isRefused = false;
+  }
+
+  #mayBeUndone({ invokedMs, answeredMs = Infinity }: EtcdOperation): boolean {
+    return this.#undone.some(({ fromMs, toMs }) => invokedMs <= toMs && answeredMs >= fromMs);
+  }
+
   /** Does something at random. */
   operate(): void {
     const random = this.#random;
@@ -76,7 +98,7 @@ export class Clients {
     if (choice < 0.3) this.#incrementOnce([[key, amount]]);
     else if (choice < 0.35) this.#incrementOnce([[LIKED_KEY, 1]], `visitor ${below(random, VISITORS)}`);
     else if (choice < 0.45) this.#incrementOnce(PLAIN_KEYS.map((each) => [each, amount]));
-    else if (choice < 0.58) this.#incrementUnkeyed(key, amount);
+    else if (choice < 0.58) this.#incrementWithoutRetry([[key, amount]]);
     else if (choice < 0.83) this.#read(pick(random, KEYS));
     else if (choice < 0.87) this.#fill(amount);
     else if (choice < 0.9) this.#change(RAISED_KEY, 'raise', 1 + below(random, MAX_TOTAL), '');
@@ -104,17 +126,20 @@ export class Clients {
         this.#claimed += MAX_TOTAL;
         if (own.length > 0) this.#change(MERGED_KEY, 'merge', this.#claimed, pick(this.#random, own));
       };
-      store.read(MERGED_KEY).then(claim, codeOf);
+      return store.read(MERGED_KEY).then(claim, codeOf);
     });
   }
 
   /** Increments under an idempotency key until there is an answer. */
   #incrementOnce(entries: readonly (readonly [key: string, amount: number])[], once?: string): void {
     const random = this.#random;
-    const operations = this.#invoke(entries);
     const id = `request ${this.#requests++}`;
     const increments = entries.map(([key, amount]) => ({ key, amount, ...(once !== undefined && { once }) }));
     const idempotency = { id, fingerprint: JSON.stringify(entries) };
+    if (!this.#options.retries) return this.#incrementWithoutRetry(entries, idempotency);
+    const operations = this.#invoke(entries);
+    const isCertain = (all: readonly EtcdOperation[]): boolean =>
+      !all.some((each) => this.#mayBeUndone(each));
     let answer: Counted | undefined;
     let isOver = false;
     this.#open++;
@@ -123,32 +148,33 @@ export class Clients {
       isOver = true;
     };
     const answered = (counted: Counted): void => {
-      if (answer !== undefined && text(answer) !== text(counted)) {
+      if (answer !== undefined && text(answer) !== text(counted) && isCertain(operations)) {
         this.problems.push(`${id} was answered with ${text(answer)} and with ${text(counted)}`);
       }
       if (isOver) return;
       answer ??= counted;
       end();
       for (const [index, operation] of operations.entries()) {
-        if (counted.hasCounted?.[index] === false) operation.isRefused = true;
+        if (counted.hasCounted?.[index] === false) this.#refuse(operation);
         else this.#answer(operation, counted.values[index]);
       }
       if (once !== undefined && counted.hasCounted?.[0] === true) {
-        if (this.#likes.has(once))
-          this.problems.push(`${once} counts in ${this.#likes.get(once)} and in ${id}`);
-        this.#likes.set(once, id);
+        const earlier = this.#likes.get(once);
+        if (earlier !== undefined && isCertain([...earlier.operations, ...operations]))
+          this.problems.push(`${once} counts in ${earlier.id} and in ${id}`);
+        this.#likes.set(once, { id, operations });
       }
       if (random.next() < REPEATED) this.#options.clock.after(random.next() * MAX_RETRY_MS, ask);
     };
     const refused = (error: unknown): void => {
       if (codeOf(error) !== 'overflow' || isOver) return;
-      for (const operation of operations) operation.isRefused = true;
+      for (const operation of operations) this.#refuse(operation);
       end();
     };
     const ask = (): void =>
       this.#anyHost().whenServing((store) => {
         const isLost = random.next() < LOST_ANSWERS;
-        store.increment(increments, idempotency).then((counted) => {
+        return store.increment(increments, idempotency).then((counted) => {
           if (!isLost) answered(counted);
         }, refused);
       });
@@ -161,15 +187,26 @@ export class Clients {
     attempt();
   }
 
-  /** Increments without an idempotency key. Without an answer, the outcome is unknown. */
-  #incrementUnkeyed(key: string, amount: number): void {
+  /** Sends increments once. Without an answer, the outcome is unknown. */
+  #incrementWithoutRetry(
+    entries: readonly (readonly [key: string, amount: number])[],
+    idempotency?: Idempotency,
+  ): void {
     this.#anyHost().whenServing((store) => {
-      for (const operation of this.#invoke([[key, amount]])) {
-        store.increment([{ key, amount }]).then(
-          ({ values }) => this.#answer(operation, values[0]),
-          (error: unknown) => (operation.isRefused = codeOf(error) !== 'unknown_outcome'),
-        );
-      }
+      const operations = this.#invoke(entries);
+      const increments = entries.map(([key, amount]) => ({ key, amount }));
+      // Among many unknown outcomes, a sum would hide a request that counts twice. A counter of its own does not.
+      if (idempotency !== undefined) increments.push({ key: `~${idempotency.id}`, amount: 1 });
+      return store.increment(increments, idempotency).then(
+        ({ values }) => {
+          for (const [index, operation] of operations.entries()) this.#answer(operation, values[index]);
+          const times = values[operations.length] ?? 1;
+          if (times > 1) this.problems.push(`${idempotency?.id} was sent once, and counts ${times} times`);
+        },
+        (error: unknown) => {
+          for (const operation of operations) operation.isRefused = codeOf(error) !== 'unknown_outcome';
+        },
+      );
     });
   }
 
@@ -191,7 +228,7 @@ export class Clients {
       const invokedMs = this.#options.clock.nowMs();
       const operation: OtherOperation = { ...what, invokedMs, answeredMs: undefined, value: undefined };
       this.operations.push(operation);
-      ask(store).then((value) => this.#answer(operation, value), codeOf);
+      return ask(store).then((value) => this.#answer(operation, value), codeOf);
     });
   }
 
@@ -211,8 +248,15 @@ export class Clients {
   }
 
   #answer(operation: EtcdOperation, value: number | undefined): void {
+    if (this.#mayBeUndone(operation)) return;
     operation.answeredMs = this.#options.clock.nowMs();
     operation.value = value;
+  }
+
+  /** Another copy of a request can still count, if a restore undoes the reason. */
+  #refuse(operation: IncrementOperation): void {
+    operation.isRefused = !this.#mayBeUndone(operation);
+    this.#refusedMs.set(operation, this.#options.clock.nowMs());
   }
 
   #anyHost(): Host {

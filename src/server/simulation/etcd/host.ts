@@ -9,15 +9,17 @@ import { silent } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../../store/api-error.ts';
 import { EtcdStore } from '../../store/etcd/etcd-store.ts';
+import type { EntryHead } from '../../store/etcd/entry.ts';
 import type { Endpoint, Etcd } from '../../store/etcd/etcd.ts';
-import type { NamedCounter, Store } from '../../store/store.ts';
+import type { LogState } from '../../store/etcd/log-state.ts';
+import type { Store } from '../../store/store.ts';
 import type { Network } from '../../../common/sim/network.ts';
 import { Gate, ProcessClock } from '../../../common/sim/process-clock.ts';
 import type { Streams } from '../../../common/sim/random.ts';
 import { EtcdClient } from './client.ts';
 import type { Members } from './members.ts';
 
-interface HostOptions {
+interface HostOptions extends Pick<FrontEndPorts, 'windowMs' | 'onApplied'> {
   readonly name: string;
   readonly members: Members;
   readonly endpoints: readonly string[];
@@ -33,8 +35,10 @@ interface HostOptions {
 
 /** A server that runs. */
 interface Process {
-  readonly store: Store;
+  readonly store: EtcdStore;
   readonly clock: Clock;
+  /** The number of tasks that wait for the store. */
+  open: number;
 }
 
 export class Host {
@@ -53,10 +57,16 @@ export class Host {
   }
 
   /** Runs a task as soon as the process is not paused, if one serves now and still does then. */
-  whenServing(task: (store: Store) => void): void {
+  whenServing(task: (store: Store) => Promise<unknown>): void {
     const asked = this.#process;
     this.#gate.pass(() => {
-      if (asked !== undefined && this.#process === asked) task(asked.store);
+      if (asked === undefined || this.#process !== asked) return;
+      const { waiting } = asked.store.statistics;
+      // A server appends one request of its own at a time.
+      if (waiting > asked.open + 1)
+        this.#options.onFailure(`${this.name} keeps writes in memory that nobody waits for`);
+      asked.open++;
+      void task(asked.store).finally(() => asked.open--);
     });
   }
 
@@ -78,9 +88,11 @@ export class Host {
     network.attach(name, (message) => gate.pass(() => members.deliver(message)));
     const random = streams(`${name}, boot ${this.#boots++}`);
     const fail = (error: unknown): void => onFailure(`${name} fails: ${asError(error).message}`);
-    createFrontEnd({ etcd, serializable, endpoints, clock, random, onFailure: fail }).then((store) => {
+    const { windowMs, onApplied } = this.#options;
+    const ports = { etcd, serializable, endpoints, clock, random, windowMs, onApplied, onFailure: fail };
+    createFrontEnd(ports).then((store) => {
       if (this.#end !== end) return;
-      this.#process = { store, clock };
+      this.#process = { store, clock, open: 0 };
       onServing(this.#process);
     }, fail);
   }
@@ -113,12 +125,15 @@ interface FrontEndPorts {
   readonly endpoints: readonly Endpoint[];
   readonly clock: Clock;
   readonly random: Random;
+  /** How long idempotency keys are remembered. */
+  readonly windowMs: number;
+  readonly onApplied: (entry: EntryHead, state: LogState) => void;
   /** Called with an error of the engine itself. */
   readonly onFailure: (error: unknown) => void;
 }
 
 /** Starts a server. Resolves when it has read the log. */
-export type CreateFrontEnd = (ports: FrontEndPorts) => Promise<Store>;
+export type CreateFrontEnd = (ports: FrontEndPorts) => Promise<EtcdStore>;
 
 /** The prefix of all servers' keys. */
 export const PREFIX = 'simulated/';
@@ -126,10 +141,18 @@ export const PREFIX = 'simulated/';
 const TIMEOUT_MS = 1000;
 /** About ten entries, so that every run has snapshots, and servers that fall behind them. */
 const MIN_LOG_BYTES = 10_000;
-const LIMITS = { maxCounters: 1000, maxNodes: 1000, windowMs: 600_000, maxIdempotencyRecords: 100_000 };
+const LIMITS = { maxCounters: 100_000, maxNodes: 1000, maxIdempotencyRecords: 100_000 };
 
 /** The shipped server. */
-export const shippedFrontEnd: CreateFrontEnd = ({ etcd, endpoints, clock, random, onFailure }) =>
+export const shippedFrontEnd: CreateFrontEnd = ({
+  etcd,
+  endpoints,
+  clock,
+  random,
+  windowMs,
+  onApplied,
+  onFailure,
+}) =>
   EtcdStore.open({
     etcd,
     endpoints,
@@ -137,7 +160,7 @@ export const shippedFrontEnd: CreateFrontEnd = ({ etcd, endpoints, clock, random
     timeoutMs: TIMEOUT_MS,
     nodeId: undefined,
     at: 'simulated',
-    limits: LIMITS,
+    limits: { ...LIMITS, windowMs },
     minLogBytes: MIN_LOG_BYTES,
     clock,
     random,
@@ -146,6 +169,7 @@ export const shippedFrontEnd: CreateFrontEnd = ({ etcd, endpoints, clock, random
     warn: silent,
     onCommit: () => {},
     onRead: () => {},
+    onApplied,
     onFailure,
   });
 
@@ -179,7 +203,8 @@ export class Watcher {
     for (;;) {
       const value = await this.#process.store.read(CHECKED_KEY).then((counter) => counter.value, asUndefined);
       const known = this.values.get(CHECKED_KEY) ?? 0;
-      if (value === undefined || known >= missed) {
+      // After a restore, the value can be smaller than the one that was missed.
+      if (value === undefined || known >= Math.min(missed, value)) {
         behind = 0;
         missed = value ?? 0;
       } else if (++behind === MAX_BEHIND) {
@@ -201,13 +226,10 @@ export class Watcher {
   async #poll(): Promise<void> {
     const { store } = this.#process;
     const { counters, position } = await store.changesAfter(this.#position, '', MOST);
-    if (counters === undefined) this.#learn(await store.list('', undefined, MOST));
-    else this.#learn(counters);
+    const changed = counters ?? (await store.list('', undefined, MOST));
+    if (counters === undefined) this.values.clear();
+    for (const { key, value } of changed) this.values.set(key, value);
     this.#position = position;
-  }
-
-  #learn(counters: readonly NamedCounter[]): void {
-    for (const { key, value } of counters) this.values.set(key, Math.max(value, this.values.get(key) ?? 0));
   }
 }
 

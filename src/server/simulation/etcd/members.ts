@@ -35,6 +35,13 @@ export class Member {
   }
 }
 
+/** The result of a login. */
+export interface Token {
+  /** How often all logins had ended. */
+  readonly generation: number;
+  readonly raftIndex: number;
+}
+
 interface MembersOptions {
   readonly names: readonly string[];
   readonly network: Network;
@@ -59,8 +66,10 @@ export class Members {
   readonly #calls = new Map<number, Call>();
   readonly #answers = new Map<number, () => void>();
   #ids = 0;
-  /** How often all logins have ended. */
-  logins = 0;
+  /** How often all logins have ended. Until the first time, etcd has no users. */
+  #generation = 0;
+  /** The revision at which Raft's log began. */
+  #firstRevision = 0;
   /** Requests that wait for a leader. */
   #waiting: (() => void)[] = [];
 
@@ -95,6 +104,42 @@ export class Members {
   /** Delivers the answer that a message carries. */
   deliver({ body: { id } }: Message): void {
     if (typeof id === 'number') this.#answers.get(id)?.();
+  }
+
+  logIn(): Token {
+    return { generation: this.#generation, raftIndex: this.#raftIndex };
+  }
+
+  endLogins(): void {
+    this.#generation++;
+  }
+
+  accepts(token: Token | undefined): boolean {
+    return this.#generation === 0 || token?.generation === this.#generation;
+  }
+
+  /** Before etcd looks at a token, it waits until it has applied the index in it. */
+  holdsBack(token: Token | undefined): boolean {
+    return token !== undefined && token.raftIndex > this.#raftIndex;
+  }
+
+  get #raftIndex(): number {
+    return this.model.revision - this.#firstRevision;
+  }
+
+  /** Returns a function that restores the present state into a new cluster, which can have another id. */
+  backUp(): (hasOtherId: boolean) => void {
+    const restoreModel = this.model.backUp();
+    return (hasOtherId) => {
+      restoreModel();
+      if (hasOtherId) this.model.clusterId = String(Number(this.model.clusterId) + 1);
+      this.#firstRevision = this.model.revision;
+      if (this.#generation > 0) this.endLogins();
+      // Requests end with the old processes. Answers can still be on their way.
+      this.#calls.clear();
+      this.#waiting = [];
+      for (const member of this.#members.values()) member.revision = this.model.revision;
+    };
   }
 
   kill(name: string): void {

@@ -38,12 +38,13 @@ export class EtcdModel {
   readonly #maxTxnOps: number;
   readonly #maxRequestBytes: number;
   readonly #quotaBytes: number;
-  readonly #revisions = new Revisions();
+  #revisions = new Revisions();
   readonly #leases = new Leases();
   /** Whether the alarm NOSPACE is on. It comes back with the next put, if there is still no space. */
   isOutOfSpace = false;
   /** Whether the alarm CORRUPT is on. */
   isCorrupt = false;
+  clusterId = '1';
   #fileBytes = 0;
   /** Whether the transaction under way has changed a key. */
   #hasChanged = false;
@@ -150,6 +151,16 @@ export class EtcdModel {
     this.#revisions.compact(revision);
   }
 
+  /** Returns a function that puts back the present keys, revisions and leases, as `etcdctl snapshot restore` does. */
+  backUp(): () => void {
+    const revisions = this.#revisions.copy();
+    const restoreLeases = this.#leases.backUp();
+    return () => {
+      this.#revisions = revisions.copy();
+      restoreLeases(this.#nowMs());
+    };
+  }
+
   /** Frees the unused space in the backend's file. */
   defragment(): void {
     this.#fileBytes = this.#revisions.bytes;
@@ -176,6 +187,10 @@ export class EtcdModel {
     }
     const pair = this.#revisions.at(compare.key, revision);
     if ('isAbsent' in compare) return pair === undefined;
+    if ('startsWith' in compare)
+      return (
+        pair !== undefined && pair.value > compare.startsWith && pair.value.startsWith(compare.startsWith)
+      );
     return 'value' in compare
       ? pair?.value === compare.value
       : (pair?.modRevision ?? 0) === compare.modRevision;
@@ -210,7 +225,7 @@ export class EtcdModel {
           this.#delete(key);
       return nothing;
     });
-    return { succeeded, results, revision: now() };
+    return { succeeded, clusterId: this.clusterId, results, revision: now() };
   }
 
   #put(key: string, value: string, lease: string | undefined): void {

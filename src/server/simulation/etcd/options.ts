@@ -76,6 +76,14 @@ export const etcdFaults = {
       return { description: 'the alarm NOSPACE is on', end: () => etcd.setFull(false) };
     },
   },
+  outage: {
+    help: 'a server loses an answer, and soon afterwards all of etcd',
+    begin: loseEtcd,
+  },
+  restore: {
+    help: 'etcd is restored from a backup, and some servers reach it later than others',
+    begin: restore,
+  },
   compact: {
     help: 'etcd forgets all past revisions',
     begin: ({ etcd }) => {
@@ -104,6 +112,41 @@ function cutLinks({ random, nodeIds, etcd: { memberNames } }: FaultContext<EtcdT
   };
 }
 
+/** Cuts a server off while it finds out what has become of a request. */
+function loseEtcd({ random, nodeIds }: FaultContext<EtcdTargets>): ActiveFault {
+  const server = pick(random, nodeIds);
+  const more = below(random, 3);
+  let answers = 0;
+  return {
+    description: `${server} loses an answer, gets ${more} more, and is cut off`,
+    isBlocked: (src, dest) => {
+      if (dest === server) return ++answers === 1 || answers > 1 + more;
+      return src === server && answers > more;
+    },
+  };
+}
+
+/** Mostly so young that a quiet log has few entries after it, whose keys and revisions are then used again. */
+const BACKUP_AGES_MS = [100, 500, 1000, 3000];
+
+/** Backs etcd up, and restores it if the fault lasts long enough. From then on, some servers are cut off. */
+function restore({ random, clock, nodeIds, etcd }: FaultContext<EtcdTargets>): ActiveFault {
+  const ageMs = pick(random, BACKUP_AGES_MS);
+  const late = shuffled(random, nodeIds).slice(0, below(random, nodeIds.length));
+  const hasOtherId = random.next() < 0.2;
+  const restoreBackup = etcd.backUp();
+  let isRestored = false;
+  clock.after(ageMs, () => {
+    restoreBackup(hasOtherId);
+    isRestored = true;
+  });
+  const what = `a backup, restored after ${ageMs} ms${hasOtherId ? ' with another cluster id' : ''}`;
+  return {
+    description: late.length === 0 ? what : `${what}; then ${late.join(' ')} cut off`,
+    isBlocked: (src) => isRestored && late.includes(src),
+  };
+}
+
 /** Draws mostly the leader, sometimes up to half of the members, seldom all. */
 function someMembers({ random, etcd: { memberNames, leader } }: FaultContext<EtcdTargets>): string[] {
   const choice = random.next();
@@ -125,13 +168,13 @@ export function drawEtcdOptions(seed: number): EtcdOptions {
     seed,
     nodeIds: nodeNames(draw('nodes', [1, 2, 2, 3, 3, 5])),
     members: draw('members', [1, 3, 3, 3, 5]),
-    rate: draw('rate', [5, 20, 60]),
+    rate: draw('rate', [1, 2, 5, 20, 60]),
     timeLimitMs: 30_000,
     recoveryTimeMs: 120_000,
     latencyMs: draw('latency', [0, 1, 5, 20, 100]),
     latencyDistribution: draw('latency distribution', latencyDistributions),
     faults: new Set(namesOf(etcdFaults).filter((fault) => draw(`fault ${fault}`, [true, false]))),
-    nemesisIntervalMs: draw('nemesis interval', [1000, 3000, 10_000]),
+    nemesisIntervalMs: draw('nemesis interval', [1000, 3000, 10_000, 20_000]),
   };
 }
 

@@ -3,12 +3,14 @@
  *
  * The words of the errors are etcd's.
  */
-import { type Compare, EtcdError, type Operation, type Txn } from '../../store/etcd/etcd.ts';
+import { errorOf } from '../../store/etcd/errors.ts';
+import type { Compare, EtcdError, Operation, Txn } from '../../store/etcd/etcd.ts';
 
 /** Throws an `invalid` EtcdError unless a transaction has the form that etcd takes. */
 export function checkForm(txn: Txn, maxTxnOps: number): void {
   const { compare, success, failure } = txn;
-  if (Math.max(compare.length, success.length, failure.length) > maxTxnOps)
+  const comparisons = compare.length + compare.filter((each) => 'startsWith' in each).length;
+  if (Math.max(comparisons, success.length, failure.length) > maxTxnOps)
     throw invalid('too many operations in txn request');
   const keys = [...compare.map(({ key }) => key), ...[...success, ...failure].map(keyOf)];
   if (keys.includes('')) throw invalid('key is not provided');
@@ -16,7 +18,10 @@ export function checkForm(txn: Txn, maxTxnOps: number): void {
   checkKeys(failure);
 }
 
-export const invalid = (message: string): EtcdError => new EtcdError('invalid', `etcdserver: ${message}`);
+/** A code of gRPC. */
+const INVALID_ARGUMENT = 3;
+
+export const invalid = (message: string): EtcdError => errorOf(`etcdserver: ${message}`, INVALID_ARGUMENT);
 
 const keyOf = (operation: Operation): string =>
   'put' in operation ? operation.put : 'delete' in operation ? operation.delete : operation.range;

@@ -67,18 +67,15 @@ export class Revisions {
   /** Puts a key at the next revision. */
   put(key: string, value: string, lease: string | undefined): void {
     const modRevision = this.revision + 1;
-    const before = this.at(key, modRevision);
-    this.#add(key, {
-      modRevision,
-      pair: {
-        key,
-        value,
-        createRevision: before?.createRevision ?? modRevision,
-        modRevision,
-        version: (before?.version ?? 0) + 1,
-        lease,
-      },
-    });
+    this.#add(key, { modRevision, pair: { key, value, modRevision, lease } });
+  }
+
+  copy(): Revisions {
+    const copy = new Revisions();
+    for (const [key, versions] of this.#versions) for (const version of versions) copy.#add(key, version);
+    copy.revision = this.revision;
+    copy.compactRevision = this.compactRevision;
+    return copy;
   }
 
   /** Deletes a key at the next revision, if it is there. */
@@ -165,6 +162,23 @@ export class Leases {
     if (held === undefined || held.expiresAtMs <= nowMs) return { id, ttlSeconds: 0 };
     held.expiresAtMs = nowMs + held.ttlSeconds * 1000;
     return { id, ttlSeconds: held.ttlSeconds };
+  }
+
+  /** Returns a function that brings the present leases back, each with its whole time. Ids never repeat. */
+  backUp(): (nowMs: number) => void {
+    const saved = Array.from(this.#held, ([id, { ttlSeconds, keys }]) => ({
+      id,
+      ttlSeconds,
+      keys: [...keys],
+    }));
+    return (nowMs) => {
+      this.#held.clear();
+      this.#ofKeys.clear();
+      for (const { id, ttlSeconds, keys } of saved) {
+        this.#held.set(id, { ttlSeconds, expiresAtMs: nowMs + ttlSeconds * 1000, keys: new Set() });
+        for (const key of keys) this.attach(key, id);
+      }
+    };
   }
 
   has(id: string): boolean {

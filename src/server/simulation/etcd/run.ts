@@ -5,12 +5,14 @@
  */
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import { ApiError } from '../../store/api-error.ts';
+import type { EntryHead } from '../../store/etcd/entry.ts';
+import type { LogState } from '../../store/etcd/log-state.ts';
 import { Keyspace } from '../../store/etcd/keys.ts';
 import type { EtcdControl, EtcdTargets } from '../../../common/sim/faults/fault.ts';
 import type { Nemesis } from '../../../common/sim/nemesis.ts';
 import type { Network } from '../../../common/sim/network.ts';
 import { ProcessClock } from '../../../common/sim/process-clock.ts';
-import { streams, type Streams } from '../../../common/sim/random.ts';
+import { pick, streams, type Streams } from '../../../common/sim/random.ts';
 import {
   environmentOf,
   type FinalValues,
@@ -44,7 +46,9 @@ class EtcdRun implements EtcdControl {
   readonly #members: Members;
   readonly #hosts: ReadonlyMap<string, Host>;
   readonly #clients: Clients;
-  readonly #failures: string[] = [];
+  readonly #failures = new Set<string>();
+  /** The state after each entry, at the first server that has applied it. */
+  readonly #states = new Map<string, string>();
   readonly #watchers = new Map<string, Watcher>();
   /** By server or member, for how many reasons it is down, or paused. */
   readonly #down = new Reasons();
@@ -66,6 +70,7 @@ class EtcdRun implements EtcdControl {
       clock: this.#clock,
       random: this.#streams('etcd'),
     });
+    const windowMs = pick(this.#streams('window'), WINDOWS_MS);
     this.#hosts = new Map(
       nodeIds.map((name) => {
         const host = new Host({
@@ -76,11 +81,13 @@ class EtcdRun implements EtcdControl {
           network: this.#network,
           clock: this.#clock,
           streams: this.#streams,
-          onFailure: (problem) => this.#failures.push(problem),
+          windowMs,
+          onApplied: (entry, state) => this.#compareState(name, entry, state),
+          onFailure: (problem) => this.#failures.add(problem),
           onServing: (process) =>
             this.#watchers.set(
               name,
-              new Watcher(process, (problem) => this.#failures.push(`${name}: ${problem}`)),
+              new Watcher(process, (problem) => this.#failures.add(`${name}: ${problem}`)),
             ),
         });
         return [name, host];
@@ -88,6 +95,7 @@ class EtcdRun implements EtcdControl {
     );
     this.#clients = new Clients({
       hosts: [...this.#hosts.values()],
+      retries: windowMs === LONG_WINDOW_MS,
       clock: this.#clock,
       streams: this.#streams,
     });
@@ -184,7 +192,16 @@ class EtcdRun implements EtcdControl {
   }
 
   endLogins(): void {
-    this.#members.logins++;
+    this.#members.endLogins();
+  }
+
+  backUp(): (hasOtherId: boolean) => void {
+    const restore = this.#members.backUp();
+    const backupMs = this.#clock.nowMs();
+    return (hasOtherId) => {
+      restore(hasOtherId);
+      this.#clients.onRestore(backupMs);
+    };
   }
 
   setCorrupt(isCorrupt: boolean): void {
@@ -193,6 +210,16 @@ class EtcdRun implements EtcdControl {
 
   setFull(isFull: boolean): void {
     this.#members.model.isOutOfSpace = isFull;
+  }
+
+  /** Servers have one state after one entry. A revision alone would not name it: a restore uses revisions again. */
+  #compareState(name: string, { writer, serial }: EntryHead, state: LogState): void {
+    const { place, counters, records, replicaId, nowMs } = state;
+    const entry = `${writer} ${serial}`;
+    const values = KEYS.map((key) => counters.get(key)?.value ?? 0);
+    const own = [place.position, place.revision, nowMs, replicaId, records.size, ...values].join();
+    if ((this.#states.get(entry) ?? own) === own) this.#states.set(entry, own);
+    else this.#failures.add(`${name} has another state than others after the same entry`);
   }
 
   #host(name: string): Host {
@@ -210,14 +237,14 @@ class EtcdRun implements EtcdControl {
   async #finalValues(host: Host): Promise<FinalValues> {
     const final: { values: FinalValues['values'] } = { values: undefined };
     const ask = (): void =>
-      host.whenServing((store) => {
+      host.whenServing((store) =>
         Promise.all(KEYS.map(async (key) => [key, (await store.read(key)).value] as const)).then(
           (read) => (final.values ??= new Map(read)),
           (error: unknown) => {
             if (!(error instanceof ApiError)) throw error;
           },
-        );
-      });
+        ),
+      );
     for (let ms = 0; ms < this.#options.recoveryTimeMs && final.values === undefined; ms += ASK_MS) {
       ask();
       await pause(this.#clock, ASK_MS);
@@ -239,6 +266,10 @@ class EtcdRun implements EtcdControl {
 }
 
 const keys = new Keyspace(PREFIX);
+/** Longer than a run. */
+const LONG_WINDOW_MS = 600_000;
+/** How long idempotency keys are remembered: in some runs, for less than a server works on a request. */
+const WINDOWS_MS = [LONG_WINDOW_MS, LONG_WINDOW_MS, LONG_WINDOW_MS, 1000];
 const STEP_MS = 500;
 /** Longer than a server works on a request. */
 const LAST_MS = 15_000;

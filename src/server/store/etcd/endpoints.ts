@@ -1,12 +1,14 @@
 /**
  * Sends requests to the endpoints of an etcd cluster, with retries.
  *
- * Requests go to the present endpoint. When it does not respond, the next one takes its place, after a wait that
+ * Requests go to the present endpoint. When a request fails, the next one takes its place, after a wait that
  * grows with each failure in a row.
  */
 import { type BackoffBounds, backoffMs } from '../../../common/runtime/backoff.ts';
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
+import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
+import { ClusterId } from './cluster-id.ts';
 import {
   type Etcd,
   EtcdError,
@@ -37,39 +39,47 @@ interface EndpointsOptions {
   readonly timeoutMs: number;
   readonly clock: Clock;
   readonly random: Random;
+  readonly warn: Log;
 }
 
 const BACKOFF: BackoffBounds = { firstMs: 20, longestMs: 1000 };
 
 export class Endpoints {
   readonly #options: EndpointsOptions;
+  readonly #clusterId: ClusterId;
   #present: number;
   #failures = 0;
 
   constructor(options: EndpointsOptions) {
     this.#options = options;
+    this.#clusterId = new ClusterId(options.endpoints.length, options.clock, options.warn);
     this.#present = Math.floor(options.random.next() * options.endpoints.length);
   }
 
-  /** Tries one endpoint once. Rejects with an EtcdError. */
-  txn(txn: Txn): Promise<TxnResult> {
-    return this.#once((etcd, endpoint, timeoutMs) => etcd.txn(endpoint, txn, timeoutMs));
+  /** Tries one endpoint once, for at least `leastMs`. Rejects with an EtcdError. */
+  txn(txn: Txn, leastMs = 0): Promise<TxnResult> {
+    return this.#once(async (etcd, endpoint, timeoutMs) => {
+      const result = await etcd.txn(endpoint, txn, Math.max(leastMs, timeoutMs));
+      this.#clusterId.check(endpoint, result.clusterId);
+      return result;
+    });
   }
 
   /**
    * Tries one endpoint after the other until one responds. Only for transactions that are safe to repeat. Rejects
    * with the last EtcdError after `untilMs`, and at once with an error that every endpoint would give.
    */
-  async txnUntil(txn: Txn, untilMs: number): Promise<TxnResult> {
-    return this.#until(untilMs, () => this.txn(txn));
+  async txnUntil(txn: Txn, untilMs: number, leastMs = 0): Promise<TxnResult> {
+    return this.#until(untilMs, () => this.txn(txn, leastMs));
   }
 
   /** Reads ranges at one revision. Tries and rejects like `txnUntil`. */
   async ranges(
     ranges: readonly Range[],
     untilMs: number,
+    leastMs = 0,
   ): Promise<{ results: readonly OperationResult[]; revision: number }> {
-    return this.txnUntil({ compare: [], success: ranges, failure: [] }, untilMs);
+    return this.txnUntil({ compare: [], success: ranges, failure: [] }, untilMs, leastMs);
   }
 
   /** Reads one range. Tries and rejects like `txnUntil`. */
@@ -92,16 +102,6 @@ export class Endpoints {
   /** Asks one endpoint once. */
   revokeLease(id: string): Promise<void> {
     return this.#once((etcd, endpoint, timeoutMs) => etcd.revokeLease(endpoint, id, timeoutMs));
-  }
-
-  /** The same endpoints, with at least so much time for each request. */
-  withTimeout(leastMs: number): Endpoints {
-    const patient = new Endpoints({
-      ...this.#options,
-      timeoutMs: Math.max(leastMs, this.#options.timeoutMs),
-    });
-    patient.#present = this.#present;
-    return patient;
   }
 
   /** Waits before a retry, the longer the more failures there were. */
@@ -127,9 +127,12 @@ export class Endpoints {
       this.#failures = 0;
       return result;
     } catch (error) {
+      // Also after a refusal, which does not say what cluster it is from.
+      this.#leave(at);
       if (error instanceof EtcdError && isIndefinite(error)) {
         this.#failures++;
-        this.#leave(at);
+        // etcd holds a request back until it has reached the Raft index in its token. After a restore, that can be never.
+        etcd.logOut();
       }
       throw error;
     }

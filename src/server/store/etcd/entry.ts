@@ -89,7 +89,7 @@ export type Request = IncrementRequest | ReturnType<typeof OtherRequest>;
 export interface EntryHead {
   /** Random for each run of a process. */
   readonly writer: string;
-  /** Counts the entries that the writer has tried. */
+  /** Counts the writer's attempts to append. */
   readonly serial: number;
   readonly slot: string;
   /** The writer's estimate of the log's time. */
@@ -133,6 +133,9 @@ export function encodeEntry(head: EntryHead, requests: readonly string[]): strin
   const start = JSON.stringify([FORMAT, writer, serial, slot, timeMs, position, checksum]).slice(0, -1);
   return `${start},[${parts.join()}]]`;
 }
+
+/** The beginning of an entry, up to its serial. No other entry has the same. Undefined if the value is no entry. */
+export const signatureOf = (value: string): string | undefined => /^\[\d+,"\w+",\d+,(?=")/.exec(value)?.[0];
 
 /** Throws a DecodeError for anything that no server writes. */
 export function decodeEntry(value: string): Entry {
@@ -191,20 +194,33 @@ function incrementFrom(json: unknown): Increment {
 const GROUP_CHARS = 128 * 1024;
 
 /** Cuts items into groups that fit into a value of etcd. `charsOf` is about the length of an item as JSON. */
-export function* groupsOf<Item>(items: Iterable<Item>, charsOf: (item: Item) => number): Generator<Item[]> {
+export function* groupsOf<Item>(
+  items: Iterable<Item>,
+  charsOf: (item: Item) => number,
+  most = GROUP_CHARS,
+): Generator<Item[]> {
   let group: Item[] = [];
   let chars = 0;
   for (const item of items) {
     group.push(item);
     chars += charsOf(item);
-    if (chars < GROUP_CHARS) continue;
+    if (chars < most) continue;
     yield group;
     [group, chars] = [[], 0];
   }
   if (group.length > 0) yield group;
 }
 
+type Part = readonly [name: string, total: number];
+
 /** Cuts the parts of a counter, which can be 100,000, into groups. */
-export const groupsOfParts = (
-  parts: Iterable<readonly [string, number]>,
-): Generator<(readonly [string, number])[]> => groupsOf(parts, ([name]) => name.length + 20);
+export const groupsOfParts = (parts: Iterable<Part>): Generator<Part[]> =>
+  groupsOf(parts, ([name]) => name.length + 20);
+
+/** Has room for any merge within the default of `--max-nodes`. */
+const MERGE_BYTES = 768 * 1024;
+
+/** Cuts a merge into as few requests as possible: only one request counts as a whole, or not at all. */
+export const groupsOfMerge = (parts: Iterable<Part>): Part[][] => [
+  ...groupsOf(parts, (part) => Buffer.byteLength(JSON.stringify(part)) + 1, MERGE_BYTES),
+];

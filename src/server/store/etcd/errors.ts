@@ -56,14 +56,21 @@ const NO_SPACE =
 const CORRUPT =
   "etcd refuses changes, because its members' data differ (alarm CORRUPT): replace the member that is wrong, and disarm the alarm";
 
+export const LATE = 'etcd did not answer in time';
+
+export const unavailable = (message: string): ApiError => new ApiError('unavailable', message);
+
+export const unknownOutcome = (): ApiError =>
+  new ApiError(
+    'unknown_outcome',
+    `${LATE}: this may count or not; with an Idempotency-Key, a retry settles it`,
+  );
+
 /** The ApiError for a request that etcd has not executed. */
 export function apiErrorOf(error: EtcdError): ApiError {
   if (error.code === 'no_space') return new ApiError('no_space', NO_SPACE);
-  if (error.code === 'corrupt') return new ApiError('unavailable', CORRUPT);
-  return new ApiError(
-    'unavailable',
-    isIndefinite(error) ? 'etcd did not answer in time' : `etcd refuses: ${error.message}`,
-  );
+  if (error.code === 'corrupt') return unavailable(CORRUPT);
+  return unavailable(isIndefinite(error) ? LATE : `etcd refuses: ${error.message}`);
 }
 
 /** The same for an EtcdError; any other error as it is. */
@@ -92,7 +99,16 @@ const SAYINGS: readonly Saying[] = [
   { says: /corrupt cluster/, code: 'corrupt' },
   { says: /has been compacted/, code: 'compacted' },
   // A retry would be just as large.
-  { says: /message larger than max/, code: 'invalid' },
+  {
+    says: /request is too large|message larger than max/,
+    code: 'invalid',
+    remedy: "start etcd's members with --max-request-bytes of at least 1048576, or without that flag",
+  },
+  {
+    says: /too many operations/,
+    code: 'invalid',
+    remedy: "start etcd's members with --max-txn-ops of at least 128, or without that flag",
+  },
   {
     says: /^404 page not found/,
     code: 'unusable',

@@ -5,10 +5,9 @@
  * Delos. An acknowledged increment is on a majority of etcd's members. A read first catches up with the log, so it
  * includes everything that any server acknowledged before it began.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { LOWER_BOUND, zero } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
-import { type Clock, pause, within } from '../../../common/runtime/clock.ts';
+import { type Clock, within } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../api-error.ts';
@@ -31,15 +30,17 @@ import type {
   StoreLimits,
 } from '../store.ts';
 import { type Connection, Endpoints } from './endpoints.ts';
-import { groupsOfParts, type Limits, limitsFrom } from './entry.ts';
-import { asApiError, EtcdError } from './errors.ts';
+import type { EntryHead, IncrementRequest } from './entry.ts';
+import { asApiError, unavailable } from './errors.ts';
 import { EtcdHealth, HEALTH_PATIENCE_MS } from './etcd-health.ts';
 import type { Endpoint, Etcd } from './etcd.ts';
+import { UPGRADING } from './fence.ts';
 import { Keyspace } from './keys.ts';
-import { NODE_ID } from './log-state.ts';
-import { SharedLog, UPGRADING } from './shared-log.ts';
+import { type LogState, NODE_ID } from './log-state.ts';
+import { Merges } from './merges.ts';
+import { Preparation } from './preparation.ts';
+import { SharedLog } from './shared-log.ts';
 import { Slots } from './slots.ts';
-import { retire, upgrade } from './upgrade.ts';
 
 export interface EtcdStoreOptions {
   readonly etcd: Etcd;
@@ -70,6 +71,8 @@ export interface EtcdStoreOptions {
   readonly onFailure: (error: unknown) => void;
   /** Called after each transaction that reads have waited for, with its duration. */
   readonly onRead: (durationMs: number) => void;
+  /** Called with each entry of the log, and the state after it. */
+  readonly onApplied?: (entry: EntryHead, state: LogState) => void;
 }
 
 /** Figures for operators, besides the health. */
@@ -85,42 +88,32 @@ export interface EtcdStatistics {
 }
 
 const PATIENCE_MS = 10_000;
-/** How often a server looks whether those of earlier versions have stopped. */
-const RETRY_MS = 200;
 
 export class EtcdStore implements Store {
   /** Resolves when the store accepts increments for the first time. */
   readonly served: Promise<void>;
   readonly #options: EtcdStoreOptions;
-  readonly #connection: Connection;
   readonly #log: SharedLog;
   readonly #slots: Slots;
+  readonly #preparation: Preparation;
+  readonly #merges: Merges;
   readonly #health: EtcdHealth;
   readonly #largest: Store['largest'];
   /** The unanswered increments whose keys can come with several tokens, by fingerprint and key. */
   readonly #underWay = new Map<string, Idempotency>();
-  /** The names that this server has retired. */
-  readonly #retired = new Set<string>();
-  /** Why the upgrade has to wait. */
-  #obstacle: string | undefined;
-  #needsLimits = true;
-  #isPreparing = true;
-  #isClosed = false;
   #onServed: () => void = () => {};
-  #onObstacle: () => void = () => {};
   #onFailure: (error: unknown) => void = () => {};
 
   /**
-   * Resolves when the server holds a slot and has read the log, or knows that servers of an earlier version are in the way.
-   * Logs what it is waiting for. Rejects if the log cannot be read.
+   * Resolves when the server has read the log, and either counts or knows what it has to wait for, which it logs. Rejects if
+   * the log cannot be read.
    */
   static async open(options: EtcdStoreOptions): Promise<EtcdStore> {
     const store = new EtcdStore(options);
-    await store.#slots.claim();
     try {
       await new Promise<void>((resolve, reject) => {
-        [store.#onObstacle, store.#onFailure] = [resolve, reject];
-        store.#prepare().then(resolve, (error: unknown) => store.#fail(error));
+        store.#onFailure = reject;
+        store.#prepare(resolve).then(resolve, store.#fail);
       });
     } catch (error) {
       await store.close();
@@ -133,19 +126,19 @@ export class EtcdStore implements Store {
   private constructor(options: EtcdStoreOptions) {
     const { clock, afterThisTurn, patienceMs = PATIENCE_MS } = options;
     this.#options = options;
-    const [endpoints, keys] = [new Endpoints(options), new Keyspace(options.prefix)];
-    this.#connection = { endpoints, keys, untilMs: () => clock.nowMs() + patienceMs };
-    const shared = { ...options, ...this.#connection, onFailure: (error: unknown) => this.#fail(error) };
+    const endpoints = new Endpoints(options);
+    const keys = new Keyspace(options.prefix);
+    const connection: Connection = { endpoints, keys, untilMs: () => clock.nowMs() + patienceMs };
+    const shared = { ...options, ...connection, onFailure: this.#fail };
     this.#slots = new Slots(shared);
     this.#log = new SharedLog({
       ...shared,
       patienceMs,
-      slot: () => this.#slots.name,
-      onNeed: (need) => {
-        this.#needsLimits ||= need === 'limits';
-        if (!this.#isPreparing) this.#prepare().catch(shared.onFailure);
-      },
+      slot: () => this.nodeId,
+      onNeed: (need) => void this.#preparation.repeat(need).catch(this.#fail),
     });
+    this.#preparation = new Preparation(shared, this.#log, this.#slots);
+    this.#merges = new Merges(connection, this.#log);
     this.#health = new EtcdHealth(endpoints, keys, clock);
     const turn = (): Promise<void> => new Promise(afterThisTurn);
     this.#largest = largestAmong((prefix) => slicesOf(NODE_ID, this.#log.state.counters, prefix, turn));
@@ -153,7 +146,7 @@ export class EtcdStore implements Store {
   }
 
   get nodeId(): string {
-    return this.#slots.name;
+    return this.#slots.name || (this.#options.nodeId ?? NODE_ID);
   }
 
   get replicaId(): string {
@@ -161,48 +154,37 @@ export class EtcdStore implements Store {
   }
 
   get memory(): IdempotencyMemory {
-    const { windowMs, onceWindowMs } = this.#needsLimits
-      ? limitsFrom(this.#options.limits)
-      : this.#log.state.limits;
+    const { windowMs, onceWindowMs } = this.#preparation.limits;
     return { scope: 'store', windowMs, onceWindowMs };
   }
 
   get statistics(): EtcdStatistics {
     const { isHeld, name, leaseLeftMs, claimsLost } = this.#slots;
-    const { answersRecovered, waiting } = this.#log;
+    const { answersRecovered, waiting } = this.#log.statistics;
     return { slot: isHeld ? name : undefined, leaseLeftMs, claimsLost, answersRecovered, waiting };
   }
 
   async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
     this.#checkUpgraded();
     const request = { type: 'increment', increments: withHashes(increments) } as const;
-    if (idempotency === undefined) return this.#log.append({ ...request, idempotency });
+    if (idempotency === undefined) return this.#append({ ...request, idempotency });
     if (idempotency.isRival === undefined)
-      return this.#log.append({ ...request, idempotency: this.#log.state.asFirstSent(idempotency) });
+      return this.#append({ ...request, idempotency: this.#log.state.asFirstSent(idempotency) });
     // The log knows a retry only under the id of its first attempt, which another server can have just appended.
     await this.#log.catchUp();
     const content = idempotency.fingerprint + keyIn(idempotency.id);
     const first = this.#underWay.get(content) ?? this.#log.state.asFirstSent(idempotency);
     this.#underWay.set(content, first);
     try {
-      return await this.#log.append({ ...request, idempotency: first });
+      return await this.#append({ ...request, idempotency: first });
     } finally {
       this.#underWay.delete(content);
     }
   }
 
   async merge(key: string, parts: GCounter): Promise<NamedCounter> {
-    this.#checkUpgraded();
-    // A server of an earlier version can claim any name without a `~`.
-    const names = [...parts.keys()].filter(
-      (name) => name !== LOWER_BOUND && !name.includes('~') && !this.#retired.has(name),
-    );
-    await retire(this.#connection, names).catch(refused);
-    for (const name of names) this.#retired.add(name);
-    const [first = [], ...rest] = groupsOfParts(parts);
-    let counter = await this.#log.append({ type: 'merge', key, parts: first });
-    for (const some of rest) counter = await this.#log.append({ type: 'merge', key, parts: some });
-    return counter;
+    if (this.#refusal !== undefined) throw this.#refusal;
+    return this.#merges.merge(key, parts);
   }
 
   async raiseTo(key: string, lowerBound: number): Promise<number> {
@@ -240,8 +222,9 @@ export class EtcdStore implements Store {
       () => {},
     );
     const [ofEtcd] = await Promise.all([this.#health.fault(), caughtUp]);
-    const upgrading: Fault = { code: 'no-slot', message: this.#obstacle ?? UPGRADING };
-    const fault = ofEtcd ?? (this.#log.needsUpgrade ? upgrading : undefined);
+    const { message } = this.#refusal ?? {};
+    const fault: Fault | undefined =
+      ofEtcd ?? (message === undefined ? undefined : { code: 'no-slot', message });
     const { counters, records, visitors } = this.#log.state;
     return {
       isWritable: fault === undefined,
@@ -250,13 +233,13 @@ export class EtcdStore implements Store {
       idempotencyRecords: records.size,
       visitors: visitors.size,
       logBytes: this.#log.bytes,
-      snapshots: this.#log.snapshots,
+      snapshots: this.#log.statistics.snapshots,
     };
   }
 
   /** Commits the waiting writes and frees the slot. Do not use the store afterwards. */
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#preparation.stop();
     await this.#log.close();
     await this.#slots.release();
   }
@@ -270,65 +253,35 @@ export class EtcdStore implements Store {
 
   /** Until then, the log lacks increments and idempotency keys that clients know of. */
   #checkUpgraded(): void {
-    if (this.#log.needsUpgrade) throw new ApiError('unavailable', this.#obstacle ?? UPGRADING);
+    if (this.#log.needsUpgrade) throw this.#refusal;
   }
 
-  #fail(error: unknown): void {
-    this.#isClosed = true;
+  /** Why this server does not try to write. */
+  get #refusal(): ApiError | undefined {
+    const { obstacle, isComplete } = this.#preparation;
+    if (this.#log.needsUpgrade) return unavailable(obstacle?.message ?? UPGRADING);
+    if (isComplete) return undefined;
+    if (obstacle?.code === 'no_space') return obstacle;
+    return new ApiError('starting', obstacle?.message ?? 'this server is starting');
+  }
+
+  #append(request: IncrementRequest): Promise<Counted> {
+    const refusal = this.#refusal;
+    if (refusal === undefined) return this.#log.append(request);
+    // A refusal means "not counted", so a retry gets its answer.
+    return this.#present().then(() => this.#log.state.answerTo(request) ?? Promise.reject(refusal));
+  }
+
+  async #prepare(onWait: () => void): Promise<void> {
+    await this.#preparation.run(onWait);
+    if (this.#preparation.isComplete) this.#onServed();
+  }
+
+  readonly #fail = (error: unknown): void => {
+    this.#preparation.stop();
     this.#onFailure(error);
-  }
-
-  /** Reads the log, takes over what earlier versions have stored, and sets the limits. Tries until all that is done. */
-  async #prepare(): Promise<void> {
-    const { clock, warn } = this.#options;
-    const info = (progress: string): void => {
-      this.#obstacle = undefined;
-      this.#options.info(progress);
-    };
-    this.#isPreparing = true;
-    for (let said = ''; !this.#isClosed; await pause(clock, RETRY_MS)) {
-      let why: string | undefined;
-      try {
-        why = this.#obstacle = await upgrade(this.#connection, this.#log, { info, warn });
-        if (why === undefined) await this.#setLimits();
-      } catch (error) {
-        if (!(error instanceof ApiError || error instanceof EtcdError)) throw error;
-        why = `the log in etcd is not ready, trying again: ${error.message}`;
-      }
-      if (why === undefined) break;
-      if (why !== said && !this.#isClosed) warn(why);
-      said = why;
-      if (this.#obstacle !== undefined) this.#onObstacle();
-    }
-    this.#isPreparing = false;
-    if (!this.#isClosed) this.#onServed();
-  }
-
-  async #setLimits(): Promise<void> {
-    const limits = limitsFrom(this.#options.limits);
-    const before = this.#log.state.limits;
-    if (this.#needsLimits && !isDeepStrictEqual(limits, before)) {
-      await this.#log.append({ type: 'limits', limits });
-      const changed = FLAGS.filter(([name]) => !isDeepStrictEqual(limits[name], before[name])).map(
-        ([, flag]) => flag,
-      );
-      const isFirst = isDeepStrictEqual(before, limitsFrom({}));
-      if (!isFirst)
-        this.#options.warn(`this server's ${changed.join(', ')} now holds for all servers on this etcd`);
-    }
-    this.#needsLimits = false;
-  }
+  };
 }
-
-const FLAGS: readonly (readonly [keyof Limits, string])[] = [
-  ['maxCounters', '--max-counters'],
-  ['maxNodes', '--max-nodes'],
-  ['windowMs', '--idempotency-window-s'],
-  ['maxIdempotencyRecords', '--max-idempotency-keys'],
-  ['onceWindowMs', '--once-days'],
-  ['maxVisitors', '--max-visitors'],
-  ['viewsPrefixes', '--count-views'],
-];
 
 function refused(error: unknown): never {
   throw asApiError(error);

@@ -17,6 +17,9 @@ export type Endpoint = string;
 /** The most comparisons and the most operations of a transaction: the default of etcd's `--max-txn-ops`. */
 export const MAX_OPERATIONS = 128;
 
+/** No transaction is larger. The default of etcd's `--max-request-bytes` is half as much again. */
+export const MAX_TXN_BYTES = 1000 * 1024;
+
 export interface Etcd {
   /**
    * Executes `success` if all comparisons hold, and otherwise `failure`, at one revision. Linearizable. At most 128
@@ -31,6 +34,8 @@ export interface Etcd {
   revokeLease(endpoint: Endpoint, id: string, timeoutMs: number): Promise<void>;
   /** Logs in. The requests that follow use this login. */
   logIn(endpoint: Endpoint, timeoutMs: number): Promise<void>;
+  /** Forgets the login. */
+  logOut(): void;
   /** Returns a member's status, without asking the others. Some versions permit it to administrators only. */
   status(endpoint: Endpoint, timeoutMs: number): Promise<Status>;
 }
@@ -45,6 +50,8 @@ export interface Txn {
 export type Compare =
   | { readonly key: string; readonly isAbsent: true }
   | { readonly key: string; readonly value: string }
+  /** Holds if the value begins with this text, and is longer. It counts as two comparisons. */
+  | { readonly key: string; readonly startsWith: string }
   | { readonly key: string; readonly modRevision: number }
   /** Holds if no key from `key` to `rangeEnd` was put after that revision. Does not notice deletions. */
   | { readonly key: string; readonly rangeEnd: string; readonly notPutAfter: number };
@@ -69,6 +76,8 @@ export interface Range {
 
 export interface TxnResult {
   readonly succeeded: boolean;
+  /** Of the member that has answered. */
+  readonly clusterId: string;
   /** The store's revision after the transaction. */
   readonly revision: number;
   /** One for each operation of the executed branch. */
@@ -85,10 +94,7 @@ export interface OperationResult {
 export interface KeyValue {
   readonly key: string;
   readonly value: string;
-  readonly createRevision: number;
   readonly modRevision: number;
-  /** The number of puts since the key was created. */
-  readonly version: number;
   /** The id of its lease; undefined without one. */
   readonly lease: string | undefined;
 }

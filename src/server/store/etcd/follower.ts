@@ -2,15 +2,16 @@
  * Follows the log in etcd: applies its entries in order, and loads snapshots.
  *
  * The log has several lanes, so that servers need not compete for the next key. Each transaction reads a page of every
- * lane, and etcd's revisions order what it finds.
+ * lane, and etcd's revisions order what it finds. It first compares the last entry that was applied: while that is there,
+ * the log goes on from this state, and has been neither cut nor restored.
  */
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Connection } from './endpoints.ts';
-import { decodeEntry, type Entry } from './entry.ts';
-import type { Compare, KeyValue, Operation, OperationResult, Range, TxnResult } from './etcd.ts';
+import { decodeEntry, type Entry, signatureOf } from './entry.ts';
+import type { Compare, KeyValue, OperationResult, Range } from './etcd.ts';
 import { LogState, type Outcome, type Place } from './log-state.ts';
-import { continuesFrom, type Head, headFrom, lastKey, loadSnapshot } from './snapshots.ts';
+import { type Head, headFrom, loadSnapshot } from './snapshots.ts';
 
 /** More servers than this share lanes, and sometimes have to repeat a transaction. */
 export const MAX_LANES = 32;
@@ -23,8 +24,8 @@ export class LogError extends Error {}
 
 interface FollowerOptions extends Connection {
   readonly warn: Log;
-  /** Called after each entry, with the place before it. */
-  readonly onEntry: (value: string, outcomes: readonly Outcome[], before: Place) => void;
+  /** Called after each entry, which is undefined if it is skipped, with the place before it. */
+  readonly onEntry: (entry: Entry | undefined, outcomes: readonly Outcome[], before: Place) => void;
   /** Called when the state has been replaced. */
   readonly onLoaded: (isRestored: boolean) => void;
 }
@@ -32,84 +33,37 @@ interface FollowerOptions extends Connection {
 export class Follower {
   state = new LogState();
   head: Head | undefined;
-  /** Whether servers of earlier versions have claimed or stored something that the log lacks. */
-  needsUpgrade = false;
   readonly #options: FollowerOptions;
+  /** Of the last entry. */
+  #signature: string | undefined;
   #page = PAGE.usual;
   #hasReachedEnd = false;
   #hasWarned = false;
-  /** The snapshot whose pieces were missing at the last attempt. */
-  #missing: string | undefined;
+  /** The head whose snapshot could not be loaded at the last attempt. */
+  #failedHead: string | undefined;
 
   constructor(options: FollowerOptions) {
     this.#options = options;
   }
 
-  /** Whether it has ever applied all entries. */
+  /** Whether this state has ever had all entries. */
   get hasReachedEnd(): boolean {
     return this.#hasReachedEnd;
   }
 
-  /**
-   * Applies what is new, and appends a value to a lane, in one transaction. It is `refused` if the log does not go on from
-   * this state, the place is taken, or an upgrade is needed; then no copy of it, nor of an earlier attempt, can succeed
-   * later. Rejects with an EtcdError or a LogError.
-   */
-  async exchange(own?: {
-    readonly lane: number;
-    readonly value: string;
-  }): Promise<'end' | 'more' | 'refused'> {
-    const { keys } = this.#options;
-    const { place, upgradedRevision: notPutAfter } = this.state;
-    const compare: Compare[] = [continuesFrom(keys, place)];
-    // The entries of the upgrade itself are the only ones then.
-    for (const { range: key, rangeEnd } of this.needsUpgrade ? [] : this.#earlierWrites()) {
-      compare.push({ key, rangeEnd, notPutAfter });
-    }
-    const put = own && { put: keys.entry(own.lane, place.next[own.lane] ?? 0), value: own.value };
-    if (put !== undefined) compare.push({ key: put.put, isAbsent: true });
-    const lanes = this.#lanes();
-    const { succeeded, results, revision } = await this.#send(compare, [
-      { range: keys.head },
-      ...lanes,
-      ...(put ? [put] : []),
-    ]);
-    if (!succeeded) return 'refused';
-    this.#learnHead(results[0]?.found[0]);
-    if (!(await this.#applyPages(results.slice(1, 1 + lanes.length)))) return 'more';
-    if (put !== undefined)
-      await this.#apply(own?.lane ?? 0, { key: put.put, value: put.value, modRevision: revision });
-    return 'end';
-  }
-
-  /** Applies what is new, and finds out what `exchange` only compares. Rejects like it. */
-  async inspect(): Promise<'end' | 'more'> {
+  /** The comparisons that hold while the log goes on from this state. If they fail, `load` replaces it. */
+  get continues(): Compare[] {
     const { keys } = this.#options;
     const { place } = this.state;
-    const brief = [{ range: lastKey(keys, place) }, ...this.#earlierWrites()].map((range) => ({
-      ...range,
-      keysOnly: true,
-    }));
-    const { results } = await this.#send([], [{ range: keys.head }, ...brief, ...this.#lanes()]);
-    const [head, last, claims, merges, ...pages] = results;
-    this.#learnHead(head?.found[0]);
-    if (place.position === 0 ? this.head !== undefined : last?.found[0]?.modRevision !== place.revision) {
-      await this.#load();
-      return 'more';
-    }
-    if (!(await this.#applyPages(pages))) return 'more';
-    const earlier = [...(claims?.found ?? []), ...(merges?.found ?? [])];
-    this.needsUpgrade = earlier.some(({ modRevision }) => modRevision > this.state.upgradedRevision);
-    return 'end';
+    if (place.position === 0) return [{ key: keys.head, isAbsent: true }];
+    const key = this.#lastKey(place);
+    // After a restore, another entry can have the same key and revision.
+    const content = this.#signature === undefined ? [] : [{ key, startsWith: this.#signature }];
+    return [{ key, modRevision: place.revision }, ...content];
   }
 
-  /** Each claim, commit and merge of an earlier version puts one of these keys. */
-  #earlierWrites(): Required<Pick<Range, 'range' | 'rangeEnd'>>[] {
-    return [this.#options.keys.all('seq'), this.#options.keys.all('created')];
-  }
-
-  /** A page of each known lane, and the first entry of one more: lanes are taken from 0 up. */
-  #lanes(): Range[] {
+  /** The head, a page of each known lane, and the first entry of one more: lanes are taken from 0 up. */
+  ranges(): Range[] {
     const { keys } = this.#options;
     const { next } = this.state.place;
     // With a limit in place of an end, etcd would go through the whole lane.
@@ -117,21 +71,21 @@ export class Follower {
       range: keys.entry(lane, from),
       rangeEnd: keys.entry(lane, from + this.#page),
     }));
-    return next.length < MAX_LANES ? [...pages, { range: keys.entry(next.length, 0) }] : pages;
+    const further = next.length < MAX_LANES ? [{ range: keys.entry(next.length, 0) }] : [];
+    return [{ range: keys.head }, ...pages, ...further];
   }
 
-  async #send(compare: readonly Compare[], success: readonly Operation[]): Promise<TxnResult> {
-    try {
-      return await this.#options.endpoints.txn({ compare, success, failure: [] });
-    } catch (error) {
-      // The response may have been too long, or have taken too long.
-      this.#page = PAGE.least;
-      throw error;
-    }
+  /** Call it after a failure: the response may have been too long, or have taken too long. */
+  askForLess(): void {
+    this.#page = PAGE.least;
   }
 
-  /** Applies the result of `#lanes`. Resolves with whether that was the whole rest of the log. */
-  async #applyPages(pages: readonly OperationResult[]): Promise<boolean> {
+  /**
+   * Applies the results of `ranges`. Resolves with whether that was the whole rest of the log. Rejects with an EtcdError or a
+   * LogError.
+   */
+  async follow([head, ...pages]: readonly OperationResult[]): Promise<boolean> {
+    this.head = this.#headFrom(head?.found[0]);
     const known = this.state.place.next.length;
     // After the end of a full page, entries of its lane, or of a further lane, may be missing.
     const ends = pages.map(
@@ -140,7 +94,7 @@ export class Follower {
     const horizon = Math.min(...ends);
     const entries = pages.flatMap(({ found }, lane) => found.map((entry) => ({ lane, entry })));
     for (const { lane, entry } of entries.toSorted((a, b) => a.entry.modRevision - b.entry.modRevision)) {
-      if (entry.modRevision <= horizon) await this.#apply(lane, entry);
+      if (entry.modRevision <= horizon) await this.apply(lane, entry);
     }
     const isShort = entries.reduce((chars, { entry }) => chars + entry.value.length, 0) < PAGE_CHARS;
     const page = horizon === Infinity ? PAGE.usual : isShort ? 2 * this.#page : this.#page >> 1;
@@ -149,7 +103,8 @@ export class Follower {
     return horizon === Infinity;
   }
 
-  async #apply(
+  /** Applies the entry that comes next in the log. Rejects like `follow`. */
+  async apply(
     lane: number,
     { key, value, modRevision }: Pick<KeyValue, 'key' | 'value' | 'modRevision'>,
   ): Promise<void> {
@@ -164,7 +119,9 @@ export class Follower {
       await this.#checkSkipped(key, keys.entry(lane, number, 'skip'), error);
     }
     if (entry !== undefined && !this.state.agreesWith(entry)) this.#disagree(key, entry);
-    onEntry(value, this.state.apply(entry, lane, modRevision, value.length), place);
+    const outcomes = this.state.apply(entry, lane, modRevision, value.length);
+    this.#signature = signatureOf(value);
+    onEntry(entry, outcomes, place);
   }
 
   /** Rejects unless an operator has said to skip an entry that cannot be decoded. */
@@ -187,35 +144,61 @@ export class Follower {
     this.#hasWarned = true;
   }
 
-  #learnHead(found: KeyValue | undefined): void {
+  #headFrom(found: KeyValue | undefined): Head | undefined {
     try {
-      this.head = found && headFrom(found);
+      return found && headFrom(found);
     } catch (error) {
       throw explained(this.#options.keys.head, error);
     }
   }
 
-  /** Replaces a state from which the log does not go on. */
-  async #load(): Promise<void> {
-    const { keys, onLoaded } = this.#options;
-    const { head, state: before } = this;
-    const { position, revision } = before.place;
-    if (head?.place.position === position && head.place.revision === revision) {
-      throw unreadable(lastKey(keys, head.place), 'it is missing');
-    }
-    const name = keys.of('snapshot', head?.id ?? '');
-    const state =
-      head === undefined
-        ? new LogState(before)
-        : await loadSnapshot(this.#options, head, before).catch((error: unknown) => {
-            throw explained(name, error);
-          });
-    // The first time, later snapshots may have replaced it.
-    if (state === undefined && this.#missing === name) throw unreadable(name, 'a piece is missing');
-    this.#missing = state === undefined ? name : undefined;
+  /** The key of the last entry up to a place. While that exists, so do all later entries. */
+  #lastKey({ lane, next }: Place): string {
+    return this.#options.keys.entry(lane, (next[lane] ?? 1) - 1);
+  }
+
+  /** Replaces a state from which the log does not go on, unless etcd changes meanwhile. Rejects like `follow`. */
+  async load(): Promise<void> {
+    const { place } = this.state;
+    const [found, ownLast] = await this.#headAndLastEntry(place);
+    const head = this.#headFrom(found);
+    const [again, last] = head === undefined ? [] : await this.#headAndLastEntry(head.place);
+    if (again?.value !== found?.value) return;
+    if (head !== undefined && last?.modRevision !== head.place.revision)
+      throw unreadable(this.#lastKey(head.place), 'it is missing');
+    const state = head === undefined ? new LogState(this.state) : await this.#loadSnapshot(head);
     if (state === undefined) return;
     this.state = state;
-    onLoaded(state.place.position <= position);
+    this.head = head;
+    this.#signature = last && signatureOf(last.value);
+    this.#hasReachedEnd = false;
+    // A cut would have deleted the last entry, and have left a later snapshot.
+    const isRestored = ownLast !== undefined || state.place.position <= place.position;
+    this.#options.onLoaded(place.position > 0 && isRestored);
+  }
+
+  async #headAndLastEntry(place: Place): Promise<(KeyValue | undefined)[]> {
+    const { endpoints, keys, untilMs } = this.#options;
+    const { results } = await endpoints.ranges(
+      [{ range: keys.head }, { range: this.#lastKey(place) }],
+      untilMs(),
+    );
+    return results.map(({ found }) => found[0]);
+  }
+
+  /** The first time, it resolves with undefined for damage: later snapshots, or a restore, may have replaced the pieces. */
+  async #loadSnapshot(head: Head): Promise<LogState | undefined> {
+    const name = `${head.id} ${head.crc32}`;
+    try {
+      const state = await loadSnapshot(this.#options, head, this.state);
+      this.#failedHead = undefined;
+      return state;
+    } catch (error) {
+      if (!(error instanceof DecodeError) || this.#failedHead === name)
+        throw explained(this.#options.keys.of('snapshot', head.id), error);
+      this.#failedHead = name;
+      return undefined;
+    }
   }
 }
 

@@ -13,15 +13,23 @@ const keyText = (key: string): string => encodeCesu8(key).toString('base64');
 const valueText = (value: string): string => Buffer.from(value).toString('base64');
 
 export const txnJson = ({ compare, success, failure }: Txn): object => ({
-  compare: compare.map(compareJson),
+  compare: compare.flatMap(compareJson),
   success: success.map(operationJson),
   failure: failure.map(operationJson),
 });
 
-function compareJson(compare: Compare): object {
+function compareJson(compare: Compare): object | object[] {
   const key = keyText(compare.key);
   if ('isAbsent' in compare) return { key, target: 'CREATE', result: 'EQUAL', create_revision: '0' };
   if ('value' in compare) return { key, target: 'VALUE', result: 'EQUAL', value: valueText(compare.value) };
+  if ('startsWith' in compare) {
+    // No text in UTF-8 has the byte 0xff.
+    const end = Buffer.concat([Buffer.from(compare.startsWith), Buffer.of(0xff)]).toString('base64');
+    return [
+      { key, target: 'VALUE', result: 'GREATER', value: valueText(compare.startsWith) },
+      { key, target: 'VALUE', result: 'LESS', value: end },
+    ];
+  }
   if ('modRevision' in compare) {
     return { key, target: 'MOD', result: 'EQUAL', mod_revision: String(compare.modRevision) };
   }
@@ -51,9 +59,11 @@ function operationJson(operation: Operation): object {
 /** Throws a DecodeError if the response is invalid. */
 export function txnResultFrom(json: unknown): TxnResult {
   const { header, succeeded = false, responses = [] } = members(json);
+  const { cluster_id: clusterId = '0', revision } = members(header);
   return {
     succeeded: succeeded === true,
-    revision: number(members(header)['revision']),
+    clusterId: text(clusterId),
+    revision: number(revision),
     results: list(responses).map(operationResultFrom),
   };
 }
@@ -66,13 +76,11 @@ function operationResultFrom(json: unknown): OperationResult {
 }
 
 function keyValueFrom(json: unknown): KeyValue {
-  const { key, value = '', create_revision, mod_revision, version, lease } = members(json);
+  const { key, value = '', mod_revision, lease } = members(json);
   return {
     key: decodeCesu8(Buffer.from(text(key), 'base64')),
     value: Buffer.from(text(value), 'base64').toString(),
-    createRevision: number(create_revision),
     modRevision: number(mod_revision),
-    version: number(version),
     lease: lease === undefined || lease === '0' ? undefined : text(lease),
   };
 }

@@ -87,6 +87,10 @@ export class Gateway implements Etcd {
     return this.#loggingIn;
   }
 
+  logOut(): void {
+    this.#token = undefined;
+  }
+
   /** The quota of a member's database, from its metrics; undefined if they are not available. Never rejects. */
   async quotaBytes(endpoint: Endpoint, timeoutMs: number): Promise<number | undefined> {
     const metrics = await this.#exchange(endpoint, 'GET', '/metrics', timeoutMs).catch(() => '');

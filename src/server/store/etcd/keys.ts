@@ -6,17 +6,22 @@ interface KeyRange {
   readonly rangeEnd: string;
 }
 
-type Kind =
-  | 'snapshot'
-  | 'slot'
-  | 'holder'
-  | 'imported'
-  | 'live'
-  | 'seq'
-  | 'created'
-  | 'retired'
-  | 'c'
-  | 'idem';
+/** The folders below a prefix. */
+export const KINDS = [
+  'log',
+  'skip',
+  'snapshot',
+  'slot',
+  'holder',
+  'imported',
+  'live',
+  'seq',
+  'created',
+  'retired',
+  'c',
+  'idem',
+] as const;
+type Kind = (typeof KINDS)[number];
 
 /**
  * The keys below a prefix, which the servers of one store share:
@@ -42,7 +47,7 @@ export class Keyspace {
   readonly head: string;
   readonly #prefix: string;
 
-  /** The prefix must be empty or end in a character that no other store's prefix contains, such as `/`. */
+  /** The prefix is empty or ends in `/`. It must not lie in a folder of another store (see startup-checks.ts). */
   constructor(prefix: string) {
     this.#prefix = prefix;
     this.head = `${prefix}head`;

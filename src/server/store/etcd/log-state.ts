@@ -4,6 +4,7 @@
  * It is a function of the entries alone: no clock, no randomness, no flags. So all servers give the same answers, and so
  * does a state that is loaded from a snapshot.
  */
+import assert from 'node:assert';
 import { hash as digest } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { partsOf, zero } from '../../../common/crdt/counter-state.ts';
@@ -124,8 +125,8 @@ export class LogState {
     return (this.#checksums.get(position) ?? checksum) === checksum;
   }
 
-  /** Whether the latest entry that a writer has tried can be among those so far. */
-  mayInclude({ writer, serial }: EntryHead): boolean {
+  /** Whether an entry of a writer, with this serial or a later one, can be among those so far. */
+  mayInclude({ writer, serial }: Pick<EntryHead, 'writer' | 'serial'>): boolean {
     const latest = this.#writers.get(writer);
     return latest === undefined ? this.#writers.size === WRITERS : latest >= serial;
   }
@@ -133,6 +134,7 @@ export class LogState {
   /** Applies the next entry of a lane, which is undefined if it is skipped. Returns the outcome of each request. */
   apply(entry: Entry | undefined, lane: number, revision: number, length: number): Outcome[] {
     const { position, bytes, next } = this.place;
+    assert(revision > this.place.revision, 'entries are applied in the order of their revisions');
     this.#checksums.set(position, this.checksum).delete(position - CHECKSUMS);
     const outcomes = entry === undefined ? [] : this.#applyEntry(entry);
     const after = [...next];
@@ -151,6 +153,11 @@ export class LogState {
     if (request.type !== 'increment') return undefined;
     const answer = orError(() => this.#retry(request));
     return answer instanceof ApiError ? undefined : answer;
+  }
+
+  /** Throws the ApiError that a merge would get as the next request. Changes nothing. */
+  checkMerge(key: string, parts: GCounter): void {
+    merge(this.#known, key, parts, this.limits, () => this.#nextIdentity(''));
   }
 
   /** Merges totals without limits. Only the log and an export, which has a state of its own, may call this. */

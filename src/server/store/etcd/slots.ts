@@ -7,6 +7,7 @@
 import { type Clock, pause, type Timer } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import { type Random, uniqueIntegers } from '../../../common/runtime/random.ts';
+import { ApiError } from '../api-error.ts';
 import type { Slot } from '../store.ts';
 import type { Connection } from './endpoints.ts';
 import { apiErrorOf, EtcdError, isIndefinite } from './errors.ts';
@@ -57,11 +58,15 @@ export class Slots {
     return Math.max(0, renewedMs + durationMs - this.#options.clock.nowMs());
   }
 
-  /** Resolves when the server holds a slot. Logs what it is waiting for. */
-  async claim(): Promise<void> {
+  /** Resolves when the server holds a slot. Logs what it is waiting for, and calls `onWait` with that. */
+  async claim(onWait: (why: ApiError) => void = () => {}): Promise<void> {
+    const { clock, nodeId } = this.#options;
     while (!this.#isReleased) {
       try {
         if (await this.#tryClaim()) return;
+        const text = `the slot ${nodeId} is held by another server: waiting until its lease ends`;
+        this.#warnOnce(text);
+        onWait(new ApiError('starting', text));
       } catch (error) {
         if (!(error instanceof EtcdError)) throw error;
         // While etcd does not respond, the message can change with each attempt.
@@ -70,8 +75,9 @@ export class Slots {
           `no slot can be claimed, trying again: ${text}`,
           isIndefinite(error) ? 'no answer' : text,
         );
+        onWait(apiErrorOf(error));
       }
-      await pause(this.#options.clock, RETRY_MS);
+      await pause(clock, RETRY_MS);
     }
   }
 
@@ -102,10 +108,7 @@ export class Slots {
     const { endpoints, keys, untilMs, nodeId, at, clock, info, warn } = this.#options;
     const holders = await endpoints.range(keys.all('holder'), untilMs());
     const held = new Set(holders.map(({ key }) => keys.nameIn(key)));
-    if (nodeId !== undefined && held.has(nodeId)) {
-      this.#warnOnce(`the slot ${nodeId} is held by another server: waiting until its lease ends`);
-      return false;
-    }
+    if (nodeId !== undefined && held.has(nodeId)) return false;
     let slot = nodeId ?? this.name;
     for (let number = 1; slot === '' || held.has(slot); number++) slot = `node-${number}`;
     const renewedMs = clock.nowMs();

@@ -33,29 +33,60 @@ export function headFrom({ value, modRevision }: KeyValue): Head {
   return { ...HeadValue(json), revision: modRevision };
 }
 
-/** The key of the last entry up to a place. While that exists, so do all later entries. */
-export const lastKey = (keys: Keyspace, { lane, next }: Place): string =>
-  keys.entry(lane, (next[lane] ?? 1) - 1);
+/** A log as far as a server has read it. */
+interface Followed {
+  readonly state: LogState;
+  readonly head: Head | undefined;
+  /** The comparisons that hold while the log goes on from the state. */
+  readonly continues: readonly Compare[];
+}
 
-/** Holds if the log goes on from a place: it is neither cut there, nor restored to an earlier state. */
-export const continuesFrom = (keys: Keyspace, place: Place): Compare =>
-  place.position === 0
-    ? { key: keys.head, isAbsent: true }
-    : { key: lastKey(keys, place), modRevision: place.revision };
+interface SnapshotterOptions extends Connection {
+  /** The log is cut only from this length on. */
+  readonly minLogBytes?: number | undefined;
+}
+
+const MIN_LOG_BYTES = 8 * 2 ** 20;
+
+/** The writer of the entry that fills the log writes the snapshot. If it dies, the log fills once more. */
+export class Snapshotter {
+  written = 0;
+  /** Resolves when the snapshot under way has ended. */
+  writing: Promise<void> | undefined;
+  readonly #options: SnapshotterOptions;
+  readonly #onError: (error: unknown) => void;
+
+  constructor(options: SnapshotterOptions, onError: (error: unknown) => void) {
+    this.#options = options;
+    this.#onError = onError;
+  }
+
+  /** Call it after each own entry, with the place before that. */
+  writeIfDue(log: Followed, before: Place): void {
+    const { state, head } = log;
+    // So snapshots at most double what is written, and a start replays no more than it loads.
+    const interval = Math.max(this.#options.minLogBytes ?? MIN_LOG_BYTES, head?.bytes ?? 0);
+    const filled = ({ bytes }: Place): number =>
+      Math.max(0, Math.floor((bytes - (head?.place.bytes ?? 0)) / interval));
+    if (this.writing !== undefined || filled(state.place) === filled(before)) return;
+    this.writing = writeSnapshot(this.#options, log)
+      .then((isWritten) => void (this.written += Number(isWritten)), this.#onError)
+      .finally(() => (this.writing = undefined));
+  }
+}
 
 /**
- * Writes a snapshot of the state as it is at the call, while the state goes on. Resolves with false if another has replaced
- * `before` meanwhile. Rejects with an EtcdError.
+ * Writes a snapshot of the state as it is at the call, while the state goes on. Resolves with false if the head has changed
+ * meanwhile, or etcd was restored. Rejects with an EtcdError.
  */
-export async function writeSnapshot(
+async function writeSnapshot(
   { endpoints, keys, untilMs }: Connection,
-  state: LogState,
-  before: Head | undefined,
+  { state, head: before, continues }: Followed,
 ): Promise<boolean> {
   const { place } = state;
   // Only the writer of the last entry writes this snapshot, so its position names it.
   const id = digits(place.position);
-  const compare = [{ key: keys.head, modRevision: before?.revision ?? 0 }, continuesFrom(keys, place)];
+  const compare = [{ key: keys.head, modRevision: before?.revision ?? 0 }, ...continues];
   const send = async (success: readonly Operation[], ...more: readonly Compare[]): Promise<boolean> =>
     (await endpoints.txnUntil({ compare: [...compare, ...more], success, failure: [] }, untilMs())).succeeded;
   const head = { format: FORMAT, id, pieces: 0, bytes: 0, crc32: 0, place };
@@ -82,22 +113,19 @@ function deletionsBefore(keys: Keyspace, { id, place }: Head): Operation[] {
   return [{ delete: keys.of('snapshot', ''), rangeEnd: keys.of('snapshot', id) }, ...entries];
 }
 
-/**
- * Loads a snapshot into a state that replaces another. Resolves with undefined if a piece is missing. Rejects with an
- * EtcdError or a DecodeError.
- */
+/** Loads a snapshot into a state that replaces another. Rejects with an EtcdError or a DecodeError. */
 export async function loadSnapshot(
   { endpoints, keys, untilMs }: Connection,
   head: Head,
   replaced: LogState,
-): Promise<LogState | undefined> {
+): Promise<LogState> {
   const state = new LogState(replaced);
   let checksum = 0;
   for (let from = 0; from < head.pieces; from += PIECES_AT_ONCE) {
     const to = Math.min(head.pieces, from + PIECES_AT_ONCE);
     const range = { range: keys.piece(head.id, from), rangeEnd: keys.piece(head.id, to) };
     const pieces = await endpoints.range(range, untilMs());
-    if (pieces.length < to - from) return undefined;
+    if (pieces.length < to - from) throw new DecodeError('a piece is missing');
     for (const { value } of pieces) {
       checksum = crc32(value, checksum);
       state.load(value);

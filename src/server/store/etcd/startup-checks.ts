@@ -1,14 +1,25 @@
 /**
  * Checks etcd before a server counts on it.
  *
- * Fatal findings: the members belong to different clusters, are too old, or refuse access. Warnings report problems
+ * Fatal findings: the members belong to different clusters, are too old, or refuse access, or a new store would lie within another. Warnings report problems
  * that get worse later, while they are cheap to fix.
  */
 import { loggedIn } from './endpoints.ts';
 import { apiErrorOf } from './errors.ts';
-import { type Endpoint, type Etcd, EtcdError, isIndefinite, type Status } from './etcd.ts';
+import {
+  type Endpoint,
+  type Etcd,
+  EtcdError,
+  isIndefinite,
+  MAX_OPERATIONS,
+  MAX_TXN_BYTES,
+  type Range,
+  type Status,
+  type Txn,
+  type TxnResult,
+} from './etcd.ts';
 import { writeProbe } from './etcd-health.ts';
-import { Keyspace } from './keys.ts';
+import { Keyspace, KINDS } from './keys.ts';
 
 export interface Finding {
   /** A server must not start after a fatal finding, and waits as long as no member can be asked. */
@@ -53,10 +64,11 @@ export async function checkEtcd(
     warn(`etcd at ${endpoint} ${code === 'unusable' ? 'cannot be used' : 'does not answer'}: ${message}`);
   }
   const keys = new Keyspace(prefix);
-  const refusal = await refusalOf(etcd, present, keys, timeoutMs);
-  if (refusal?.error.code === 'unauthenticated')
-    refuse(`etcd at ${refusal.endpoint} refuses: ${refusal.error.message}`);
-  else if (refusal !== undefined) warn(apiErrorOf(refusal.error).message);
+  const send: Send = (txn) => answerOf(etcd, present, txn, timeoutMs);
+  const { refusal, endpoint: refuser } = await send(writeProbe(keys));
+  if (refusal?.code === 'unauthenticated') refuse(`etcd at ${refuser} refuses: ${refusal.message}`);
+  else if (refusal !== undefined) warn(apiErrorOf(refusal).message);
+  else findings.push(...(await tightLimits(send, keys)), ...(await nesting(send, prefix)));
   const [first] = statuses;
   if (first === undefined) return findings;
   const [endpoint, { clusterId, revision }] = first;
@@ -90,26 +102,74 @@ function absenceOf(errors: ReadonlyMap<Endpoint, EtcdError>): Finding {
     : { is: 'absence', message: `etcd does not answer at ${[...errors.keys()].join(', ')} (${message})` };
 }
 
-interface Refusal {
-  readonly endpoint: Endpoint;
-  readonly error: EtcdError;
+/** Empty if no member has answered. */
+interface Answer {
+  readonly endpoint?: Endpoint;
+  readonly result?: TxnResult;
+  /** An error that does not pass by itself. */
+  readonly refusal?: EtcdError;
 }
 
-/** The error that increments would meet, unless it can pass by itself. One member speaks for all. */
-async function refusalOf(
+type Send = (txn: Txn) => Promise<Answer>;
+
+/** One member speaks for all. */
+async function answerOf(
   etcd: Etcd,
   endpoints: readonly Endpoint[],
-  keys: Keyspace,
+  txn: Txn,
   timeoutMs: number,
-): Promise<Refusal | undefined> {
+): Promise<Answer> {
   for (const endpoint of endpoints) {
-    const ask = (): Promise<unknown> => etcd.txn(endpoint, writeProbe(keys), timeoutMs);
-    const error = await loggedIn(etcd, endpoint, timeoutMs, ask).then(() => undefined, asEtcdError);
-    if (error === undefined) return undefined;
+    const ask = (): Promise<TxnResult> => etcd.txn(endpoint, txn, timeoutMs);
+    const result = await loggedIn(etcd, endpoint, timeoutMs, ask).catch(asEtcdError);
+    if (!(result instanceof EtcdError)) return { endpoint, result };
     // A learner, for example, leaves the answer to others.
-    if (!isIndefinite(error)) return { endpoint, error };
+    if (!isIndefinite(result)) return { endpoint, refusal: result };
   }
-  return undefined;
+  return {};
+}
+
+/** etcd does not tell its limits, so this tries the largest and the longest transaction that a server sends. */
+async function tightLimits(send: Send, keys: Keyspace): Promise<Finding[]> {
+  const probe = writeProbe(keys);
+  // Unlike a put, a comparison does not count against the quota.
+  const largest = [{ key: keys.head, value: 'x'.repeat(MAX_TXN_BYTES) }, ...probe.compare];
+  const longest = Array.from({ length: MAX_OPERATIONS }, () => ({ range: keys.head }));
+  const answers = [await send({ ...probe, compare: largest }), await send({ ...probe, failure: longest })];
+  return answers.flatMap(({ refusal }): Finding[] =>
+    refusal?.code === 'invalid'
+      ? [{ is: 'warning', message: `etcd can refuse snapshots and large commits: ${refusal.message}` }]
+      : [],
+  );
+}
+
+/** The folders that a server reads as a whole. They have few keys of their own. */
+const LISTED = ['seq', 'created', 'live', 'slot', 'holder', 'retired'] as const;
+
+/**
+ * Finds a store in a folder of this one, such as `likes/created` in `likes`, or the reverse. The outer store takes the keys
+ * of the inner for its own. A store that has counted already can still start, so that its counters can be moved.
+ */
+async function nesting(send: Send, prefix: string): Promise<Finding[]> {
+  const keysIn = async (ranges: readonly Range[]): Promise<string[]> => {
+    const success = ranges.map((range) => ({ ...range, keysOnly: true }));
+    const { results = [] } = (await send({ compare: [], success, failure: [] })).result ?? {};
+    return results.flatMap(({ found }) => found.map(({ key }) => key));
+  };
+  const hasLog = async (keys: Keyspace): Promise<boolean> =>
+    (await keysIn([{ range: keys.head }, { range: keys.entry(0, 0) }])).length > 0;
+  const own = new Keyspace(prefix);
+  const listed = await keysIn(LISTED.map((kind) => ({ ...own.all(kind), limit: 1000 })));
+  let other = listed.map((key) => /^(.*)\/log\/\d\d\/\d{16}$/.exec(key)?.[1]).find(Boolean);
+  const names = prefix.split('/');
+  for (const [at, name] of names.entries()) {
+    const outer = names.slice(0, at).join('/');
+    if (at > 0 && KINDS.some((kind) => kind === name) && (await hasLog(new Keyspace(`${outer}/`))))
+      other = outer;
+  }
+  if (other === undefined) return [];
+  const message = `the keys of the prefix ${prefix.slice(0, -1)} mix with those of the store ${other} in etcd: choose prefixes of which neither begins with the other`;
+  return [{ is: (await hasLog(own)) ? 'warning' : 'fatal', message }];
 }
 
 function isOlder(version: string): boolean {

@@ -33,6 +33,7 @@ export async function upgrade(
 ): Promise<string | undefined> {
   const { endpoints, keys, untilMs } = connection;
   for (await log.catchUp(); log.needsUpgrade; await log.catchUp()) {
+    const { state } = log;
     // Whatever they write after this revision keeps `needsUpgrade` set, so the pages need not be of one moment.
     const { results, revision } = await endpoints.ranges([keys.all('live'), keys.all('seq')], untilMs());
     const [holders = [], slots = []] = results.map(({ found }) => found);
@@ -48,10 +49,9 @@ export async function upgrade(
     const skip = (why: string): void => warn(`${why}: it is not taken over, and stays in etcd`);
     let [totals, records] = [0, 0];
     for await (const page of earlierTotals(connection, skip)) {
-      const { counters } = log.state;
       const lacking = page.filter(
         ([key, name, total]) =>
-          total > (nodesOf({ nodeId: NODE_ID }, counters.get(key) ?? zero).get(name) ?? 0),
+          total > (nodesOf({ nodeId: NODE_ID }, state.counters.get(key) ?? zero).get(name) ?? 0),
       );
       for (const { message } of (await appendTotals(log, lacking)).errors) skip(message);
       info(`taken over so far: ${(totals += page.length)} totals`);
@@ -75,6 +75,8 @@ export async function upgrade(
       }
       records += found.length;
     }
+    // After a restore, the log can lack what has been appended so far.
+    if (log.state !== state) continue;
     await log.append({ type: 'upgraded', revision });
     info(`taken over: ${totals} totals and ${records} idempotency keys`);
   }
@@ -132,9 +134,8 @@ async function* pagesOf(
   all: Range,
   isOfOneMoment = false,
 ): AsyncGenerator<readonly KeyValue[], void, void> {
-  const patient = endpoints.withTimeout(PAGE_TIMEOUT_MS);
   for (let next: Range = { ...all, limit: PAGE }; ;) {
-    const { results, revision } = await patient.ranges([next], untilMs());
+    const { results, revision } = await endpoints.ranges([next], untilMs(), PAGE_TIMEOUT_MS);
     const { found = [], more = false } = results[0] ?? {};
     yield found;
     if (!more) return;

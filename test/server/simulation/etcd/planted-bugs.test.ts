@@ -11,11 +11,16 @@ import { shrink } from '../../../../src/workbench/commands/seed-search.ts';
 import { etcdMutants } from '../../../mutants/etcd.ts';
 import { eachIsFound } from '../../../support/workbench/planted-bugs.ts';
 
-/** Most are found at once in the run of seed 7, which is short. */
+/** The others are found at once in the run of seed 1, which is short. */
 const firstSeeds = {
-  ...Object.fromEntries(Object.keys(etcdMutants).map((name) => [name, 7])),
+  'place-not-compared': 2,
   'cut-not-noticed': 2,
-  'unknown-is-refused': 3,
+  'restore-not-noticed': 125,
+  'one-login': 7,
+  'keeps-token': 9,
+  'serializable-reads': 2,
+  'unknown-is-refused': 11,
+  'repeats-late': 57,
 };
 
 eachIsFound(
@@ -28,7 +33,7 @@ test('a failure is shrunk to a run with less in it that still fails', async () =
   const createFrontEnd = etcdMutants['retry-answered-anew'] ?? shippedFrontEnd;
   const fails = async (options: EtcdOptions): Promise<boolean> =>
     !(await simulateEtcd(options, createFrontEnd)).valid;
-  const smallest = await shrink(drawEtcdOptions(7), smallerEtcdOptions, fails);
+  const smallest = await shrink(drawEtcdOptions(1), smallerEtcdOptions, fails);
   expect(await fails(smallest)).toBe(true);
   expect(smallest.faults.size).toBe(0);
   expect(smallest.members).toBe(1);

@@ -14,7 +14,7 @@ test('a server says once that it cannot claim a slot, however its endpoints put 
     etcd: {
       ...model,
       txn: (endpoint, txn, timeoutMs) =>
-        clock.nowMs() < 600_000
+        clock.nowMs() < 600_000 && JSON.stringify(txn).includes('holder/')
           ? Promise.reject(new EtcdError('unreachable', `${endpoint}: no connection at ${clock.nowMs()}`))
           : model.txn(endpoint, txn, timeoutMs),
     },
@@ -27,6 +27,7 @@ test('a server says once that it cannot claim a slot, however its endpoints put 
     warn: (text) => said.push(text),
   });
   const store = await clock.run(open);
+  await clock.run(store.served);
   expect(said).toEqual([
     expect.stringMatching(/^no slot can be claimed, trying again: [abc]: no connection at /),
     'counting under node-1',

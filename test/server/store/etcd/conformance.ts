@@ -31,6 +31,10 @@ export function etcdConformance(
         ['the value', true, ({ key }) => ({ key, value: '1' })],
         ['another value', false, ({ key }) => ({ key, value: '10' })],
         ['the empty value, of no key', false, ({ key }) => ({ key: `${key}~`, value: '' })],
+        ['the beginning of the value', true, ({ key }) => ({ key, startsWith: '' })],
+        ['a beginning that is the whole value', false, ({ key }) => ({ key, startsWith: '1' })],
+        ['another beginning', false, ({ key }) => ({ key, startsWith: '0' })],
+        ['a beginning, of no key', false, ({ key }) => ({ key: `${key}~`, startsWith: '' })],
         ['the revision of the last put', true, ({ key, modRevision }) => ({ key, modRevision })],
         ['a later revision', false, ({ key, modRevision }) => ({ key, modRevision: modRevision + 1 })],
         ['revision 0, of a key', false, ({ key }) => ({ key, modRevision: 0 })],
@@ -95,7 +99,7 @@ export function etcdConformance(
     });
 
     describe('a put', () => {
-      test('of a new key, a known one, and one that was deleted: revisions and versions', async () => {
+      test('of a new key, a known one, and one that was deleted: revisions', async () => {
         const client = begin();
         const created = await client.put('a', '1');
         const { revision: other } = await client.put('b', '');
@@ -104,18 +108,14 @@ export function etcdConformance(
         expect(await client.pair('a')).toEqual({
           key: client.key('a'),
           value: '2',
-          createRevision: created.revision,
           modRevision: changed.revision,
-          version: 2,
           lease: undefined,
         });
         await client.do({ delete: client.key('a') });
         const { revision } = await client.put('a', '3');
         expect(revision).toBe(changed.revision + 2);
         expect(await client.pair('a')).toMatchObject({
-          createRevision: revision,
           modRevision: revision,
-          version: 1,
         });
       });
 
@@ -250,8 +250,8 @@ export function etcdConformance(
         ]) {
           expect(await codeOf(client.do(...operations))).toBe('invalid');
         }
-        await client.do(put, deletionOf(client.key('b')), deletionOf(client.key('b')));
-        expect((await client.pair('a')).version).toBe(1);
+        const { revision } = await client.do(put, deletionOf(client.key('b')), deletionOf(client.key('b')));
+        expect((await client.pair('a')).modRevision).toBe(revision);
       });
 
       test('deletes a range at one revision, and reads keys without their values', async () => {

@@ -22,7 +22,14 @@ function healthOf(errorAt: (endpoint: string) => Promise<EtcdErrorCode | undefin
     },
   };
   const random = streams(1)('endpoints');
-  const endpoints = new Endpoints({ etcd, endpoints: ['a', 'b', 'c'], timeoutMs: 1000, clock, random });
+  const endpoints = new Endpoints({
+    etcd,
+    endpoints: ['a', 'b', 'c'],
+    timeoutMs: 1000,
+    clock,
+    random,
+    warn: () => {},
+  });
   return new EtcdHealth(endpoints, new Keyspace('counters/'), clock);
 }
 

@@ -25,7 +25,7 @@ interface RandomTxn {
 
 type RandomCompare =
   | { readonly of: 'absence'; readonly key: string }
-  | { readonly of: 'value'; readonly key: string; readonly value: string }
+  | { readonly of: 'value' | 'beginning'; readonly key: string; readonly value: string }
   | { readonly of: 'revision'; readonly key: string; readonly back: number }
   | { readonly of: 'range'; readonly key: string; readonly end: string; readonly back: number };
 
@@ -42,7 +42,7 @@ type RandomOperation =
     };
 
 const key = fc.constantFrom('a', 'b', 'c', 'c\0', 'ca', '\ud83e\uddee', '\uffff');
-const value = fc.constantFrom('', '1', '2');
+const value = fc.constantFrom('', '1', '2', '1€');
 const back = fc.oneof(
   { weight: 30, arbitrary: fc.integer({ min: 0, max: 8 }) },
   { weight: 1, arbitrary: fc.constant(-1) },
@@ -51,7 +51,7 @@ const lease = fc.integer({ min: 0, max: 2 });
 
 const compare: fc.Arbitrary<RandomCompare> = fc.oneof(
   fc.record({ of: fc.constant('absence'), key }),
-  fc.record({ of: fc.constant('value'), key, value }),
+  fc.record({ of: fc.constantFrom('value', 'beginning'), key, value }),
   fc.record({ of: fc.constant('revision'), key, back }),
   fc.record({ of: fc.constant('range'), key, end: key, back }),
 );
@@ -174,6 +174,8 @@ export class ProgramRun {
         return { key: compared, isAbsent: true };
       case 'value':
         return { key: compared, value: random.value };
+      case 'beginning':
+        return { key: compared, startsWith: random.value };
       case 'revision':
         return { key: compared, modRevision: Math.max(0, revision - random.back) };
       case 'range':

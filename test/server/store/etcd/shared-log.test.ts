@@ -12,6 +12,11 @@ describeStore('etcd with snapshots', async (limits) => {
   return {
     store,
     replicaId: store.replicaId,
+    // Every request passes through the log, which snapshots cut.
+    stored: () =>
+      site.model
+        .range({ range: ' ', rangeEnd: '~' })
+        .found.filter(({ key }) => !/^(?:log|snapshot|head)\b/.test(key)),
     run: (work) => site.clock.run(work),
     pass: (ms) => site.pass(ms),
   };
@@ -111,7 +116,8 @@ test('without etcd, a request that was sent is unknown after 10 s, and one that 
   let unsent: Promise<unknown> | undefined;
   server.fate = (txn) => {
     if (!appends(txn)) return 'whole';
-    unsent ??= server.store.increment([{ key: 'likes', amount: 10 }]).catch((error: unknown) => error);
+    unsent = server.store.increment([{ key: 'likes', amount: 10 }]).catch((error: unknown) => error);
+    server.fate = () => 'no request';
     return 'no answer';
   };
   expect(await server.client.add('likes', 1)).toBe('unknown_outcome');
@@ -180,28 +186,6 @@ test('a merge with a larger total under the replica id of the store makes all se
   expect(await first.client.read('likes')).toEqual([10, { [before]: 9, [second.store.replicaId]: 1 }, 0]);
 });
 
-test.each([{}, SNAPSHOTS])(
-  'servers go on from an earlier state of etcd, and say so (%j)',
-  async (settings) => {
-    const site = new EtcdSite();
-    const [first, second] = [await site.open(settings), await site.open(settings)];
-    await first.client.add('likes', 1);
-    await site.pass(100);
-    const restore = site.backUp();
-    await second.client.add('likes', 10);
-    await site.pass(200);
-    restore();
-    expect([await first.client.add('likes', 100), await second.client.add('likes', 1000)]).toEqual([
-      101, 1101,
-    ]);
-    for (const { said } of [first, second]) {
-      expect(said.filter((line) => line.startsWith('etcd has gone back to an earlier state'))).toHaveLength(
-        1,
-      );
-    }
-  },
-);
-
 describe('an entry', () => {
   const SECOND = '00/0000000000000001';
 
@@ -244,7 +228,7 @@ describe('an entry', () => {
     await site.pass(200);
     expect(said.at(-1)).toMatch(/^stopped: node-9, which wrote .* other outcomes .*: restart all servers/);
     const again = await site.open();
-    expect(again.said.at(-1)).toContain('its answers may have been wrong');
+    expect(again.said[0]).toContain('its answers may have been wrong');
     expect(await again.client.add('likes')).toBe(2);
   });
 });

@@ -25,6 +25,7 @@ async function refusedStore() {
     revokeLease: (...request) => etcd.revokeLease(...request),
     status: (...request) => etcd.status(...request),
     logIn: (...request) => etcd.logIn(...request),
+    logOut: () => etcd.logOut(),
   };
   const store = await openEtcdStore({ etcd: guarded, endpoints: [endpoint] });
   const add = async () => (await store.increment([{ key: 'likes', amount: 1 }])).values;

@@ -2,6 +2,8 @@ import { expect, test } from 'vitest';
 import { type Etcd, EtcdError, type Txn } from '../../../../src/server/store/etcd/etcd.ts';
 import { checkEtcd, type Finding } from '../../../../src/server/store/etcd/startup-checks.ts';
 import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
+import { Keyspace } from '../../../../src/server/store/etcd/keys.ts';
+import { EtcdSite } from '../../../support/etcd/etcd-site.ts';
 import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
 const model = new EtcdModel({ nowMs: () => 0 });
@@ -30,4 +32,30 @@ test('a server that may not write below its prefix must not start, although ever
 test('etcd that does not answer this time is none that refuses', async () => {
   const txn = (): Promise<never> => Promise.reject(new EtcdError('timeout', 'no answer'));
   expect(await check({ txn })).toEqual([]);
+});
+
+test.each([
+  [{ maxRequestBytes: 128 * 1024 }, ['--max-request-bytes']],
+  [{ maxTxnOps: 32 }, ['--max-txn-ops']],
+  [{ maxRequestBytes: 2 ** 20, maxTxnOps: 128 }, []],
+])('limits of etcd that are too tight are told with their flags: %j', async (limits, flags) => {
+  expect(await check(modelEtcd(new EtcdModel({ nowMs: () => 0, ...limits })))).toEqual(
+    flags.map((flag) => ({ is: 'warning', message: expect.stringContaining(flag) })),
+  );
+});
+
+test.each([
+  ['likes/created/', ['likes/'], 'fatal'],
+  ['app/likes/seq/a/', ['app/likes/'], 'fatal'],
+  ['likes/', ['likes/created/'], 'fatal'],
+  ['likes/', ['likes/seq/a/'], 'fatal'],
+  ['likes/slot/', ['likes/', 'likes/slot/'], 'warning'],
+  ['likes/test/', ['likes/'], undefined],
+  ['likes/', ['likes/test/'], undefined],
+  ['app/live/', [], undefined],
+])('the prefix %s beside the stores %j is %s', async (prefix, stores, is) => {
+  const site = new EtcdSite();
+  for (const store of stores) site.put({ [new Keyspace(store).entry(0, 0)]: '' });
+  const findings = await checkEtcd(modelEtcd(site.model), ['a'], prefix, 1000, async () => undefined);
+  expect(findings[0]?.is).toBe(is);
 });

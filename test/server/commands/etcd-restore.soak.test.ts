@@ -1,0 +1,140 @@
+/** The restore of a real etcd, as docs/etcd.md describes it, and under load. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pass } from 'node:timers/promises';
+import { afterEach, describe, expect, test } from 'vitest';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
+import { maintain } from '../../support/etcd/etcd-under-test.ts';
+import { eventually, until } from '../../support/eventually.ts';
+import { ask } from '../../support/http/load.ts';
+import { endAll, run, temporaryDirectory } from '../../support/process/program.ts';
+import { ServerProcess } from '../../support/process/server-process.ts';
+
+afterEach(endAll);
+
+const storeOn = ({ endpoints }: EtcdCluster): string[] => ['--store', `etcd://${endpoints.join()}/likes`];
+const start = (...args: readonly string[]): Promise<ServerProcess> =>
+  new ServerProcess({ isBare: true, args: ['--port', '0', ...args] }).serving();
+
+/** Resolves with the flags of a server. */
+async function enableUsers({ endpoint }: EtcdCluster): Promise<string[]> {
+  await maintain(endpoint, 'auth/user/add', { name: 'root', password: 'secret' });
+  await maintain(endpoint, 'auth/role/add', { name: 'root' });
+  await maintain(endpoint, 'auth/user/grant', { user: 'root', role: 'root' });
+  // The tokens of the servers are to have a Raft index that the new cluster does not reach by itself.
+  for (let n = 0; n < 100; n++) await maintain(endpoint, 'kv/put', { key: 'eA==' });
+  await maintain(endpoint, 'auth/enable', {});
+  const file = join(temporaryDirectory(), 'user');
+  writeFileSync(file, 'root:secret\n', { mode: 0o600 });
+  return ['--etcd-user-file', file];
+}
+
+/** Clients whose requests each have a counter of their own. Every other one has a key, and is repeated. */
+class Clients {
+  /** The counters of acknowledged requests, and when the successful attempt began. */
+  readonly acknowledged = new Map<string, number>();
+  #requests = 0;
+  #isOver = false;
+  readonly #work: Promise<unknown>;
+
+  constructor(servers: readonly ServerProcess[]) {
+    this.#work = Promise.all(Array.from({ length: 12 }, (_, n) => this.#run(servers, n)));
+  }
+
+  async more(acknowledgements: number): Promise<void> {
+    const enough = this.acknowledged.size + acknowledgements;
+    await until(() => this.acknowledged.size >= enough);
+  }
+
+  async end(): Promise<void> {
+    this.#isOver = true;
+    await this.#work;
+  }
+
+  async #run(servers: readonly ServerProcess[], first: number): Promise<void> {
+    for (let turn = first; !this.#isOver;) {
+      const key = `request-${this.#requests++}`;
+      const headers = this.#requests % 2 === 0 ? { 'idempotency-key': key } : {};
+      do {
+        const startMs = performance.now();
+        const server = servers[turn % servers.length] ?? { port: 0 };
+        const { status } = await ask(server, { method: 'POST', path: `/counter/incr/${key}`, headers }, 2000);
+        if (status === 200) this.acknowledged.set(key, startMs);
+        else turn++;
+        await pass(5);
+      } while ('idempotency-key' in headers && !this.acknowledged.has(key) && !this.#isOver);
+    }
+  }
+}
+
+async function countersAt({ port }: ServerProcess): Promise<Map<string, string>> {
+  const { stdout } = await run('bin/g-counter-server', [
+    'export',
+    '--url',
+    `http://127.0.0.1:${port}`,
+    '--format',
+    'csv',
+  ]);
+  return new Map(
+    Array.from(stdout.matchAll(/^(request-\d+),(\d+)$/gm), ([, key = '', value = '']) => [key, value]),
+  );
+}
+
+describe.skipIf(!hasEtcd)(`a restore of etcd${etcdSuffix}`, () => {
+  test.each([
+    ['without users', false],
+    ['with users', true],
+  ])('%s, under load and with a paused server, loses nothing that follows it', async (_, hasUsers) => {
+    const etcd = await EtcdCluster.start(3);
+    const flags = [...storeOn(etcd), ...(hasUsers ? await enableUsers(etcd) : [])];
+    const servers = await Promise.all([start(...flags), start(...flags), start(...flags)]);
+    const [paused] = servers;
+    const clients = new Clients(servers);
+    await clients.more(100);
+    const before = [...clients.acknowledged.keys()];
+    const snapshot = join(temporaryDirectory(), 'snapshot');
+    await etcd.members[0]?.save(snapshot, hasUsers ? ['--user=root:secret'] : []);
+    await clients.more(200);
+    process.kill(paused.pid, 'SIGSTOP');
+    await Promise.all(etcd.members.map((member) => member.kill()));
+    const restoreMs = performance.now();
+    await Promise.all(etcd.members.map((member) => member.restore(snapshot)));
+    await clients.more(200);
+    process.kill(paused.pid, 'SIGCONT');
+    await eventually(() => paused.increment('resumed'));
+    await clients.more(200);
+    await clients.end();
+    for (const server of servers)
+      await until(async () => (await server.get('/metrics')).body.includes('etcd_waiting 0'));
+
+    const counters = await countersAt(await start(...flags));
+    for (const server of servers) expect(await countersAt(server)).toEqual(counters);
+    const after = [...clients.acknowledged].filter(([, startMs]) => startMs > restoreMs).map(([key]) => key);
+    expect(after.length).toBeGreaterThan(300);
+    expect([...before, ...after].filter((key) => !counters.has(key))).toEqual([]);
+    expect(new Set(counters.values())).toEqual(new Set(['1']));
+    expect([...clients.acknowledged.keys()].some((key) => !counters.has(key))).toBe(true);
+    for (const { stderr } of servers) expect(stderr).toContain('etcd has gone back to an earlier state');
+  });
+
+  test('loses nothing at all if a later export is merged before clients count again', async () => {
+    const etcd = await EtcdCluster.start(1);
+    const [snapshot = '', exported = ''] = ['snapshot', 'counters.json'].map((name) =>
+      join(temporaryDirectory(), name),
+    );
+    let server = await start(...storeOn(etcd));
+    await server.increment('likes', 10);
+    await etcd.members[0]?.save(snapshot);
+    await server.increment('likes', 90);
+    await server.kill('SIGTERM');
+    writeFileSync(exported, (await run('bin/g-counter-server', ['export', ...storeOn(etcd)])).stdout);
+    await etcd.members[0]?.restore(snapshot);
+    server = await server.restart();
+    const merge = () =>
+      run(process.execPath, ['docs/merge-export.mjs', exported, `http://127.0.0.1:${server.port}`]);
+    await merge();
+    expect(await server.increment('likes', 30)).toBe(130);
+    await merge();
+    expect((await server.read('likes')).value).toBe(130);
+  });
+});
