@@ -156,9 +156,11 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     const { ok, json } = await ask(routeOf(action, 'counters?prefix=likes/&order=balance&limit=10'));
     if (!ok) return;
     const items = json.counters.map(({ key, balance }) => {
-      const item = document.createElement('li');
+      const row = document.createElement('div');
       const count = Object.assign(document.createElement('output'), { value: formatted(balance) });
-      item.append(key.slice('likes/'.length) || key, count);
+      row.append(key.slice('likes/'.length) || key, count);
+      const item = document.createElement('li');
+      item.append(row);
       return item;
     });
     list.replaceChildren(...items);

@@ -12,7 +12,7 @@ export const formatRate = (perSecond: number): string => compact.format(perSecon
 /** Sorts n2 before n10. */
 export const compareNames = new Intl.Collator(undefined, { numeric: true }).compare;
 
-/** The width of the end of a key, in narrow letters. page.css leaves room for it. */
+/** The width of the end of a key, in narrow letters. */
 const END_WIDTH = 12;
 
 /** Splits a key into a start, which can be cut short, and the end, in which long keys often differ. */

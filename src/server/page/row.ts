@@ -15,6 +15,13 @@ const GLOW_MS = 300;
 
 const template = byId('row', HTMLTemplateElement);
 
+const ruler = document.createElement('canvas').getContext('2d');
+const { fontSize, fontFamily } = getComputedStyle(document.body);
+if (ruler !== null) ruler.font = `${fontSize} ${fontFamily}`;
+
+/** Returns the width of a text in the font of the page, in pixels. */
+const widthOf = (text: string): number => Math.ceil(ruler?.measureText(text).width ?? 0) + 1;
+
 export class CounterRow {
   readonly body: HTMLElement;
   readonly #value: HTMLElement;
@@ -86,6 +93,7 @@ export class CounterRow {
     const name = find(body, 'bdi', HTMLElement);
     const [start, end] = splitKey(key);
     name.append(Object.assign(document.createElement('span'), { textContent: start }), end);
+    name.style.setProperty('--end-width', `${widthOf(end)}px`);
     if (name.parentElement !== null) name.parentElement.title = key;
     const amount = find(body, 'input', HTMLInputElement);
     const button = find(body, 'button', HTMLButtonElement);

@@ -39,9 +39,13 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await page.close();
   });
 
-  test.each([390, 1280])('shows the end of a long key at a width of %d', async (width) => {
+  test.each([
+    [390, 'part-17'],
+    [390, 'WWWWWWMMMMMM'],
+    [1280, 'WWWWWWMMMMMM'],
+  ])('at a width of %d, shortens a long key once, and shows its end %s', async (width, end) => {
     const server = await startServer();
-    const key = `${'views/blog/a-long-way-down/'.repeat(8)}part-17`;
+    const key = `${'views/blog/a-long-way-down/'.repeat(8)}${end}`;
     await server.increment(key);
     const page = await browser.newPage({ viewport: { width, height: 800 } });
     await page.goto(`http://127.0.0.1:${server.port}`);
