@@ -35,11 +35,7 @@ x-etcd-environment: &etcd-environment
 x-server: &server
   <<: *any
   image: g-counter
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
-    args:
-      NODE_IMAGE: ${NODE_IMAGE:-node:24-bookworm-slim}
+  pull_policy: never
   environment:
     STORE: etcd://etcd-1,etcd-2,etcd-3
     TOKEN_FILE: /run/secrets/token
@@ -75,7 +71,14 @@ services:
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://etcd-3:2380
     volumes: ['etcd-3:/etcd-data']
 
-  server-1: *server
+  server-1:
+    <<: *server
+    # Only one service builds the image: Compose fails if several export the same tag at once.
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
+      args:
+        NODE_IMAGE: ${NODE_IMAGE:-node:24-bookworm-slim}
   server-2: *server
 
   proxy:

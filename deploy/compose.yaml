@@ -7,11 +7,7 @@
 
 x-server: &server
   image: g-counter
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
-    args:
-      NODE_IMAGE: ${NODE_IMAGE:-node:24-bookworm-slim}
+  pull_policy: never
   secrets: [cluster-key, token]
   restart: unless-stopped
   # Requests in flight have 5 s, then peers get what they lack.
@@ -30,6 +26,12 @@ x-environment: &environment
 services:
   node-1:
     <<: *server
+    # Only one service builds the image: Compose fails if several export the same tag at once.
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
+      args:
+        NODE_IMAGE: ${NODE_IMAGE:-node:24-bookworm-slim}
     environment:
       <<: *environment
       NODE_ID: node-1

@@ -49,6 +49,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} answers more than one request in a hundred with an error of its own.'
+      - alert: GCounterOverloaded
+        expr: >-
+          sum by (instance) (rate(g_counter_http_requests_total{status="429"}[5m]))
+          > 0.001 * sum by (instance) (rate(g_counter_http_requests_total[5m]))
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} refuses more than one request in a thousand with 429.'
       - alert: GCounterSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (instance, le) (rate(g_counter_flush_duration_seconds_bucket[5m]))) > 0.5

@@ -47,6 +47,7 @@ const TEST_PROGRAMS = {
   'test/bench/cluster': 'test/bench/cluster.ts',
   'test/bench/etcd': 'test/bench/etcd.ts',
   'test/bench/client': 'test/bench/client.ts',
+  'test/bench/mixed': 'test/bench/mixed.ts',
   'test/bench/hostile': 'test/bench/hostile.ts',
   'test/bench/backup': 'test/bench/backup.ts',
   'test/bench/import': 'test/bench/import.ts',

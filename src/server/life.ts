@@ -9,8 +9,8 @@
  */
 import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
-import { Cluster, type ClusterOptions, type Remembered } from './cluster/cluster.ts';
-import { ClusterFile } from './cluster/cluster-file.ts';
+import { Cluster, type ClusterOptions } from './cluster/cluster.ts';
+import { ClusterFile, type Remembered } from './cluster/cluster-file.ts';
 import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
@@ -72,6 +72,7 @@ export class Life {
       remembered,
       remember: (latest) => clusterFile.write(latest),
       onCompared: () => {
+        this.cluster.forgetLeftAddresses();
         if (!this.#mayBeRolledBack) this.#joined();
       },
       onRemoval: (isOut) => this.#become(isOut ? 'out' : 'joining'),
@@ -95,6 +96,7 @@ export class Life {
     const untilMs = clock.nowMs() + STOP_MS;
     await endRequests();
     this.#become('draining');
+    this.cluster.forgetLeftAddresses();
     const { lacking } = await this.cluster.handOver(untilMs);
     if (lacking.length > 0)
       warn(`stopped before it reached ${lacking.join(', ')}: what they lack is on this disk`);
@@ -137,6 +139,7 @@ export class Life {
     this.#options.clock.after(JOIN_MS, () => {
       if (this.#state !== 'joining') return;
       if (this.cluster.isComparing) return this.#joinLater();
+      this.cluster.forgetLeftAddresses();
       // A disk that fails is tried again.
       this.#makeReplicaIdSafe().then(
         () => this.#joined(),

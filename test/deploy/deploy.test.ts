@@ -132,6 +132,14 @@ describe.skipIf(!hasCompose)(`Docker Compose${hasCompose ? '' : ', which is not 
   });
 });
 
+test.each(['deploy/compose.yaml', 'deploy/compose.etcd.yaml'])(
+  'in %s, one service builds the image',
+  (file) => {
+    // What all services share is less deep.
+    expect(readFileSync(file, 'utf8').match(/^ *build:/gm)).toEqual(['    build:']);
+  },
+);
+
 describe.skipIf(!has('haproxy'))(`HAProxy${skipped('haproxy')}`, () => {
   test('accepts its configuration', () => {
     expect(run('haproxy', ['-c', '-f', 'deploy/haproxy.cfg'])).toMatchObject({ status: 0 });

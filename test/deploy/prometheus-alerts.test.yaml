@@ -14,6 +14,7 @@ tests:
       - { series: 'g_counter_replication_lag_seconds{instance="a"}', values: '0x9 90x20' }
       - { series: 'g_counter_http_requests_total{instance="a",status="200"}', values: '0+98x30' }
       - { series: 'g_counter_http_requests_total{instance="a",status="503"}', values: '0+2x30' }
+      - { series: 'g_counter_http_requests_total{instance="a",status="429"}', values: '0x9 1+1x20' }
       - { series: 'process_open_fds{instance="a",job="g-counter"}', values: '10x9 95x20' }
       - { series: 'process_max_fds{instance="a",job="g-counter"}', values: '100x30' }
       - { series: 'g_counter_limit_used_ratio{instance="a",flag="--max-counters"}', values: '0.5x30' }
@@ -61,6 +62,12 @@ tests:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: a answers more than one request in a hundred with an error of its own.
+      - { eval_time: 9m, alertname: GCounterOverloaded, exp_alerts: [] }
+      - eval_time: 25m
+        alertname: GCounterOverloaded
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations: { summary: a refuses more than one request in a thousand with 429. }
       - eval_time: 25m
         alertname: GCounterFileDescriptors
         exp_alerts:

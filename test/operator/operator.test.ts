@@ -63,7 +63,7 @@ const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreateP
     },
   ],
   'goes on counting when it has been removed': [
-    'remove a, kill a',
+    'remove a, wipe a',
     async (ports) => {
       const peer = await shippedPeer(ports);
       Object.defineProperty(peer.store, 'refusal', { get: () => undefined, set: () => {} });

@@ -1,12 +1,15 @@
 /**
  * Keeps peers and removals in `cluster.json` over a restart.
  *
- * The file contains `{"peers": […], "decisions": {…}}`, and each write replaces it atomically. It holds no counts, so the server
- * keeps running if a write fails; it logs the failure, and the promise of the write rejects.
+ * The file contains `{"peers": […], "decisions": {…}}`. The list has the addresses to look at, and then
+ * `{"address", "node_id"}` for each address that is known. Earlier versions skip these objects, but would ignore a file with
+ * a third member.
+ *
+ * Each write replaces the file atomically. It holds no counts, so the server keeps running if a write fails; it logs the
+ * failure, and the promise of the write rejects.
  */
-import { normalAddress } from './address.ts';
-import type { Remembered } from './cluster.ts';
-import { Removal } from './removals.ts';
+import { type Address, normalAddress } from './address.ts';
+import { Removal, type Removals } from './removals.ts';
 import {
   NewerVersionError,
   checkVersion,
@@ -16,12 +19,25 @@ import {
   list,
 } from '../../common/runtime/decode.ts';
 import { type Files, orClose } from '../../common/runtime/files.ts';
+import { isObject } from '../../common/runtime/json.ts';
 import type { Log } from '../../common/runtime/log.ts';
 
 const FILE = 'cluster.json';
 const TEMPORARY = 'cluster.json.tmp';
 
-const nothing: Remembered = { peers: [], removals: new Map() };
+/** The state of a cluster that a server keeps over a restart. */
+export interface Remembered {
+  /** Where each other server of the cluster was last seen. */
+  readonly peers: readonly Address[];
+  /**
+   * Who last answered at these addresses and at others, this server's own too: a name can still resolve to an address that a
+   * server has left. Null if nobody has answered at a registered address yet.
+   */
+  readonly nodeIds: ReadonlyMap<Address, string | null>;
+  readonly removals: Removals;
+}
+
+const nothing: Remembered = { peers: [], nodeIds: new Map(), removals: new Map() };
 
 export class ClusterFile {
   readonly #files: Files;
@@ -78,11 +94,12 @@ export class ClusterFile {
     await this.#ended;
   }
 
-  async #replace({ peers, removals }: Remembered): Promise<void> {
+  async #replace({ peers, nodeIds, removals }: Remembered): Promise<void> {
     // `open` appends, so the remains of a failed write must go first.
     if ((await this.#files.list()).includes(TEMPORARY)) await this.#files.remove(TEMPORARY);
     const file = await this.#files.open(TEMPORARY);
-    const json = { peers, decisions: Object.fromEntries(removals) };
+    const known = Array.from(nodeIds, ([address, id]) => ({ address, node_id: id }));
+    const json = { peers: [...peers, ...known], decisions: Object.fromEntries(removals) };
     const text = `${JSON.stringify(json, null, 2)}\n`;
     const written = file.append(Buffer.from(text)).then(() => file.sync());
     await orClose(file, written);
@@ -95,7 +112,12 @@ export class ClusterFile {
 function rememberedFrom(json: unknown): Remembered {
   checkVersion(json, FILE);
   const { peers, decisions } = fields(json, FILE, ['peers', 'decisions'], ['version']);
+  const nodeIds = new Map<Address, string | null>();
+  for (const { address, node_id: id } of list(peers).filter(isObject)) {
+    if (typeof address === 'string' && (typeof id === 'string' || id === null)) nodeIds.set(address, id);
+  }
   return {
+    nodeIds,
     peers: list(peers).flatMap((peer) => (typeof peer === 'string' ? (normalAddress(peer) ?? []) : [])),
     removals: new Map(entries(decisions).map(([id, removal]) => [id, Removal(removal)])),
   };

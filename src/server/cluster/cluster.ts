@@ -8,13 +8,13 @@ import type { Log } from '../../common/runtime/log.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { type Address, addressOf } from './address.ts';
 import { type Beacon, decodeBeacon, decodeUntrusted, encodeBeacon } from './beacon.ts';
+import type { Remembered } from './cluster-file.ts';
 import type { Keyring } from './hmac.ts';
-import { isAway, isFixed, isPeer, isWorthRemembering, type Member } from './member.ts';
+import { isAway, isPeer, type Member } from './member.ts';
 import { Membership } from './membership.ts';
 import type { Request, ResponseBody, Sender } from './messages.ts';
 import { PeerRpc, type Transport } from './peer-rpc.ts';
-import type { Removals } from './removals.ts';
-import { enterCluster, mayShareReplicaId, type Replica } from './replica.ts';
+import { enterCluster, mayShareReplicaId, nodeIdsIn, type Replica } from './replica.ts';
 import { Replication } from './replication.ts';
 
 export interface ClusterOptions {
@@ -47,12 +47,6 @@ export interface ClusterOptions {
   readonly onRemoval: (isOut: boolean) => void;
   /** Called if an older process with our node id is running: this one must stop. */
   readonly onDuplicate: (address: Address) => void;
-}
-
-/** The state of a cluster that a server keeps over a restart. */
-export interface Remembered {
-  readonly peers: readonly Address[];
-  readonly removals: Removals;
 }
 
 export interface HandedOver {
@@ -96,6 +90,8 @@ export class Cluster {
   #hasNamedStranger = false;
   /** Whether an older process has our node id. */
   #hasTwin = false;
+  /** The node ids that have counted in this cluster. Kept, because finding them reads all counters. */
+  #counting: readonly string[] | undefined;
   #timer: Timer | undefined;
 
   constructor(options: ClusterOptions) {
@@ -138,8 +134,7 @@ export class Cluster {
         options.onDuplicate(address);
       },
     });
-    for (const address of remembered.peers) this.#membership.addCandidate(address, 'remembered');
-    this.#membership.restoreRemovals(remembered.removals);
+    this.#membership.restore(remembered);
   }
 
   /** The sorted addresses of the peers. */
@@ -166,21 +161,32 @@ export class Cluster {
     return this.#replication.isComparing;
   }
 
-  /** Whether it has compared its counters with those of all servers that belong to the cluster, and there are some. */
+  /** Whether it has compared its counters with those of all servers that belong to the cluster. */
   get hasComparedWithAll(): boolean {
-    const expected = this.#expected();
-    return expected.length > 0 && expected.every((member) => this.#replication.hasComparedWith(member));
+    return this.expected.every((member) => this.#replication.hasComparedWith(member));
   }
 
-  /** The peers, and the servers that would be peers if they answered: earlier ones, and those that an operator has named. */
-  #expected(): Member[] {
-    const { nodeId } = this.#options.replica.identity;
-    return [...this.members].filter((member) => {
-      const { process, source } = member;
-      if (!isAway(member)) return isPeer(member);
-      if (process === undefined) return isFixed(member) || source === 'remembered';
-      return process.id !== nodeId && !this.#membership.hasMoved(member);
-    });
+  /** The other servers that belong to the cluster, whether they answer or not. */
+  get expected(): Member[] {
+    return this.#membership.expected();
+  }
+
+  /**
+   * Forgets the silent addresses that versions up to 0.2.0 have saved, if no server is missing that they could stand for: each
+   * that has counted in this cluster is a peer, or has been removed.
+   */
+  forgetLeftAddresses(): void {
+    const { replica, log } = this.#options;
+    const nameless = this.#membership.nameless();
+    const peers = this.#membership.peers();
+    if (nameless.length === 0 || !peers.some((peer) => this.#replication.hasComparedWith(peer))) return;
+    const present = new Set([replica.identity.nodeId, ...peers.map(({ process }) => process?.id)]);
+    this.#counting ??= nodeIdsIn(replica);
+    if (!this.#counting.every((id) => present.has(id) || this.#membership.isRemoved(id))) return;
+    for (const member of nameless) this.#membership.forget(member);
+    log(
+      `${nameless.map(({ address }) => address).join(', ')} left the member table: all known servers answer elsewhere`,
+    );
   }
 
   lagMs(member: Member): number {
@@ -190,6 +196,11 @@ export class Cluster {
   /** Adds an address that an operator has configured. */
   addConfiguredPeer(address: Address): void {
     this.#membership.addCandidate(address, 'configured');
+  }
+
+  /** Notes that an address is not among the configured ones any more. */
+  dropConfiguredPeer(address: Address): void {
+    this.#membership.dropConfigured(address);
   }
 
   /** Registers the server at an address. Resolves with undefined if the member table is full. */
@@ -243,12 +254,19 @@ export class Cluster {
     let isSettled = false;
     const giveAll = async (): Promise<void> => {
       isSettled = await this.#settled();
+      const tried = new Set<Member>();
       // A server that has just started may not have been noticed, so every address gets one attempt.
-      const addresses = [...this.members].filter(isAway);
-      const giving = [...new Set([...this.#receivers(), ...addresses])].map(async (member) => {
-        if (await this.#give(member, untilMs)) served.add(member);
-      });
-      await Promise.all(giving);
+      let others = [...this.members].filter(isAway);
+      // Meanwhile, a server can turn out to be at another address.
+      for (; ; others = []) {
+        const receivers = this.#receivers().filter((member) => !tried.has(member) && !served.has(member));
+        if (receivers.length + others.length === 0) return;
+        for (const member of receivers) tried.add(member);
+        const giving = [...new Set([...receivers, ...others])].map(async (member) => {
+          if (await this.#unlessMoved(member, this.#give(member, untilMs))) served.add(member);
+        });
+        await Promise.all(giving);
+      }
     };
     await within(clock, Math.max(0, untilMs - clock.nowMs()), giveAll(), () => {});
     const lacking = this.#receivers().filter(
@@ -257,13 +275,25 @@ export class Cluster {
     return { isComplete: isSettled && served.size > 0, lacking: lacking.map(({ address }) => address) };
   }
 
+  /** Resolves like `giving`, or with false when the server has turned up elsewhere: its earlier address may never answer. */
+  async #unlessMoved(member: Member, giving: Promise<boolean>): Promise<boolean> {
+    for (;;) {
+      const isGiven = await within(this.#options.clock, HAND_OVER_RETRY_MS, giving, () => undefined);
+      if (isGiven !== undefined) return isGiven;
+      if (this.#membership.hasMoved(member)) return false;
+    }
+  }
+
   /** The servers that must get what this one has. */
   #receivers(): Member[] {
     const { nodeId } = this.#options.replica.identity;
     const isTwin = ({ process, state }: Member): boolean =>
-      this.#hasTwin && process?.id === nodeId && process.bootId !== this.#options.bootId && state !== 'self';
+      this.#hasTwin &&
+      process?.id === nodeId &&
+      !['', this.#options.bootId].includes(process.bootId) &&
+      state !== 'self';
     return [
-      ...this.#expected(),
+      ...this.expected,
       ...[...this.members].filter((each) => each.state === 'excluded' || isTwin(each)),
     ];
   }
@@ -276,7 +306,7 @@ export class Cluster {
       if (!this.#receivers().includes(member)) return false;
       const isNeeded = this.#replication.mayLack(member);
       // An exchange waits longer for its answers than a ping does, so it can reach a server that is only slow.
-      if (!isAway(member) || (isFirst && isNeeded && member.process !== undefined)) {
+      if (!isAway(member) || (isFirst && isNeeded && member.heardMs !== undefined)) {
         try {
           return this.#hasTwin
             ? await this.#replication.sendOwn(member)
@@ -305,8 +335,7 @@ export class Cluster {
 
   /** Saves the state for a restart. Resolves when it is on the disk; rejects if that fails. */
   save(): Promise<void> {
-    const peers = [...this.members].filter(isWorthRemembering).map(({ address }) => address);
-    return this.#options.remember({ peers, removals: this.#membership.removals });
+    return this.#options.remember(this.#membership.remembered());
   }
 
   /** Sends beacons until `stop` is called: first in a burst, then every few seconds. */

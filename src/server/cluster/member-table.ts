@@ -44,14 +44,18 @@ export class MemberTable {
     return [...this].filter(isPeer).toSorted((a, b) => (a.address < b.address ? -1 : 1));
   }
 
-  /** Adds a candidate at an address that is not in the table yet. Returns undefined if the table is full. */
-  add(address: Address, source: Source): Member | undefined {
+  /**
+   * Adds a candidate at an address that is not in the table yet, with the node id that an earlier run has seen there. Returns
+   * undefined if the table is full.
+   */
+  add(address: Address, source: Source, nodeId?: string): Member | undefined {
     if (!this.#makeRoom(source)) return undefined;
     const member: Member = {
       address,
       source,
       state: 'candidate',
-      process: undefined,
+      process: nodeId === undefined ? undefined : { id: nodeId, bootId: '' },
+      peerMs: source === 'remembered' ? this.#options.clock.nowMs() : -Infinity,
       registeredMs: undefined,
       reason: '',
       warning: '',

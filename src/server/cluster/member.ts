@@ -60,8 +60,10 @@ export interface Member {
   readonly address: Address;
   source: Source;
   state: MemberState;
-  /** The process that last identified itself there, if any. */
+  /** The process that last identified itself there, if any. The boot id is empty if that was before this server started. */
   process: Pick<Sender, 'id' | 'bootId'> | undefined;
+  /** When its state last changed while it was a peer, in ms of the clock. It tells the latest address of a node. */
+  peerMs: number;
   /** The time at which an operator registered it, in ms since 1970; undefined once the registration has taken effect. */
   registeredMs: number | undefined;
   /** Explains its state to people; empty if it is alive. */
@@ -88,12 +90,6 @@ export const isAway = ({ state }: Member): boolean => state === 'candidate' || s
 export const mayLackCounters = (member: Member): boolean =>
   isPeer(member) ||
   (member.state === 'unreachable' && (member.process !== undefined || member.source === 'remembered'));
-
-/** Whether a restarted server should look for it: it has been a peer, or an operator has registered it. */
-export function isWorthRemembering({ state, source, process }: Member): boolean {
-  if (['alias', 'duplicate', 'removed', 'self', 'stranger'].includes(state)) return false;
-  return process !== undefined || source === 'registered' || source === 'remembered';
-}
 
 /** Whether an operator has named it. A full table keeps such members. */
 export const isFixed = ({ source }: Member): boolean => source === 'configured' || source === 'registered';

@@ -10,10 +10,12 @@ import type { Clock } from '../../common/runtime/clock.ts';
 import type { Log } from '../../common/runtime/log.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import type { Address } from './address.ts';
+import type { Remembered } from './cluster-file.ts';
 import { type Ask, FailureDetector, MIN_BACKOFF_MS, PING_TIMEOUT_MS } from './failure-detector.ts';
 import { MemberTable } from './member-table.ts';
 import {
   canBecome,
+  isAway,
   isFixed,
   isPeer,
   isYounger,
@@ -49,6 +51,7 @@ export class Membership {
   readonly #members: MemberTable;
   readonly #detector: FailureDetector;
   #removals: Removals = new Map();
+  #seenBefore: Remembered['nodeIds'] = new Map();
   /** Whether this server has been removed. */
   #isOut = false;
   readonly #credible: ReturnType<typeof credibleRemovals>;
@@ -77,13 +80,57 @@ export class Membership {
     return this.#members;
   }
 
-  get removals(): Removals {
-    return this.#removals;
-  }
-
   /** Returns the members that are alive or suspect, sorted by address. */
   peers(): Member[] {
     return this.#members.peers();
+  }
+
+  /**
+   * Returns the peers, and the servers that would be peers if they answered: each node id once, at the address where it was a
+   * peer last, and the addresses that an operator has named but that have never answered.
+   */
+  expected(): Member[] {
+    const byNodeId = new Map<string, Member>();
+    const unidentified: Member[] = [];
+    for (const member of this.#members) {
+      if (!isPeer(member) && !isAway(member)) continue;
+      const id = member.process?.id;
+      if (id === undefined) {
+        if (isFixed(member) || member.source === 'remembered') unidentified.push(member);
+      } else if (id !== this.#options.self().id && !this.isRemoved(id)) {
+        const other = byNodeId.get(id);
+        const isLatest = other === undefined || (!isPeer(other) && member.peerMs > other.peerMs);
+        if (isPeer(member) || isLatest) byNodeId.set(id, member);
+      }
+    }
+    return [...byNodeId.values(), ...unidentified];
+  }
+
+  /** Returns the silent addresses that an earlier version has saved without a node id. */
+  nameless(): Member[] {
+    return [...this.#members].filter(
+      ({ address, source, state, process }) =>
+        source === 'remembered' &&
+        state === 'unreachable' &&
+        process === undefined &&
+        !this.#seenBefore.has(address),
+    );
+  }
+
+  /** Returns what to keep over a restart. */
+  remembered(): Remembered {
+    const all = [...this.#members];
+    // A configured address that has never answered is configured again.
+    const peers = [...this.expected(), ...all.filter(({ state }) => state === 'excluded')].filter(
+      ({ process, source }) => process !== undefined || source !== 'configured',
+    );
+    const nodeIds = new Map<Address, string | null>();
+    for (const { address, state, source, process } of all) {
+      const isPending = source === 'registered' || this.#seenBefore.get(address) === null;
+      if (state !== 'stranger' && (process !== undefined || isPending))
+        nodeIds.set(address, process?.id ?? null);
+    }
+    return { peers: peers.map(({ address }) => address), nodeIds, removals: this.#removals };
   }
 
   isRemoved(nodeId: string): boolean {
@@ -110,7 +157,7 @@ export class Membership {
   addCandidate(address: Address, source: Source, process?: Pick<Sender, 'id' | 'bootId'>): void {
     const known = this.#members.get(address);
     if (known === undefined) {
-      const added = this.#members.add(address, source);
+      const added = this.#members.add(address, source, this.#seenBefore.get(address) ?? undefined);
       if (added !== undefined) this.#members.wake(added, 0);
       return;
     }
@@ -121,6 +168,12 @@ export class Membership {
     } else if (isOther && known.heardMs !== undefined) {
       this.#wakeRested(known);
     }
+  }
+
+  /** Notes that a name of the configured peers has stopped resolving to an address. */
+  dropConfigured(address: Address): void {
+    const member = this.#members.get(address);
+    if (member?.source === 'configured') member.source = 'peer';
   }
 
   /** Checks a member soon, but not more than once per MIN_BACKOFF_MS, because the source can be outdated. */
@@ -159,7 +212,7 @@ export class Membership {
     this.#applyRemovals(withRemoval(this.#removals, nodeId, true, this.#hybridMs()));
   }
 
-  /** Deletes an address at which no server has ever answered. */
+  /** Deletes an address that stands for no other server. */
   forget(member: Member): void {
     this.#members.delete(member);
     this.#options.onChange();
@@ -171,8 +224,10 @@ export class Membership {
     this.#applyRemovals(mergeRemovals(this.#removals, credible));
   }
 
-  /** Applies the removals that the previous run of this server has saved. */
-  restoreRemovals(removals: Removals): void {
+  /** Goes on from what the previous run of this server has saved. */
+  restore({ peers, nodeIds, removals }: Remembered): void {
+    this.#seenBefore = nodeIds;
+    for (const address of peers) this.addCandidate(address, 'remembered');
     this.#applyRemovals(redated(removals, this.#options.wallClockMs()));
   }
 
@@ -242,7 +297,8 @@ export class Membership {
         this.#options.warn(`${member.address} is refused: ${answered.message}`);
       }
       const isUnknown = member.source !== 'remembered' && !isFixed(member) && member.process === undefined;
-      const isWorthless = isUnknown || (this.hasMoved(member) && member.source !== 'configured');
+      const isLeft = this.hasMoved(member) || member.process?.id === this.#options.self().id;
+      const isWorthless = isUnknown || (isLeft && member.source !== 'configured');
       if (isWorthless && member.failures + 1 >= MAX_ATTEMPTS) this.#members.delete(member);
       else this.#detector.unreachable(member, answered.message);
       return;
@@ -261,6 +317,7 @@ export class Membership {
     if (before !== undefined && before.id !== id) this.#checkOtherAddresses({ ...member, process: before });
     if (cluster !== self.cluster)
       return this.#settle(member, 'stranger', `it belongs to the cluster '${cluster}'`, RECHECK_MS);
+    if (before?.id !== id) this.#options.onChange();
     if (bootId === self.bootId) return this.#settle(member, 'self', 'it is this server', RECHECK_MS);
     if (id === self.id) {
       this.#settle(member, 'duplicate', `its node id is ours, '${id}'`, RECHECK_MS);
@@ -289,8 +346,8 @@ export class Membership {
   }
 
   /** Whether the server that answered at an address is a peer at another one. */
-  hasMoved({ state, process }: Member): boolean {
-    return state === 'unreachable' && this.peers().some((peer) => peer.process?.id === process?.id);
+  hasMoved(member: Member): boolean {
+    return isAway(member) && this.peers().some((peer) => peer.process?.id === member.process?.id);
   }
 
   /** Returns the time for a new decision of an operator: never earlier than a known one. First redates any far ahead. */
@@ -346,10 +403,20 @@ export class Membership {
       this.#settle(member, 'duplicate', reason, RECHECK_MS);
       return false;
     }
+    if (isThere && !(await this.#isStillAt(member, bootId))) {
+      // The other is its successor. Only two that run at the same time are duplicates.
+      this.#settle(member, 'unreachable', 'it has stopped', MIN_BACKOFF_MS);
+      return false;
+    }
     const reason = `its node id is that of ${member.address}`;
     if (isThere) this.#settle(other, 'duplicate', reason, RECHECK_MS);
     else this.#settle(other, 'unreachable', reason, answered instanceof Error ? RECHECK_MS : MIN_BACKOFF_MS);
     return true;
+  }
+
+  async #isStillAt(member: Member, bootId: string): Promise<boolean> {
+    const answered = await this.#members.busy(member, () => this.#identify(member.address));
+    return !(answered instanceof Error) && answered.from.bootId === bootId;
   }
 
   async #ping(member: Member, isTold = false): Promise<void> {
@@ -416,8 +483,7 @@ export class Membership {
     const concerned = changedNodeIds(this.#removals, removals);
     const { id } = this.#options.self();
     const told = [...this.#members].filter(
-      (member) =>
-        isPeer(member) || (concerned.has(member.process?.id ?? '') && member.state !== 'unreachable'),
+      (member) => isPeer(member) || (concerned.has(member.process?.id ?? '') && !isAway(member)),
     );
     this.#removals = removals;
     for (const member of this.#members) {
@@ -446,6 +512,7 @@ export class Membership {
     );
     const wasPeer = isPeer(member);
     member.state = state;
+    if (wasPeer || isPeer(member)) member.peerMs = this.#options.clock.nowMs();
     member.reason = reason;
     this.#members.wake(member, delayMs);
     if (state === 'suspect') this.#checkOtherAddresses(member);

@@ -31,6 +31,13 @@ export interface Replica {
 export const mayShareReplicaId = ({ identity, counters }: Pick<Replica, 'identity' | 'counters'>): boolean =>
   counters.size > 0 && (!hasRandomSuffix(identity.suffix) || ![...identity.earlier.keys()].every(isRandom));
 
+/** Returns the node ids of the disks that have counted under a random replica id, as all do in a cluster. */
+export function nodeIdsIn({ counters }: Pick<Replica, 'counters'>): string[] {
+  const replicaIds = new Set<string>();
+  for (const { others } of counters.list('')) for (const id of others.keys()) replicaIds.add(id);
+  return [...replicaIds].filter(isRandom).map((id) => id.slice(0, id.lastIndexOf('~')));
+}
+
 /** Changes to a random replica id as `useRandomReplicaId` does, and logs a change with its reason. */
 export async function enterCluster(
   replica: Pick<Replica, 'identity' | 'useRandomReplicaId'>,

@@ -97,9 +97,7 @@ async function lookForPeers(
   clock: Clock,
   warn: Log,
 ): Promise<() => void> {
-  const configuredPeers = new ConfiguredPeers(settings.peers, clock, (address) =>
-    cluster.addConfiguredPeer(address),
-  );
+  const configuredPeers = new ConfiguredPeers(settings.peers, clock, cluster);
   const datagrams = await openDatagrams(settings, isLoopbackOnly, cluster, warn);
   if (datagrams !== undefined && settings.isFinding) cluster.beginBeacons((text) => datagrams.send(text));
   return () => {

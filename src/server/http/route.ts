@@ -176,9 +176,12 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
           body: sent,
         });
       };
-      if (rest.isWrite) return context.turns.write(bytes?.length ?? 0, work);
       // Liveness and peers never wait for a turn.
-      return rest.needs === 'store' && !rest.isCostly ? context.turns.run(work) : work();
+      if (!rest.isWrite && (rest.needs !== 'store' || rest.isCostly)) return work();
+      const isNew = request.socket.bytesWritten === 0;
+      return rest.isWrite
+        ? context.turns.write(isNew, bytes?.length ?? 0, work)
+        : context.turns.run(isNew, work);
     },
   };
 }

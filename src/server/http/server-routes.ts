@@ -6,7 +6,7 @@
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Cluster } from '../cluster/cluster.ts';
-import { isPeer, mayLackCounters } from '../cluster/member.ts';
+import { isAway, mayLackCounters, type Member } from '../cluster/member.ts';
 import { refusals } from '../life.ts';
 import { ApiError } from '../store/api-error.ts';
 import type { Store } from '../store/store.ts';
@@ -304,13 +304,13 @@ async function valueFigures(store: Store, keyPrefix: string | undefined): Promis
   ];
 }
 
-export function clusterFigures(cluster: Pick<Cluster, 'members' | 'bytes' | 'lagMs'>): Figure[] {
+export function clusterFigures(cluster: Pick<Cluster, 'members' | 'expected' | 'bytes' | 'lagMs'>): Figure[] {
+  const { expected } = cluster;
   // An address that a server has left stands for nobody.
-  const peers = new Set([...cluster.members].filter(isPeer).map(({ process }) => process?.id));
+  const isLeft = (member: Member): boolean =>
+    isAway(member) && member.process !== undefined && !expected.includes(member);
   const members = [...cluster.members].filter(
-    (member) =>
-      !['self', 'alias'].includes(member.state) &&
-      !(member.state === 'unreachable' && member.process !== undefined && peers.has(member.process.id)),
+    (member) => !['self', 'alias'].includes(member.state) && !isLeft(member),
   );
   const states = new Map<string, number>([
     ['state="alive"', 0],
@@ -326,7 +326,7 @@ export function clusterFigures(cluster: Pick<Cluster, 'members' | 'bytes' | 'lag
     const label = `state="${state}"`;
     states.set(label, (states.get(label) ?? 0) + 1);
   }
-  const lagMs = Math.max(0, ...members.filter(mayLackCounters).map((member) => cluster.lagMs(member)));
+  const lagMs = Math.max(0, ...expected.filter(mayLackCounters).map((member) => cluster.lagMs(member)));
   const { sent, received } = cluster.bytes;
   const bytes = new Map([
     ['direction="sent"', sent],

@@ -1,17 +1,21 @@
 /** What a server remembers of its cluster, over restarts and crashes. */
 import { expect, test } from 'vitest';
-import type { Remembered } from '../../../src/server/cluster/cluster.ts';
-import { ClusterFile } from '../../../src/server/cluster/cluster-file.ts';
+import { ClusterFile, type Remembered } from '../../../src/server/cluster/cluster-file.ts';
 import { DiskError, MemoryFiles, everything, nothing } from '../../support/store/memory-files.ts';
 
 const remembered: Remembered = {
   peers: ['10.0.0.1:8080', 'b:8080'],
+  nodeIds: new Map([
+    ['10.0.0.1:8080', 'node-3'],
+    ['10.0.0.2:8080', 'node-3'],
+    ['b:8080', null],
+  ]),
   removals: new Map([
     ['node-2', { version: 7, removed: true }],
     ['__proto__', { version: 1, removed: false }],
   ]),
 };
-const nobody: Remembered = { peers: [], removals: new Map() };
+const nobody: Remembered = { peers: [], nodeIds: new Map(), removals: new Map() };
 
 interface Kept {
   readonly file: ClusterFile;
@@ -113,12 +117,12 @@ test('an entry that is not an address is left out', async () => {
   const files = new MemoryFiles();
   const file = await files.open('cluster.json');
   await file.append(Buffer.from('{"peers":["a:1","http://b/",7],"decisions":{}}'));
-  expect(await keptIn(files).file.read()).toEqual({ peers: ['a:1'], removals: new Map() });
+  expect(await keptIn(files).file.read()).toEqual({ ...nobody, peers: ['a:1'] });
 });
 
 test('an editor may have put a byte-order mark before it', async () => {
   const files = new MemoryFiles();
   const file = await files.open('cluster.json');
   await file.append(Buffer.from('\ufeff{"peers":["b:8080"],"decisions":{}}'));
-  expect(await keptIn(files).file.read()).toEqual({ peers: ['b:8080'], removals: new Map() });
+  expect(await keptIn(files).file.read()).toEqual({ ...nobody, peers: ['b:8080'] });
 });

@@ -10,7 +10,7 @@ import { type SimServer, SimCluster } from '../../support/cluster/sim-cluster.ts
 
 const SEEDS = [1, 2, 3, 4, 5];
 const WITHIN_MS = 5000;
-const NOTHING = { peers: [], removals: new Map() };
+const NOTHING = { peers: [], nodeIds: new Map(), removals: new Map() };
 
 async function three(seed: number, beacons: boolean) {
   const sim = new SimCluster(seed);
@@ -128,3 +128,31 @@ test.each([1, 100])(
     vi.restoreAllMocks();
   },
 );
+
+describe('addresses that version 0.2.0 has saved without their node ids', () => {
+  const LEFT = '10.0.0.99:7000';
+
+  async function upgraded(isThirdUp: boolean) {
+    const { sim, a, c } = await three(1, false);
+    c.replica.add('k', 1);
+    await sim.pass(1000);
+    if (!isThirdUp) c.die();
+    const peers = [...a.remembered.peers, LEFT];
+    const again = a.restart({ remembered: { ...NOTHING, peers } });
+    await sim.pass(2000);
+    again.cluster.forgetLeftAddresses();
+    return { again, c };
+  }
+
+  test('are forgotten if all servers that have counted answer elsewhere', async () => {
+    const { again } = await upgraded(true);
+    expect(again.cluster.hasComparedWithAll).toBe(true);
+    expect(again.remembered.peers).not.toContain(LEFT);
+  });
+
+  test('are kept while such a server is silent, since it may hold more than a rolled-back disk', async () => {
+    const { again, c } = await upgraded(false);
+    expect(again.cluster.hasComparedWithAll).toBe(false);
+    expect(again.remembered.peers).toContain(c.address);
+  });
+});

@@ -200,6 +200,7 @@ test('a stopped server that is known by two addresses counts once', () => {
     source: 'configured',
     state,
     process: id === undefined ? undefined : { id, bootId: 'boot' },
+    peerMs: 0,
     registeredMs: undefined,
     reason: '',
     warning: '',
@@ -214,7 +215,12 @@ test('a stopped server that is known by two addresses counts once', () => {
     member('127.0.0.1:2', 'unreachable'),
     member('127.0.0.1:3', 'alive', 'node-3'),
   ];
-  const [peers] = clusterFigures({ members, bytes: { sent: 0, received: 0 }, lagMs: () => 0 });
+  const [peers] = clusterFigures({
+    members,
+    expected: members,
+    bytes: { sent: 0, received: 0 },
+    lagMs: () => 0,
+  });
   expect(peers?.value).toEqual(
     new Map([
       ['state="alive"', 1],

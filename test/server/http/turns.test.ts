@@ -33,6 +33,28 @@ test('one has each turn, in the order in which they asked', async () => {
   await shared.next();
 });
 
+test('however many new connections wait, others get most of the time, and the new ones are served too', async () => {
+  const turns: (() => void)[] = [];
+  let nowMs = 0;
+  const shared = new Turns({ ...systemClock, nowMs: () => nowMs }, (task) => turns.push(task));
+  const spentMs = { views: 0, batches: 0 };
+  const ask = (kind: keyof typeof spentMs, durationMs: number): void => {
+    const answer = shared.run(kind === 'views', () => {
+      nowMs += durationMs;
+      spentMs[kind] += durationMs;
+    });
+    void Promise.resolve(answer).then(() => nowMs < 1000 && ask(kind, durationMs));
+  };
+  for (let n = 0; n < 200; n++) ask('views', 0.1);
+  for (let n = 0; n < 8; n++) ask('batches', 3);
+  while (spentMs.views + spentMs.batches < 900) {
+    await new Promise(setImmediate);
+    turns.shift()?.();
+  }
+  expect(spentMs.batches).toBeGreaterThan(750);
+  expect(spentMs.views).toBeGreaterThan(50);
+});
+
 test.each([
   ['pages', '/counters'],
   ['metrics', '/metrics'],

@@ -1,5 +1,6 @@
 import type { Address } from '../../../src/server/cluster/address.ts';
-import { Cluster, type Remembered } from '../../../src/server/cluster/cluster.ts';
+import { Cluster } from '../../../src/server/cluster/cluster.ts';
+import type { Remembered } from '../../../src/server/cluster/cluster-file.ts';
 import { Keyring } from '../../../src/server/cluster/hmac.ts';
 import type { MemberState } from '../../../src/server/cluster/member.ts';
 import { KeyError, RpcError, type Transport } from '../../../src/server/cluster/peer-rpc.ts';
@@ -29,7 +30,7 @@ export interface ServerSetup {
 export const KEY = 'a key of the cluster';
 /** When the clocks start, in milliseconds since 1970. */
 export const EPOCH_MS = 1_800_000_000_000;
-const NOTHING: Remembered = { peers: [], removals: new Map() };
+const NOTHING: Remembered = { peers: [], nodeIds: new Map(), removals: new Map() };
 
 /** Several clusters in one virtual time, and a network between them that does as it is told. */
 export class SimCluster {

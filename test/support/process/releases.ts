@@ -61,6 +61,6 @@ export const launcherOf = (commit: Release | EtcdRelease | Oracle): string =>
 
 /** The client of a release, which has all that a test uses of today's. */
 export function clientOf(commit: ClientRelease): typeof CounterClient {
-  const load = createRequire(import.meta.url);
+  const load = createRequire(resolve('package.json'));
   return Object(load(join(built(commit), 'dist/package/client.cjs'))).CounterClient;
 }

@@ -7,20 +7,24 @@ import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import type { Clock, Timer } from '../../../common/runtime/clock.ts';
 import { type Address, formatAddress, parseAddress } from '../address.ts';
+import type { Cluster } from '../cluster.ts';
 
 const LOOKUP_MS = 15_000;
 
+type Listener = Pick<Cluster, 'addConfiguredPeer' | 'dropConfiguredPeer'>;
+
 export class ConfiguredPeers {
-  readonly #peers: readonly Address[];
+  /** The addresses of each configured peer at the last look-up that succeeded. */
+  readonly #addresses: Map<Address, readonly Address[]>;
   readonly #clock: Clock;
-  readonly #onAddress: (address: Address) => void;
+  readonly #cluster: Listener;
   #timer: Timer | undefined;
   #isStopped = false;
 
-  constructor(peers: readonly Address[], clock: Clock, onAddress: (address: Address) => void) {
-    this.#peers = peers;
+  constructor(peers: readonly Address[], clock: Clock, cluster: Listener) {
+    this.#addresses = new Map(peers.map((peer) => [peer, []]));
     this.#clock = clock;
-    this.#onAddress = onAddress;
+    this.#cluster = cluster;
     void this.#resolve();
   }
 
@@ -31,8 +35,13 @@ export class ConfiguredPeers {
 
   async #resolve(): Promise<void> {
     await Promise.all(
-      this.#peers.map(async (peer) => {
-        for (const address of await addressesOf(peer)) if (!this.#isStopped) this.#onAddress(address);
+      Array.from(this.#addresses, async ([peer, before]) => {
+        const found = await addressesOf(peer);
+        if (found.length === 0 || this.#isStopped) return;
+        this.#addresses.set(peer, found);
+        const all = new Set([...this.#addresses.values()].flat());
+        for (const address of before) if (!all.has(address)) this.#cluster.dropConfiguredPeer(address);
+        for (const address of found) this.#cluster.addConfiguredPeer(address);
       }),
     );
     if (!this.#isStopped) this.#timer = this.#clock.after(LOOKUP_MS, () => void this.#resolve());

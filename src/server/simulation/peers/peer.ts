@@ -7,7 +7,7 @@ import type { Replica } from '../../cluster/replica.ts';
 import { Life } from '../../life.ts';
 import type { Clock } from '../../../common/runtime/clock.ts';
 import type { Files } from '../../../common/runtime/files.ts';
-import { silent } from '../../../common/runtime/log.ts';
+import { type Log, silent } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { DiskStore } from '../../store/disk/disk-store.ts';
 
@@ -28,6 +28,7 @@ interface PeerPorts {
   readonly onFailure: (error: unknown) => void;
   /** Called when an older process has its node id: the server has to stop. */
   readonly onDuplicate?: () => void;
+  readonly warn?: Log;
 }
 
 /** A server of a simulated cluster. */
@@ -75,6 +76,7 @@ export const openPeer = (ports: PeerPorts, store: DiskStore, replica: Replica): 
     onDuplicate: () => {
       throw new Error(`${ports.nodeId} takes another for one with its node id`);
     },
+    warn: silent,
     ...ports,
     store,
     replica,
@@ -83,5 +85,4 @@ export const openPeer = (ports: PeerPorts, store: DiskStore, replica: Replica): 
     maxPeers: MAX_PEERS,
     isFinding: true,
     log: silent,
-    warn: silent,
   });

@@ -16,6 +16,7 @@ const firstSeeds = {
   ...Object.fromEntries(Object.keys(peersMutants).map((name) => [name, 17])),
   'scalar-maximum': 8,
   'lower-bound-as-total': 9,
+  'recovery-forgets-answers': 109,
 };
 
 eachIsFound(

@@ -1,0 +1,69 @@
+/**
+ * What each kind of request gets while all kinds come at once, at the last releases and today:
+ * `npm run bench -- mixed [ROUNDS]`. Then how long `GET /` takes under ten times that load.
+ */
+import { setTimeout as pass } from 'node:timers/promises';
+import { Connection, exchangeBytes, requestText } from '../support/http/connection.ts';
+import { finish } from '../support/process/program.ts';
+import { launcherOf, ORACLES } from '../support/process/releases.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+import { batch, fill } from './counters.ts';
+import { inTurns, median, print, ratios, round } from './measure.ts';
+
+const WARM_UP_MS = 1000;
+const DURATION_MS = 3000;
+const CLOSE = { connection: 'close' };
+
+const kinds = [
+  { name: 'views without keep-alive', clients: 200, text: requestText('GET', '/views/v.svg', CLOSE) },
+  { name: 'lists', clients: 2, text: requestText('GET', '/counters?limit=10') },
+  { name: 'batches of 1,000', clients: 8, text: batch(0, 1000) },
+  { name: 'single increments', clients: 32, text: requestText('POST', '/counter/incr/a') },
+];
+
+/** Resolves with the requests per second of each kind, and the longest wait for `GET /`. */
+async function mixed({ port }: ServerProcess, times: number): Promise<{ rates: number[]; pageMs: number }> {
+  const startMs = performance.now() + WARM_UP_MS;
+  const isOver = (): boolean => performance.now() > startMs + DURATION_MS;
+  const rateOf = async ({ clients, text }: (typeof kinds)[number]): Promise<number> => {
+    let answered = 0;
+    const client = async (): Promise<void> => {
+      const kept = text.includes('connection: close') ? undefined : await Connection.open(port);
+      while (!isOver()) {
+        const isOk = kept
+          ? (await kept.ask(text)).status === 200
+          : (await exchangeBytes({ port }, text)).startsWith('HTTP/1.1 200');
+        if (isOk && performance.now() > startMs && !isOver()) answered++;
+      }
+      kept?.close();
+    };
+    await Promise.all(Array.from({ length: clients * times }, client));
+    return (1000 * answered) / DURATION_MS;
+  };
+  const rates = Promise.all(kinds.map(rateOf));
+  let pageMs = 0;
+  for (; !isOver(); await pass(100)) {
+    const askedMs = performance.now();
+    await exchangeBytes({ port }, requestText('GET', '/', CLOSE));
+    pageMs = Math.max(pageMs, performance.now() - askedMs);
+  }
+  return { rates: await rates, pageMs };
+}
+
+async function main(rounds = '5'): Promise<void> {
+  const args = ['--count-views', 'v'];
+  const today = await startServer({ args });
+  const servers = [today];
+  for (const release of ORACLES) servers.push(await startServer({ args, launcher: launcherOf(release) }));
+  for (const server of servers) await fill(server, 1000);
+  const measures = servers.map((server) => () => mixed(server, 1));
+  const results = await inTurns(Number(rounds), measures);
+  for (const [kind, { name }] of kinds.entries()) {
+    const [own = [], ...others] = results.map((all) => all.map(({ rates }) => rates[kind] ?? NaN));
+    const shares = others.map((other, n) => `${median(ratios(own, other)).toFixed(2)} of ${ORACLES[n]}`);
+    print(name, `${round(median(own))}/s, ${shares.join(', ')}`);
+  }
+  print('the longest GET / under ten times the load', `${round((await mixed(today, 10)).pageMs)} ms`);
+}
+
+void finish(main(...process.argv.slice(2)));

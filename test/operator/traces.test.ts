@@ -1,0 +1,15 @@
+/** Clean stops, starts, moves and updates among servers that answer leave no trace. */
+import { expect, test } from 'vitest';
+import { harmlessSequences, setups, tracesOf } from './traces.ts';
+
+test.each(setups)(
+  'harmless steps leave no trace: $servers servers, $discovery, advertised $isAdvertised, $restMs ms apart',
+  async (setup) => {
+    const found: string[] = [];
+    for (const steps of harmlessSequences(setup.restMs < 1000 ? 3 : 2, setup.servers)) {
+      const traces = await tracesOf(setup, steps);
+      if (traces.length > 0) found.push(`${steps.join(', ')}: ${traces.join('; ')}`);
+    }
+    expect(found.slice(0, 3)).toEqual([]);
+  },
+);

@@ -1,0 +1,75 @@
+/** Generates short sequences: a request with an idempotency key, something in between, and the request again. */
+import type { Case, Operation } from './requests.ts';
+
+/** `new` replaces `shop`. `wide` is another caller, who may increment the same counters and more. */
+export type Token = 'main' | 'shop' | 'new' | 'wide';
+
+export const tokensFile = (isReplaced: boolean): string =>
+  `${isReplaced ? 'new' : 'shop'} increment k\nwide increment k\nwide increment x\n`;
+
+/** What happens to the server. */
+export interface Event {
+  readonly isTokenReplaced: boolean;
+  readonly server: 'stays' | 'restarts' | 'is upgraded' | 'is downgraded';
+}
+
+export const events: readonly Event[] = (
+  ['stays', 'restarts', 'is upgraded', 'is downgraded'] as const
+).flatMap((server) => [false, true].map((isTokenReplaced) => ({ server, isTokenReplaced })));
+
+export interface Sequence extends Event {
+  readonly operation: Operation;
+  readonly key: string;
+  readonly first: Token;
+  readonly second: Token;
+  /** `late`: the client has said in between that it knows the outcome. `other`: another request takes the key. */
+  readonly again: 'retry' | 'late' | 'other';
+}
+
+/** The forms of keys. `N` is the number of a request, and `DONE` that of the last whose outcome is known. */
+const KEYS = ['OWN', 'OWN;n=N;done=DONE', '4294967295-1234567890-1234567890-DIGITS;n=N;done=DONE'];
+
+export function sequencesOf(operations: readonly Operation[], event: Event): Sequence[] {
+  const keyed = operations.filter(
+    ({ isShared, parameters, body }) =>
+      !isShared &&
+      body?.type === 'application/json' &&
+      parameters.some(({ name }) => name === 'Idempotency-Key'),
+  );
+  const seconds: Token[] = ['main', event.isTokenReplaced ? 'new' : 'shop', 'wide'];
+  return keyed.flatMap((operation) =>
+    KEYS.flatMap((key) =>
+      (['main', 'shop'] as const).flatMap((first) =>
+        seconds.flatMap((second) =>
+          (['retry', 'late', 'other'] as const).map((again) => ({
+            ...event,
+            operation,
+            key,
+            first,
+            second,
+            again,
+          })),
+        ),
+      ),
+    ),
+  );
+}
+
+/** Request `number` of a sequence's client. */
+export const stepOf = ({ operation, key }: Sequence, index: number, number: number, token: Token): Case => ({
+  operation,
+  added: [
+    {
+      name: 'Idempotency-Key',
+      text: key
+        .replace('DIGITS', String(index))
+        .replace('DONE', String(number - 1))
+        .replace(/(?<==)N/, String(number))
+        .replace(/^OWN$/, `OWN-${number}`),
+    },
+    { name: 'Authorization', text: `Bearer ${token}` },
+  ],
+});
+
+export const textOfSequence = (each: Sequence): string =>
+  `${each.operation.route} with ${each.key} and ${each.first}; the server ${each.server}; ${each.again} with ${each.second}`;
