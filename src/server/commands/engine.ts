@@ -22,16 +22,19 @@ export interface Engine extends Served {
   stop(endRequests: () => Promise<void>): Promise<void>;
 }
 
-export interface EngineOptions {
+export interface Logs {
+  readonly info: Log;
+  readonly warn: Log;
+  readonly error: Log;
+}
+
+export interface EngineOptions extends Logs {
   readonly host: string;
   /** The port that the server listens on. */
   readonly port: number;
   readonly bootId: string;
   readonly tls: TlsMaterial | undefined;
   readonly metrics: Metrics;
-  readonly info: Log;
-  readonly warn: Log;
-  readonly error: Log;
   /** Stops the server after a failure. */
   readonly stop: () => void;
 }

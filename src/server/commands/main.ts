@@ -14,19 +14,18 @@ import {
   systemRandom,
   timeOfDay,
 } from '../../common/runtime/system.ts';
-import type { TlsMaterial } from '../../common/runtime/tls-material.ts';
 import { measureLag, Metrics } from '../http/metrics.ts';
 import { openApiText } from '../http/openapi.ts';
 import { HttpServer } from '../http/server.ts';
-import { Tokens } from '../http/tokens.ts';
 import page from '../page/page.html';
 import { printable, reportsUsage, UsageError } from '../../common/cli/arguments.ts';
 import type { Environment } from '../../common/cli/settings.ts';
 import { listenErrorText } from '../../common/cli/listen-error.ts';
 import { onStopSignal } from '../../common/cli/stop-signals.ts';
 import { version } from '../../common/cli/version.ts';
+import { Credentials } from './credentials.ts';
 import { startDiskEngine } from './disk-engine.ts';
-import type { Engine, EngineOptions } from './engine.ts';
+import type { Engine, EngineOptions, Logs } from './engine.ts';
 import { startEtcdEngine } from './etcd-engine.ts';
 import { exportCounters } from './export.ts';
 import { connectionsWithin } from './file-limit.ts';
@@ -35,7 +34,6 @@ import { importCounters } from './import.ts';
 import { processFigures } from './process-figures.ts';
 import { restore } from './restore.ts';
 import { limitsOf, type ServerCliOptions, serverHelp, serverOptionsFrom } from './server-options.ts';
-import { certificateFault, certificateFigures, tlsFrom } from './tls-files.ts';
 
 const TIMEOUTS = { headMs: 10_000, requestMs: 30_000, stallMs: 60_000, stopMs: 5000 };
 
@@ -43,6 +41,12 @@ const TIMEOUTS = { headMs: 10_000, requestMs: 30_000, stallMs: 60_000, stopMs: 5
 function note(level: 'info' | 'warning' | 'error', message: string, details: object = {}): void {
   stderrLog(JSON.stringify({ time: timeOfDay(), level, message, ...details }));
 }
+
+const logs: Logs = {
+  info: (text) => note('info', text),
+  warn: (text) => note('warning', text),
+  error: (text) => note('error', text),
+};
 
 async function main(args: string[]): Promise<void> {
   // The server keeps running without a reader of its log, and nobody need read all of the help.
@@ -80,35 +84,68 @@ async function doOrExplain(command: Command, args: string[]): Promise<void> {
 async function run(options: ServerCliOptions): Promise<void> {
   // By itself, V8 lets the heap grow to four times what is in use before it collects, and nobody could size a server.
   setFlagsFromString('--heap-growing-percent=30');
-  for (const warning of options.warnings) note('warning', warning);
-  const readTls = (): TlsMaterial | undefined => tlsFrom(options);
-  const tls = readTls();
-  if (tls !== undefined) warnOfCertificate(tls);
-  const secrets = options.readSecrets();
-  const tokens = secrets?.tokens && new Tokens(secrets.tokens);
-  const maxConnections = connectionsWithin(options.maxConnections);
-  if (maxConnections < options.maxConnections) {
-    const text = `the system's limit of open files leaves room for --max-connections ${maxConnections}, not ${options.maxConnections}`;
-    note('warning', `${text}; raise it with ulimit -n`);
-  }
+  for (const warning of options.warnings) logs.warn(warning);
+  const credentials = new Credentials(options, logs);
+  const maxConnections = connectionsOf(options);
   let engine: Engine | undefined;
-  // Built on first request: it takes milliseconds.
-  let openApi: string | undefined;
-  const certificates = {
-    tls,
-    etcd: options.engine.store === 'etcd' ? options.engine.gateway.tls : undefined,
-  };
   const metrics = new Metrics(
-    () => [...(engine?.figures() ?? []), ...processFigures(), ...certificateFigures(certificates)],
+    () => [...(engine?.figures() ?? []), ...processFigures(), ...credentials.figures()],
     { ...limitsOf(options), '--max-connections': maxConnections },
   );
   const bootId = uniqueIntegers(systemRandom)().toString(36);
-  const server = new HttpServer({
+  const server = httpServerFor({ ...options, maxConnections }, credentials, metrics, bootId);
+  let stop: (reason: string) => void = () => {};
+  const stopRequest = new Promise<string>((resolve) => (stop = resolve));
+  onStopSignal(stop, undefined, () => credentials.reload(server, engine));
+  const { host } = options;
+  const port = await server.listen(host, options.port).catch((error: unknown) => {
+    throw new Error(listenErrorText(error, host, options.port), { cause: error });
+  });
+  measureLag(systemClock, (lagMs) => metrics.loopLag(lagMs));
+
+  const startMs = systemClock.nowMs();
+  const { tls } = credentials;
+  const wiring = { ...logs, host, port, bootId, tls, metrics, stop: () => stop('failure') };
+  engine = await Promise.race([startEngine(options, wiring), stopRequest.then(() => undefined)]);
+  if (engine === undefined) {
+    note('info', 'stopped before it served', { reason: await stopRequest });
+    process.exit(0);
+  }
+  server.serve(engine);
+  const isServing = await Promise.race([engine.served.then(() => true), stopRequest.then(() => false)]);
+  if (isServing) await announce(engine, wiring, startMs);
+
+  const reason = await stopRequest;
+  await engine.stop(() => server.close());
+  const { counters } = await engine.store.health();
+  note('info', 'stopped', { reason, counters });
+  process.exit(engine.hasFailed ? 1 : 0);
+}
+
+/** Returns as many of `--max-connections` as the system has room for. */
+function connectionsOf({ maxConnections }: ServerCliOptions): number {
+  const possible = connectionsWithin(maxConnections);
+  if (possible < maxConnections) {
+    const text = `the system's limit of open files leaves room for --max-connections ${possible}, not ${maxConnections}`;
+    logs.warn(`${text}; raise it with ulimit -n`);
+  }
+  return possible;
+}
+
+function httpServerFor(
+  options: ServerCliOptions,
+  { tls, tokens }: Credentials,
+  metrics: Metrics,
+  bootId: string,
+): HttpServer {
+  // Built on first request: it takes milliseconds.
+  let openApi: string | undefined;
+  return new HttpServer({
     access: { ...options, tokens, isInsecure: isInsecure(options) },
     tls,
     page,
     openApi: () => (openApi ??= openApiText(version)),
-    maxConnections,
+    maxConnections: options.maxConnections,
     maxWatchers: options.maxWatchers,
     maxNodes: options.maxNodes,
     timeouts: { ...TIMEOUTS, idleMs: options.idleMs },
@@ -123,68 +160,21 @@ async function run(options: ServerCliOptions): Promise<void> {
     onError: (error) =>
       note('error', asError(error).message, { stack: error instanceof Error ? error.stack : undefined }),
   });
-  let stop: (reason: string) => void = () => {};
-  const stopRequest = new Promise<string>((resolve) => (stop = resolve));
-  const readEtcd = options.engine.store === 'etcd' ? options.engine.readGateway : undefined;
-  const reload = (): void => {
-    reloadFrom(readTls, 'the TLS certificate', (latest) => {
-      server.useTls(latest);
-      engine?.useTls(latest);
-      certificates.tls = latest;
-      warnOfCertificate(latest);
-    });
-    reloadFrom(options.readSecrets, 'the list of tokens and keys', (latest) => {
-      if (latest.tokens !== undefined) tokens?.use(latest.tokens);
-      if (options.engine.store === 'disk') options.engine.cluster.keyring.keys = latest.keys;
-    });
-    if (readEtcd !== undefined) {
-      reloadFrom(readEtcd, 'the login for etcd', (latest) => {
-        engine?.useGateway?.(latest);
-        certificates.etcd = latest.tls;
-      });
-    }
-  };
-  onStopSignal(stop, undefined, reload);
-  const port = await server.listen(options.host, options.port).catch((error: unknown) => {
-    throw new Error(listenErrorText(error, options.host, options.port), { cause: error });
-  });
-  measureLag(systemClock, (lagMs) => metrics.loopLag(lagMs));
-  const startMs = systemClock.nowMs();
-  const starting = startEngine(options, {
-    host: options.host,
-    port,
-    bootId,
-    tls,
-    metrics,
-    info: (text) => note('info', text),
-    warn: (text) => note('warning', text),
-    error: (text) => note('error', text),
-    stop: () => stop('failure'),
-  });
-  engine = await Promise.race([starting, stopRequest.then(() => undefined)]);
-  if (engine === undefined) {
-    note('info', 'stopped before it served', { reason: await stopRequest });
-    process.exit(0);
-  }
-  server.serve(engine);
-  const { store, details, served } = engine;
-  const isServing = await Promise.race([served.then(() => true), stopRequest.then(() => false)]);
-  if (isServing) {
-    const host = options.host.includes(':') ? `[${options.host}]` : options.host;
-    note('info', `serving ${tls === undefined ? 'http' : 'https'}://${host}:${port}`, {
-      node_id: store.nodeId,
-      ...details,
-      counters: (await store.health()).counters,
-      start_ms: Math.round(systemClock.nowMs() - startMs),
-      pid: process.pid,
-    });
-  }
+}
 
-  const reason = await stopRequest;
-  await engine.stop(() => server.close());
-  const { counters } = await store.health();
-  note('info', 'stopped', { reason, counters });
-  process.exit(engine.hasFailed ? 1 : 0);
+async function announce(
+  { store, details }: Engine,
+  { host, port, tls }: EngineOptions,
+  startMs: number,
+): Promise<void> {
+  const authority = `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  note('info', `serving ${tls === undefined ? 'http' : 'https'}://${authority}`, {
+    node_id: store.nodeId,
+    ...details,
+    counters: (await store.health()).counters,
+    start_ms: Math.round(systemClock.nowMs() - startMs),
+    pid: process.pid,
+  });
 }
 
 function startEngine(
@@ -208,23 +198,6 @@ function startEngine(
 /** Servers on etcd have no peers, so `--insecure` has no meaning for them. */
 const isInsecure = ({ engine }: ServerCliOptions): boolean =>
   engine.store === 'disk' && engine.cluster.isInsecure;
-
-/** Reads files again and applies them. If they are invalid, the server logs that and keeps the old settings. */
-function reloadFrom<T>(read: () => T | undefined, name: string, use: (latest: T) => void): void {
-  try {
-    const latest = read();
-    if (latest === undefined) return;
-    use(latest);
-    note('info', `${name} has been read again`);
-  } catch (error) {
-    note('error', `${name} stays as it was: ${asError(error).message}`);
-  }
-}
-
-function warnOfCertificate(tls: TlsMaterial): void {
-  const fault = certificateFault(tls);
-  if (fault !== undefined) note('warning', fault);
-}
 
 main(process.argv.slice(2)).catch((error: unknown) => {
   if (reportsUsage('g-counter-server', error)) return;

@@ -1,0 +1,71 @@
+/** Holds a server's certificates, tokens and keys, and reads their files again on SIGHUP. */
+import { asError } from '../../common/runtime/error.ts';
+import type { TlsMaterial } from '../../common/runtime/tls-material.ts';
+import type { Figure } from '../http/metrics.ts';
+import type { HttpServer } from '../http/server.ts';
+import { Tokens } from '../http/tokens.ts';
+import type { GatewayOptions } from '../store/etcd/gateway.ts';
+import type { Engine, Logs } from './engine.ts';
+import type { ServerCliOptions } from './server-options.ts';
+import { certificateFault, certificateFigures, tlsFrom } from './tls-files.ts';
+
+export class Credentials {
+  tls: TlsMaterial | undefined;
+  readonly tokens: Tokens | undefined;
+  readonly #options: ServerCliOptions;
+  readonly #logs: Logs;
+  #etcdTls: GatewayOptions['tls'];
+
+  /** Throws a UsageError. */
+  constructor(options: ServerCliOptions, logs: Logs) {
+    this.#options = options;
+    this.#logs = logs;
+    const tls = tlsFrom(options);
+    if (tls !== undefined) this.#useTls(tls);
+    const tokens = options.readSecrets()?.tokens;
+    this.tokens = tokens && new Tokens(tokens);
+    this.#etcdTls = options.engine.store === 'etcd' ? options.engine.gateway.tls : undefined;
+  }
+
+  figures(): readonly Figure[] {
+    return certificateFigures({ tls: this.tls, etcd: this.#etcdTls });
+  }
+
+  /** `engine` is undefined while it starts. */
+  reload(server: HttpServer, engine: Engine | undefined): void {
+    const options = this.#options;
+    const readTls = (): TlsMaterial | undefined => tlsFrom(options);
+    this.#reloadFrom(readTls, 'the TLS certificate', (latest) => {
+      server.useTls(latest);
+      engine?.useTls(latest);
+      this.#useTls(latest);
+    });
+    this.#reloadFrom(options.readSecrets, 'the list of tokens and keys', (latest) => {
+      if (latest.tokens !== undefined) this.tokens?.use(latest.tokens);
+      if (options.engine.store === 'disk') options.engine.cluster.keyring.keys = latest.keys;
+    });
+    if (options.engine.store === 'disk' || options.engine.readGateway === undefined) return;
+    this.#reloadFrom(options.engine.readGateway, 'the login for etcd', (latest) => {
+      engine?.useGateway?.(latest);
+      this.#etcdTls = latest.tls;
+    });
+  }
+
+  #useTls(tls: TlsMaterial): void {
+    this.tls = tls;
+    const fault = certificateFault(tls);
+    if (fault !== undefined) this.#logs.warn(fault);
+  }
+
+  /** Reads files again and applies them. If they are invalid, the server logs that and keeps the old settings. */
+  #reloadFrom<T>(read: () => T | undefined, name: string, use: (latest: T) => void): void {
+    try {
+      const latest = read();
+      if (latest === undefined) return;
+      use(latest);
+      this.#logs.info(`${name} has been read again`);
+    } catch (error) {
+      this.#logs.error(`${name} stays as it was: ${asError(error).message}`);
+    }
+  }
+}
