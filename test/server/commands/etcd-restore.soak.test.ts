@@ -54,15 +54,16 @@ class Clients {
   async #run(servers: readonly ServerProcess[], first: number): Promise<void> {
     for (let turn = first; !this.#isOver;) {
       const key = `request-${this.#requests++}`;
-      const headers = this.#requests % 2 === 0 ? { 'idempotency-key': key } : {};
-      do {
+      const hasKey = this.#requests % 2 === 0;
+      const headers = hasKey ? { 'idempotency-key': key } : {};
+      for (let isDone = false; !isDone && !this.#isOver; await pass(5)) {
         const startMs = performance.now();
         const server = servers[turn % servers.length] ?? { port: 0 };
         const { status } = await ask(server, { method: 'POST', path: `/counter/incr/${key}`, headers }, 2000);
         if (status === 200) this.acknowledged.set(key, startMs);
         else turn++;
-        await pass(5);
-      } while ('idempotency-key' in headers && !this.acknowledged.has(key) && !this.#isOver);
+        isDone = status === 200 || !hasKey;
+      }
     }
   }
 }
@@ -85,7 +86,7 @@ describe.skipIf(!hasEtcd)(`a restore of etcd${etcdSuffix}`, () => {
     ['without users', false],
     ['with users', true],
   ])('%s, under load and with a paused server, loses nothing that follows it', async (_, hasUsers) => {
-    const etcd = await EtcdCluster.start(3);
+    const etcd = await EtcdCluster.start(3, '--bcrypt-cost=4');
     const flags = [...storeOn(etcd), ...(hasUsers ? await enableUsers(etcd) : [])];
     const servers = await Promise.all([start(...flags), start(...flags), start(...flags)]);
     const [paused] = servers;

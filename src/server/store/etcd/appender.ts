@@ -106,13 +106,14 @@ export class Appender {
     return this.#unanswered.size;
   }
 
-  add(request: Request): Promise<Answer> {
+  /** `arrivedMs` is for a request that has waited elsewhere. */
+  add(request: Request, arrivedMs?: number): Promise<Answer> {
     if (this.#unanswered.size >= MAX_REQUESTS) {
       return Promise.reject(
         new ApiError('too_many_requests', 'too many requests wait for etcd; try again later'),
       );
     }
-    const write = new Write(request, this.#sendByMs(request));
+    const write = new Write(request, this.#sendByMs(request, arrivedMs));
     write.ticket = this.#unanswered.add(write);
     this.arrivals = write.ticket + 1;
     return write.done;
@@ -218,9 +219,10 @@ export class Appender {
    * Another copy of a request with a key may have counted, and its record must still be there when this one is applied. The
    * client leaves the last quarter of the window for that.
    */
-  #sendByMs(request: Request): number {
+  #sendByMs(request: Request, arrivedMs: number | undefined): number {
     if (request.type !== 'increment' || request.idempotency === undefined) return Infinity;
-    return this.#options.clock.nowMs() + Math.max(this.#log.state.limits.windowMs / 4, MIN_KEYED_WAIT_MS);
+    const waitMs = Math.max(this.#log.state.limits.windowMs / 4, MIN_KEYED_WAIT_MS);
+    return (arrivedMs ?? this.#options.clock.nowMs()) + waitMs;
   }
 
   #canRepeat({ writes }: Pending, nowMs: number): boolean {

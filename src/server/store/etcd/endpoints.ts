@@ -1,7 +1,7 @@
 /**
  * Sends requests to the endpoints of an etcd cluster, with retries.
  *
- * Requests go to the present endpoint. When a request fails, the next one takes its place, after a wait that
+ * Requests go to the present endpoint. When it does not respond, the next one takes its place, after a wait that
  * grows with each failure in a row.
  */
 import { type BackoffBounds, backoffMs } from '../../../common/runtime/backoff.ts';
@@ -127,13 +127,10 @@ export class Endpoints {
       this.#failures = 0;
       return result;
     } catch (error) {
-      // Also after a refusal, which does not say what cluster it is from.
-      this.#leave(at);
-      if (error instanceof EtcdError && isIndefinite(error)) {
-        this.#failures++;
-        // etcd holds a request back until it has reached the Raft index in its token. After a restore, that can be never.
-        etcd.logOut();
-      }
+      if (!(error instanceof EtcdError)) throw error;
+      if (isIndefinite(error)) this.#failures++;
+      // An error does not say what cluster it is from, and another has other users.
+      if (isIndefinite(error) || error.code === 'unauthenticated') this.#leave(at);
       throw error;
     }
   }
@@ -165,7 +162,10 @@ export async function loggedIn<T>(
     try {
       return await ask(etcd, endpoint, timeoutMs);
     } catch (error) {
-      if (!(error instanceof EtcdError && error.code === 'expired')) throw error;
+      if (!(error instanceof EtcdError)) throw error;
+      // etcd holds a request back until it has reached the Raft index in its token. After a restore, that can be never.
+      if (isIndefinite(error)) etcd.logOut();
+      if (error.code !== 'expired') throw error;
       if (logins === MAX_LOGINS) throw new EtcdError('unavailable', error.message);
       await etcd.logIn(endpoint, timeoutMs);
     }

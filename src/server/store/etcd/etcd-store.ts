@@ -170,13 +170,14 @@ export class EtcdStore implements Store {
     if (idempotency === undefined) return this.#append({ ...request, idempotency });
     if (idempotency.isRival === undefined)
       return this.#append({ ...request, idempotency: this.#log.state.asFirstSent(idempotency) });
+    const arrivedMs = this.#options.clock.nowMs();
     // The log knows a retry only under the id of its first attempt, which another server can have just appended.
     await this.#log.catchUp();
     const content = idempotency.fingerprint + keyIn(idempotency.id);
     const first = this.#underWay.get(content) ?? this.#log.state.asFirstSent(idempotency);
     this.#underWay.set(content, first);
     try {
-      return await this.#append({ ...request, idempotency: first });
+      return await this.#append({ ...request, idempotency: first }, arrivedMs);
     } finally {
       this.#underWay.delete(content);
     }
@@ -261,13 +262,13 @@ export class EtcdStore implements Store {
     const { obstacle, isComplete } = this.#preparation;
     if (this.#log.needsUpgrade) return unavailable(obstacle?.message ?? UPGRADING);
     if (isComplete) return undefined;
-    if (obstacle?.code === 'no_space') return obstacle;
-    return new ApiError('starting', obstacle?.message ?? 'this server is starting');
+    const isKnown = obstacle !== undefined && obstacle.code !== 'unknown_outcome';
+    return isKnown ? obstacle : new ApiError('starting', 'the server is starting');
   }
 
-  #append(request: IncrementRequest): Promise<Counted> {
+  #append(request: IncrementRequest, arrivedMs?: number): Promise<Counted> {
     const refusal = this.#refusal;
-    if (refusal === undefined) return this.#log.append(request);
+    if (refusal === undefined) return this.#log.append(request, arrivedMs);
     // A refusal means "not counted", so a retry gets its answer.
     return this.#present().then(() => this.#log.state.answerTo(request) ?? Promise.reject(refusal));
   }

@@ -115,13 +115,13 @@ export class SharedLog {
   }
 
   /** Resolves with the outcome of a request, once it is in the log. Rejects with an ApiError. */
-  append(request: Request & { readonly type: 'increment' }): Promise<Counted>;
+  append(request: Request & { readonly type: 'increment' }, arrivedMs?: number): Promise<Counted>;
   append(request: Request & { readonly type: 'merge' }): Promise<NamedCounter>;
   append(request: Request): Promise<Stored>;
-  append(request: Request): Promise<Answer> {
+  append(request: Request, arrivedMs?: number): Promise<Answer> {
     if (this.#isClosing) return Promise.reject(stopping());
     this.#wake();
-    return this.#appender.add(request);
+    return this.#appender.add(request, arrivedMs);
   }
 
   /** Resolves when the state has all entries from before the call. Rejects with an ApiError. */
