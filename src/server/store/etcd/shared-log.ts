@@ -218,10 +218,8 @@ export class SharedLog {
       success: own ? [...ranges, { put: own.key, value: own.value }] : ranges,
       failure: [],
     });
-    if (!succeeded) {
-      this.#appender.onRefused();
-      return { kind: 'inspect' };
-    }
+    // The place can be taken by this very attempt, if a proxy has sent it twice.
+    if (!succeeded) return { kind: 'inspect' };
     // Behind more than a page, the inspection will come to the own entry too.
     if (!(await this.#follower.follow(results.slice(0, ranges.length)))) return { kind: 'inspect' };
     if (own !== undefined) {
@@ -260,11 +258,13 @@ export class SharedLog {
       // The entry may be in the log. And writes that are not sent during an outage can be told that they do not count.
       if (this.#mode.kind === 'exchange') this.#mode = { kind: 'inspect' };
     } else if (attempt === undefined) {
+      // Without the log, only a refusal of the entry itself shows that it is not there.
+      const before = this.#mode.kind === 'inspect' ? this.#mode.refusal : undefined;
+      if (before !== undefined && before.error.code !== 'no_space') this.#appender.onRefused();
       for (const reads of this.#reads.takeDue()) reads.reject(apiErrorOf(error));
       this.#refuseWrites(refusal);
     } else {
       // After `no_space`, etcd may have put the entry all the same. Only the log tells.
-      if (error.code !== 'no_space') this.#appender.onRefused();
       this.#mode = { kind: 'inspect', refusal };
     }
   }

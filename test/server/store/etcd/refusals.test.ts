@@ -61,6 +61,16 @@ describe('with a short window', () => {
   );
 });
 
+test('an entry counts once if it is sent twice on its way, and the refusal of the copy comes back', async () => {
+  const site = new EtcdSite();
+  const server = await site.open();
+  server.fate = (txn) => {
+    if (appends(txn)) site.model.txn(txn);
+    return 'whole';
+  };
+  expect([await server.client.add('likes'), await server.client.value('likes')]).toEqual([1, 1]);
+});
+
 test('during an outage, writes are gone when they are answered, and the server says why once', async () => {
   const site = new EtcdSite();
   const server = await site.open();
