@@ -207,7 +207,7 @@ export class Run {
   /**
    * Invokes operations at the given rate, randomly spaced, each by an idle worker, until the time limit. On the ideal
    * network, that is a random one, and time in which all were busy is made up for. Maelstrom's generator does not make
-   * up for it, begins at once, and hands out the worker that has been idle for longest.
+   * up for it, begins at once, and takes turns: a place moves on with each operation, and the first idle worker from there gets it.
    */
   #work({ next }: Script, random: Random): Promise<void> {
     const workers = this.#workers;
@@ -215,6 +215,14 @@ export class Run {
     const isMaelstroms = network === 'maelstrom';
     const gapMs = (): number => (rate === 0 ? Infinity : (random.next() * 2 * 1000) / rate);
     const idle = [...workers];
+    let turn = 0;
+    const takeInTurn = (): Worker | undefined => {
+      if (idle.length === 0) return undefined;
+      // The last place is that of Jepsen's nemesis.
+      const place = turn++ % (workers.length + 1);
+      const distances = idle.map((worker) => (worker.place - place + workers.length) % workers.length);
+      return idle.splice(distances.indexOf(Math.min(...distances)), 1)[0];
+    };
     const startMs = this.#clock.nowMs();
     const endMs = startMs + timeLimitMs;
     let dueMs = isMaelstroms && rate > 0 ? startMs : startMs + gapMs();
@@ -235,7 +243,7 @@ export class Run {
           return;
         }
         while (dueMs <= nowMs) {
-          const worker = isMaelstroms ? idle.shift() : takeRandom(random, idle);
+          const worker = isMaelstroms ? takeInTurn() : takeRandom(random, idle);
           if (worker === undefined) break;
           dueMs += gapMs();
           void next(worker).then(() => {

@@ -23,6 +23,8 @@ export class Worker implements Session {
   isWell = true;
   /** The request that has not completed yet. */
   open: { readonly invocation: Invocation; readonly invoked: Moment } | undefined;
+  /** Its number among the workers. */
+  readonly place: number;
   readonly #ports: WorkerPorts;
   readonly #node: string;
   #process: number;
@@ -33,7 +35,7 @@ export class Worker implements Session {
     if (node === undefined) throw new Error('a run needs at least one node');
     this.#ports = ports;
     this.#node = node;
-    this.#process = process;
+    this.place = this.#process = process;
     this.#client = new Client(ports.network, ports.clock);
   }
 
@@ -60,8 +62,8 @@ export class Worker implements Session {
 
   /** Operations still open when a run is cut short belong to its trace: reads may have included them. */
   static cutShort(workers: readonly Worker[]): void {
-    const place = ({ open }: Worker): number => open?.invoked.index ?? 0;
-    for (const worker of workers.toSorted((a, b) => place(a) - place(b))) {
+    const begun = ({ open }: Worker): number => open?.invoked.index ?? 0;
+    for (const worker of workers.toSorted((a, b) => begun(a) - begun(b))) {
       if (worker.open === undefined) continue;
       const { invocation, invoked } = worker.open;
       const { workload, recorder } = worker.#ports;

@@ -74,10 +74,10 @@ test('operations are spaced by up to twice the mean, uniformly, for all clients 
   expect(gaps.filter((ms) => ms < 100).length / gaps.length).toBeCloseTo(0.5, 1);
 });
 
-test('clients take turns', async () => {
+test('clients take turns, and the first also gets the turn of the nemesis, as in Jepsen', async () => {
   const { trace } = await conduct({ ...calm, concurrency: 6, timeLimitMs: 1000 }, () => 0);
   const processes = trace.operations.filter(({ final }) => !final).map(({ process }) => process);
-  expect(processes).toEqual(processes.map((_, i) => i % 6));
+  expect(processes).toEqual(processes.map((_, i) => (i % 7) % 6));
 });
 
 test('every client reads when the recovery is over, and only then adds and reads for the strict check', async () => {
