@@ -60,6 +60,12 @@ test('transactions that come back without their writes show nothing, and fail as
   expect(verdicts.maelstrom.problems).toContainEqual(expect.stringMatching(/^empty-transaction-graph/));
 });
 
+test('transactions that read 0 everywhere have a graph, as in Elle: some read a key and then write it', async () => {
+  const zeroed = (part: unknown): unknown => (Object(part)[0] === 'r' ? ['r', Object(part)[1], 0] : part);
+  const node = transactions({ answers: (txn) => txn.map(zeroed) });
+  expect((await wholeRun('6a', node, SHORT)).results.valid).toBe(true);
+});
+
 test('a broadcast without values has no verdict', async () => {
   expect((await wholeRun('3b', broadcast(), { rate: '0' })).results.valid).toBe('unknown');
 });
@@ -121,7 +127,7 @@ test.each<[stage: string, node: Node, spread: boolean]>([
     const { trace, problems } = checked;
     const { operations } = trace;
     const window = diagramWindow(operations, problems);
-    const recorded = { deliveries: deliveriesIn(trace.events), evidence: [], faults: [], messageTypes: {} };
+    const recorded = { deliveries: deliveriesIn(trace.events), faults: [], messageTypes: {} };
     const { html, pictures } = report({ ...checked, ...recorded, title: stage, operations, window });
     const names = ['latency-raw', 'latency-quantiles', 'rate', 'timeline', 'messages'];
     expect([...pictures.keys()]).toEqual(

@@ -163,18 +163,19 @@ function shortestCircle<T>(next: ReadonlyMap<T, readonly T[]>, start: T): T[] {
   return [];
 }
 
-/** Whether any transaction reads what another wrote, or reads a key as empty that another writes. Elle refuses a run without. */
+/**
+ * Elle refuses a run whose graph has no transaction. One enters it if it reads what another wrote, reads a key as empty that
+ * any transaction writes, or reads a key before it writes that key itself, whatever it has read.
+ */
 export function hasDependencies({ operations }: Trace): boolean {
-  const possible = operations.filter(({ outcome }) => outcome !== 'fail');
-  const writes = writesIn(possible);
-  const writers = new Map<unknown, Operation[]>();
-  for (const operation of possible)
-    for (const key of accessesOf(operation).written) listIn(writers, key).push(operation);
-  return possible.some((operation) =>
-    [...accessesOf(operation).read].some(([key, value]) =>
-      value === null
-        ? writers.get(key)?.some((other) => other !== operation)
-        : writes.get(nameOf(key, value))?.isLast,
+  const answered = succeeded(operations, 'txn');
+  const writes = writesIn(answered);
+  const accesses = answered.map(accessesOf);
+  const everWritten = new Set(accesses.flatMap(({ written }) => [...written]));
+  return accesses.some(({ read, written }) =>
+    [...read].some(
+      ([key, value]) =>
+        written.has(key) || (value === null ? everWritten.has(key) : writes.get(nameOf(key, value))?.isLast),
     ),
   );
 }

@@ -56,7 +56,7 @@ const base = {
     unmet: {
       maelstrom: hasDependencies(trace)
         ? []
-        : ['empty-transaction-graph: by the answers, no transaction reads a key that another writes'],
+        : ['empty-transaction-graph: by the answers, no read depends on a write'],
     },
   }),
   isAvailable: true,
