@@ -1,4 +1,5 @@
 /** Declares causes: what people do wrong. Code that finds one returns `because(id, evidence)`, with an id of remedies.ts. */
+import type { Message } from '../../common/message.ts';
 import { type CauseId, type Page, REMEDIES } from './remedies.ts';
 
 /** A cause as it showed in a run. */
@@ -8,6 +9,8 @@ export interface Found {
   readonly evidence: string;
   /** The ids of the messages that show it, if the run is recorded. */
   readonly messages?: readonly number[];
+  /** The messages of a small run that the evidence speaks of. Its story keeps them, and its diagram marks them. */
+  readonly cited?: readonly Message[];
 }
 
 /** A cause that was recognised in a run, as results.json holds it for people. */
@@ -25,7 +28,11 @@ export interface Cause {
   readonly messages: readonly number[];
 }
 
-export const because = (id: CauseId, evidence: string): Found => ({ id, evidence });
+export const because = (id: CauseId, evidence: string, ...cited: readonly Message[]): Found => ({
+  id,
+  evidence,
+  ...(cited.length > 0 && { cited }),
+});
 
 /** The cause is the same for reads and for adds. */
 export const losesWrites = (node: string): Found =>

@@ -20,13 +20,14 @@ export function whyEndless({ events, isEndless }: Trace): Found[] {
   const needless = latest.find((each) => (isReply(each) ? !replies.has(each) : confirmsUnnumbered(each)));
   const example = needless ?? latest.findLast((each) => !isReply(each)) ?? latest.at(-1);
   if (example === undefined) return [];
-  const { src, dest, body } = example;
+  const { src, dest, body, exact } = example;
   return needless === undefined
-    ? [because('never-stops', `${src} passed on to ${dest} what both knew: ${shown(body)}`)]
+    ? [because('never-stops', `${src} passed on to ${dest} what both knew: ${shown(body)}`, exact)]
     : [
         because(
           'answers-answers',
           `${src} answered a message of ${dest} that was no request: ${shown(body)}`,
+          exact,
         ),
       ];
 }

@@ -61,6 +61,7 @@ function overwritten({ calls, read, includes, name }: Missing, confirmed: Call):
   return because(
     'lost-update',
     `${node} wrote ${shown(written)} over ${shown(held)} under ${placeOf(confirmed)}, so ${name} was lost.`,
+    over.request,
   );
 }
 
@@ -98,6 +99,7 @@ function readStale(missing: Missing, confirmed: Call): Found | undefined {
     'stale-read',
     `${store} may answer from an old state. ${read.node} read the key ${shown(key)} and was told ${answer}, but it held ${shown(stale.held)} by then.` +
       (idle === undefined ? '' : ` ${doing(idle)} changes nothing, so it does not help.`),
+    stale.request,
   );
 }
 
@@ -165,6 +167,7 @@ export function whyRefusalIgnored(trace: Pick<Trace, 'events'>, operation: Opera
   return because(
     'swap-given-up',
     `${store} refused ${node}’s swap (${shown(reply?.body['text'])}), and ${node} acknowledged the ${operation.f} all the same.`,
+    refused.request,
   );
 }
 
@@ -206,11 +209,14 @@ function notWritten(missing: Missing, late: Call | undefined): Found | undefined
           `${node} acknowledged ${name} and told nobody: neither a store nor another node.`,
         );
   }
-  const lost = sent.filter(({ delivery }) => delivery.receivedMs === undefined);
-  if (lost.some(({ delivery }) => delivery.message.dest === read.node))
+  const lost = sent.find(
+    ({ delivery }) => delivery.receivedMs === undefined && delivery.message.dest === read.node,
+  );
+  if (lost !== undefined)
     return because(
       'told-once',
       `${node} told ${read.node} of the ${noun}, the message was lost, and ${node} did not tell it again.`,
+      lost.delivery.message,
     );
   const hasAsked = peerMessagesFrom(events, read.node, read.invoked.index, read.completed.index).length > 0;
   return hasAsked || read.node === node

@@ -5,7 +5,7 @@ import { counted, cut, duration, seconds, shown } from '../run/words.ts';
 import type { Found } from './causes.ts';
 import type { CauseId } from './remedies.ts';
 import { lacksLineEnd, START_TIMEOUT_MS } from '../facts/facts.ts';
-import { messagesOf, type Sent } from '../facts/messages.ts';
+import { type Exchange, messagesOf } from '../facts/messages.ts';
 
 /** Longer output is cut here; the problems have all of it. */
 export const TEXT_LENGTH = 200;
@@ -19,15 +19,11 @@ const byKind: Readonly<Record<ProtocolProblem['kind'], CauseId>> = {
   late: 'answers-late',
 };
 
-const reported =
-  (...ids: readonly CauseId[]) =>
-  ({ protocolProblems }: Trace): Found[] =>
-    protocolProblems
-      .filter(({ kind }) => ids.includes(byKind[kind]))
-      .map(({ node, timeMs, kind, text, silenced }) => ({
-        id: byKind[kind],
-        evidence: `At ${seconds(timeMs)}, ${node} ${cut(text, TEXT_LENGTH)}${silenced ? '. Nothing that it wrote after that was read' : ''}.`,
-      }));
+const reported = ({ protocolProblems }: Trace): Found[] =>
+  protocolProblems.map(({ node, timeMs, kind, text, silenced }) => ({
+    id: byKind[kind],
+    evidence: `At ${seconds(timeMs)}, ${node} ${cut(text, TEXT_LENGTH)}${silenced ? '. Nothing that it wrote after that was read' : ''}.`,
+  }));
 
 const noLineEnd = ({ outputs }: Trace): Found[] =>
   outputs.filter(lacksLineEnd).flatMap(({ node, unfinished, endedMs }) => {
@@ -47,84 +43,63 @@ const nothingArrives = ({ outputs, protocolProblems }: Trace): Found[] =>
     return [{ id: 'nothing-arrives', evidence }];
   });
 
-const withoutId = (run: Trace): Found[] =>
-  toClients(run)
-    .filter(({ message }) => !isId(message.body['in_reply_to']))
-    .map(({ message, open }) => ({
-      id: 'reply-without-in-reply-to',
-      evidence:
-        `${message.src} sent ${shown(message.body)} to ${message.dest} at ${seconds(message.sentMs)}, without in_reply_to. ` +
-        (open === undefined
-          ? `${message.dest} had asked for nothing.`
-          : `${message.dest} was waiting for the reply to ${asked(open)}.`),
-      messages: [...(open === undefined ? [] : [open.id]), message.id],
-    }));
-
-const toWrongRequest = (run: Trace): Found[] =>
-  toClients(run)
-    .filter(
-      ({ message, open }) =>
-        isId(message.body['in_reply_to']) && open?.body['msg_id'] !== message.body['in_reply_to'],
-    )
-    .map(({ message, known, open }) => ({
-      id: 'reply-to-wrong-request',
-      evidence:
-        `${message.src} sent ${shown(message.body)} to ${message.dest} at ${seconds(message.sentMs)}: ` +
-        (known
-          ? 'that request had its reply already.'
-          : `${message.dest} had sent it no request of that number` +
-            `${open === undefined ? '' : `, and was waiting for the reply to ${asked(open)}`}.`),
-      messages: [...(open === undefined ? [] : [open.id]), message.id],
-    }));
-
-const isId = (json: unknown): json is number => Number.isSafeInteger(json);
-
-const asked = ({ body }: Sent): string => `${shown(body['type'])}, msg_id ${shown(body['msg_id'])}`;
-
-interface ToClient {
-  readonly message: Sent;
-  /** Whether the client had sent the node a request with this number. */
-  readonly known: boolean;
-  /** The request for whose reply the client was waiting. */
-  readonly open: Sent | undefined;
+/** Messages to clients that are not the one reply to the request that the client waits for. */
+function strayReplies({ events }: Trace): Found[] {
+  const { all, exchanges } = messagesOf(events);
+  const byRequest = new Map(exchanges.map((each) => [each.request, each]));
+  const byReply = new Map(exchanges.flatMap((each) => each.replies.map((reply) => [reply, each] as const)));
+  /** The last request of each client to each node. A client waits for one reply at a time. */
+  const latest = new Map<string, Exchange | undefined>();
+  return all.flatMap((message): Found[] => {
+    const { src, dest, body, sentMs, id } = message;
+    if (isClient(src)) latest.set(`${src} ${dest}`, byRequest.get(message));
+    if (!isClient(dest)) return [];
+    const [last, answered] = [latest.get(`${dest} ${src}`), byReply.get(message)];
+    const isFirst = answered?.replies[0] === message;
+    if (isFirst && answered === last) return [];
+    const open = (last?.replies[0]?.id ?? Infinity) < id ? undefined : last?.request;
+    const found = (cause: CauseId, flaw: string): Found[] => [
+      {
+        id: cause,
+        evidence: `${src} sent ${shown(body)} to ${dest} at ${seconds(sentMs)}${flaw}.`,
+        messages: [...(open === undefined ? [] : [open.id]), id],
+      },
+    ];
+    const waiting =
+      open &&
+      `was waiting for the reply to ${shown(open.body['type'])}, msg_id ${shown(open.body['msg_id'])}`;
+    if (!Number.isSafeInteger(body['in_reply_to']))
+      return found(
+        'reply-without-in-reply-to',
+        `, without in_reply_to. ${dest} ${waiting ?? 'had asked for nothing'}`,
+      );
+    if (answered === undefined)
+      return found(
+        'reply-to-wrong-request',
+        `: ${dest} had sent it no request of that number${waiting ? `, and ${waiting}` : ''}`,
+      );
+    return isFirst
+      ? found(
+          'answers-late',
+          `, ${duration(sentMs - answered.request.sentMs)} after the request. ${dest} had given up by then`,
+        )
+      : found('reply-to-wrong-request', ': that request had its reply already');
+  });
 }
 
-/**
- * Returns the messages from nodes to clients, each with the request that its client was waiting for. A client has one
- * request open at a time.
- */
-function toClients({ events, nodeIds }: Trace): ToClient[] {
-  const nodes = new Set(nodeIds);
-  const requests = new Map<string, Sent>();
-  const numbers = new Set<string>();
-  const found: ToClient[] = [];
-  for (const message of messagesOf(events).all) {
-    const { src, dest, body } = message;
-    const between = (node: string, client: string): string => `${node} ${client}`;
-    if (isClient(src) && nodes.has(dest)) {
-      requests.set(between(dest, src), message);
-      numbers.add(`${between(dest, src)} ${shown(body['msg_id'])}`);
-    } else if (nodes.has(src) && isClient(dest)) {
-      const key = between(src, dest);
-      const open = requests.get(key);
-      const number = shown(body['in_reply_to']);
-      found.push({ message, known: numbers.has(`${key} ${number}`), open });
-      if (open?.body['msg_id'] === body['in_reply_to']) requests.delete(key);
-    }
-  }
-  return found;
-}
+/** In this order, one can be the reason for the next. */
+const ORDER: readonly CauseId[] = [
+  'nothing-arrives',
+  'no-line-end',
+  'line-not-a-message',
+  'before-init',
+  'reply-to-nobody',
+  'reply-without-in-reply-to',
+  'reply-to-wrong-request',
+  'answers-late',
+];
 
-/** Returns what breaks the protocol, in the order in which one can be the reason for the next. */
 export const protocolCauses = (run: Trace): Found[] =>
-  [
-    nothingArrives,
-    noLineEnd,
-    reported('line-not-a-message'),
-    reported('before-init'),
-    reported('reply-to-nobody'),
-    withoutId,
-    reported('reply-to-wrong-request'),
-    toWrongRequest,
-    reported('answers-late'),
-  ].flatMap((find) => find(run));
+  [nothingArrives, noLineEnd, reported, strayReplies]
+    .flatMap((find) => find(run))
+    .toSorted((a, b) => ORDER.indexOf(a.id) - ORDER.indexOf(b.id));

@@ -25,6 +25,12 @@ export const REMEDIES = {
     'no-handler':
       'Give each message that nodes send each other a handler, answers too. In Go, send what will be answered with RPC: after Send, ' +
       'the library takes the answer for a request.',
+    'error-on-stderr':
+      'Fix that error first: it can end a thread, a task or a timer while the node goes on. Code that runs at intervals must ' +
+      'cope with a node that has not got init or topology yet.',
+    'waits-in-init':
+      'Answer first, and ask a store or another node afterwards. The loop that reads stdin must never wait for a reply, since ' +
+      'only that loop can read it: wait in a thread or task of its own.',
     'answers-late':
       'A client waits for 5 s and then leaves. Answer before that, if only with error 0 (timeout), and never after it.',
     'memory-only':
@@ -49,9 +55,8 @@ export const REMEDIES = {
       'After error 20 (key-does-not-exist), go on with 0: nothing has been counted under that key yet. Create it with cas and ' +
       'create_if_not_exists.',
     'never-answers':
-      'If an error ended the handler, or the loop that reads stdin, fix that. Otherwise, it waits for ever: go on reading stdin ' +
-      'while a request waits for an answer, with a thread or task for each request, and release each lock, also before an early ' +
-      'return.',
+      'Answer each request within 5 s, also if another node does the work: pass its answer on. Go on reading stdin while a ' +
+      'request waits, with a thread or task for each request. Release each lock, also before an early return or after an error.',
     crashes:
       'The end of its stderr names the line. If the program cannot handle that message, either the sender is wrong or a handler is. ' +
       'Catch errors in handlers: answer with error 13 (crash), and go on.',
@@ -66,7 +71,9 @@ export const REMEDIES = {
     'reads-other-store': 'Read from the store that adds are written to.',
     'reads-memory':
       'Ask the store or the other nodes for each read. Or let each node tell the others of its adds, again until they confirm.',
-    'told-once': 'Send it again until the other node confirms it: a partition loses messages.',
+    'told-once':
+      'Answer the client first. Then send the node’s total, not the amount, again and again from a timer: a partition loses ' +
+      'messages. The receiver keeps the largest total of each node.',
     'one-total':
       'Keep a total for each node, which only that node raises and tells. Of two totals of one node, keep the larger. The value is ' +
       'the sum of all nodes’ totals.',
@@ -101,9 +108,11 @@ export const REMEDIES = {
       'send it: no further message may come.',
     'no-timer': 'Use a timer to send the batch: after the last request, no further message comes.',
     'told-once':
-      'Send it again until the other node confirms it: a partition loses messages. Or tell all values at intervals.',
+      'Answer the client first. Then send the message again from a timer, such as every 500 ms, until the other node confirms ' +
+      'it: a partition loses messages. Or send all values to the neighbours at intervals.',
     'gives-up':
-      'Send it again until the other node confirms it, without a limit on the tries: a partition can last 20 s.',
+      'Answer the client first. Then send the message again until the other node confirms it, without a limit on the tries: ' +
+      'a partition can last 20 s.',
     // Echo
     'changes-echo':
       'Return the echo of the same request as it came. Keep it with the request, not in a variable that others change.',
@@ -126,12 +135,14 @@ export const REMEDIES = {
       'Recognize a value by the value itself, not by the msg_id of their message: each sender counts its messages on its own.',
     'memory-only':
       'Acknowledge a value only when another node has it. When a node starts, let it ask the others for their values.',
-    'not-passed-on': 'Pass each new value on to all neighbours but the one that it came from.',
+    'not-passed-on':
+      'Pass each new value on to all neighbours but the one that it came from, also if another node told it.',
     'too-many-hops':
-      'Ignore the topology that you are offered, and build a flat tree from node_ids. With one hub that has all others as its ' +
-      'neighbours, no way is longer than two hops. Keep the retries, so that it survives partitions.',
+      'Shorten the longest way: build a flat tree from node_ids, whatever topology is offered. With one hub that has all others as ' +
+      'its neighbours, no way is longer than two hops. Keep the retries, so that it survives partitions.',
     'waits-at-nodes':
-      'Send sooner: shorten the interval of the batches, and send to all neighbours at once, without waiting for an answer in between.',
+      'Send sooner: shorten the interval of the batches, and send all waiting values to all neighbours at once, without a pause ' +
+      'or a wait for an answer in between.',
     'early-retries': 'Wait longer than a round trip before you send a value again, such as 500 ms.',
     'sends-back': 'Leave out the node that a value came from when you pass it on.',
     'sends-no-news':
@@ -144,7 +155,13 @@ export const REMEDIES = {
       'to the latency.',
     'small-batches':
       'Send less often, or to fewer neighbours: in a tree, 25 nodes have 24 links. Each hop adds up to one interval to the latency.',
+    'misses-limit':
+      'One design meets all limits: each node has only the first of node_ids as its neighbour, and that one has all others. Every ' +
+      '100 ms, send each neighbour its new values in one message, and again after 500 ms unless it confirms them.',
     // Logs
+    'needs-exact-offset':
+      'Return the messages from the first offset at or above the one that is asked for. Clients begin at 0 and go on at the last ' +
+      'offset plus 1, even if no message has that offset.',
     'drops-message':
       'Look at what the store returns, with its types: a list that was written as JSON comes back as a list, and numbers as ' +
       'numbers.',
@@ -158,8 +175,9 @@ export const REMEDIES = {
       'again, or answer with error 13 (crash).',
     'swaps-pair': 'Return each message as [offset, message].',
     'skips-gap':
-      'End the answer at the first offset without a message: the client asks again from there. Or store the message and its ' +
-      'offset in one step, behind the highest offset of its key.',
+      'Take the offset and store the message in one step: swap the whole list of the key with cas, or let one node for each key ' +
+      'answer all its sends and polls. Or end a poll at an offset that a send has taken and not filled yet, but go on past ' +
+      'offsets that no send gets, such as 0 if yours begin at 1.',
     'own-logs':
       'Keep each log in one place: in lin-kv, or at one node for each key, to which the others pass requests on.',
     'lost-update':

@@ -2,6 +2,7 @@
 import type { Message } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { dataRaceIn, missingHandlerIn } from '../facts/facts.ts';
+import { messagesOf } from '../facts/messages.ts';
 import { lastReason } from '../hosts/process-host.ts';
 import { isEqual } from '../run/services.ts';
 import { deliveriesIn, type Event, type Operation, type Trace } from '../run/trace.ts';
@@ -17,6 +18,7 @@ export function causeOfSilence(trace: Trace, failed: Operation | undefined): Fou
     noLock(trace) ??
     noHandler(trace) ??
     missingKey(trace, calls, failed) ??
+    waitsInInit(trace, calls) ??
     (failed?.failure?.kind === 'timeout' ? stuck(trace, calls, failed) : undefined);
   return cause === undefined ? [] : [cause];
 }
@@ -36,7 +38,7 @@ export function waitsForOthers({ events, operations }: Trace): Found[] {
   if (lost === undefined) return [];
   const { dest } = lost.delivery.message;
   const evidence = `${node} got the ${f} and told ${dest}, which it could not reach. Its client had no good answer meanwhile.`;
-  return [{ id: 'waits-for-others', evidence }];
+  return [because('waits-for-others', evidence, lost.delivery.message)];
 }
 
 /** The messages that reached a node. */
@@ -116,8 +118,24 @@ function missingKey(
     because(
       'missing-key',
       `${failing.store} had no key ${shown(failing.key)} yet, and ${failing.node} took that for a failure.`,
+      failing.request,
     )
   );
+}
+
+/** A node asked a store or another node, and never answered init or what sets it up. */
+function waitsInInit({ events, stopped }: Trace, calls: readonly Call[]): Found | undefined {
+  if (stopped?.kind !== 'refusal' || stopped.reply !== undefined) return undefined;
+  const { node } = stopped;
+  const { exchanges } = messagesOf(events);
+  const setUp = exchanges.findLast(({ request }) => isClient(request.src) && request.dest === node)?.request;
+  const last = exchanges.findLast(({ request }) => request.src === node && !isClient(request.dest));
+  if (setUp === undefined || last === undefined || last.request.id < setUp.id) return undefined;
+  const { dest, body, exact } = last.request;
+  const asked = `${node} got ${shown(setUp.body['type'])}, and sent ${shown(body['type'])} to ${dest} before it answered`;
+  const then =
+    last.replies.length > 0 ? `${dest} replied, and ${node} did not go on` : `${dest} did not reply`;
+  return afterRefusal(calls, node, setUp.at) ?? because('waits-in-init', `${asked}. ${then}.`, exact);
 }
 
 /** A node did nothing more for a request. */
@@ -127,28 +145,27 @@ function stuck(
   { node, f, invoked, completed }: Operation,
 ): Found | undefined {
   const asked = `${node} got the ${f}`;
-  const { error, hasUnread } = outputs.find((output) => output.node === node) ?? {};
-  const says = error === undefined ? '' : ` Its stderr says: ${error}`;
   const refused = afterRefusal(calls, node, invoked.index);
   if (refused !== undefined) return refused;
-  if (hasUnread) {
-    return because('never-answers', `${node} reads nothing more: the ${f} waits on its stdin.${says}`);
-  }
+  if (outputs.some((output) => output.node === node && output.hasUnread))
+    return because('never-answers', `${node} reads nothing more: the ${f} waits on its stdin.`);
   if (sentBy(events, node, invoked.index, completed.index).length === 0)
-    return because('never-answers', `${asked}, and sent nothing after that.${says}`);
-  const unheard = calls.find(({ node: by, at, type, reply, answeredAt }) => {
-    const answer = events[answeredAt];
+    return because('never-answers', `${asked}, and sent nothing while its client waited.`);
+  const unheard = messagesOf(events).exchanges.find(({ request, replies: [reply] }) => {
+    if (request.src !== node || request.at < invoked.index || reply?.receivedMs === undefined) return false;
     // After a refused swap, a program may wait before it tries again.
-    const isRefused = type === 'cas' && reply?.body['type'] === 'error';
-    if (by !== node || at < invoked.index || answer?.kind !== 'message' || isRefused) return false;
-    const [next] = sentBy(events, node, answeredAt + 1, completed.index);
-    return next === undefined || next.delivery.sentMs - (answer.delivery.receivedMs ?? 0) >= WAIT_MS;
-  });
+    if (request.body['type'] === 'cas' && reply.body['type'] === 'error') return false;
+    const [next] = sentBy(events, node, reply.at + 1, completed.index);
+    return (
+      reply.at < completed.index && (next === undefined || next.delivery.sentMs - reply.receivedMs >= WAIT_MS)
+    );
+  })?.request;
   return (
     unheard &&
     because(
       'never-answers',
-      `${asked}, and asked ${unheard.store} for a ${unheard.type}. The answer came, and ${node} did nothing with it.${says}`,
+      `${asked}, and asked ${unheard.dest} for a ${shown(unheard.body['type'])}. The answer came, and ${node} did nothing with it.`,
+      unheard.exact,
     )
   );
 }
@@ -178,15 +195,21 @@ function afterRefusal(calls: readonly Call[], node: string, from: number): Found
     return because(
       'lock-kept',
       `${holder?.node ?? 'Somebody'} set ${place} to ${shown(held)}, and never set it back. ${node} tried ${same.length} times to get it.`,
+      request,
     );
   }
   const refusal = `${store} refused ${node}’s swap (${shown(refused.reply?.body['text'])})`;
   if (same.length >= MANY)
-    return because('swap-given-up', `${refusal}, and ${node} tried the same one ${same.length} times.`);
+    return because(
+      'swap-given-up',
+      `${refusal}, and ${node} tried the same one ${same.length} times.`,
+      request,
+    );
   if (later.length >= MANY && later.every(({ type }) => type === 'read'))
     return because(
       'swap-given-up',
       `${refusal}, and ${node} did not try another one: it only read, ${later.length} times.`,
+      request,
     );
   return undefined;
 }

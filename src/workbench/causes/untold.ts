@@ -1,7 +1,7 @@
 /** Names why news of one node did not reach another. */
 import { isClient } from '../../common/sim/network.ts';
 import { deliveriesIn, type Event } from '../run/trace.ts';
-import type { Found } from './causes.ts';
+import { because, type Found } from './causes.ts';
 import { type MessageEvent, peerMessagesFrom } from '../facts/peer-messages.ts';
 
 /** `carrying` are all messages between nodes that have the news. Returns a cause if all of them to `dest` were lost. */
@@ -9,11 +9,11 @@ export function whyAllLost(carrying: readonly MessageEvent[], dest: string, name
   const tries = carrying.map(({ delivery }) => delivery).filter(({ message }) => message.dest === dest);
   const src = tries[0]?.message.src;
   if (src === undefined || tries.some(({ receivedMs }) => receivedMs !== undefined)) return undefined;
-  const times = tries.filter(({ message }) => message.src === src).length;
+  const own = tries.map(({ message }) => message).filter((message) => message.src === src);
   const told = `${src} told ${dest} of ${name}`;
-  return times === 1
-    ? { id: 'told-once', evidence: `${told}, the message was lost, and ${src} did not tell it again.` }
-    : { id: 'gives-up', evidence: `${told} ${times} times, all were lost, and ${src} stopped trying.` };
+  return own.length === 1
+    ? because('told-once', `${told}, the message was lost, and ${src} did not tell it again.`, ...own)
+    : because('gives-up', `${told} ${own.length} times, all were lost, and ${src} stopped trying.`, ...own);
 }
 
 /** A node reacts to a message within this time. */
@@ -38,5 +38,5 @@ export function whyHeldBack(
   );
   if (!wasSilent || sentMs < askedMs || sentMs > askedMs + PROMPT_MS) return undefined;
   const evidence = `${src} kept ${name} to itself while the nodes settled, and sent it only when the next message came.`;
-  return { id: 'no-timer', evidence };
+  return because('no-timer', evidence, first.delivery.message);
 }

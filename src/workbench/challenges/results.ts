@@ -3,8 +3,10 @@
  *
  * The names of the fields are part of that format.
  */
+import type { Message } from '../../common/message.ts';
 import type { MessageCounts } from '../../common/sim/network.ts';
 import { type Cause, causesFrom } from '../causes/causes.ts';
+import { errorOnStderr } from '../causes/stderr.ts';
 import type { RunOptions } from '../run/options.ts';
 import type { Run } from '../run/run.ts';
 import type { Operation, Trace } from '../run/trace.ts';
@@ -44,7 +46,7 @@ export interface Results extends Partial<Sums> {
   /** The causes that were recognised, if the run was searched for any. */
   readonly diagnoses: readonly Cause[];
   /** The smallest run that shows what is wrong: null if none was found, absent if none was looked for. */
-  readonly smallest?: SmallestRun | null;
+  readonly smallest?: (SmallestRun & { readonly diagram: readonly Row[] }) | null;
   readonly options: Omit<RunOptions, 'faults'> & { readonly faults: readonly string[] };
 }
 
@@ -102,6 +104,8 @@ export function checkRun(trace: Trace, run: Observed, described: Described): Che
   const review = challenge.review({ trace, options, stage, messagesPerOperation, isOverloaded });
   const { claim = '', figures = {}, headline = {} } = review;
   const { verdicts, problems, anomalies } = judge(trace, challenge, review, unavailable);
+  // The figures of a run that was cut short would mislead.
+  const { tables = [], spread, advice = [] } = trace.stopped === undefined ? review : {};
   const results: Results = {
     passed: verdicts[check].valid === true,
     valid: verdicts[check].valid,
@@ -126,11 +130,12 @@ export function checkRun(trace: Trace, run: Observed, described: Described): Che
     figures,
     headline,
     pace: { rate, lagMs, isOverloaded },
-    // Figures of a run that was cut short, or is wrong, would mislead.
-    diagnoses: verdicts.maelstrom.valid === true ? causesFrom(review.advice ?? [], challenge.page) : [],
+    diagnoses: causesFrom(
+      [...(verdicts.strict.valid === false ? errorOnStderr(trace) : []), ...advice],
+      challenge.page,
+    ),
     options: { ...options, faults: [...options.faults] },
   };
-  const { tables = [], spread } = trace.stopped === undefined ? review : {};
   return { trace, problems, results, tables, spread };
 }
 
@@ -174,6 +179,9 @@ export interface SmallestRun {
   /** The command that repeats it. */
   readonly command: string;
 }
+
+/** A row of the diagram of a small run: a message, or a sentence such as `n0 is killed`. */
+export type Row = string | (Message & { readonly isLost?: boolean; readonly isCited?: boolean });
 
 /** Counts and latencies of a set of operations. */
 export interface FunctionStats {

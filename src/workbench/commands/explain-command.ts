@@ -14,7 +14,7 @@ import { isFile } from '../hosts/process-host.ts';
 import { programHosts } from '../hosts/program-hosts.ts';
 import { stepsHelp } from '../run/plan.ts';
 import { counted } from '../run/words.ts';
-import { asJson, asJUnit, EXIT, inShort, type Named, render } from './explain-output.ts';
+import { asJson, asJUnit, asSvg, EXIT, inShort, type Named, render } from './explain-output.ts';
 import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
 import {
   type Command,
@@ -44,6 +44,7 @@ export const explainFlags = {
   plan: flag.custom('--plan STEPS', 'play only this plan, such as "add n0, read n1"', String),
   json: flag.toggle('--json', 'print the result as JSON'),
   junit: flag.custom('--junit FILE', 'also write the result as JUnit XML, for CI', String),
+  svg: flag.custom('--svg FILE', 'also draw the smallest run that fails, as SVG', String),
 };
 
 export const explainHelp = `Usage: g-counter-workbench explain FILE [options] [-- ARGUMENTS]
@@ -82,6 +83,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
     plan,
     json,
     junit,
+    svg,
   } = new Settings(values).valuesOf(explainFlags);
   const [bin, ...others] = [...(named === undefined ? [] : [named]), ...positionals];
   if (bin === undefined) throw new UsageError('which program? For example, explain ./my-node');
@@ -99,8 +101,9 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   const demanded = name === undefined ? asked : stagesNamed(name);
   const stages = plan === undefined ? demanded : [stageWith(plan, demanded)];
   const programs = programsIn(bin, [...others, ...forNode]);
+  if (svg !== undefined && programs.length > 1) throw new UsageError('--svg draws one program, not a folder');
   // A file that cannot be written is told before the work, not after it.
-  if (junit !== undefined) appendFileSync(junit, '');
+  for (const file of [junit, svg]) if (file !== undefined) appendFileSync(file, '');
   const all: Named[] = [];
   for (const { name: program, bin: path, nodeArguments } of programs) {
     const words = [path, ...nodeArguments];
@@ -120,6 +123,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   }
   if (json) console.log(JSON.stringify(all.map(asJson), undefined, 2));
   if (junit !== undefined) writeFileSync(junit, asJUnit(all));
+  if (svg !== undefined) writeFileSync(svg, asSvg(all));
   return Math.max(...all.map(({ verdict, solved }) => (solved === undefined ? EXIT[verdict] : 0)));
 }
 

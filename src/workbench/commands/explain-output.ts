@@ -6,7 +6,9 @@ import { challenges } from '../challenges/course.ts';
 import { type Checked, paceNotes } from '../challenges/results.ts';
 import type { Diagnosed } from '../explain/diagnose.ts';
 import type { Explained, Judgement } from '../explain/explain.ts';
-import { commandToExplain, reached, smallestLines, smallestRun } from '../explain/smallest-run.ts';
+import { commandToExplain, diagramOf, reached, smallestLines, smallestRun } from '../explain/smallest-run.ts';
+import { smallestPicture } from '../report/messages.ts';
+import { standalone } from '../report/svg.ts';
 import { isLong } from '../run/plan.ts';
 import { counted, cut, listed } from '../run/words.ts';
 import { causeLines, tableLines } from './run-output.ts';
@@ -87,6 +89,7 @@ function measuredLines({ results, tables }: Checked, verdict: Judgement): string
     ...tables
       .slice(0, verdict === 'right' ? 1 : undefined)
       .flatMap((table, at) => tableLines(at === 0 ? { ...table, notes: [] } : table)),
+    ...results.verdicts.strict.remarks.flatMap((remark) => wrap(`- ${remark}`)),
     ...(verdict === 'right' ? [] : paceNotes(results).flatMap((note) => ['', ...wrap(note, '')])),
     ...causeLines(results.diagnoses, reach),
   ];
@@ -165,6 +168,18 @@ export const asJson = (explained: Named) => ({
     advice: explained.measured.results.diagnoses,
   },
 });
+
+/** Draws the run that fails a program, or else that of its first warning. */
+export function asSvg(all: readonly Named[]): string {
+  const [run] = [
+    ...all.flatMap((each) => failureOf(each) ?? []),
+    ...all.flatMap((each) => each.counterexamples),
+  ];
+  if (run === undefined) return standalone({ ...smallestPicture([]), title: 'No small run fails', note: '' });
+  const [problem = ''] = run.problem.split('\n');
+  const why = run.cause === undefined || run.cause.evidence === problem ? '' : `. ${run.cause.evidence}`;
+  return standalone({ ...smallestPicture(diagramOf(run)), note: problem + why });
+}
 
 const escapeXml = (text: string): string =>
   text.replaceAll(/[<>&"]/g, (sign) => `&#${sign.codePointAt(0)};`).replaceAll(/[^\t\n -\uFFFD]/g, '');

@@ -2,6 +2,7 @@
 import { cpus } from 'node:os';
 import { type Screen, showProgress } from '../../common/runtime/status-line.ts';
 import { systemClock, timestamp } from '../../common/runtime/system.ts';
+import { TEXT_LENGTH } from '../causes/protocol.ts';
 import type { Check } from '../challenges/challenge.ts';
 import { watchNegativeAdds } from '../challenges/counter/negative-adds.ts';
 import { challengeOf } from '../challenges/course.ts';
@@ -13,6 +14,7 @@ import { programHosts } from '../hosts/program-hosts.ts';
 import { type RecordingError, RunDirectory } from '../report/run-directory.ts';
 import type { RunOptions } from '../run/options.ts';
 import { Run, type Status } from '../run/run.ts';
+import { cut } from '../run/words.ts';
 
 export interface ProcessRunOptions {
   readonly bin: string;
@@ -52,6 +54,7 @@ export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunRe
   const directory = new RunDirectory('store', options.workload, timestamp());
   const progress = showProgress(run.screen, systemClock, () => describeStatus(nodes.status()));
   const onAdd = watchNegativeAdds((text) => progress.log(text));
+  const reported = new Set<string>();
   let busyShare: (() => number) | undefined;
   const nodes = new Run(options, challengeOf(options), {
     keepsMessages: true,
@@ -76,8 +79,14 @@ export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunRe
       busyShare ??= watchCores(options.timeLimitMs);
       onAdd(operation);
     },
-    onProtocolProblem: ({ node, text, silenced }) =>
-      progress.log(`${node} ${text}${silenced ? `; nothing from ${node} is read any more` : ''}`),
+    onProtocolProblem({ node, kind, text, silenced }) {
+      // The results count them all. A late reply can have thousands of values.
+      if (reported.has(`${node} ${kind}`) && !silenced) return;
+      reported.add(`${node} ${kind}`);
+      progress.log(
+        `${node} ${cut(text, TEXT_LENGTH)}${silenced ? `; nothing from ${node} is read any more` : ''}`,
+      );
+    },
   });
   const cpuBefore = process.cpuUsage();
   const trace = await nodes

@@ -14,34 +14,29 @@ const NAME_WIDTH = 19;
 const PROBLEM_LENGTH = 150;
 const PROBLEMS_SHOWN = 10;
 
-/** Returns the smallest run that fails, the figures, unless the run never started, the verdicts and the causes. */
+/** Ends with the cause and the verdicts, which stay on the screen. The figures of a run that never started are left out. */
 export function formatResults(
   { results, problems, tables = [] }: Pick<Checked, 'results' | 'problems'> & Partial<Checked>,
   reach: Reach,
 ): string {
-  const { stats, smallest, diagnoses: causes, valid, program } = results;
+  const { stats, smallest, diagnoses: causes, valid, program, challenge } = results;
   const isShown = ({ id }: Cause): boolean => id === smallest?.diagnosis;
+  const others = causes.filter((cause) => !isShown(cause));
+  const { details, verdicts } = verdictLines(results, problems);
+  const heading = valid === true ? LUCKY : 'The smallest run that shows what is wrong:';
   return [
-    ...(smallest === undefined || smallest === null
-      ? []
-      : [
-          '',
-          valid === true ? LUCKY : 'The smallest run that shows what is wrong:',
-          '',
-          ...smallestLines(smallest, causes.find(isShown), reach),
-        ]),
     ...(stats.all.count === 0 ? [] : figures(results)),
-    ...tables.flatMap(tableLines),
+    // The speed of a wrong program matters only if it may be the reason.
+    ...(results.verdicts.maelstrom.valid === false && others.length === 0 ? [] : tables.flatMap(tableLines)),
     ...paceNotes(results).flatMap((note) => ['', ...wrap(note, '')]),
-    '',
-    ...verdictLines(results, problems),
-    ...causeLines(
-      causes.filter((cause) => !isShown(cause)),
-      reach,
-    ),
-    ...(smallest === null && valid !== true
-      ? ['', NOT_FOUND, `  ${reached(commandToExplain(program, { challenge: results.challenge }), reach)}`]
+    ...(details.length === 0 ? [] : ['', ...details]),
+    ...causeLines(others, reach),
+    ...(smallest ? ['', heading, '', ...smallestLines(smallest, causes.find(isShown), reach)] : []),
+    ...(smallest === null && valid !== true && others.length === 0
+      ? ['', NOT_FOUND, `  ${reached(commandToExplain(program, { challenge }), reach)}`]
       : []),
+    '',
+    ...verdicts,
   ].join('\n');
 }
 
@@ -101,10 +96,12 @@ export function tableLines({ head, rows, notes }: Table): string[] {
   ];
 }
 
-function verdictLines({ check, verdicts, smallest }: Results, problems: readonly Problem[]): string[] {
+/** The verdicts, and the first problems behind them. */
+function verdictLines({ check, verdicts, smallest }: Results, problems: readonly Problem[]) {
   const { maelstrom, strict } = verdicts;
   const eventual = check === 'maelstrom' && !smallest ? eventualNote(verdicts, problems) : undefined;
-  if (eventual !== undefined) return [...linesOf(maelstrom), '', ...wrap(eventual, '')];
+  if (eventual !== undefined)
+    return { details: [], verdicts: [...linesOf(maelstrom), '', ...wrap(eventual, '')] };
   // Of wrong answers, the smallest run says more than ten of hundreds.
   const told = new Set(
     smallest ? problems.flatMap(({ operation, text }) => (operation.failure ? [] : [text])) : [],
@@ -112,13 +109,15 @@ function verdictLines({ check, verdicts, smallest }: Results, problems: readonly
   const all = strict.reason === strict.problems[0] ? [] : strict.problems.filter((text) => !told.has(text));
   const shown = all.slice(0, PROBLEMS_SHOWN);
   const isOnlyStrict = check === 'strict' && maelstrom.valid === true && strict.valid === false;
-  return [
-    ...shown.flatMap(itemLines),
-    ...(all.length > shown.length ? [`- and ${all.length - shown.length} more, in results.json`] : []),
-    ...linesOf(strict),
-    ...linesOf(maelstrom),
-    ...(isOnlyStrict ? ['', ...wrap(ACCEPTED, '')] : []),
-  ];
+  const more = all.length > shown.length ? [`- and ${all.length - shown.length} more, in results.json`] : [];
+  return {
+    details: [...shown.flatMap(itemLines), ...more],
+    verdicts: [
+      ...linesOf(strict),
+      ...linesOf(maelstrom),
+      ...(isOnlyStrict ? ['', ...wrap(ACCEPTED, '')] : []),
+    ],
+  };
 }
 
 const ACCEPTED = 'Maelstrom accepts this run. With --check maelstrom, its check decides the exit status.';

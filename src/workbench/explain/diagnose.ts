@@ -1,16 +1,22 @@
 /** Names the cause of a counterexample. The verdict has been given by then, and nothing here changes it. */
+import type { Message } from '../../common/message.ts';
 import { type Cause, causesFrom, type Found } from '../causes/causes.ts';
 import { whyEndless } from '../causes/endless.ts';
 import { whyRefusalIgnored } from '../causes/missing.ts';
 import { protocolCauses } from '../causes/protocol.ts';
+import type { CauseId } from '../causes/remedies.ts';
 import { causeOfSilence, plainCause, waitsForOthers } from '../causes/silence.ts';
+import { errorOnStderr } from '../causes/stderr.ts';
 import { callsOf } from '../facts/calls.ts';
-import { isLong } from '../run/plan.ts';
+import { isFaultFree, isLong } from '../run/plan.ts';
 import { inLockstep, type Setting } from './attempt.ts';
-import type { Counterexample } from './counterexample.ts';
+import { type Counterexample, involvedIn } from './counterexample.ts';
 
-/** `cause` is undefined if it is none of the known ones. */
-export type Diagnosed = Counterexample & { readonly cause: Cause | undefined };
+/** `cause` is undefined if it is none of the known ones. `cited` are the messages that it speaks of. */
+export type Diagnosed = Counterexample & {
+  readonly cause: Cause | undefined;
+  readonly cited?: readonly Message[];
+};
 
 /** Resolves with the counterexample and its cause, or with another run of its plan that fails alike and shows the cause better. */
 export async function diagnose(found: Counterexample, setting: Setting): Promise<Diagnosed> {
@@ -34,11 +40,29 @@ export async function diagnose(found: Counterexample, setting: Setting): Promise
   return second.cause === undefined ? first : second;
 }
 
+/** These only say that a node did not do something. An error that ended a thread explains that better. */
+const OMISSIONS = new Set<CauseId>(['tells-nobody', 'no-timer', 'not-passed-on']);
+
 function withCause(found: Counterexample): Diagnosed {
-  const [cause] = causesFrom(candidatesFor(found), found.challenge.page);
+  const [likeliest] = candidatesFor(found);
+  const [error] = errorOnStderr(
+    found.trace,
+    involvedIn(found).map(({ node }) => node),
+  );
+  const isOmission = likeliest === undefined || OMISSIONS.has(likeliest.id);
+  const [cause] = causesFrom(
+    [(isOmission ? error : undefined) ?? likeliest ?? []].flat(),
+    found.challenge.page,
+  );
   // A breach of the protocol is its own cause.
-  const problem = found.level === 'protocol' ? cause?.evidence : undefined;
-  return { ...found, problem: problem ?? found.problem, cause };
+  const problem = (found.level === 'protocol' ? likeliest?.evidence : undefined) ?? found.problem;
+  const diagnosed = { ...found, problem, cause, cited: likeliest?.cited ?? [] };
+  if (cause === undefined || error === undefined || likeliest === undefined) return diagnosed;
+  const evidence = `${likeliest.evidence} ${error.evidence}`;
+  const remedy = isOmission
+    ? cause.remedy
+    : `Fix that error first, unless the node expects it. ${cause.remedy}`;
+  return { ...diagnosed, cause: { ...cause, evidence, remedy } };
 }
 
 /** The likeliest comes first. */
@@ -49,7 +73,10 @@ function candidatesFor(found: Counterexample): Found[] {
   if (found.kind === 'violation') {
     if (!isTraceable) return [];
     const writes = trace.operations.filter(({ f }) => f === challenge.write);
-    return [found.why?.() ?? writes.flatMap((write) => whyRefusalIgnored(trace, write) ?? [])].flat();
+    const own = found.why?.();
+    // Without a fault, a message is lost only because the run dropped it as one too many.
+    if (own?.id === 'told-once' && trace.isEndless && isFaultFree(trace.plan)) return whyEndless(trace);
+    return [own ?? writes.flatMap((write) => whyRefusalIgnored(trace, write) ?? [])].flat();
   }
   if (found.kind === 'warning')
     return { protocol: protocolCauses, endless: whyEndless, errors: () => [] }[found.level](trace);

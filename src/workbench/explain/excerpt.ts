@@ -3,18 +3,23 @@ import { isService } from '../hosts/addresses.ts';
 import type { Event, Moment, Operation } from '../run/trace.ts';
 import { counted } from '../run/words.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
-import { storyOf } from './story.ts';
+import { type Line, sentence, storyOf } from './story.ts';
 
 /** A store has answered after so many further events. */
 const ANSWERS_WITHIN = 1000;
 
-export function excerptOf(found: Counterexample): string[] {
+export function excerptOf(found: Counterexample): Line[] {
   const { trace, challenge, kind, level, operation } = found;
   const involved = involvedIn(found);
   const first = Math.min(...involved.map(({ invoked }) => invoked.index));
   const last = Math.max(...involved.map(({ completed }) => completed.index));
+  // A long run has several faults, one after the other. Only those that met one of the requests matter.
+  const isHeal = (event: Event): boolean => event.kind === 'step' && event.step.f === 'heal';
+  const lastAsked = Math.max(first, ...involved.map(({ final, completed }) => (final ? 0 : completed.index)));
+  const faultsFrom = trace.events.findLastIndex((event, at) => at < first && isHeal(event));
+  const faultsTo = trace.events.findIndex((event, at) => at > lastAsked && isHeal(event));
   const isShown = (event: Event, at: number): boolean => {
-    if (event.kind === 'step') return true;
+    if (event.kind === 'step') return at > faultsFrom && (at <= faultsTo || faultsTo === -1);
     // The requests that were open when a node ended have no end of their own.
     if (event.kind === 'ended' && event.operation.outcome !== 'ok' && event.operation.failure === undefined)
       return false;
@@ -44,13 +49,13 @@ export function excerptOf(found: Counterexample): string[] {
     return event === undefined ? [] : [event];
   });
   const story = storyOf(
-    { events, operations: [...copies.values()] },
+    { events, operations: [...copies.values()], isEndless: false },
     operation?.final ? copies.get(operation) : undefined,
   );
   const requests = counted(trace.operations.length, 'request');
   const times = kind === 'violation' ? [...challenge.check(trace, level)].length : 1;
   return [
     ...story,
-    `(${times === 1 ? 'once' : `${times} times`} in ${requests}; the other requests are left out)`,
+    sentence(`(${times === 1 ? 'once' : `${times} times`} in ${requests}; the other requests are left out)`),
   ];
 }

@@ -3,12 +3,12 @@ import { wrap } from '../../common/runtime/fold.ts';
 import type { Cause } from '../causes/causes.ts';
 import { TEXT_LENGTH } from '../causes/protocol.ts';
 import { challengesOf } from '../challenges/course.ts';
-import type { SmallestRun } from '../challenges/results.ts';
+import type { Row, SmallestRun } from '../challenges/results.ts';
 import { isLong } from '../run/plan.ts';
 import { commandLine } from '../run/words.ts';
 import type { Diagnosed } from './diagnose.ts';
 import { excerptOf } from './excerpt.ts';
-import { storyOf } from './story.ts';
+import { type Line, storyOf } from './story.ts';
 
 export const NAME = 'g-counter-workbench';
 
@@ -24,15 +24,21 @@ export const reached = (command: string, reach: Reach): string => command.replac
 
 /** The run for people. `program` is the program with its arguments. */
 export function smallestRun(found: Diagnosed, program: readonly string[]): SmallestRun {
-  const { level, challenge, trace, operation, problem, cause } = found;
+  const { challenge, trace, problem, cause } = found;
   const plan = trace.plan.text;
   // Without a name, `explain` takes the first stage in which the plan means something.
   const isImplied = challengesOf(plan)[0]?.name === challenge.name;
   const command = commandToExplain(program, { plan, challenge: isImplied ? undefined : challenge.name });
-  // All went well in a run that only broke the protocol.
-  const story = level === 'protocol' ? [] : isLong(trace.plan) ? excerptOf(found) : storyOf(trace, operation);
-  return { plan, problem, story, diagnosis: cause?.id, command };
+  return { plan, problem, story: linesOf(found).map(({ text }) => text), diagnosis: cause?.id, command };
 }
+
+function linesOf(found: Diagnosed): Line[] {
+  // All went well in a run that only broke the protocol.
+  if (found.level === 'protocol') return [];
+  return isLong(found.trace.plan) ? excerptOf(found) : storyOf(found.trace, found.operation, found.cited);
+}
+
+export const diagramOf = (found: Diagnosed): Row[] => linesOf(found).flatMap(({ rows }) => rows);
 
 /** The command that finds the smallest run of a program that fails, or repeats one. */
 export function commandToExplain(

@@ -1,7 +1,10 @@
-/** Tells what happened in a small run, for a terminal of 80 columns. */
+/** Tells what happened in a small run: as lines for a terminal, and as rows for a diagram. */
+import type { Body, Message } from '../../common/message.ts';
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import type { Delivery } from '../../common/sim/network.ts';
+import type { Row } from '../challenges/results.ts';
 import { type Call, callsOf } from '../facts/calls.ts';
+import { listIn } from '../facts/messages.ts';
 import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
 import { ExactNumber } from '../hosts/node-lines.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
@@ -12,64 +15,111 @@ import { cut, duration, listed, shown } from '../run/words.ts';
 
 /** A program that polls sends any number of messages, and a burst any number of requests. */
 const MAX_IN_A_ROW = 12;
+/** A story is printed with an indent. */
+const WIDTH = COLUMNS - 2;
 
-/** The lines of the story, up to the end of `wrong`; of the last reads, only that one is told. */
+export interface Line {
+  readonly text: string;
+  readonly rows: readonly Row[];
+}
+
+export const sentence = (text: string): Line => ({ text: cut(text, WIDTH), rows: [text] });
+
+/** The story up to the end of `wrong`; of the last reads, only that one is told. It leaves out none of the `cited` messages. */
 export function storyOf(
-  { events, operations }: Pick<PlanTrace, 'events' | 'operations'>,
+  { events, operations, isEndless }: Pick<PlanTrace, 'events' | 'operations' | 'isEndless'>,
   wrong: Operation | undefined,
-): string[] {
+  cited: readonly Message[] = [],
+): Line[] {
   const names = new StableNames();
   const calls = new Map(callsOf(events).map((call) => [call.at, call]));
   const settled = events.findIndex(({ kind }) => kind === 'settle');
   const first = operations.length === 0 ? 0 : Math.min(...operations.map(({ invoked }) => invoked.index));
-  const end = wrong?.completed.index ?? events.length;
-  const lines: string[] = [];
-  /** How often each message came since the last event of another kind. */
-  const messages = new Map<string, number>();
-  const flushMessages = (): void => {
-    const all = [...messages].map(([line, times]) => `    ${line}${times === 1 ? '' : ` (${times} times)`}`);
-    const more = all.length - MAX_IN_A_ROW;
-    lines.push(...all.slice(0, MAX_IN_A_ROW), ...(more > 0 ? [`    … and ${more} more`] : []));
-    messages.clear();
-  };
   const finals = operations.find(({ final }) => final)?.invoked.index ?? events.length;
-  for (const [at, event] of events.slice(0, end + 1).entries()) {
-    if (at < first && event.kind === 'message') continue;
-    const isLast = at > settled && settled !== -1;
+  const isTold = (event: Event, at: number): boolean => {
+    if (event.kind === 'message' && cited.includes(event.delivery.message)) return true;
+    if ((event.kind === 'message' && at < first) || at > (wrong?.completed.index ?? Infinity)) return false;
+    if (wrong === undefined || settled === -1 || at <= settled) return true;
+    if (event.kind !== 'message')
+      return at < finals || at === wrong.invoked.index || at === wrong.completed.index;
+    const { src, dest } = event.delivery.message;
+    return (at < finals || at > wrong.invoked.index) && [src, dest].includes(wrong.node);
+  };
+  const lines: Line[] = [];
+  /** The messages since the last event of another kind. */
+  const messages: Line[] = [];
+  let hasFault = false;
+  for (const [at, event] of events.entries()) {
+    if (!isTold(event, at)) continue;
     if (event.kind === 'message') {
-      const { message } = event.delivery;
-      if (isLast && wrong !== undefined && at >= finals && at < wrong.invoked.index) continue;
-      if (isLast && wrong !== undefined && ![message.src, message.dest].includes(wrong.node)) continue;
-      const line = messageLine(event.delivery, calls.get(at), names);
-      if (line !== undefined) messages.set(line, (messages.get(line) ?? 0) + 1);
+      const { delivery } = event;
+      const loss = isEndless && !hasFault ? 'dropped: too many messages' : 'lost on the way';
+      messages.push(
+        ...messageLines(delivery, calls.get(at), { names, loss, isCited: cited.includes(delivery.message) }),
+      );
       continue;
     }
-    if (isLast && wrong !== undefined && event.kind === 'begun' && event.node !== wrong.node) continue;
-    if (isLast && wrong !== undefined && event.kind === 'ended' && event.operation !== wrong) continue;
-    flushMessages();
-    lines.push(...linesOf(event, operations));
+    lines.push(...inShort(messages.splice(0)), ...linesOf(event, operations, wrong));
+    hasFault ||=
+      event.kind === 'step' && ['partition', 'isolate-store', 'kill', 'lose'].includes(event.step.f);
   }
-  flushMessages();
-  if (lines.length === 0) lines.push('the nodes start, and are sent init');
-  return withoutRepetitions(lines).map((line) => cut(line, COLUMNS));
+  lines.push(...inShort(messages));
+  return lines.length === 0 ? [sentence('the nodes start, and are sent init')] : withoutRepetitions(lines);
+}
+
+const isCitedIn = ({ rows }: Line): boolean => rows.some((row) => typeof row !== 'string' && row.isCited);
+
+function repeated({ text, rows }: Line, times: number): Line {
+  const suffix = times === 1 ? '' : ` (${times} times)`;
+  return { text: fitted(text, suffix), rows: times === 1 ? rows : [...rows, `${times} times`] };
+}
+
+/** Cuts a line in the middle: its end says how a message fared. */
+function fitted(text: string, suffix: string): string {
+  const [, start = text, end = ''] = /^(.*?)(: .{1,40}| \(delayed\))$/.exec(text) ?? [];
+  return cut(start, WIDTH - end.length - suffix.length) + end + suffix;
+}
+
+/** Tells equal messages once, and leaves out what is too much. */
+function inShort(messages: readonly Line[]): Line[] {
+  const byText = new Map<string, Line[]>();
+  for (const line of messages) listIn(byText, line.text).push(line);
+  const all = [...byText.values()].flatMap((equal) => {
+    const line = equal.find(isCitedIn) ?? equal[0];
+    return line === undefined ? [] : [repeated(line, equal.length)];
+  });
+  const kept = new Set(
+    all.toSorted((a, b) => Number(isCitedIn(b)) - Number(isCitedIn(a))).slice(0, MAX_IN_A_ROW),
+  );
+  const more = all.length - kept.size;
+  return [...all.filter((line) => kept.has(line)), ...(more > 0 ? [sentence(`    … and ${more} more`)] : [])];
 }
 
 /** The requests of a burst begin alike. */
-const withoutRepetitions = (lines: readonly string[]): readonly string[] =>
+const withoutRepetitions = (lines: readonly Line[]): Line[] =>
   lines.flatMap((line, at) => {
-    if (line === lines[at - 1]) return [];
-    const next = lines.findIndex((other, index) => index > at && other !== line);
-    const times = (next === -1 ? lines.length : next) - at;
-    return times > MAX_IN_A_ROW ? [`${line} (${times} times)`] : Array.from({ length: times }, () => line);
+    if (line.text === lines[at - 1]?.text) return [];
+    const next = lines.findIndex(({ text }, index) => index > at && text !== line.text);
+    const equal = lines.slice(at, next === -1 ? lines.length : next);
+    return equal.length > MAX_IN_A_ROW ? [repeated(line, equal.length)] : equal;
   });
 
-function linesOf(event: Exclude<Event, { kind: 'message' }>, operations: readonly Operation[]): string[] {
+/** The diagram has one lane for all clients. */
+const CLIENT = 'c0';
+
+function linesOf(
+  event: Exclude<Event, { kind: 'message' }>,
+  operations: readonly Operation[],
+  wrong: Operation | undefined,
+): Line[] {
   switch (event.kind) {
-    case 'begun':
-      return [asked(event)];
+    case 'begun': {
+      const body = { type: event.f, ...event.fields };
+      return [{ text: cut(asked(event), WIDTH), rows: [{ src: CLIENT, dest: event.node, body }] }];
+    }
     case 'ended': {
       const { operation } = event;
-      const { invoked, completed } = operation;
+      const { f, node, value, outcome, invoked, completed } = operation;
       // Others went on meanwhile, so it has to be said whose end this is.
       const isAlone = operations.every(
         (other) =>
@@ -78,12 +128,15 @@ function linesOf(event: Exclude<Event, { kind: 'message' }>, operations: readonl
           other.invoked.index > completed.index ||
           other.final,
       );
-      return [isAlone ? `  ${endOf(operation)}` : `${asked(operation)}: ${endOf(operation)}`];
+      const text = cut(isAlone ? `  ${endOf(operation)}` : `${asked(operation)}: ${endOf(operation)}`, WIDTH);
+      if (outcome !== 'ok') return [{ text, rows: [`${asked(operation)}: ${endOf(operation)}`] }];
+      const body = { type: `${f}_ok`, value, in_reply_to: 1 };
+      return [{ text, rows: [{ src: node, dest: CLIENT, body, isCited: operation === wrong }] }];
     }
     case 'step':
-      return stepLines[event.step.f](event.step);
+      return stepLines[event.step.f](event.step).map(sentence);
     case 'settle':
-      return [`the nodes settle for ${duration(event.ms)}`];
+      return [sentence(`the nodes settle for ${duration(event.ms)}`)];
   }
 }
 
@@ -110,31 +163,43 @@ const stepLines: Readonly<Record<Control['f'], (step: Control) => string[]>> = {
   },
   'isolate-store': (step) => [`${nodeOf(step)} is cut off from the stores`],
   kill: (step) => [`${nodeOf(step)} is killed and started again`],
-  heal: () => ['all reach each other again'],
+  heal: () => ['the network heals'],
   rest: () => [`${duration(REST_STEP_MS)} pass`],
-  wait: (step) => [`until ${nodeOf(step) || 'a node'} tells another something`],
-  // The message says so itself.
+  // The messages show these.
+  wait: () => [],
   lose: () => [],
   delay: () => [],
   'delay-told': () => [],
 };
 
 /** A message between servers; the answers of stores stand with the requests. */
-function messageLine(
+function messageLines(
   { message, sentMs, receivedMs = Infinity }: Delivery,
   call: Call | undefined,
-  names: StableNames,
-): string | undefined {
+  { names, loss, isCited }: { names: StableNames; loss: string; isCited: boolean },
+): Line[] {
   const { src, dest, body } = message;
   const isLost = receivedMs === Infinity;
-  const fate = isLost ? ': lost on the way' : receivedMs - sentMs >= DELAY_MS ? ' (delayed)' : '';
+  const fate = isLost ? `: ${loss}` : receivedMs - sentMs >= DELAY_MS ? ' (delayed)' : '';
   const { type, msg_id: _, in_reply_to: of, ...content } = body;
-  if (call !== undefined) return `${callLine(call, names)}${fate}`;
-  if (isNode(src) && isService(dest) && isLost) return `${src} asks ${dest} for ${shown(type)}${fate}`;
-  if (!isBetweenNodes(message)) return undefined;
+  const line = (text: string): Line[] => {
+    const rows = [{ src, dest, body: names.inBody(body), isLost, isCited }];
+    if (call?.reply !== undefined)
+      rows.push({
+        src: dest,
+        dest: src,
+        body: names.inBody(call.reply.body),
+        isLost: call.answeredAt === Infinity,
+        isCited,
+      });
+    return [{ text: `    ${text}${fate}`, rows }];
+  };
+  if (call !== undefined) return line(callLine(call, names));
+  if (isNode(src) && isService(dest) && isLost) return line(`${src} asks ${dest} for ${shown(type)}`);
+  if (!isBetweenNodes(message)) return [];
   const what = Object.keys(content).length === 0 ? '' : ` ${names.textOf(content)}`;
   const name = type !== undefined ? ` ${shown(type)}` : what === '' ? ' {}' : '';
-  return `${src} ${of === undefined ? 'tells' : 'answers'} ${dest}${name}${what}${fate}`;
+  return line(`${src} ${of === undefined ? 'tells' : 'answers'} ${dest}${name}${what}`);
 }
 
 function callLine({ node, store, type, key, request, reply, answeredAt }: Call, names: StableNames): string {
@@ -165,6 +230,12 @@ class StableNames {
 
   textOf(value: unknown): string {
     return shown(this.#named(value ?? null));
+  }
+
+  /** Only the content gets names: the story shows no numbers of messages. */
+  inBody(body: Body): Body {
+    const { type, msg_id: _, in_reply_to: of, key, text, ...content } = body;
+    return { type, ...(of !== undefined && { in_reply_to: 1 }), key, ...Object(this.#named(content)), text };
   }
 
   #named(value: unknown): unknown {

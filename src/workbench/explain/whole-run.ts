@@ -9,7 +9,7 @@ import { type Hosts, Interrupted } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
 import { findCounterexamples } from './search.ts';
 import { simulate } from './simulation.ts';
-import { smallestRun } from './smallest-run.ts';
+import { diagramOf, smallestRun } from './smallest-run.ts';
 
 /** Resolves with the run, the causes that its messages show, and the smallest run that fails. */
 export async function explainRun(
@@ -77,7 +77,7 @@ export async function withSmallestRun(
     const known = results.diagnoses.filter(({ id }) => id !== cause?.id);
     return {
       ...results,
-      smallest: smallestRun(counterexample, program),
+      smallest: { ...smallestRun(counterexample, program), diagram: diagramOf(counterexample) },
       diagnoses: cause === undefined ? known : [cause, ...known],
     };
   } catch (error) {

@@ -254,7 +254,9 @@ function partOf(path: string, part: 'start' | 'end'): Buffer {
   }
 }
 
-const REASON = /^[\s|]*(?:panic|fatal error|\w*Error|\w*Exception)\b.*:/;
+/** How Go, JavaScript, Python, Java, PHP, Rust and Ruby name an error. */
+const REASON =
+  /^[\s|]*(?:(?:panic|(?:PHP )?[Ff]atal error|[\w.$]*(?:Error|Exception))\b.*:|(?:Exception in thread ".*" )?[\w.$]+(?:Error|Exception)$|thread '.*'.* panicked at|\S+:\d+:in .*\([\w:]+\)$)/;
 
 const lastLinesOf = (logFile: string): string[] => String(partOf(logFile, 'end')).trimEnd().split('\n');
 

@@ -21,8 +21,6 @@ export interface Choice {
   readonly shown: readonly Delivery[];
   /** The request and the reply of the first problem. */
   readonly marked: ReadonlySet<Delivery>;
-  /** The messages that causes name. */
-  readonly cited: ReadonlySet<Delivery>;
   /** The nodes whose messages are shown, if there were too many to show all. */
   readonly only: readonly string[];
 }
@@ -31,16 +29,10 @@ export interface Choice {
  * Chooses all messages of the window; if there are too many, the last ones of the nodes that the first problem
  * concerns.
  */
-export function chooseMessages({ deliveries, evidence, problems, operations }: View): Choice {
+export function chooseMessages({ deliveries, problems, operations }: View): Choice {
   const inOrder = deliveries.toSorted((a, b) => a.sentMs - b.sentMs || a.id - b.id);
   const [problem] = problems;
-  const named = new Set(evidence.map(({ id }) => id));
-  // Only the first copy of a duplicated message.
-  const cited = new Set(inOrder.filter(({ id }) => named.delete(id)));
-  if (problem === undefined) {
-    const shown = inOrder.filter((delivery, i) => i < MAX_MESSAGES || cited.has(delivery));
-    return { shown, marked: new Set(), cited, only: [] };
-  }
+  if (problem === undefined) return { shown: inOrder.slice(0, MAX_MESSAGES), marked: new Set(), only: [] };
   const { operation } = problem;
   const { suspects = [], value } = isReadProblem(problem) ? detailsOf(problem, operations) : {};
   const marked = messagesOf(operation, value, inOrder);
@@ -52,18 +44,9 @@ export function chooseMessages({ deliveries, evidence, problems, operations }: V
   const last = candidates.findLastIndex((delivery) => marked.has(delivery));
   const end = last === -1 ? candidates.length : last + MESSAGES_AFTER;
   const near = new Set(candidates.slice(Math.max(0, end - MAX_MESSAGES), end));
-  const shown = inOrder.filter(
-    (delivery) => near.has(delivery) || marked.has(delivery) || cited.has(delivery),
-  );
-  return { shown, marked, cited, only: isMany ? [...concerned] : [] };
+  const shown = inOrder.filter((delivery) => near.has(delivery) || marked.has(delivery));
+  return { shown, marked, only: isMany ? [...concerned] : [] };
 }
-
-/** The ids of the messages that show a cause and are in the diagram. */
-export const shownMessages = (view: View): ReadonlySet<number> =>
-  new Set([...chooseMessages(view).cited].map(({ id }) => id));
-
-/** The anchor of a message's arrow in the page. */
-export const messageAnchor = (id: number): string => `message-${id}`;
 
 /** How far the clock may move between an event of an operation and its message. */
 const TOLERANCE_MS = 5;
@@ -101,7 +84,7 @@ const replyTo = ({ src, dest, body }: Message, deliveries: readonly Delivery[]):
   );
 
 /** Where a message begins and ends in the diagram. */
-export interface Placed {
+interface Placed {
   readonly delivery: Delivery;
   readonly sentY: number;
   /** Undefined if it was lost. */

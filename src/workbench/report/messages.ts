@@ -1,20 +1,15 @@
 /**
- * Draws the message diagram, with a lane for each participant.
+ * Draws message diagrams, with a lane for each participant and time running downwards.
  *
- * Time runs downwards. The request and the reply of the first problem are in the middle.
+ * That of a whole run has the first problem in its middle. That of a smallest run has all of its story, and fits a phone.
  */
+import type { Row } from '../challenges/results.ts';
+import { isNode } from '../hosts/addresses.ts';
 import type { Body, Message } from '../../common/message.ts';
 import type { Operation } from '../run/trace.ts';
-import { cut, duration, grouped, listed, seconds } from '../run/words.ts';
+import { cut, duration, grouped, listed, seconds, shown as written } from '../run/words.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
-import {
-  type Choice,
-  chooseMessages,
-  messageAnchor,
-  messageRows,
-  type Placed,
-  type Rows,
-} from './message-layout.ts';
+import { type Choice, chooseMessages, messageRows, type Rows } from './message-layout.ts';
 import {
   box,
   element,
@@ -40,7 +35,7 @@ const CLIENTS = 'clients';
 export function messagesPicture(view: View): Picture {
   const focus = view.problems[0]?.operation;
   const choice = chooseMessages(view);
-  const { marked, cited, shown } = choice;
+  const { marked, shown } = choice;
   const rows = messageRows(shown);
   const lanes = lanesOf(view, shown);
   const bottom = TOP + rows.height;
@@ -48,11 +43,7 @@ export function messagesPicture(view: View): Picture {
   const key = legend(LEFT, legendTop, WIDTH - 18, legendOf(shown));
   const drawing = [
     shades(view, rows),
-    ...[...lanes].flatMap(([name, x]) => [
-      label(x, TOP - 18, cut(name, 16), { class: 'strong middle' }),
-      element('path', { class: 'line', d: `M${px(x)} ${TOP - 10}V${px(bottom)}` }),
-      label(x, bottom + 16, cut(name, 16), { class: 'muted middle' }),
-    ]),
+    drawLanes(lanes, bottom),
     ...rows.moments.map(({ timeMs, y }) =>
       label(LEFT - 50, TOP + y + 4, (timeMs / 1000).toFixed(4), { class: 'muted end small' }),
     ),
@@ -60,15 +51,24 @@ export function messagesPicture(view: View): Picture {
       label(LEFT - 44, TOP + y + 4, `⋮ ${duration(idleMs)}`, { class: 'muted small' }),
     ),
     focus === undefined ? '' : highlight(marked, rows, lanes, focus),
-    ...rows.messages.map((placed) =>
-      arrow(placed, {
-        laneOf: (name) => lanes.get(isClient(name) ? CLIENTS : name) ?? LEFT,
-        colour: colourOf(placed.delivery.message),
-        sender: isClient(placed.delivery.message.src) ? cut(placed.delivery.message.src, 6) : undefined,
-        isLoud: marked.has(placed.delivery) || cited.has(placed.delivery),
-        anchor: cited.has(placed.delivery) ? messageAnchor(placed.delivery.id) : undefined,
-      }),
-    ),
+    ...rows.messages.map(({ delivery, sentY, receivedY }) => {
+      const { message, sentMs, receivedMs } = delivery;
+      const { src, dest, body } = message;
+      const [from, to] = [laneOf(lanes, src), laneOf(lanes, dest)];
+      const isLoud = marked.has(delivery);
+      const fate = receivedMs === undefined ? 'lost' : `received ${seconds(receivedMs)}`;
+      const text = cut(messageLabel(body), Math.floor((Math.abs(to - from) - 16) / textWidth(' ', 10.5)));
+      return element(
+        'g',
+        { class: isLoud ? 'bad' : colourOf(message) },
+        tooltip(`${src} → ${dest}, sent ${seconds(sentMs)}, ${fate}\n${JSON.stringify(body)}`),
+        arrow(body, isLoud, [from, TOP + sentY], [to, receivedY === undefined ? undefined : TOP + receivedY]),
+        isClient(src) ? label(from - 7, TOP + sentY + 3.5, cut(src, 6), { class: 'fill small end' }) : '',
+        label(from + (to < from ? -7 : 7), TOP + sentY - 3, text, {
+          class: `halo ${isLoud ? 'bad' : 'fill small'} ${to < from ? 'end' : ''}`,
+        }),
+      );
+    }),
     label(LEFT - 50, TOP - 18, 'seconds', { class: 'muted end small' }),
     key.drawing,
   ];
@@ -80,6 +80,64 @@ export function messagesPicture(view: View): Picture {
     drawing: shown.length === 0 ? label(LEFT, TOP, 'No messages in this part of the run.') : drawing.join(''),
   };
 }
+
+/** A phone shows this width at almost its full size. */
+const SMALL_WIDTH = 400;
+const SMALL_MARGIN = 36;
+const ROW = 27;
+
+/** Draws the story of a small run, with a row for each message and sentence. */
+export function smallestPicture(rows: readonly Row[]): Picture {
+  const names = rows.flatMap((row) => (typeof row === 'string' ? [] : [row.src, row.dest]));
+  const nodes = names.filter(isNode).toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1));
+  const order = [...new Set([CLIENTS, ...nodes, ...names.filter((name) => !isClient(name))])];
+  const width = Math.max(SMALL_WIDTH, 48 * order.length);
+  const gap = (width - 2 * SMALL_MARGIN) / Math.max(1, order.length - 1);
+  const lanes = new Map(order.map((name, i) => [name, SMALL_MARGIN + i * gap]));
+  const room = Math.floor((width - 16) / textWidth(' ', 12));
+  const drawRow = (row: Row, i: number): string => {
+    const y = TOP + 14 + i * ROW;
+    if (typeof row === 'string')
+      return (
+        box([8, y - 14], [width - 8, y + 6], { class: 'card' }) +
+        label(width / 2, y, cut(row.trim(), room), { class: 'middle' })
+      );
+    const { src, dest, body, isLost, isCited = false } = row;
+    const [from, to] = [laneOf(lanes, src), laneOf(lanes, dest)];
+    const text = cut(messageLabel(body), room - 8) + (isLost ? ' (lost)' : '');
+    // A label may be longer than its arrow, but stays in the picture.
+    const half = textWidth(text, 12) / 2 + 8;
+    const x = Math.min(Math.max((from + to) / 2, half), width - half);
+    return element(
+      'g',
+      { class: isCited ? 'bad' : 'muted-line' },
+      arrow(body, isCited, [from, y], [to, isLost ? undefined : y]),
+      label(x, y - 6, text, { class: `halo middle ${isCited ? 'bad' : ''}` }),
+    );
+  };
+  const bottom = TOP + rows.length * ROW;
+  return {
+    name: 'smallest',
+    title: 'The smallest run that fails',
+    note: 'Time runs downwards. Red: the wrong answer, and the messages that caused it.',
+    width,
+    height: rows.length === 0 ? 0 : bottom + 22,
+    drawing: rows.length === 0 ? '' : drawLanes(lanes, bottom) + rows.map(drawRow).join(''),
+  };
+}
+
+type Lanes = ReadonlyMap<string, number>;
+
+const laneOf = (lanes: Lanes, name: string): number => lanes.get(isClient(name) ? CLIENTS : name) ?? LEFT;
+
+const drawLanes = (lanes: Lanes, bottom: number): string =>
+  [...lanes]
+    .flatMap(([name, x]) => [
+      label(x, TOP - 18, cut(name, 16), { class: 'strong middle' }),
+      element('path', { class: 'line', d: `M${px(x)} ${TOP - 10}V${px(bottom)}` }),
+      label(x, bottom + 16, cut(name, 16), { class: 'muted middle' }),
+    ])
+    .join('');
 
 function noteOf({ deliveries, window }: View, { shown, only }: Choice, focus: Operation | undefined): string {
   const part = focus === undefined ? 'The first moments of the run' : 'Around what went wrong first (red)';
@@ -106,12 +164,7 @@ function lanesOf({ nodeIds }: View, deliveries: readonly Delivery[]): Map<string
 }
 
 /** From request to reply, on the lane of the node that served it. */
-function highlight(
-  marked: ReadonlySet<Delivery>,
-  rows: Rows,
-  lanes: ReadonlyMap<string, number>,
-  { node }: Operation,
-): string {
+function highlight(marked: ReadonlySet<Delivery>, rows: Rows, lanes: Lanes, { node }: Operation): string {
   const own = rows.messages.filter(({ delivery }) => marked.has(delivery));
   const x = lanes.get(node);
   const [first, last] = [own[0], own.at(-1)];
@@ -174,53 +227,23 @@ function legendOf(deliveries: readonly Delivery[]): LegendEntry[] {
   }));
 }
 
-interface ArrowStyle {
-  readonly laneOf: (name: string) => number;
-  readonly colour: string;
-  /** The sender, where several share a lane. */
-  readonly sender: string | undefined;
-  /** Whether it belongs to the first problem, or shows a cause. */
-  readonly isLoud: boolean;
-  /** The anchor for links to it. */
-  readonly anchor: string | undefined;
-}
-
 /** How far an arrow of a lost message gets, as a part of its way, and how many pixels it falls. */
 const LOST_AFTER = 0.62;
 const LOST_DROP = 8;
 
-/** One message, from its sender to its receiver, or to a cross on the way. */
+/** One message, from its sender to its receiver. Without a height at which it arrives, it ends in a cross on the way. */
 function arrow(
-  { delivery, sentY, receivedY }: Placed,
-  { laneOf, colour, sender, isLoud, anchor }: ArrowStyle,
+  body: Body,
+  isLoud: boolean,
+  [x1, y1]: readonly [number, number],
+  [end, arrivalY]: readonly [number, number | undefined],
 ): string {
-  const { message, sentMs, receivedMs } = delivery;
-  const { src, dest, body } = message;
-  const [x1, y1] = [laneOf(src), TOP + sentY];
-  const end = laneOf(dest);
-  const isLost = receivedY === undefined;
-  const x2 = isLost ? x1 + (end - x1) * LOST_AFTER : end;
-  const y2 = isLost ? y1 + LOST_DROP : TOP + receivedY;
-  const fate = receivedMs === undefined ? 'lost' : `received ${seconds(receivedMs)}`;
-  const text = messageLabel(body);
-  const room = Math.abs(end - x1) - 16;
-  const side = end >= x1 ? 1 : -1;
-  return element(
-    'g',
-    { id: anchor, class: isLoud ? 'bad' : colour },
-    tooltip(`${src} → ${dest}, sent ${seconds(sentMs)}, ${fate}\n${JSON.stringify(body)}`),
-    element('path', {
-      class: `stroke ${isLoud ? 'thick' : ''} ${isReply(body) ? 'dashed' : ''}`,
-      d: `M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}`,
-    }),
-    isLost ? cross(x2, y2) : head(x1, y1, x2, y2),
-    sender === undefined ? '' : label(x1 - 7, y1 + 3.5, sender, { class: 'fill small end' }),
-    textWidth(text, 10.5) <= room
-      ? label(x1 + 7 * side, y1 - 3, text, {
-          class: `halo ${isLoud ? 'bad' : 'fill small'} ${side < 0 ? 'end' : ''}`,
-        })
-      : '',
-  );
+  const [x2, y2] = arrivalY === undefined ? [x1 + (end - x1) * LOST_AFTER, y1 + LOST_DROP] : [end, arrivalY];
+  const line = element('path', {
+    class: `stroke ${isLoud ? 'thick' : ''} ${'in_reply_to' in body ? 'dashed' : ''}`,
+    d: `M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}`,
+  });
+  return line + (arrivalY === undefined ? cross(x2, y2) : head(x1, y1, x2, y2));
 }
 
 const cross = (x: number, y: number): string =>
@@ -234,46 +257,15 @@ function head(x1: number, y1: number, x2: number, y2: number): string {
   return element('path', { class: 'fill', d: `M${px(x2)} ${px(y2)}L${corner(0.38)}L${corner(-0.38)}z` });
 }
 
-/** A message in a few characters: `add 3`, `read_ok 17`, `cas 4→7`. */
+/** A message in a few characters: `add 3`, `read_ok 17`, `cas total 4→7`. */
 function messageLabel(body: Body): string {
-  const type = typeof body['type'] === 'string' ? body['type'] : '?';
-  return cut([type, ...detailsOf(type, body)].join(' '), 30);
-}
-
-function detailsOf(type: string, body: Body): string[] {
-  switch (type) {
-    case 'add':
-      return [short(body['delta'])];
-    case 'cas':
-      return [keyLabel(body), `${short(body['from'])}→${short(body['to'])}`];
-    case 'write':
-      return [keyLabel(body), short(body['value'])];
-    case 'read':
-      return 'key' in body ? [keyLabel(body)] : [];
-    case 'read_ok':
-      return [short(body['value'])];
-    case 'error':
-      return [short(body['code'])];
-    default:
-      return [];
-  }
-}
-
-/** The end of a key, which tells keys apart better than the beginning. */
-function keyLabel(body: Body): string {
-  const { key: name } = body;
-  const text = typeof name === 'string' ? name : short(name);
-  return text.length <= 12 ? text : `…${text.slice(-10)}`;
-}
-
-function short(value: unknown): string {
-  const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? '');
-  return cut(text, 10);
+  const { type, msg_id: _, in_reply_to: __, ...content } = body;
+  const { key, from, to } = content;
+  const parts = type === 'cas' ? [key, `${written(from)}→${written(to)}`] : Object.values(content);
+  return [type ?? '?', ...parts.filter((part) => part !== undefined)].map(written).join(' ');
 }
 
 /** The type without `_ok`: a request and its reply are drawn alike. */
 function messageKind({ type }: Body): string {
   return typeof type === 'string' ? type.replace(/_ok$/, '') : '?';
 }
-
-const isReply = (body: Body): boolean => 'in_reply_to' in body;

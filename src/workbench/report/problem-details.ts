@@ -43,8 +43,8 @@ export function detailsOf(problem: ReadProblem, operations: readonly Operation[]
   return { ...known, suspects: suspectsOf(known) };
 }
 
-export const lowest = (allowed: Ranges): number => allowed[0]?.[0] ?? 0;
-export const greatest = (allowed: Ranges): number => allowed.at(-1)?.[1] ?? 0;
+const lowest = (allowed: Ranges): number => allowed[0]?.[0] ?? 0;
+const greatest = (allowed: Ranges): number => allowed.at(-1)?.[1] ?? 0;
 
 function running(adds: readonly Operation[]): Entry[] {
   let total = 0;

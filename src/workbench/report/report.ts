@@ -8,7 +8,7 @@ import { commandLine, counted, cut, grouped } from '../run/words.ts';
 import { percent } from './format.ts';
 import { messagesPicture } from './messages.ts';
 import { latencyQuantilesPicture, latencyRawPicture, ratePicture } from './performance.ts';
-import { firstProblemPicture, problemsHtml } from './problems.ts';
+import { problemsHtml } from './problems.ts';
 import { spreadPicture } from './spread.ts';
 import { causesHtml, figuresHtml, ownTablesHtml, smallestHtml, verdictsHtml } from './summary.ts';
 import { escape, fillIn, inline, type Picture, standalone } from './svg.ts';
@@ -26,7 +26,6 @@ interface Report {
 
 export function report(input: ReportInput): Report {
   const view = viewOf(input);
-  const firstProblem = firstProblemPicture(view);
   // Without operations, all plots would be empty.
   const plots =
     view.operations.length === 0
@@ -40,19 +39,14 @@ export function report(input: ReportInput): Report {
           timelinePicture(view),
         ];
   const messages = messagesPicture(view);
-  const files = [...(firstProblem === undefined ? [] : [firstProblem]), ...plots, messages];
+  const files = [...plots, messages];
   return {
-    html: pageHtml(view, firstProblem, plots, messages),
+    html: pageHtml(view, plots, messages),
     pictures: new Map(files.map((picture) => [`${picture.name}.svg`, standalone(picture)])),
   };
 }
 
-function pageHtml(
-  view: View,
-  firstProblem: Picture | undefined,
-  plots: readonly Picture[],
-  messages: Picture,
-): string {
+function pageHtml(view: View, plots: readonly Picture[], messages: Picture): string {
   const { title, results, operations, deliveries, messageTypes } = view;
   const isCalm = view.problems.length === 0;
   return fillIn(template, {
@@ -61,7 +55,7 @@ function pageHtml(
 ${verdictsHtml(view)}
 ${smallestHtml(view)}
 ${causesHtml(view)}
-${isCalm ? ownTablesHtml(view) : ''}<div class="top${isCalm ? ' calm' : ''}"><div>${problemsHtml(view, firstProblem)}</div><aside>${figuresHtml(view)}</aside></div>${isCalm ? '' : ownTablesHtml(view)}
+${isCalm ? ownTablesHtml(view) : ''}<div class="top${isCalm ? ' calm' : ''}"><div>${problemsHtml(view)}</div><aside>${figuresHtml(view)}</aside></div>${isCalm ? '' : ownTablesHtml(view)}
 ${plots.length === 0 ? '<section><p class="note">No operation was invoked, so there is nothing to plot.</p></section>' : plots.map(sectionHtml).join('\n')}
 ${Object.keys(messageTypes).length === 0 ? '' : messageTypesHtml(messageTypes)}
 ${operations.length === 0 && deliveries.length === 0 ? '' : sectionHtml(messages)}`,

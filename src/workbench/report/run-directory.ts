@@ -96,15 +96,13 @@ export class RunDirectory {
     await finished(this.#messages).catch(() => {});
     // Read back last: the problems decide which messages the report shows.
     const window = diagramWindow(operations, problems);
-    const named = new Set(results.diagnoses.flatMap(({ messages }) => messages));
-    const { deliveries, evidence } = await this.#deliveriesOf(window, named);
+    const deliveries = await this.#deliveriesIn(window);
     const { html, pictures } = report({
       title: this.#title,
       results,
       problems,
       operations,
       deliveries,
-      evidence,
       window,
       tables,
       spread,
@@ -133,38 +131,26 @@ export class RunDirectory {
     this.#failure ??= new RecordingError(`${this.#file(name)} cannot be written: ${asError(error).message}`);
   }
 
-  /** Reads back the messages that were in flight at some time in the window, and those with the ids in `named`. */
-  async #deliveriesOf(window: TimeWindow, named: ReadonlySet<number>) {
+  /** Reads back the messages that were in flight at some time in the window. */
+  async #deliveriesIn(window: TimeWindow): Promise<Delivery[]> {
     const deliveries: Delivery[] = [];
-    const evidence: Delivery[] = [];
-    if (!existsSync(this.#file(MESSAGES))) return { deliveries, evidence };
+    if (!existsSync(this.#file(MESSAGES))) return deliveries;
     for await (const line of createInterface({ input: createReadStream(this.#file(MESSAGES)) })) {
-      const within = deliveryIf(line, isWithin(window));
-      if (within !== undefined) deliveries.push(within);
-      const cited = within ?? deliveryIf(line, ({ id }) => named.has(id));
-      if (cited !== undefined && named.has(cited.id)) evidence.push(cited);
+      const delivery = deliveryWithin(window, line);
+      if (delivery !== undefined) deliveries.push(delivery);
     }
-    return { deliveries, evidence };
+    return deliveries;
   }
 }
 
-type Times = Omit<Delivery, 'message'>;
-
-const isWithin =
-  ({ fromMs, toMs }: TimeWindow) =>
-  ({ sentMs, receivedMs }: Times): boolean =>
-    (receivedMs ?? sentMs) >= fromMs && sentMs <= toMs;
-
-/** Decodes a line of messages.jsonl if it is wanted. Most are not, and not worth parsing. */
-function deliveryIf(line: string, isWanted: (times: Times) => boolean): Delivery | undefined {
-  const times = /"id":(\d+),.*?"sentMs":([\d.e+-]+),"receivedMs":([\d.e+-]+|null)/.exec(line);
-  const id = Number(times?.[1]);
-  const sentMs = Number(times?.[2]);
-  const received = times?.[3];
+/** Decodes a line of messages.jsonl if it is in the window. Most are not, and not worth parsing. */
+function deliveryWithin({ fromMs, toMs }: TimeWindow, line: string): Delivery | undefined {
+  const [, id, sent, received] =
+    /"id":(\d+),.*?"sentMs":([\d.e+-]+),"receivedMs":([\d.e+-]+|null)/.exec(line) ?? [];
+  const sentMs = Number(sent);
   const receivedMs = received === 'null' ? undefined : Number(received);
-  if (!isWanted({ id, sentMs, receivedMs })) return undefined;
-  const message = decodeMessage(line);
-  return message && { id, message, sentMs, receivedMs };
+  const message = (receivedMs ?? sentMs) >= fromMs && sentMs <= toMs ? decodeMessage(line) : undefined;
+  return message && { id: Number(id), message, sentMs, receivedMs };
 }
 
 /** A history in Jepsen's form: one event when an operation is invoked, another when it completes. Its indexes count only these events. */

@@ -1,14 +1,13 @@
 /** Sums up a run in its report: verdicts, figures and causes. */
-import type { Delivery } from '../../common/sim/network.ts';
 import { formatRanges, type Ranges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
 import { type Check, checks } from '../challenges/challenge.ts';
 import { type FunctionStats, paceNotes } from '../challenges/results.ts';
 import { eventualNote, type Verdict, wordFor } from '../challenges/verdicts.ts';
-import { counted, cut, duration, grouped, seconds } from '../run/words.ts';
+import { counted, cut, duration, grouped } from '../run/words.ts';
 import { percent, sentence } from './format.ts';
-import { messageAnchor, shownMessages } from './message-layout.ts';
-import { escape } from './svg.ts';
+import { smallestPicture } from './messages.ts';
+import { escape, inline } from './svg.ts';
 import type { View } from './view.ts';
 
 /** How many doubts are shown, and how much of each. The breaches behind them are among the problems in full. */
@@ -153,14 +152,14 @@ function plain(value: unknown): string {
 /** nodeIds → node ids */
 const spaced = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 
-const BODY_LENGTH = 120;
-
-/** The smallest run that fails, as the terminal tells it; empty if there is none. */
+/** The smallest run that fails, drawn, and as the terminal tells it; empty if there is none. */
 export function smallestHtml({ results: { smallest } }: View): string {
   if (!smallest) return '';
-  const { story, problem, command } = smallest;
+  const { story, problem, command, diagram } = smallest;
+  const picture = smallestPicture(diagram);
   return `<section id="smallest"><h2>The smallest run that fails</h2>
-<pre class="story">${story.map(storyLine).join('')}</pre>
+<div class="told">${diagram.length === 0 ? '' : `<figure>${inline(picture)}<figcaption>${picture.note}</figcaption></figure>`}
+<pre class="story">${story.map(storyLine).join('')}</pre></div>
 <p>${escape(problem)}. To repeat it:</p>
 <pre class="command">${escape(command)}</pre></section>`;
 }
@@ -169,46 +168,17 @@ export function smallestHtml({ results: { smallest } }: View): string {
 const storyLine = (line: string): string =>
   `<span style="--hang:${line.search(/\S|$/) + 2}ch">${escape(line)}\n</span>`;
 
-/**
- * Each recognised cause, with its remedy and the messages that show it. Those in the message diagram are links to it.
- * Empty if no cause was recognised.
- */
-export function causesHtml(view: View): string {
-  const { diagnoses: causes } = view.results;
+/** Each recognised cause, with its remedy. Empty if no cause was recognised. */
+export function causesHtml({ results: { diagnoses: causes } }: View): string {
   if (causes.length === 0) return '';
-  const drawn = shownMessages(view);
-  const articles = causes.map((cause) => causeHtml(cause, view, drawn));
   return `<section id="diagnoses"><h2>Why, and what to try</h2>
-${articles.join('\n')}</section>`;
+${causes.map(causeHtml).join('\n')}</section>`;
 }
 
-function causeHtml(
-  { id, count, evidence, remedy, docs, messages }: Cause,
-  { evidence: deliveries }: View,
-  drawn: ReadonlySet<number>,
-): string {
+function causeHtml({ id, count, evidence, remedy, docs }: Cause): string {
   const often = count === 1 ? '' : ` <span>${counted(count, 'time')}; the first:</span>`;
-  const rows = messages.flatMap((number) => {
-    const delivery = deliveries.find((each) => each.id === number);
-    return delivery === undefined ? [] : [rowHtml(delivery, drawn.has(number))];
-  });
-  const table =
-    rows.length === 0
-      ? ''
-      : `<div class="scroll"><table class="entries"><thead><tr><th>sent</th><th>from</th><th>to</th><th>message</th></tr></thead>
-<tbody>${rows.join('')}</tbody></table></div>`;
   return `<article class="diagnosis"><h3>${escape(id)}${often}</h3>
 <p>${escape(evidence)}</p>
-${table}<p><b>Try:</b> ${escape(remedy)}</p>
+<p><b>Try:</b> ${escape(remedy)}</p>
 <p class="where">More in the manual: ${escape(docs)}</p></article>`;
-}
-
-function rowHtml(
-  { id, message: { src, dest, body }, sentMs, receivedMs }: Delivery,
-  isDrawn: boolean,
-): string {
-  const moment = seconds(sentMs);
-  const when = isDrawn ? `<a href="#${messageAnchor(id)}">${moment}</a>` : moment;
-  const fate = receivedMs === undefined ? ', lost' : '';
-  return `<tr><td>${when}</td><td>${escape(src)}</td><td>${escape(dest)}</td><td><code>${escape(cut(JSON.stringify(body), BODY_LENGTH))}</code>${fate}</td></tr>`;
 }

@@ -3,6 +3,7 @@
  *
  * Text from nodes and users passes through `escape` on its way in. Classes choose how an element looks.
  */
+import { wrap } from '../../common/runtime/fold.ts';
 import template from './picture.svg';
 
 type Attributes = Readonly<Record<string, string | number | undefined>>;
@@ -190,31 +191,24 @@ export const inline = ({ title, width = WIDTH, height, drawing }: Picture): stri
     drawing,
   );
 
-const HEADING = 58;
 const MARGIN = 12;
 const INDENT = 16;
+const NOTE_ROW = 15;
 
 /** A picture as a file of its own. */
 export function standalone({ title, note, width = WIDTH, height, drawing }: Picture): string {
-  const fullHeight = HEADING + height + MARGIN;
+  const lines = wrap(note, '', Math.floor((width - 2 * INDENT) / textWidth(' ', 11)));
+  const top = -42 - NOTE_ROW * lines.length;
+  const fullHeight = height + MARGIN - top;
   return fillIn(template, {
-    viewBox: `0 ${-HEADING} ${width} ${fullHeight}`,
+    viewBox: `0 ${top} ${width} ${fullHeight}`,
     width: px(width),
     height: px(fullHeight),
     content: [
-      box([0, -HEADING], [width, height + MARGIN], { class: 'backdrop' }),
-      label(INDENT, -34, title, { class: 'strong', style: 'font-size:17px' }),
-      ...wrapped(note, (width - 2 * INDENT) / textWidth(' ', 12)).map((line, i) =>
-        label(INDENT, -15 + i * 14, line, { class: 'muted' }),
-      ),
+      box([0, top], [width, height + MARGIN], { class: 'backdrop' }),
+      label(INDENT, top + 24, title, { class: 'strong', style: 'font-size:17px' }),
+      ...lines.map((line, i) => label(INDENT, top + 44 + i * NOTE_ROW, line, { class: 'muted' })),
       drawing,
     ].join(''),
   });
-}
-
-/** At most two lines of about `length` characters. */
-function wrapped(text: string, length: number): string[] {
-  if (text.length <= length) return [text];
-  const end = text.lastIndexOf(' ', length);
-  return [text.slice(0, end), text.slice(end + 1)];
 }

@@ -26,8 +26,6 @@ export interface ReportInput {
   readonly operations: readonly Operation[];
   /** The messages inside `window`. */
   readonly deliveries: readonly Delivery[];
-  /** The messages that causes name, wherever they are. */
-  readonly evidence: readonly Delivery[];
   /** The part of the run that the message diagram shows. */
   readonly window: TimeWindow;
   readonly faults: readonly FaultInterval[];

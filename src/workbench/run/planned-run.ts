@@ -160,7 +160,7 @@ class PlannedRun {
       realClock === undefined ? this.#virtualClock.run(work, takeTurn) : work;
     try {
       const stopped = await drive();
-      return this.#onRecord ?? this.#trace(stopped);
+      return { ...(this.#onRecord ?? this.#trace(stopped)), outputs: this.#nodes.outputs };
     } catch (error) {
       // Whatever went wrong, no process is left behind.
       interrupt();

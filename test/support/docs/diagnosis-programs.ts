@@ -1,8 +1,14 @@
 /**
- * The programs of docs/diagnoses.md: each mistake as lines of a program that are to be replaced by others. A block
- * `js counter.mjs` is a program, a block `diff counter.mjs` what makes a mistake (`-`) in it and cures it (`+`).
+ * Makes wrong programs from the manual and from mistakes.md. A block `js counter.mjs` is a program, and a block
+ * `diff counter.mjs` has the lines that make a mistake in it (`-`) and mend it (`+`).
  */
+import { readFileSync } from 'node:fs';
 import { blocksOf } from './markdown.ts';
+
+/** The pages for students, and the mistakes that only tests make. */
+export const allMistakes = ['docs/diagnoses.md', 'docs/course.md', 'test/support/docs/mistakes.md']
+  .map((path) => readFileSync(path, 'utf8'))
+  .join('\n');
 
 /** A program with one mistake. */
 export interface Lesson {

@@ -94,7 +94,6 @@ export function inputOf(
     problems,
     operations,
     deliveries: [],
-    evidence: [],
     window: diagramWindow(operations, problems),
     faults: [],
     messageTypes: {},

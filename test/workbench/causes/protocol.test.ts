@@ -54,3 +54,13 @@ test('a node is silent only if clients wait, and has no line end only if it has 
   expect(find({ unfinished })).toMatchObject([{ id: 'no-line-end' }]);
   expect(find({ unfinished: { ...unfinished, ageMs: 1 } })).toEqual([]);
 });
+
+test('the only reply to a request is late, not a second one, if its client has asked again', () => {
+  const next = delivery(5001, 'c0', 'n0', { type: 'add', delta: 1, msg_id: 8 });
+  const replies = [8, 7].map((of, at) =>
+    delivery(5500 + at, 'n0', 'c0', { type: 'add_ok', in_reply_to: of }),
+  );
+  expect(causesIn([asked, next, ...replies])).toMatchObject([
+    { id: 'answers-late', evidence: expect.stringContaining('5.5 s after the request') },
+  ]);
+});

@@ -84,7 +84,7 @@ test('a message without a type is told by its content', async () => {
     if (value !== undefined) send('n1', { Type: 'tell' });
   });
   const { trace } = await foundIn('3b', 'broadcast n0', node);
-  expect(storyOf(trace, undefined)).toContain('    n0 tells n1 {"Type":"tell"}');
+  expect(storyOf(trace, undefined).map(({ text }) => text)).toContain('    n0 tells n1 {"Type":"tell"}');
 });
 
 test('a crash over a map without a lock is named', async () => {

@@ -1,7 +1,9 @@
 /** A broadcast among 25 nodes is told where its messages and its time go, and advice that helps. */
 import { expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
+import { pause } from '../../../src/common/runtime/clock.ts';
 import { nodeNames } from '../../../src/common/sim/network.ts';
+import { standingOf } from '../../../src/workbench/challenges/broadcast/advice.ts';
 import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
 import { type Checked, checkRun, paceNotes } from '../../../src/workbench/challenges/results.ts';
 import { type Node, wholeRun } from './nodes.ts';
@@ -131,12 +133,12 @@ test.each<[how: string, design: Design]>([
   expect(packed.results.figures).toEqual(plain.results.figures);
 });
 
-test('values that cannot be found in the messages give figures, and neither ways nor advice', async () => {
+test('values that cannot be found in the messages give figures and general advice, but no ways', async () => {
   const run = await runOf({
     pack: (values) => ({ packed: `v${values.join('v')}` }),
     unpack: (body) => String(body['packed']).split('v').slice(1).map(Number),
   });
-  expect([run.tables.length, run.spread, adviceIn(run)]).toEqual([1, undefined, []]);
+  expect([run.tables.length, run.spread, adviceIn(run)]).toEqual([1, undefined, ['misses-limit']]);
   expect(run.tables[0]?.notes).toContainEqual(expect.stringContaining('cannot be followed'));
 });
 
@@ -170,4 +172,31 @@ test('a rate that is not reached is put down to the machine only if its cores we
     expect.stringMatching(/^Clients reached \d+ of 200 operations\/s: each waits/),
   ]);
   expect(notesAt(1)).toEqual([expect.stringMatching(/^This machine could not keep up: clients reached/)]);
+});
+
+test.each([
+  ['medianMs', 350, 'met'],
+  ['medianMs', 382, 'close'],
+  ['medianMs', 412, 'close'],
+  ['medianMs', 441, 'MISSED'],
+  ['messagesPerOperation', 31, 'MISSED'],
+] as const)('a %s of %d is %s in 3d', (key, value, standing) => {
+  const limits = { messagesPerOperation: 30, medianMs: 400, maxMs: 600 };
+  expect(standingOf(key, { speed: { ...limits, [key]: value }, limits, isOverloaded: false })).toBe(standing);
+});
+
+test('a broadcast so slow that values are missing at the end gets advice', async () => {
+  const slow: Node = ({ node, clock, tell }) => {
+    const known = new Set<unknown>();
+    let queue = Promise.resolve();
+    return ({ type, message }) => {
+      if (type === 'read') return { type: 'read_ok', messages: [...known] };
+      if (known.size < known.add(message).size)
+        for (const other of neighboursIn('grid', ALL)[node] ?? [])
+          queue = queue.then(() => pause(clock, 50)).then(() => tell(other, { type: 'value', message }));
+      return type === 'broadcast' ? { type: 'broadcast_ok' } : undefined;
+    };
+  };
+  const run = await wholeRun('3d', slow, { 'time-limit': '6', 'recovery-time': '4' });
+  expect([run.results.valid, adviceIn(run)]).toEqual([false, expect.arrayContaining(['waits-at-nodes'])]);
 });

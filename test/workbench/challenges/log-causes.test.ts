@@ -21,6 +21,9 @@ test.each<[what: string, steps: readonly Step[], anomaly: string, id: string | u
   ['polls that count from 0', [send(7, 1), poll(0, [[0, 7]]), poll(0, [[1, 7]], FINAL)], 'duplicate', undefined],
   ['swapped pairs of small numbers', [send(1, 0), send(2, 1), poll(0, [[1, 0], [2, 1]], FINAL)], 'inconsistent-offsets', 'swaps-pair'],
   ['a lost message that equals an offset', [send(1, 0), send(2, 1), poll(0, [[1, 2]], FINAL)], 'lost-write', undefined],
+  ['nothing from below the first offset', [send(7, 1000), poll(0, [], FINAL)], 'unseen', 'needs-exact-offset'],
+  ['nothing from a hole', [send(7, 0), send(8, 10), poll(0, [[0, 7]], FINAL), poll(1, [], FINAL)], 'unseen', 'needs-exact-offset'],
+  ['nothing from the offset of the message', [send(7, 0), poll(0, [], FINAL)], 'unseen', undefined],
   ['a refused send that is polled', [send(1, undefined, { outcome: 'fail' }), poll(0, [[0, 1]])], 'G1a', 'refused-but-stored'],
 ])('%s', (_, steps, anomaly, id) => {
   const [first] = anomaliesInLog(traceOf(steps));

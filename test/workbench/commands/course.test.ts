@@ -3,14 +3,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { programsIn } from '../../support/docs/diagnosis-programs.ts';
-import { textOf } from '../../support/docs/documents.ts';
+import { allMistakes, programsIn } from '../../support/docs/diagnosis-programs.ts';
 import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
 const workbench = new WorkbenchDirectory();
 afterAll(() => workbench.remove());
-for (const [name, program] of programsIn(textOf('docs/course.md')))
-  writeFileSync(join(workbench.path, name), program);
+for (const [name, program] of programsIn(allMistakes)) writeFileSync(join(workbench.path, name), program);
 
 const SHORT = ['--time-limit', '1', '--recovery-time', '0'];
 const latest = (file: string): string => readFileSync(join(workbench.path, 'store/latest', file), 'utf8');

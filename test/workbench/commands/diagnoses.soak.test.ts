@@ -1,4 +1,4 @@
-/** Each mistake of docs/diagnoses.md and docs/course.md is recognised in a program that makes it, and none in the same program without it. */
+/** Each mistake of the manual and of mistakes.md is recognised in a program that makes it, and none in the same program without it. */
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -6,12 +6,9 @@ import { parseJson } from '../../../src/common/runtime/json.ts';
 import { stagesNamed } from '../../../src/workbench/challenges/course.ts';
 import { explain } from '../../../src/workbench/explain/explain.ts';
 import { programHosts } from '../../../src/workbench/hosts/program-hosts.ts';
-import { lessonsIn, programsIn } from '../../support/docs/diagnosis-programs.ts';
-import { textOf } from '../../support/docs/documents.ts';
+import { allMistakes, lessonsIn, programsIn } from '../../support/docs/diagnosis-programs.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
 import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
-
-const pages = ['docs/diagnoses.md', 'docs/course.md'].map(textOf);
 
 /** What the programs of the course solve. To find that out takes longer than to find the mistake. */
 const stages: Readonly<Record<string, string>> = {
@@ -24,7 +21,7 @@ const stages: Readonly<Record<string, string>> = {
 
 const isOfCourse = ({ name }: { readonly name: string }): boolean => name in stages;
 
-const all = pages.flatMap(lessonsIn);
+const all = lessonsIn(allMistakes);
 /**
  * Only one in eight of those of the course: they start five nodes for each run, and ../challenges/course.test.ts has them in memory.
  */
@@ -102,7 +99,7 @@ async function judged(bin: string, flags: readonly string[]) {
 }
 
 /** The programs that those mistakes are made in. Each small run starts three of them. */
-const programs = [...programsIn(pages.join('\n'))]
+const programs = [...programsIn(allMistakes)]
   .filter(([program]) => all.some(({ name }) => name === program))
   .map(([name, program]) => ({ name, bin: written(name, program) }));
 

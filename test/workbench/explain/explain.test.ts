@@ -285,7 +285,7 @@ test.each([
     'never-answers',
     'add n0',
     'n0 did not answer an add within 5 s',
-    'n0 got the add, and sent nothing after that.',
+    'n0 got the add, and sent nothing while its client waited.',
   ],
 ])('a program that answers adds with %s does not pass', async (_, kind, id, text, problem, evidence) => {
   const { counterexamples } = await explained(nodeWith(kind));
@@ -903,7 +903,7 @@ test('a wrong run whose mistake no small run shows ends with the command that lo
   expect(looked.smallest).toBeNull();
   expect(
     formatResults({ results: looked, problems: [] }, { command: './workbench', pageOf: () => undefined }),
-  ).toMatch(/To try all of them:\n {2}\.\/workbench explain --challenge 4 --bin \S+$/);
+  ).toMatch(/To try all of them:\n {2}\.\/workbench explain --challenge 4 --bin \S+$/m);
 });
 
 test('a wrong run is not explained by what a second opinion does not find', async () => {

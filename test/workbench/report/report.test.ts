@@ -290,7 +290,7 @@ describe('files', () => {
 
   test('each picture stands on its own, in light and dark', () => {
     const { pictures } = report(inputOf(missing));
-    expect([...pictures.keys()].toSorted()).toEqual(['evidence.svg', ...pictureNames]);
+    expect([...pictures.keys()].toSorted()).toEqual(pictureNames);
     for (const svg of pictures.values()) {
       expect(svg).toMatch(/^<svg xmlns="http:\/\/www\.w3\.org\/2000\/svg"/);
       expect(svg).toContain('prefers-color-scheme:dark');

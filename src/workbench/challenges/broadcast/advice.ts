@@ -16,25 +16,50 @@ export interface Measured {
   readonly speed: Speed;
   readonly stage: string;
   readonly limits: Speed;
-  readonly traffic: Traffic;
-  readonly slowest: Spread;
+  /** Both are undefined if the values cannot be followed. */
+  readonly traffic: Traffic | undefined;
+  readonly slowest: Spread | undefined;
   /** Of one hop. */
   readonly latencyMs: number;
   readonly isOverloaded: boolean;
+}
+
+export type Standing = 'met' | 'close' | 'unsure' | 'MISSED';
+
+/** Reads only sample a latency, so runs of one program differ by up to this share, in Maelstrom too. */
+const MARGIN = 0.1;
+
+/** Only `MISSED` fails a program. On a machine that cannot keep up, a latency says little. */
+export function standingOf(
+  key: keyof Speed,
+  { speed, limits, isOverloaded }: Pick<Measured, 'speed' | 'limits' | 'isOverloaded'>,
+): Standing {
+  const isLatency = key !== 'messagesPerOperation';
+  if (isLatency && Math.abs(speed[key] - limits[key]) <= MARGIN * limits[key]) return 'close';
+  if (speed[key] < limits[key]) return 'met';
+  return isLatency && isOverloaded ? 'unsure' : 'MISSED';
 }
 
 /** More would be a list to work through, where one change alters all other figures. */
 const MAX_ADVICE = 3;
 
 /** Returns advice for the limits that are missed. The ways come first: another topology changes the messages, too. */
-export const adviceOn = (run: Measured): Found[] =>
-  [...onLatency(run), ...onMessages(run)].slice(0, MAX_ADVICE);
+export function adviceOn(run: Measured): Found[] {
+  const advice = [...onLatency(run), ...onMessages(run)].slice(0, MAX_ADVICE);
+  const keys = ['messagesPerOperation', 'medianMs', 'maxMs'] as const;
+  if (advice.length > 0 || keys.every((key) => standingOf(key, run) !== 'MISSED')) return advice;
+  return [
+    because('misses-limit', `The run misses a limit of ${run.stage}, and its messages do not show why.`),
+  ];
+}
 
 export const waitOf = ({ way }: Spread): number => way.reduce((sum, { waitedMs }) => sum + waitedMs, 0);
 
-function onLatency({ speed, stage, limits, traffic, slowest, latencyMs, isOverloaded }: Measured): Found[] {
-  const isMax = speed.maxMs >= limits.maxMs;
-  if (!isMax && speed.medianMs < limits.medianMs) return [];
+function onLatency(run: Measured): Found[] {
+  const { speed, stage, limits, traffic, slowest, latencyMs, isOverloaded } = run;
+  const isOver = (key: keyof Speed): boolean => ['unsure', 'MISSED'].includes(standingOf(key, run));
+  const isMax = isOver('maxMs');
+  if (!traffic || !slowest || (!isMax && !isOver('medianMs'))) return [];
   const spreads = [...traffic.spreads.values()];
   const [hops, waitMs] = isMax
     ? [slowest.way.length, waitOf(slowest)]
@@ -45,16 +70,19 @@ function onLatency({ speed, stage, limits, traffic, slowest, latencyMs, isOverlo
   const limit = `${stage} needs a ${figure} latency below ${duration(limitMs)}`;
   const way = `${who} took ${counted(hops, 'hop')} to reach all nodes`;
   const wireMs = hops * latencyMs;
+  const waiting = `${duration(waitMs)} of waiting at nodes`;
+  // On a busy machine, values wait for a core, but not for many times the limit.
+  const isSlow = waitMs >= (isOverloaded ? 5 : 1) * limitMs;
   if (wireMs >= limitMs)
     return [
-      { id: 'too-many-hops', evidence: `${way}: ${duration(wireMs)} on the wire alone, and ${limit}.` },
+      because('too-many-hops', `${way}: ${duration(wireMs)} on the wire alone, and ${limit}.`),
+      ...(isSlow ? [because('waits-at-nodes', `${who} also had ${waiting}.`)] : []),
     ];
-  // On a busy machine, values wait for a core.
-  if (isOverloaded) return [];
-  const evidence = `${way}: ${duration(wireMs)} on the wire, and ${duration(waitMs)} of waiting at nodes. ${limit}.`;
+  if (isOverloaded && !isSlow) return [];
+  const evidence = `${way}: ${duration(wireMs)} on the wire, and ${waiting}. ${limit}.`;
   // A shorter interval costs messages. Where none are to spare, a shorter way is the one that helps.
   const isLong =
-    hops > 3 && (waitMs < wireMs || speed.messagesPerOperation >= limits.messagesPerOperation / 2);
+    hops > 3 && !isSlow && (waitMs < wireMs || speed.messagesPerOperation >= limits.messagesPerOperation / 2);
   return [{ id: isLong ? 'too-many-hops' : 'waits-at-nodes', evidence }];
 }
 
@@ -63,7 +91,7 @@ const WORTH = 0.1;
 
 function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: Measured): Found[] {
   const { messagesPerOperation } = speed;
-  if (messagesPerOperation < limits.messagesPerOperation) return [];
+  if (!traffic || messagesPerOperation < limits.messagesPerOperation) return [];
   const { messages, uses, sentBack, repeatedAfterMs, batches, singles } = traffic;
   // A message that is not sent needs no reply.
   const withReplies = (count: number): number => (count * messagesPerOperation) / (messages - uses.reply);

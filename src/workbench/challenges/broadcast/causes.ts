@@ -72,8 +72,10 @@ function whyNotSpread(
       return because(
         'knows-by-number',
         `${sender} told ${reader} of ${name} with msg_id ${shown(heard.body['msg_id'])}, as another sender had numbered another message, and ${reader} does not return it.`,
+        heard,
       );
-    return because('forgets', `${sender} told ${reader} of ${name}, and ${reader} does not return it.`);
+    const evidence = `${sender} told ${reader} of ${name}, and ${reader} does not return it.`;
+    return because('forgets', evidence, ...(heard === undefined ? [] : [heard]));
   }
   if (all.length === 0) {
     // The value may travel in a form that we do not know, such as a range.

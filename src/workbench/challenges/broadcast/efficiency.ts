@@ -1,10 +1,10 @@
 /** Measures a whole broadcast as 3d and 3e do, and shows where its messages and its time go. */
 import type { RunOptions } from '../../run/options.ts';
 import { counted, cut } from '../../run/words.ts';
-import type { Review, Spread, Table, WholeRun } from '../challenge.ts';
+import { type Review, type Spread, succeeded, type Table, type WholeRun } from '../challenge.ts';
 import { messageTable } from '../message-table.ts';
-import { adviceOn, type Speed, waitOf } from './advice.ts';
-import { valueOf } from './causes.ts';
+import { adviceOn, type Speed, type Standing, standingOf, waitOf } from './advice.ts';
+import { listOf, valueOf } from './causes.ts';
 import { sightingsIn, stableLatencyOf } from './checker.ts';
 import { type Traffic, trafficIn, type Use } from './traffic.ts';
 
@@ -44,39 +44,47 @@ export function reviewBroadcast(run: WholeRun): Review {
   const stages = Object.entries(hasLimits(options) ? LIMITS : {}).filter(
     ([name]) => !isNamed || name === named,
   );
-  const missedIn = (limits: Speed): typeof FIGURES => FIGURES.filter(([key]) => speed[key] >= limits[key]);
-  const traffic = trafficIn(trace);
+  const standing = (key: keyof Speed, limits: Speed): Standing =>
+    standingOf(key, { speed, limits, isOverloaded });
+  const isMet = (limits: Speed): boolean =>
+    FIGURES.every(([key]) => ['met', 'close'].includes(standing(key, limits)));
+  const finals = succeeded(trace.operations, 'read')
+    .filter(({ final }) => final)
+    .map((read) => new Set(listOf(read)));
+  const traffic = trafficIn(trace, (value) => finals.every((values) => values.has(value)));
   const spread = stable
     .toReversed()
     .map(({ value }) => traffic?.spreads.get(value))
     .find((each) => each !== undefined);
-  const [stage, limits] = stages.find(([, each]) => missedIn(each).length > 0) ?? [];
-  const missed = isNamed && limits !== undefined ? missedIn(limits) : [];
+  const [stage, limits] = stages.find(([, each]) => !isMet(each)) ?? [];
+  /** The figures that stand so against the limits of the stage that the user has named. */
+  const figuresThatAre = (wanted: Standing): string[] =>
+    (isNamed ? stages : []).flatMap(([, each]) =>
+      FIGURES.filter(([key]) => standing(key, each) === wanted).map(
+        ([key, name, write]) =>
+          `${name}: ${write(speed[key])}, and ${named} needs less than ${write(each[key])}`,
+      ),
+    );
+  const close = figuresThatAre('close').map((text) => `${text}: too close for one run to decide`);
   const { latencyMs } = options;
   return {
     claim,
-    unmet: {
-      strict: missed
-        .filter(([key]) => !isOverloaded || key === 'messagesPerOperation')
-        .map(
-          ([key, name, write]) =>
-            `${name}: ${write(speed[key])}, and ${named} needs less than ${write(limits?.[key] ?? 0)}`,
-        ),
-    },
+    unmet: { strict: figuresThatAre('MISSED') },
+    remarks: { maelstrom: [], strict: close },
     figures: {
       stableLatencyMs,
-      meets: Object.fromEntries(stages.map(([name, each]) => [name, missedIn(each).length === 0])),
+      meets: Object.fromEntries(stages.map(([name, each]) => [name, isMet(each)])),
       ...(traffic && { messages: traffic.uses }),
       ...(spread && { slowest: { value: spread.value, way: spread.way } }),
     },
     headline: Object.fromEntries(FIGURES.slice(1).map(([key, name, write]) => [name, write(speed[key])])),
     tables: [
-      speedTable(speed, stages, run, traffic !== undefined),
+      speedTable(speed, stages, standing, traffic !== undefined),
       ...(traffic === undefined ? [] : [usesTable(traffic, run)]),
       ...(spread === undefined ? [] : [wayTable(spread, spread.value === stable.at(-1)?.value)]),
     ],
     advice:
-      stage && limits && traffic && spread
+      stage && limits
         ? adviceOn({ speed, stage, limits, traffic, slowest: spread, latencyMs, isOverloaded })
         : [],
     spread,
@@ -86,17 +94,15 @@ export function reviewBroadcast(run: WholeRun): Review {
 function speedTable(
   speed: Speed,
   stages: readonly [string, Speed][],
-  { isOverloaded }: WholeRun,
+  standing: (key: keyof Speed, limits: Speed) => Standing,
   isFollowed: boolean,
 ): Table {
-  const verdict = (key: keyof Speed, limits: Speed): string =>
-    speed[key] < limits[key] ? 'met' : isOverloaded && key !== 'messagesPerOperation' ? 'unsure' : 'MISSED';
   return {
     head: ['efficiency', 'this run', ...stages.map(([name]) => `${name} needs`)],
     rows: FIGURES.map(([key, name, write]) => [
       name,
       write(speed[key]),
-      ...stages.map(([, limits]) => `< ${write(limits[key])} ${verdict(key, limits).padStart(6)}`),
+      ...stages.map(([, limits]) => `< ${write(limits[key])} ${standing(key, limits).padStart(6)}`),
     ]),
     notes: [
       'A value is stable once no read lacks it. Half of the operations are reads, so a value costs twice the messages per operation.',

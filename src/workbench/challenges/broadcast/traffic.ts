@@ -52,8 +52,14 @@ interface Note {
 /** A node acknowledges a message within this time, also on a busy machine. */
 const PROMPT_MS = 50;
 
-/** Returns undefined if most values cannot be found in the messages, for example because they are packed as ranges. */
-export function trafficIn({ events, operations, nodeIds }: Trace): Traffic | undefined {
+/**
+ * Returns undefined if most of the values that reached all nodes cannot be found in the messages, for example because they are
+ * packed as ranges. In a slow broadcast, the other values never leave a queue.
+ */
+export function trafficIn(
+  { events, operations, nodeIds }: Trace,
+  hasReachedAll: (value: number) => boolean,
+): Traffic | undefined {
   const messages = messagesOf(events).all.filter(({ src, dest }) => !isClient(src) && !isClient(dest));
   const adds = new Map(operations.filter(({ f }) => f === 'broadcast').map((add) => [valueOf(add), add]));
   const valuesIn = valueReader(messages, adds);
@@ -117,7 +123,9 @@ export function trafficIn({ events, operations, nodeIds }: Trace): Traffic | und
       .map((spread) => [spread.value, spread]),
   );
   const endMs = messages.at(-1)?.sentMs ?? -Infinity;
-  const followed = [...adds.values()].filter(({ invoked }) => invoked.timeMs <= endMs);
+  const followed = [...adds.values()].filter(
+    (add) => add.invoked.timeMs <= endMs && hasReachedAll(valueOf(add)),
+  );
   if (spreads.size === 0 || spreads.size < followed.length / 2) return undefined;
   return { messages: messages.length, spreads, ...countsOf([...kinds.values()]) };
 }

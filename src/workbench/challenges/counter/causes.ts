@@ -77,6 +77,7 @@ function wrongAmount(calls: readonly Call[], adds: readonly Operation[], read: O
         because(
           'wrong-amount',
           `For the add of ${deltaOf(add)}, ${wrong.node} changed ${shown(wrong.key)} in ${wrong.store} from ${shown(wrong.held)} to ${shown(wrong.written)}.`,
+          wrong.request,
         )
       );
     }),
@@ -111,6 +112,7 @@ function oneTotal({ read, add, events, includes }: Missing): Found | undefined {
   return because(
     'one-total',
     `${read.node} ${known} and heard of ${shown(read.value)} from ${other.delivery.message.src}. It kept one of them, not their sum.`,
+    other.delivery.message,
   );
 }
 
@@ -131,6 +133,7 @@ function outOfOrder({ read, add, events, includes }: Missing): Found | undefined
     isOwn
       ? `${read.node} counted the add of ${deltaOf(add)}, then got an older message without it from ${last.delivery.message.src}, and believed that.`
       : `${read.node} heard of the add of ${deltaOf(add)} from ${first?.delivery.message.src}, then got an older message without it, and believed that.`,
+    last.delivery.message,
   );
 }
 
@@ -143,6 +146,7 @@ function silent({ events, read, add }: Missing): Found | undefined {
   return because(
     'silent-node-as-zero',
     `${read.node} asked ${add.node}, got no answer, and returned a sum without what ${add.node} had counted.`,
+    asked.delivery.message,
   );
 }
 
@@ -167,6 +171,8 @@ function countedTwice(missing: Missing): Found | undefined {
     return because(
       'added-twice',
       `${lost.store} had written ${shown(lost.written)}, but its answer was lost. ${node} added ${deltaOf(add)} again and wrote ${shown(again.written)}.`,
+      lost.request,
+      again.request,
     );
   }
   const sent = peerMessagesFrom(events, node, add.invoked.index, events.length).filter((event) =>
@@ -178,8 +184,12 @@ function countedTwice(missing: Missing): Found | undefined {
       .some((before) => isEqual(contentOf(before), contentOf({ kind: 'message', delivery }))),
   );
   if (twice === undefined) return heardTwice(missing);
-  const { dest } = twice.delivery.message;
-  return because('told-twice', `${node} told ${dest} of the add twice, and ${dest} counted it twice.`);
+  const { message } = twice.delivery;
+  return because(
+    'told-twice',
+    `${node} told ${message.dest} of the add twice, and ${message.dest} counted it twice.`,
+    message,
+  );
 }
 
 /** The reading node had the add from several messages, and asked nobody. */

@@ -1,4 +1,5 @@
 /** Names why the log of a small run lost a message, has two at one place, or returns them out of order. */
+import type { Message } from '../../../common/message.ts';
 import { type Call, callsOf, hasNumber } from '../../facts/calls.ts';
 import type { Found } from '../../causes/causes.ts';
 import { contentOf, isPeerMessage, isWithin, peerMessagesTo } from '../../facts/peer-messages.ts';
@@ -6,7 +7,7 @@ import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
 import { shown } from '../../run/words.ts';
 import { succeeded } from '../challenge.ts';
-import { entriesOf, keyOf } from './entries.ts';
+import { entriesOf, fromOf, keyOf } from './entries.ts';
 
 const nameOf = (send: Operation): string => `message ${shown(send.fields['msg'])} of key ${keyOf(send)}`;
 
@@ -58,8 +59,20 @@ export function whyDropped(trace: Trace, send: Operation): Found | undefined {
     seen && {
       id: 'drops-message',
       evidence: `${seen.node} read ${shown(seen.key)} in ${seen.store} for a poll: ${shown(seen.reply?.body['value'])}. It did not return message ${shown(msg)}.`,
+      cited: [seen.request],
     }
   );
+}
+
+/** The node that took a message returns nothing when it is asked from a lower offset that no send got. */
+export function whyStuckAtHole(trace: Trace, send: Operation): Found | undefined {
+  const key = keyOf(send);
+  const poll = succeeded(trace.operations, 'poll').findLast(({ final, node }) => final && node === send.node);
+  if (poll === undefined || entriesOf(poll, key).length > 0) return undefined;
+  const from = fromOf(poll, key);
+  if (from >= Number(send.value) || sendsTo(trace, key).some(({ value }) => value === from)) return undefined;
+  const evidence = `${poll.node} was asked from offset ${from} on, which no send got, and returned nothing, though offset ${shown(send.value)} has a message.`;
+  return { id: 'needs-exact-offset', evidence };
 }
 
 /** Operations at different nodes contradict each other, and the nodes share nothing. */
@@ -95,6 +108,7 @@ export function whyRaced(trace: Trace, key: string): Found | undefined {
     return {
       id: 'lost-update',
       evidence: `${over.node} wrote ${shown(over.written)} over ${shown(over.held)} under ${shown(over.key)} in ${over.store}, which it had not read.`,
+      cited: [over.request],
     };
   const stale = calls.find((call) => {
     const { store, type, reply, held } = call;
@@ -105,6 +119,7 @@ export function whyRaced(trace: Trace, key: string): Found | undefined {
     stale && {
       id: 'stale-read',
       evidence: `${stale.node} read ${shown(stale.key)} in seq-kv, and did not see what it held by then.`,
+      cited: [stale.request],
     }
   );
 }
@@ -175,9 +190,10 @@ export function whySkipped(
     const evidence = `Offset ${offset} was still free when ${poll.node} returned a higher one, and ${send.node} gave it to a later send.`;
     return whyApart(trace, [poll, send]) ?? { id: 'skips-gap', evidence };
   }
-  const because = (how: string): Found => ({
+  const because = (how: string, ...cited: readonly Message[]): Found => ({
     id: 'skips-gap',
     evidence: `Offset ${offset} was taken, but its message ${how} when the poll came to ${poll.node}.`,
+    cited,
   });
   const writes = callsOf(events).filter(
     ({ at, held, written }) =>
@@ -185,7 +201,8 @@ export function whySkipped(
   );
   // The counter of offsets may equal a small message. It is written first.
   const stored = writes.findLast(({ at }) => isWithin(send, at)) ?? writes[0];
-  if (stored !== undefined && stored.at > poll.invoked.index) return because('was not stored yet');
+  if (stored !== undefined && stored.at > poll.invoked.index)
+    return because('was not stored yet', stored.request);
   const isToldIn = (from: number, to: number): boolean =>
     peerMessagesTo(events, poll.node, from, to).some((event) => hasMessage(contentOf(event), send));
   const isOnItsWay =

@@ -17,6 +17,7 @@ import {
   whyRaced,
   whyRefused,
   whySkipped,
+  whyStuckAtHole,
   whySwapped,
   whyTwice,
 } from './causes.ts';
@@ -203,7 +204,11 @@ function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
       others: [send],
       anomaly: Number(value) <= log.highestPolled ? 'lost-write' : 'unseen',
       problem: `no poll returned message ${shown(fields['msg'])} of key ${keyOf(send)}, which has offset ${shown(value)}`,
-      why: () => whySwapped(trace, keyOf(send)) ?? whyDropped(trace, send) ?? whyRaced(trace, keyOf(send)),
+      why: () =>
+        whySwapped(trace, keyOf(send)) ??
+        whyDropped(trace, send) ??
+        whyRaced(trace, keyOf(send)) ??
+        whyStuckAtHole(trace, send),
     };
   }
 }

@@ -1,0 +1,116 @@
+/** Causes that all challenges share, and how a story and its picture show them. */
+import { expect, test } from 'vitest';
+import { COLUMNS } from '../../../src/common/runtime/fold.ts';
+import { diagramOf, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
+import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { lastReason } from '../../../src/workbench/hosts/process-host.ts';
+import { smallestPicture } from '../../../src/workbench/report/messages.ts';
+import { standalone } from '../../../src/workbench/report/svg.ts';
+import { broadcast, hosted, log, type Node } from '../challenges/nodes.ts';
+import { foundIn, foundOn } from '../challenges/told.ts';
+
+const erring =
+  (node: Node, error: string): HostsOn =>
+  (...args) => {
+    const hosting = hosted(node)(...args);
+    return {
+      ...hosting,
+      startHost: (id, events) => ({ ...hosting.startHost(id, events), lastError: () => error }),
+    };
+  };
+
+test('an error on stderr is the cause of a node that tells nobody', async () => {
+  const { cause } = await foundOn(
+    '3b',
+    'broadcast n0',
+    erring(broadcast({ tells: () => [] }), 'KeyError: 1'),
+  );
+  expect(cause).toMatchObject({
+    id: 'error-on-stderr',
+    evidence: 'n0 acknowledged value 1001, and told no other node of it. n0 wrote to stderr: “KeyError: 1”.',
+    remedy: expect.not.stringContaining('use a timer'),
+  });
+});
+
+test('beside another cause it is quoted, without its colours', async () => {
+  const hostsOn = erring(broadcast({ isStubborn: false }), 'TimeoutError: \u001B[31mlate\u001B[0m');
+  expect((await foundOn('3c', 'partition n0, broadcast n0', hostsOn)).cause).toMatchObject({
+    id: 'told-once',
+    evidence: expect.stringMatching(/wrote to stderr: “TimeoutError: late”\.$/),
+  });
+});
+
+test.each([
+  ['json.decoder.JSONDecodeError: Expecting value: line 1 column 1 (char 0)', true],
+  ['Exception in thread "gossip" java.lang.NullPointerException', true],
+  ['java.util.ConcurrentModificationException', true],
+  ["thread '<unnamed>' panicked at src/main.rs:31:9:", true],
+  ["node.rb:12:in `block in gossip': undefined method `each' for nil (NoMethodError)", true],
+  ['PHP Fatal error:  Uncaught TypeError: count()', true],
+  ['received {"type":"error","code":20}', false],
+  ['n0: no errors so far', false],
+])('%s names an error: %s', (line, isError) => {
+  expect(lastReason([line, '    at somewhere'])).toBe(isError ? line : undefined);
+});
+
+test.each([
+  ['seq-kv', 'seq-kv replied, and n0 did not go on'],
+  ['n1', 'n1 did not reply'],
+])('a node that waits for %s in init is told so', async (dest, words) => {
+  const hostsOn: HostsOn = () => ({
+    hasTimers: false,
+    startHost: (src, { onMessage }) => ({
+      deliver({ body }) {
+        if (body['type'] === 'init') onMessage({ src, dest, body: { type: 'read', key: 'a', msg_id: 1 } });
+      },
+      async kill() {},
+      pause() {},
+      resume() {},
+    }),
+  });
+  expect((await foundOn('3b', 'broadcast n0', hostsOn)).cause).toMatchObject({
+    id: 'waits-in-init',
+    evidence: expect.stringContaining(words),
+  });
+});
+
+test('a node that keeps the answer of another to itself is told so', async () => {
+  const node: Node = (ports) => {
+    const handle = log({ store: '' })(ports);
+    return (body, src) => {
+      if (ports.node === 'n0') return handle(body, src);
+      ports.tell('n0', body);
+      return undefined;
+    };
+  };
+  expect((await foundIn('5b', 'send k1 n1', node)).cause?.evidence).toBe(
+    'n1 got the send, and asked n0 for a send. The answer came, and n1 did nothing with it.',
+  );
+});
+
+/** Sends n1 twenty probes, and then the value in a long message, once. */
+const talkative: Node = (ports) => {
+  const handle = broadcast({ tells: () => [] })(ports);
+  return (body, src) => {
+    if (body['type'] !== 'broadcast') return handle(body, src);
+    for (let probe = 1; probe <= 20; probe++) ports.tell('n1', { type: 'probe', probe });
+    ports.tell('n1', { type: '<value>', value: body['message'], note: 'long '.repeat(20) });
+    return handle(body, src);
+  };
+};
+
+test('a story keeps the message that its cause speaks of, with its fate, and the picture marks it', async () => {
+  const found = await foundIn('3c', 'partition n1, broadcast n0 + wait n0', talkative);
+  const { story } = smallestRun(found, ['node']);
+  expect(found.cause?.id).toBe('told-once');
+  expect(story).toContainEqual(expect.stringMatching(/^ +n0 tells n1 <value> .*…: lost on the way$/));
+  expect(story.filter((line) => line.length + 2 > COLUMNS || line.startsWith('until'))).toEqual([]);
+  expect(diagramOf(found).filter((row) => Object(row).isCited)).toMatchObject([
+    { src: 'n0', dest: 'n1', isLost: true },
+    { src: 'n1', body: { type: 'read_ok', value: [] } },
+  ]);
+  const svg = standalone(smallestPicture(diagramOf(found)));
+  expect(svg).toContain('&lt;value&gt; 1001');
+  expect(svg).toContain('n1 is cut off from the other nodes');
+  expect(svg).toMatch(/^<svg[^>]* width="400"/);
+});
