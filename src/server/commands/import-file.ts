@@ -21,7 +21,7 @@ import { type Counts, countsOf } from './counts/counts.ts';
 import { MARKS } from './counts/numbers.ts';
 import { BadFile, shown } from './counts/table.ts';
 import { readBytes, STDIN, textOf } from './counts/text.ts';
-import { type Plan, planImport } from './import-plan.ts';
+import { type Change, type Plan, planImport } from './import-plan.ts';
 import { prefixFlag, withoutVariable } from './url-command.ts';
 
 const text = <Value>(usage: string, help: string, read: (given: string, name: string) => Value) =>
@@ -167,11 +167,21 @@ function describe(counts: Counts, plan: Plan): void {
   );
   for (const [count, what] of notes) if (count > 0) say(`unchanged: ${some(count, 'key')} ${what}`);
   // A wrong column or a row of totals shows among the largest.
-  const largest = changes.toSorted((a, b) => b.after - b.before - (a.after - a.before)).slice(0, EXAMPLES);
-  for (const { key, before, after } of largest) say(`  ${shown(key)}: ${before} -> ${after}`);
+  for (const { key, before, after } of largestOf(changes)) say(`  ${shown(key)}: ${before} -> ${after}`);
   if (changes.length > EXAMPLES) say(`  and ${changes.length - EXAMPLES} more`);
   for (const remark of counts.remarks) say(remark);
   for (const warning of plan.warnings) say(`warning: ${warning}`);
+}
+
+function largestOf(changes: readonly Change[]): Change[] {
+  const addedBy = ({ before, after }: Change): number => after - before;
+  let largest: Change[] = [];
+  for (const change of changes) {
+    const last = largest[EXAMPLES - 1];
+    if (last !== undefined && addedBy(change) <= addedBy(last)) continue;
+    largest = [...largest, change].toSorted((a, b) => addedBy(b) - addedBy(a)).slice(0, EXAMPLES);
+  }
+  return largest;
 }
 
 function summaryOf({ changes, source }: Plan): string {

@@ -28,17 +28,20 @@ export const isKeyName = (name: string): boolean =>
 export const isCountName = (name: string): boolean =>
   /\b(?:count|value|total|(?:page)?views|hits|visits|likes|clicks|downloads)$/.test(wordsOf(name));
 
-/** Unlike `meta_key` or `name`, these leave no doubt. */
+/** Unlike `key` or `name`, these cannot mean the attribute of a thing. */
 const isPlainKeyName = (name: string): boolean =>
-  /\b(?:path|pathname|url|uri|slug)\b|^(?:key|page|counter)$/.test(wordsOf(name));
+  /\b(?:path|pathname|url|uri|slug)\b|^(?:page|counter)$/.test(wordsOf(name));
 
-const isIdName = (name: string): boolean => /\bid$/.test(wordsOf(name));
+const isIdName = (name: string): boolean => /\b(?:id|no|nr)$/.test(wordsOf(name));
+
+const isPeriodName = (name: string): boolean =>
+  /\b(?:year|month|week|day|hour|date|time|timestamp|ts|at)$/.test(wordsOf(name));
 
 /** Numbers that count nothing. */
 const isLabelName = (name: string): boolean =>
-  /\b(?:id|index|rank|no|nr|row|status|code|year|month|week|day|hour|date|time|timestamp|ts|at)$|^(?:#|unnamed.*)$/.test(
-    wordsOf(name),
-  );
+  isIdName(name) ||
+  isPeriodName(name) ||
+  /\b(?:index|rank|row|status|code)$|^(?:#|unnamed.*)$/.test(wordsOf(name));
 
 /** Seconds or milliseconds since 1970, from 2001 to 2033. */
 const isTimestamp = (cell: Cell): boolean => /^1\d{9}(?:\d{3})?$/.test(String(cell));
@@ -104,19 +107,33 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
     throw refusal(`it is not clear which column has the keys: add ${tableFlag}--key-column COLUMN`, columns);
   }
   const sole = soleCount(counts, columns);
-  if (sole !== undefined && isWithoutRepeats(keyBeside(sole))) {
+  const soleKey = sole && keyBeside(sole);
+  if (sole !== undefined && soleKey !== undefined && !hasRepeats(soleKey)) {
     const flags = `${tableFlag}--count-column ${argumentFor(sole, all)}`;
-    throw refusal(`only column ${labelOf(sole.name, sole.index)} can have the counts: add ${flags}`, columns);
+    throw refusal(
+      `only column ${labelOf(sole.name, sole.index)} can have counts: if it does, add ${flags}`,
+      columns,
+    );
   }
   const flags = tableFlag + (key === undefined ? '--key-column COLUMN ' : '');
   const why =
     counts.length === 0
-      ? 'no column has counts'
+      ? 'no column has counts, as in the row /tea,5'
       : `it is not clear which column has the counts: add ${flags}--count-column COLUMN`;
-  const looksLikeVisits = counts.length === 0 || !isWithoutRepeats(key) || hasMoments(columns);
-  if (!looksLikeVisits || counts.some(({ name }) => isCountName(name))) throw refusal(why, columns);
+  if (!mayBeVisits(key, counts, columns)) throw refusal(why, columns);
   const caution = columns.length > 1 ? 'remove any rows of bots and events, which would count too, and ' : '';
   throw refusal(`${why}. If each row is one visit, ${caution}add ${flags}--count-rows`, columns);
+}
+
+function mayBeVisits(
+  key: Column | undefined,
+  counts: readonly Column[],
+  columns: readonly Column[],
+): boolean {
+  if (counts.some(({ name }) => isCountName(name))) return false;
+  const keys = key === undefined ? columns.filter(({ isNumeric }) => !isNumeric) : [key];
+  const isPaths = ({ cells }: Column): boolean => cells.some((cell) => looksLikePath(String(cell)));
+  return hasMoments(columns) || keys.some(hasRepeats) || (counts.length === 0 && keys.some(isPaths));
 }
 
 /** Whether keys and counts take turns in one row or one column, or share their cells. */
@@ -124,7 +141,8 @@ function hasUnsplitPairs(columns: readonly Column[]): boolean {
   const isOneRow = columns.every(({ name, cells }) => name === '' && cells.length === 1);
   if (columns.length > 1 && !isOneRow) return false;
   const cells = columns.flatMap((column) => column.cells);
-  const takeTurns = cells.length > 1 && cells.every((cell, at) => looksLikeNumber(cell) === (at % 2 === 1));
+  const isNumber = cells.map(looksLikeNumber);
+  const takeTurns = cells.length > 3 && isNumber.every((is, at) => is !== isNumber[at - 1]);
   const shared = cells.filter((cell) => /^\d[\d,.]*\s+\S|\S(?:\s|[:=] ?)\d[\d,.]*$/.test(String(cell)));
   return takeTurns || (columns.length === 1 && 2 * shared.length > cells.length);
 }
@@ -141,8 +159,7 @@ function soleCount(candidates: readonly Column[], columns: readonly Column[]): C
 const hasMoments = (columns: readonly Column[]): boolean =>
   columns.some(({ cells }) => cells.some(hasTimeOfDay));
 
-const isWithoutRepeats = (column: Column | undefined): boolean =>
-  column !== undefined && new Set(column.cells).size === column.cells.length;
+const hasRepeats = ({ cells }: Column): boolean => new Set(cells).size < cells.length;
 
 /** The name of a column if it can stand on a command line, or else its number. */
 function argumentFor({ name, index }: Column, all: readonly Column[]): string {
@@ -154,7 +171,7 @@ function argumentFor({ name, index }: Column, all: readonly Column[]): string {
 const MIN_ROWS_OF_ONE_VALUE = 3;
 
 /**
- * Throws a BadFile if the column that was taken for the keys would add up different things. `keys` are its different values.
+ * Throws a BadFile if the column that was taken for the keys would add up different things. `keys` are its values.
  * Rows of one path, such as those of several days, belong together.
  */
 export function checkSummedKeys(table: Table, chosen: Columns, keys: readonly string[]): void {
@@ -163,7 +180,7 @@ export function checkSummedKeys(table: Table, chosen: Columns, keys: readonly st
   if (key === undefined) return;
   const others = columns.filter(({ index }) => index !== chosen.key && index !== chosen.count);
   const varying = others.filter(({ cells }) => new Set(cells).size > 1);
-  const rivals = varying.filter(({ cells }) => !cells.every(isDate));
+  const rivals = varying.filter(({ name, cells }) => !isPeriodName(name) && !cells.every(isDate));
   const doubt = (why: string, choices: readonly Column[]): BadFile => {
     const labels = choices.slice(0, 5).map(({ name, index }) => labelOf(name, index));
     const choose =
@@ -174,20 +191,28 @@ export function checkSummedKeys(table: Table, chosen: Columns, keys: readonly st
 
   const [first = ''] = keys;
   const isPage = looksLikePath(first) && !/^https?:\/\/[^/]*\/?$/i.test(first);
-  const isExplained = rivals.length === 0 && (varying.length > 0 || isPlainKeyName(key.name));
-  if (keys.length === 1 && key.cells.length >= MIN_ROWS_OF_ONE_VALUE && !isPage && !isExplained) {
+  const isExplained =
+    rivals.length === 0 && (varying.length > 0 || isPlainKeyName(key.name) || key.name === 'key');
+  if (
+    keys.every((each) => each === first) &&
+    key.cells.length >= MIN_ROWS_OF_ONE_VALUE &&
+    !isPage &&
+    !isExplained
+  ) {
     throw doubt(`all rows would become one counter, ${shown(first)}`, rivals);
   }
 
-  const ids = isPlainKeyName(key.name) ? [] : others.filter(({ name }) => isIdName(name));
-  if (ids.length === 0) return;
+  // In a table of attributes, the column `key` says what is counted, and another says of which thing.
+  const isAttribute = /\bkey$/.test(wordsOf(key.name));
+  const ids = others.filter((each) => isIdName(each.name) || (isAttribute && rivals.includes(each)));
+  if (ids.length === 0 || isPlainKeyName(key.name)) return;
   const idsByKey = new Map<string, string>();
   for (const { cells } of table.rows()) {
     const name = String(cells[key.index] ?? '');
     const own = ids.map(({ index }) => cells[index]).join();
     if (name === '' || looksLikePath(name)) continue;
     if ((idsByKey.get(name) ?? own) !== own) {
-      throw doubt(`rows with different ids would become one counter, ${shown(name)}`, ids);
+      throw doubt(`rows of different things would become one counter, ${shown(name)}`, ids);
     }
     idsByKey.set(name, own);
   }

@@ -7,7 +7,7 @@ import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
 import { type KeyOptions, remarksOnKeys } from './remarks.ts';
-import { checkSums, type CountedRow } from './sums.ts';
+import { checkSums, type CountedRow, MAX_CHECKED_ROWS } from './sums.ts';
 import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 
 export interface ReadOptions extends JsonOptions, KeyOptions {
@@ -41,7 +41,11 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   }
   const columns = chooseColumns(table, options);
   const reader = new CountReader(options.thousands, table.mayHaveDecimalComma);
-  const rows: CountedRow[] = [];
+  const counted: CountedRow[] = [];
+  // The first name of each key, as the file has it. With --paths, a key can have further ones.
+  const firstNames: string[] = [];
+  const furtherNames = new Set<string>();
+  let rows = 0;
   let skipped = 0;
   for (const { line, cells } of table.rows()) {
     const name = cells[columns.key] ?? '';
@@ -56,20 +60,24 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     const count = reader.read(cell, line);
     const sum = plus(byKey.get(key) ?? 0, count);
     if (sum === undefined) throw new BadFile(`the rows of ${shown(key)} add up to more than 2^53 - 1`, line);
+    if (!byKey.has(key)) firstNames.push(String(name));
+    else if (options.paths) furtherNames.add(String(name));
+    // Of a longer file, the last row is the one that can be a total.
+    counted[Math.min(rows, MAX_CHECKED_ROWS)] = { name: String(name), count, line };
     byKey.set(key, sum);
-    rows.push({ name: String(name), count, line });
+    rows++;
   }
-  const names = [...new Set(rows.map(({ name }) => name))];
-  if (options.keyColumn === undefined && names.length < rows.length) checkSummedKeys(table, columns, names);
+  const names = firstNames.concat([...furtherNames]);
+  if (options.keyColumn === undefined && byKey.size < rows) checkSummedKeys(table, columns, names);
   const remarks = remarksOnKeys(names, options);
-  if (columns.count !== undefined) remarks.push(...checkSums(table, rows, options.force ?? false));
+  if (columns.count !== undefined) remarks.push(...checkSums(table, counted, options.force ?? false));
   else if (table.names.length > 1) remarks.push('warning: all rows count, also any of bots or events');
   // Only now is it certain that this flag leads to an import.
   if (table.missingFlag !== undefined) {
     throw new BadFile(`only one part of it has counts: add ${table.missingFlag}`);
   }
   const reading = [format, ...readingOf(table, columns)];
-  return { byKey, rows: rows.length, skipped, totalNames, reading, remarks };
+  return { byKey, rows, skipped, totalNames, reading, remarks };
 }
 
 /** Throws a BadFile. */

@@ -150,6 +150,8 @@ function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
   let candidate: CsvRow | undefined;
   let hasData = false;
   let isSetApart = false;
+  const isHeading = (cell: string): boolean =>
+    isCountName(cell) || (cell !== '' && tables[0]?.first.cells.indexOf(cell, 1) !== -1);
   for (const row of rows) {
     if (row.line < firstLine) continue;
     // Comments and titles stand between tables too.
@@ -161,8 +163,8 @@ function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
     if (first !== undefined || tables.length === 0) tables.push({ first: first ?? row, lastLine: row.line });
     const table = tables.at(-1);
     if (isData && table !== undefined) table.lastLine = row.line;
-    // Without a gap, a row of words is a header only if its names leave no doubt.
-    const mayBeHeader = !isData && (isSetApart || (row.cells.some(isCountName) && row.cells.some(isKeyName)));
+    // Without a gap, a row of words is a header only if it has a name for counts, or one of the first header.
+    const mayBeHeader = !isData && (isSetApart || row.cells.some(isHeading));
     candidate = hasData && mayBeHeader ? row : undefined;
     hasData ||= isData;
     isSetApart = false;

@@ -250,7 +250,10 @@ function rowsTable(members: readonly Member[], hasKeys: boolean): Rows {
 function listTable({ members }: Branch): Rows {
   const rows = rowsTable(members, false);
   // As `GET /counters` lists them.
-  return { ...rows, isExport: rows.names[0] === 'key' && rows.names[1] === 'value' };
+  return {
+    ...rows,
+    isExport: rows.names[0] === 'key' && rows.names.some((name) => name.startsWith('nodes.')),
+  };
 }
 
 const innerOf = ({ json }: Member): readonly Member[] => (isBranch(json) ? json.members : []);
@@ -292,10 +295,11 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   const names = new Set<string>();
   for (const member of members) for (const { name } of innerOf(member)) names.add(name);
   const all = [...names];
-  const totals = { ...pairs(valueOfTotals), isExport: all.some(isReplicaId), totalNames: names };
+  // A server can have any node id, but hardly one such as `views`.
+  const totals = { ...pairs(valueOfTotals), isExport: !all.every(isCountName), totalNames: names };
   if (sumTotals) return totals;
   if (!members.every(isNumbers) || countColumn !== undefined) return rowsTable(members, true);
-  if (totals.isExport) return totals;
+  if (all.some(isReplicaId)) return totals;
   // The inner names can be the keys: `{"counts": {"/tea": 5}}`.
   if (all.some((name) => name.includes('/'))) return undefined;
   const outer = members[0]?.name ?? '';

@@ -8,7 +8,7 @@ export const looksLikePath = (text: string): boolean => text.startsWith('/') || 
 export function keyOfPath(prefix: string, address: string): string | undefined {
   const pathname = pathnameOf(address);
   if (pathname === undefined) return undefined;
-  const path = pathname.replaceAll(/(?:%[\da-f]{2})+/gi, decoded);
+  const path = pathname.includes('%') ? pathname.replaceAll(/(?:%[\da-f]{2})+/gi, decoded) : pathname;
   return prefix.replace(/\/$/, '') + (path.replace(/\/(?:index\.html)?$/, '') || '/index.html');
 }
 

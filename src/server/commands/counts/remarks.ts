@@ -9,7 +9,7 @@ export interface KeyOptions {
   readonly paths?: boolean;
 }
 
-/** Returns lines for people. `names` are the different keys as the file has them. */
+/** Returns lines for people. `names` are the keys as the file has them. */
 export function remarksOnKeys(
   names: readonly string[],
   { prefix = '', paths = false }: KeyOptions,
@@ -67,7 +67,7 @@ const droppedOf = (name: string): string => name.replace(/^(?:https?:\/\/(?:www\
 /** Names two addresses that can be different pages, but have one path: `/?p=1` and `/?p=2`, or those of two sites. */
 function joinedOf(names: readonly string[]): string | undefined {
   const firstByKey = new Map<string | undefined, string>();
-  for (const name of names.filter((each) => droppedOf(each) !== '')) {
+  for (const name of names.filter((each) => /^https?:|[?#]/i.test(each))) {
     const key = keyOfPath('', name);
     const first = firstByKey.get(key) ?? name;
     if (droppedOf(first) !== droppedOf(name)) return `${shown(first)} and ${shown(name)}`;

@@ -22,6 +22,9 @@ const SUM_WORD =
 
 const MAX_LISTED = 20;
 
+/** As many rows as a spreadsheet has. Many more would fill the memory. */
+export const MAX_CHECKED_ROWS = 2 ** 20;
+
 /** Throws a BadFile at rows that are sums. Returns a warning if they are known to be counters, or may be. */
 export function checkSums(table: Table, rows: readonly CountedRow[], force: boolean): string[] {
   const exact = sumRowsOf(rows);
@@ -48,16 +51,21 @@ export function checkSums(table: Table, rows: readonly CountedRow[], force: bool
   );
 }
 
+const sumOf = (rows: readonly CountedRow[]): number => rows.reduce((sum, { count }) => sum + count, 0);
+
 /** Returns the rows that are sums of all others, or of those next to them. */
 function sumRowsOf(all: readonly CountedRow[]): CountedRow[] {
   const rows = all.filter(({ count }) => count > 0);
   if (rows.length < 3) return [];
-  const total = rows.reduce((sum, { count }) => sum + count, 0);
   const largest = rows.reduce((a, b) => (b.count > a.count ? b : a));
   const others = rows.filter((row) => row !== largest);
-  if (2 * largest.count === total && isEvident([{ row: largest, parts: others }])) return [largest];
+  // A row of averages, say, can stand beside the pages and their total.
+  for (const parts of [others, others.filter(({ name }) => looksLikePath(name))]) {
+    if (parts.length > 1 && sumOf(parts) === largest.count && isEvident([{ row: largest, parts }]))
+      return [largest];
+  }
   // With subtotals and a grand total, everything is in the file three times.
-  const grandTotal = 3 * largest.count === total ? [largest] : [];
+  const grandTotal = 3 * largest.count === sumOf(rows) ? [largest] : [];
   for (const grouped of grandTotal.length > 0 ? [others, rows] : [rows]) {
     const sums = [grouped, grouped.toReversed()].map(subtotalsOf).find(isEvident);
     if (sums === undefined) continue;
@@ -107,10 +115,16 @@ function isEvident(sums: readonly Sum[]): boolean {
   const forms = new Set(sums.flatMap(({ parts }) => parts.map(({ name }) => formOf(name))));
   const isPage = ({ row }: Sum): boolean => formOf(row.name) === 'path';
   const standsOut = (sum: Sum): boolean =>
-    SUM_WORD.test(sum.row.name) || (!isPage(sum) && !forms.has(formOf(sum.row.name)));
+    SUM_WORD.test(sum.row.name) ||
+    isLabelled(sum) ||
+    (!isPage(sum) && /\D/.test(sum.row.name) && !forms.has(formOf(sum.row.name)));
   if (sums.every(standsOut) && sums.some(({ row }) => row.count >= MIN_SUM)) return true;
   return sums.some((sum) => oddsOf(sum) >= (isPage(sum) ? ODDS.page : ODDS.alike));
 }
+
+/** Whether the key of a sum is that of its parts with a word, as `tea total` is. */
+const isLabelled = ({ row, parts }: Sum): boolean =>
+  parts.every(({ name }) => row.name.startsWith(`${name} `) || row.name.endsWith(` ${name}`));
 
 /** Roughly the odds against these numbers adding up by chance. 100, 200 and 300 are as likely as 1, 2 and 3. */
 const oddsOf = ({ row, parts }: Sum): number =>
@@ -120,10 +134,9 @@ const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
 /** Describes how a key looks, whatever its language. */
 function formOf(name: string): string {
-  const words = /\s/.test(name) ? ' with spaces' : '';
-  if (looksLikePath(name)) return `path${words}`;
-  if (name.includes('/')) return `slashes${words}`;
-  if (/^\d/.test(name)) return `number${words}`;
+  if (looksLikePath(name)) return /\s/.test(name) ? 'path with words' : 'path';
+  if (name.includes('/')) return 'slashes';
+  if (/^\d+$/.test(name)) return 'number';
   if (/^\p{Lu}/u.test(name)) return 'capital';
-  return /^[a-z]/.test(name) ? `small${words}` : 'other script';
+  return /^[a-z\d]/.test(name) ? 'small' : 'other script';
 }

@@ -211,6 +211,8 @@ describe('a sum of other rows', () => {
     ['{"/a": {"views": 10},\n"/b": {"views": 5},\n"alle": {"views": 15}}', [3]],
     ['/a,5\n/a,5\n/a Ergebnis,10\n/b,3\n/b Ergebnis,3\n', [3, 5]],
     ['/a,5\n/a,2\n/a 集計,7\n/b,3\n/b 集計,3\n総計,10\n', [3, 5, 6]],
+    ['tea,5\ntea,2\ntea summa,7\nfog,3\nfog summa,3\n', [3, 5]],
+    ['/a,10\n/b,6\nSumma,16\nMedel,8\n', [3]],
     ['Blog,15\n/blog/a,10\n/blog/b,5\nShop,7\n/shop/a,3\n/shop/b,4\n', [1, 4]],
   ])('in %j is refused by its lines, unless it is forced', (file, lines) => {
     const refusal = JSON.stringify(read(file));
@@ -224,11 +226,13 @@ describe('a sum of other rows', () => {
     'a,1\nb,2\nc,3\n',
     '/a,1\n/b,2\nhome,3\n',
     'fog,100\nink,200\ntea,300\n',
+    'tea,10\nfog,5\ngreen tea,15\n',
+    'tea,10\nfog,5\n404,15\n',
     '/,15\n/a,10\n/b,5\n',
     'a,7\nb,7\nc,50\nd,50\n',
     'a,1\nb,2\nc,3\nd,1\ne,2\nf,3\n',
     'key,value\nhits,1542\nhits/a,1207\nhits/b,335\n',
-    '{"Hits": {"node-1": 1542}, "a": {"node-1": 1207}, "b": {"node-1": 335}}',
+    '{"Hits": {"web": 1542}, "a": {"web": 1207}, "b": {"web": 335}}',
   ])('is not seen in %j', (file) => expect(read(file)).toBeTypeOf('object'));
 
   test('is seen by chance in few files of three to eight counters', () => {
@@ -249,6 +253,7 @@ describe('a column that was taken for the keys', () => {
       'url,post,views\nhttps://a.example/,tea,5\nhttps://a.example/,fog,6\nhttps://a.example/,ink,7\n',
       'post',
     ],
+    ['post,key,value\ntea,views,4\ntea,likes,1\nfog,views,5\n', 'post'],
     ['views,name,ID\n5,Notes,7\n6,Notes,8\n', 'ID'],
     ['[{"postId": 7, "title": "Notes", "likes": 5}, {"postId": 8, "title": "Notes", "likes": 6}]', 'postId'],
   ])('is refused if it adds up different things: %j', (file, keyColumn) => {
@@ -272,6 +277,7 @@ describe('a second table', () => {
   test.each([
     [`${pages}\n${days}`, 5, '1 to 3', '5 to 255'],
     [`${days};\nSeiten;\n${pages}`, 254, '1 to 251', '254 to 256'],
+    [`${pages}Land;Aufrufe\nPeru;11\n`, 4, '1 to 3', '4 to 5'],
     [`${pages}# Tage\n${days}`, 5, '1 to 3', '5 to 255'],
     ['path,views\n/a,5\n\nLand,Code,Besuche\nPeru,PE,1\nMali,ML,2\nLaos,LA,4\n', 4, '1 to 2', '4 to 7'],
   ])('is refused with the lines of each (%#)', (file, line, first, second) => {
