@@ -1,4 +1,5 @@
 /** Chooses the columns of keys and of counts, or says which flags choose them. */
+import { isCountName, isIdName, isKeyName, isLabelName } from './column-names.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
 import { asArgument, BadFile, type Cell, firstRows, shown, someOf, type Table } from './table.ts';
@@ -16,43 +17,16 @@ export interface Columns {
   readonly count: number | undefined;
 }
 
-const wordsOf = (name: string): string =>
-  name
-    .replaceAll(/(?<=[a-z\d])(?=[A-Z])|[_.-]/g, ' ')
-    .trim()
-    .toLowerCase();
-
-export const isKeyName = (name: string): boolean =>
-  /\b(?:key|path|pathname|url|uri|slug)\b|^(?:page|counter|name)$/.test(wordsOf(name));
-
-export const isCountName = (name: string): boolean =>
-  /\b(?:count|value|total|(?:page)?views|hits|visits|likes|clicks|downloads)$/.test(wordsOf(name));
-
-/** Unlike `key` or `name`, these cannot mean the attribute of a thing. */
-const isPlainKeyName = (name: string): boolean =>
-  /\b(?:path|pathname|url|uri|slug)\b|^(?:page|counter)$/.test(wordsOf(name));
-
-const isIdName = (name: string): boolean => /\b(?:id|no|nr)$/.test(wordsOf(name));
-
-const isPeriodName = (name: string): boolean =>
-  /\b(?:year|month|week|day|hour|date|time|timestamp|ts|at)$/.test(wordsOf(name));
-
-/** Numbers that count nothing. */
-const isLabelName = (name: string): boolean =>
-  isIdName(name) ||
-  isPeriodName(name) ||
-  /\b(?:index|rank|row|status|code)$|^(?:#|unnamed.*)$/.test(wordsOf(name));
-
 /** Seconds or milliseconds since 1970, from 2001 to 2033. */
 const isTimestamp = (cell: Cell): boolean => /^1\d{9}(?:\d{3})?$/.test(String(cell));
 
 const hasTimeOfDay = (cell: Cell): boolean => isTimestamp(cell) || /(?:^|[ T])\d\d?:\d\d/.test(String(cell));
 
-const isDate = (cell: Cell): boolean =>
+export const isDate = (cell: Cell): boolean =>
   hasTimeOfDay(cell) ||
   /^(?:(?:19|20)\d\d(?:$|[-/.W]|[01]\d[0-3]\d$)|\d\d?[-/.]\d\d?[-/.]\d\d)/.test(String(cell));
 
-interface Column {
+export interface Column {
   readonly index: number;
   readonly name: string;
   /** The first cells that are not empty. */
@@ -61,7 +35,7 @@ interface Column {
   readonly isNumeric: boolean;
 }
 
-function columnsOf(table: Table): Column[] {
+export function columnsOf(table: Table): Column[] {
   const rows = firstRows(table.rows());
   return table.names.map((name, index): Column => {
     const cells = rows.map((row) => row.cells[index] ?? '').filter((cell) => cell !== '');
@@ -70,7 +44,7 @@ function columnsOf(table: Table): Column[] {
   });
 }
 
-const isUsed = ({ name, cells }: Column): boolean => name !== '' || cells.length > 0;
+export const isUsed = ({ name, cells }: Column): boolean => name !== '' || cells.length > 0;
 
 /** Throws a BadFile. */
 export function chooseColumns(table: Table, { keyColumn, countColumn, countRows }: ColumnOptions): Columns {
@@ -167,57 +141,6 @@ function argumentFor({ name, index }: Column, all: readonly Column[]): string {
   return isUnique && /^[^-\p{Cc}]\P{Cc}*$/u.test(name) ? asArgument(name) : String(index + 1);
 }
 
-/** With fewer rows, one value in a column says nothing. */
-const MIN_ROWS_OF_ONE_VALUE = 3;
-
-/**
- * Throws a BadFile if the column that was taken for the keys would add up different things. `keys` are its values.
- * Rows of one path, such as those of several days, belong together.
- */
-export function checkSummedKeys(table: Table, chosen: Columns, keys: readonly string[]): void {
-  const columns = columnsOf(table).filter(isUsed);
-  const key = columns.find(({ index }) => index === chosen.key);
-  if (key === undefined) return;
-  const others = columns.filter(({ index }) => index !== chosen.key && index !== chosen.count);
-  const varying = others.filter(({ cells }) => new Set(cells).size > 1);
-  const rivals = varying.filter(({ name, cells }) => !isPeriodName(name) && !cells.every(isDate));
-  const doubt = (why: string, choices: readonly Column[]): BadFile => {
-    const labels = choices.slice(0, 5).map(({ name, index }) => labelOf(name, index));
-    const choose =
-      labels.length > 0 ? `choose ${labels.join(' or ')}` : 'add a column of keys, and choose it';
-    const own = labelOf(key.name, key.index);
-    return refusal(`${why}: ${choose} with --key-column. To add up these rows, choose ${own}`, columns);
-  };
-
-  const [first = ''] = keys;
-  const isPage = looksLikePath(first) && !/^https?:\/\/[^/]*\/?$/i.test(first);
-  const isExplained =
-    rivals.length === 0 && (varying.length > 0 || isPlainKeyName(key.name) || key.name === 'key');
-  if (
-    keys.every((each) => each === first) &&
-    key.cells.length >= MIN_ROWS_OF_ONE_VALUE &&
-    !isPage &&
-    !isExplained
-  ) {
-    throw doubt(`all rows would become one counter, ${shown(first)}`, rivals);
-  }
-
-  // In a table of attributes, the column `key` says what is counted, and another says of which thing.
-  const isAttribute = /\bkey$/.test(wordsOf(key.name));
-  const ids = others.filter((each) => isIdName(each.name) || (isAttribute && rivals.includes(each)));
-  if (ids.length === 0 || isPlainKeyName(key.name)) return;
-  const idsByKey = new Map<string, string>();
-  for (const { cells } of table.rows()) {
-    const name = String(cells[key.index] ?? '');
-    const own = ids.map(({ index }) => cells[index]).join();
-    if (name === '' || looksLikePath(name)) continue;
-    if ((idsByKey.get(name) ?? own) !== own) {
-      throw doubt(`rows of different things would become one counter, ${shown(name)}`, ids);
-    }
-    idsByKey.set(name, own);
-  }
-}
-
 const only = <T>(all: readonly T[]): T | undefined => (all.length === 1 ? all[0] : undefined);
 
 export const isSameName = (a: string, b: string): boolean => a.toLowerCase() === b.trim().toLowerCase();
@@ -243,7 +166,8 @@ export const labelOf = (name: string, index: number): string => (name === '' ? `
 
 const MAX_LISTED = 30;
 
-function refusal(message: string, columns: readonly Column[]): BadFile {
+/** Returns a BadFile that lists the columns. */
+export function refusal(message: string, columns: readonly Column[]): BadFile {
   const lines = columns
     .slice(0, MAX_LISTED)
     .map(

@@ -1,12 +1,13 @@
 /** Reads the counts of a CSV or JSON text by key, and never guesses. */
 import { plus } from '../../../common/crdt/g-counter.ts';
 import { nameFault } from '../../../common/crdt/names.ts';
-import { checkSummedKeys, chooseColumns, type Columns, labelOf } from './columns.ts';
+import { chooseColumns, type Columns, labelOf } from './columns.ts';
 import { csvTable } from './csv.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
 import { type KeyOptions, remarksOnKeys } from './remarks.ts';
+import { checkSummedKeys } from './summed-keys.ts';
 import { checkSums, type CountedRow, MAX_CHECKED_ROWS } from './sums.ts';
 import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 

@@ -3,7 +3,8 @@
  *
  * Spreadsheets run a cell that begins like a formula, so an apostrophe is written before it, and removed on reading.
  */
-import { type ColumnOptions, isCountName, isKeyName, isSameName } from './columns.ts';
+import { isCountName, isKeyName } from './column-names.ts';
+import { type ColumnOptions, isSameName } from './columns.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
 import { BadFile, firstRows, lineBreaksIn, type Row, shown, someOf, type Table } from './table.ts';

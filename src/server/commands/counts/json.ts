@@ -6,7 +6,8 @@
 import { LOWER_BOUND } from '../../../common/crdt/counter-state.ts';
 import { isTotal, value as sumOf } from '../../../common/crdt/g-counter.ts';
 import { parseJson } from '../../../common/runtime/json.ts';
-import { type ColumnOptions, isCountName, isKeyName } from './columns.ts';
+import { isCountName, isKeyName } from './column-names.ts';
+import type { ColumnOptions } from './columns.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
 import {
