@@ -4,6 +4,7 @@
  * The caller must hold its lock.
  */
 import { firstIdentity, hasRandomSuffix, type Identity } from '../../../common/crdt/replica-id.ts';
+import { decodeJson, entries, list, members } from '../../../common/runtime/decode.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import type { Counters } from '../counters.ts';
 import { replayLog, replaySnapshot } from './replay.ts';
@@ -17,7 +18,6 @@ export interface Directory {
   readonly isUnique: boolean;
 }
 
-/** Exists if the server has had peers. */
 const CLUSTER_FILE = 'cluster.json';
 
 /**
@@ -41,9 +41,20 @@ export async function readDirectory(
   return {
     identity,
     counters,
-    isAlone: !names.includes(CLUSTER_FILE),
+    isAlone: !names.includes(CLUSTER_FILE) || knowsOnlyItself(await files.read(CLUSTER_FILE), identity),
     // In a copy, the log is in another file than the one it was written to, and the original can still be counting
     // under the same replica id.
     isUnique: hasRandomSuffix(identity.suffix) && newest.head.file === file.fingerprint,
   };
+}
+
+/** Whether a cluster file has only the server's own addresses, as `--peers` can name them. Any other shows that it had peers. */
+function knowsOnlyItself(content: Buffer, { nodeId }: Identity): boolean {
+  try {
+    const { peers, decisions } = members(decodeJson(content.toString()));
+    const nodeIds = list(peers).map((peer) => members(peer)['node_id']);
+    return entries(decisions).length === 0 && nodeIds.length > 0 && nodeIds.every((id) => id === nodeId);
+  } catch {
+    return false;
+  }
 }
