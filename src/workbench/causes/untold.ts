@@ -10,10 +10,17 @@ export function whyAllLost(carrying: readonly MessageEvent[], dest: string, name
   const src = tries[0]?.message.src;
   if (src === undefined || tries.some(({ receivedMs }) => receivedMs !== undefined)) return undefined;
   const own = tries.map(({ message }) => message).filter((message) => message.src === src);
-  const told = `${src} told ${dest} of ${name}`;
   return own.length === 1
-    ? because('told-once', `${told}, the message was lost, and ${src} did not tell it again.`, ...own)
-    : because('gives-up', `${told} ${own.length} times, all were lost, and ${src} stopped trying.`, ...own);
+    ? because(
+        'told-once',
+        `${src} told ${dest} of ${name}, the message was lost, and ${src} did not tell it again.`,
+        ...own,
+      )
+    : because(
+        'gives-up',
+        `${src} tried ${own.length} times to tell ${dest} of ${name}. All messages were lost, and ${src} stopped trying.`,
+        ...own,
+      );
 }
 
 /** A node reacts to a message within this time. */

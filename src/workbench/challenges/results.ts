@@ -181,7 +181,15 @@ export interface SmallestRun {
 }
 
 /** A row of the diagram of a small run: a message, or a sentence such as `n0 is killed`. */
-export type Row = string | (Message & { readonly isLost?: boolean; readonly isCited?: boolean });
+export type Row = string | Arrow;
+
+interface Arrow extends Message {
+  readonly isLost?: boolean;
+  readonly isDelayed?: boolean;
+  /** Whether it is the wrong answer, or its cause speaks of it. */
+  readonly isCited?: boolean;
+  readonly times?: number;
+}
 
 /** Counts and latencies of a set of operations. */
 export interface FunctionStats {

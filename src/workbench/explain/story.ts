@@ -18,6 +18,9 @@ const MAX_IN_A_ROW = 12;
 /** A story is printed with an indent. */
 const WIDTH = COLUMNS - 2;
 
+const FAULTS = new Set<Control['f']>(['partition', 'isolate-store', 'heal', 'kill', 'lose']);
+const HEALS = 'the network heals';
+
 export interface Line {
   readonly text: string;
   readonly rows: readonly Row[];
@@ -48,20 +51,23 @@ export function storyOf(
   const lines: Line[] = [];
   /** The messages since the last event of another kind. */
   const messages: Line[] = [];
-  let hasFault = false;
+  let lastFault: Control['f'] | undefined;
   for (const [at, event] of events.entries()) {
     if (!isTold(event, at)) continue;
     if (event.kind === 'message') {
       const { delivery } = event;
-      const loss = isEndless && !hasFault ? 'dropped: too many messages' : 'lost on the way';
+      const loss = isEndless && lastFault === undefined ? 'dropped: too many messages' : 'lost on the way';
       messages.push(
         ...messageLines(delivery, calls.get(at), { names, loss, isCited: cited.includes(delivery.message) }),
       );
       continue;
     }
-    lines.push(...inShort(messages.splice(0)), ...linesOf(event, operations, wrong));
-    hasFault ||=
-      event.kind === 'step' && ['partition', 'isolate-store', 'kill', 'lose'].includes(event.step.f);
+    lines.push(...inShort(messages.splice(0)));
+    // A plan heals by itself at its end.
+    if (event.kind === 'settle' && (lastFault === 'partition' || lastFault === 'isolate-store'))
+      lines.push(sentence(HEALS));
+    lines.push(...linesOf(event, operations, wrong));
+    if (event.kind === 'step' && FAULTS.has(event.step.f)) lastFault = event.step.f;
   }
   lines.push(...inShort(messages));
   return lines.length === 0 ? [sentence('the nodes start, and are sent init')] : withoutRepetitions(lines);
@@ -71,7 +77,10 @@ const isCitedIn = ({ rows }: Line): boolean => rows.some((row) => typeof row !==
 
 function repeated({ text, rows }: Line, times: number): Line {
   const suffix = times === 1 ? '' : ` (${times} times)`;
-  return { text: fitted(text, suffix), rows: times === 1 ? rows : [...rows, `${times} times`] };
+  return {
+    text: fitted(text, suffix),
+    rows: rows.map((row) => (typeof row === 'string' ? row : { ...row, times })),
+  };
 }
 
 /** Cuts a line in the middle: its end says how a message fared. */
@@ -163,7 +172,7 @@ const stepLines: Readonly<Record<Control['f'], (step: Control) => string[]>> = {
   },
   'isolate-store': (step) => [`${nodeOf(step)} is cut off from the stores`],
   kill: (step) => [`${nodeOf(step)} is killed and started again`],
-  heal: () => ['the network heals'],
+  heal: () => [HEALS],
   rest: () => [`${duration(REST_STEP_MS)} pass`],
   // The messages show these.
   wait: () => [],
@@ -180,10 +189,11 @@ function messageLines(
 ): Line[] {
   const { src, dest, body } = message;
   const isLost = receivedMs === Infinity;
-  const fate = isLost ? `: ${loss}` : receivedMs - sentMs >= DELAY_MS ? ' (delayed)' : '';
+  const isDelayed = !isLost && receivedMs - sentMs >= DELAY_MS;
+  const fate = isLost ? `: ${loss}` : isDelayed ? ' (delayed)' : '';
   const { type, msg_id: _, in_reply_to: of, ...content } = body;
   const line = (text: string): Line[] => {
-    const rows = [{ src, dest, body: names.inBody(body), isLost, isCited }];
+    const rows: Row[] = [{ src, dest, body: names.inBody(body), isLost, isDelayed, isCited }];
     if (call?.reply !== undefined)
       rows.push({
         src: dest,

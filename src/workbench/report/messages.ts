@@ -29,6 +29,8 @@ const LEFT = 96;
 /** Beyond this number of lanes, those of nodes without messages are left out. */
 const MAX_LANES = 8;
 const TOP = 44;
+/** Fewer characters of a label say nothing. */
+const MIN_LABEL = 6;
 
 const CLIENTS = 'clients';
 
@@ -57,7 +59,8 @@ export function messagesPicture(view: View): Picture {
       const [from, to] = [laneOf(lanes, src), laneOf(lanes, dest)];
       const isLoud = marked.has(delivery);
       const fate = receivedMs === undefined ? 'lost' : `received ${seconds(receivedMs)}`;
-      const text = cut(messageLabel(body), Math.floor((Math.abs(to - from) - 16) / textWidth(' ', 10.5)));
+      const room = Math.floor((Math.abs(to - from) - 16) / textWidth(' ', 10.5));
+      const text = room < MIN_LABEL ? '' : cut(messageLabel(body), room);
       return element(
         'g',
         { class: isLoud ? 'bad' : colourOf(message) },
@@ -100,11 +103,14 @@ export function smallestPicture(rows: readonly Row[]): Picture {
     if (typeof row === 'string')
       return (
         box([8, y - 14], [width - 8, y + 6], { class: 'card' }) +
-        label(width / 2, y, cut(row.trim(), room), { class: 'middle' })
+        label(width / 2, y, cut(row.trim(), room + 8), {
+          class: `middle ${row.length > room ? 'small' : ''}`,
+        })
       );
-    const { src, dest, body, isLost, isCited = false } = row;
+    const { src, dest, body, isLost, isDelayed, isCited = false, times = 1 } = row;
     const [from, to] = [laneOf(lanes, src), laneOf(lanes, dest)];
-    const text = cut(messageLabel(body), room - 8) + (isLost ? ' (lost)' : '');
+    const fate = `${isLost ? ` to ${dest}: lost` : ''}${isDelayed ? ', delayed' : ''}${times > 1 ? `, ${times} times` : ''}`;
+    const text = cut(messageLabel(body), room - 4 - fate.length) + fate;
     // A label may be longer than its arrow, but stays in the picture.
     const half = textWidth(text, 12) / 2 + 8;
     const x = Math.min(Math.max((from + to) / 2, half), width - half);
@@ -260,7 +266,8 @@ function head(x1: number, y1: number, x2: number, y2: number): string {
 /** A message in a few characters: `add 3`, `read_ok 17`, `cas total 4→7`. */
 function messageLabel(body: Body): string {
   const { type, msg_id: _, in_reply_to: __, ...content } = body;
-  const { key, from, to } = content;
+  const { key, from, to, text } = content;
+  if (type === 'error' && text !== undefined) return `error: ${written(text)}`;
   const parts = type === 'cas' ? [key, `${written(from)}→${written(to)}`] : Object.values(content);
   return [type ?? '?', ...parts.filter((part) => part !== undefined)].map(written).join(' ');
 }

@@ -159,9 +159,9 @@ export function smallestHtml({ results: { smallest } }: View): string {
   const picture = smallestPicture(diagram);
   return `<section id="smallest"><h2>The smallest run that fails</h2>
 <div class="told">${diagram.length === 0 ? '' : `<figure>${inline(picture)}<figcaption>${picture.note}</figcaption></figure>`}
-<pre class="story">${story.map(storyLine).join('')}</pre></div>
+<div><pre class="story">${story.map(storyLine).join('')}</pre>
 <p>${escape(problem)}. To repeat it:</p>
-<pre class="command">${escape(command)}</pre></section>`;
+<pre class="command">${escape(command)}</pre></div></div></section>`;
 }
 
 /** A long line goes on below its own beginning, not below that of the page. */
