@@ -49,7 +49,10 @@ function withCause(found: Counterexample): Diagnosed {
     found.trace,
     involvedIn(found).map(({ node }) => node),
   );
-  const isOmission = likeliest === undefined || OMISSIONS.has(likeliest.id);
+  const isOmission =
+    likeliest === undefined ||
+    OMISSIONS.has(likeliest.id) ||
+    (likeliest.id === 'memory-only' && isFaultFree(found.trace.plan));
   const [cause] = causesFrom(
     [(isOmission ? error : undefined) ?? likeliest ?? []].flat(),
     found.challenge.page,

@@ -73,11 +73,13 @@ export async function withSmallestRun(
       ({ level }) => level !== 'clients' || concurrency > nodeIds.length,
     );
     if (counterexample === undefined) return { ...results, smallest: null };
-    const { cause } = counterexample;
+    // A small run ends when its client gives up. The whole run may have seen the answer come.
+    const tooLate = results.diagnoses.find(({ id }) => id === 'answers-late');
+    const cause = (counterexample.cause?.id === 'never-answers' && tooLate) || counterexample.cause;
     const known = results.diagnoses.filter(({ id }) => id !== cause?.id);
     return {
       ...results,
-      smallest: { ...smallestRun(counterexample, program), diagram: diagramOf(counterexample) },
+      smallest: { ...smallestRun({ ...counterexample, cause }, program), diagram: diagramOf(counterexample) },
       diagnoses: cause === undefined ? known : [cause, ...known],
     };
   } catch (error) {

@@ -200,3 +200,18 @@ test('a broadcast so slow that values are missing at the end gets advice', async
   const run = await wholeRun('3d', slow, { 'time-limit': '6', 'recovery-time': '4' });
   expect([run.results.valid, adviceIn(run)]).toEqual([false, expect.arrayContaining(['waits-at-nodes'])]);
 });
+
+test('a latency close to its limit fails nobody, and is said to be close', async () => {
+  const { trace, results } = await runOf({ batchMs: 310 });
+  const options = { ...results.options, faults: new Set([]) };
+  const described = { options, program: [], check: 'strict', stage: '3d' } as const;
+  const { verdicts, diagnoses } = checkRun(
+    trace,
+    { messageCounts: results.messages, lagMs: 0 },
+    described,
+  ).results;
+  expect([verdicts.strict.valid, diagnoses]).toEqual([true, []]);
+  expect(verdicts.strict.remarks).toContainEqual(
+    expect.stringMatching(/stable latency: .* too close for one run/),
+  );
+});

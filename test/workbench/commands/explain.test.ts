@@ -146,7 +146,7 @@ return None`,
   );
   const { stdout } = await explain('--bin', bin, '--plan', 'add n0');
   expect(stdout.replaceAll(/\n */g, ' ')).toContain(
-    "n0 got the add, and sent nothing after that. Its stderr says: KeyError: 'value'",
+    "n0 got the add, and sent nothing while its client waited. n0 wrote to stderr: “KeyError: 'value'”.",
   );
 });
 
@@ -191,6 +191,15 @@ test('a folder of programs is graded in one command, for people, as JSON and as 
   expect((await explain('--bin', folder, '--plan', 'add n0')).stdout.split('\n')).toHaveLength(3);
   const early = await explain('--bin', folder, '--junit', 'no-such-folder/result.xml');
   expect(early).toMatchObject({ status: 255, stdout: '', stderr: expect.stringContaining('no-such-folder') });
+});
+
+test('--svg draws the run that fails, or says that none does', async () => {
+  const drawn = async (plan: string): Promise<string> => {
+    await explain('--bin', inMemory, '--plan', plan, '--svg', 'run.svg');
+    return readFileSync(join(directory.path, 'run.svg'), 'utf8');
+  };
+  expect(await drawn('add n0')).toMatch(/^<svg[^]*>add 2<[^]*>read_ok 0</);
+  expect(await drawn('read n0')).toContain('No small run fails');
 });
 
 test('simulate --bin runs any program in virtual time, the same for the same seed', async () => {
