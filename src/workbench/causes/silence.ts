@@ -128,7 +128,9 @@ function waitsInInit({ events, stopped }: Trace, calls: readonly Call[]): Found 
   if (stopped?.kind !== 'refusal' || stopped.reply !== undefined) return undefined;
   const { node } = stopped;
   const { exchanges } = messagesOf(events);
-  const setUp = exchanges.findLast(({ request }) => isClient(request.src) && request.dest === node)?.request;
+  const setUp = exchanges.find(
+    ({ request, replies }) => isClient(request.src) && request.dest === node && replies.length === 0,
+  )?.request;
   const last = exchanges.findLast(({ request }) => request.src === node && !isClient(request.dest));
   if (setUp === undefined || last === undefined || last.request.id < setUp.id) return undefined;
   const { dest, body, exact } = last.request;

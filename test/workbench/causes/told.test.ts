@@ -54,14 +54,17 @@ test.each([
 });
 
 test.each([
-  ['seq-kv', 'seq-kv replied, and n0 did not go on'],
-  ['n1', 'n1 did not reply'],
-])('a node that waits for %s in init is told so', async (dest, words) => {
+  ['seq-kv', 'init', 'seq-kv replied, and n0 did not go on'],
+  ['n1', 'init', 'n1 did not reply'],
+  ['lin-kv', 'topology', 'n0 got topology, and sent read to lin-kv'],
+])('a node that waits for %s in %s is told so', async (dest, type, words) => {
   const hostsOn: HostsOn = () => ({
     hasTimers: false,
     startHost: (src, { onMessage }) => ({
-      deliver({ body }) {
-        if (body['type'] === 'init') onMessage({ src, dest, body: { type: 'read', key: 'a', msg_id: 1 } });
+      deliver({ src: client, body }) {
+        if (body['type'] === type) onMessage({ src, dest, body: { type: 'read', key: 'a', msg_id: 1 } });
+        else if (body['type'] === 'init')
+          onMessage({ src, dest: client, body: { type: 'init_ok', in_reply_to: 1 } });
       },
       async kill() {},
       pause() {},
