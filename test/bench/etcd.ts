@@ -139,8 +139,9 @@ async function growth({ endpoints, pids }: EtcdCluster, counters: number): Promi
   const among =
     (all: number, atOnce = 1000, batch = 1) =>
     (): Promise<Figures> =>
-      together([frontEnd], { counters: all, atOnce, batch, durationMs: ROUND_MS }, pids);
-  await compare(ROUNDS, {
+      together([frontEnd], { counters: all, atOnce, batch, durationMs: ROUND_MS / 3 }, pids);
+  // These differ little, and a snapshot of a million counters slows whichever round it falls into.
+  await compare(4 * ROUNDS, {
     'one front end, one counter': among(1),
     '100 counters': among(100),
     '10,000 counters': among(10_000),
