@@ -26,11 +26,10 @@ export const stageNames = stages
   .toSorted((a, b) => (a < b ? -1 : 1));
 export const workloadNames = [...new Set(stages.flatMap(({ workloads }) => workloads))];
 
-/** The other workloads of Maelstrom's tutorial: two requests that show each, and the challenge whose requests have the same names. */
+/** The other workloads of Maelstrom's tutorial: two requests that show each, and the challenge that would take its answers for its own. */
 export const otherWorkloads = [
   {
     name: 'g-set',
-    like: 'g-counter',
     write: { type: 'add', element: 7 },
     read: { type: 'read' },
     gets: { value: [7] },

@@ -4,17 +4,16 @@ import { join } from 'node:path';
 import { notOf, splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
-import { showProgress } from '../../common/runtime/status-line.ts';
+import { eraseLine, showProgress } from '../../common/runtime/status-line.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import { challengeOf, challengesOf, stageNames, stagesNamed } from '../challenges/course.ts';
-import { explain } from '../explain/explain.ts';
+import { explain, type Explained } from '../explain/explain.ts';
 import { isFile } from '../hosts/process-host.ts';
 import { programHosts } from '../hosts/program-hosts.ts';
 import { stepsHelp } from '../run/plan.ts';
-import { counted } from '../run/words.ts';
-import { asJson, asJUnit, asSvg, EXIT, inShort, type Named, render } from './explain-output.ts';
+import { asJson, asJUnit, asSvg, EXIT, failureLines, inShort, type Named, render } from './explain-output.ts';
 import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
 import {
   type Command,
@@ -77,7 +76,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
     return 0;
   }
   const {
-    bin: named,
+    bin: given,
     challenge: name,
     check,
     plan,
@@ -85,7 +84,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
     junit,
     svg,
   } = new Settings(values).valuesOf(explainFlags);
-  const [bin, ...others] = [...(named === undefined ? [] : [named]), ...positionals];
+  const [bin, ...others] = [...(given === undefined ? [] : [given]), ...positionals];
   if (bin === undefined) throw new UsageError('which program? For example, explain ./my-node');
   const [second = ''] = [...others, ...(args.includes('--') ? [] : forNode)];
   if (isFile(bin) && isFile(second) && isExecutable(second))
@@ -108,18 +107,31 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   for (const { name: program, bin: path, nodeArguments } of programs) {
     const words = [path, ...nodeArguments];
     const hosts = programHosts(words, process.env);
-    let status = `${program} is starting`;
-    const progress = showProgress(process.stderr, systemClock, () => status);
-    const onPlayed = (count: number, stage: Challenge): void =>
-      void (status = `${program}: ${counted(count, 'run')} of challenge ${stage.name} played`);
-    const results = await explain(words, { ...hosts, check, stages, plan, stop, onPlayed }).finally(() =>
-      progress.end(),
+    let status = 'starting the program, which has 10 s to answer init';
+    const progress = showProgress(process.stderr, systemClock, () =>
+      programs.length > 1 ? `${program}: ${status}` : status,
     );
-    const explained = results.map((each) => ({ ...each, name: program }));
-    all.push(...explained);
-    if (json) continue;
-    if (programs.length > 1) console.log(`${program}: ${explained.map(inShort).join('; ')}`);
-    else console.log(explained.map((each) => render(each, plan !== undefined).join('\n')).join('\n\n'));
+    let told: Named | undefined;
+    const print = (lines: readonly string[], explained: Named): void => {
+      if (json || programs.length > 1 || lines.length === 0) return;
+      eraseLine(process.stderr);
+      console.log([...(told === undefined ? [] : ['']), ...lines].join('\n'));
+      told = explained;
+    };
+    const named = (each: Explained): Named => ({ ...each, name: program });
+    const results = await explain(words, {
+      ...hosts,
+      check,
+      stages,
+      plan,
+      stop,
+      onStatus: (text) => void (status = text),
+      onFailed: (each) => print(failureLines(named(each), told), named(each)),
+      onJudged: (each) => print(render(named(each), plan !== undefined, told), named(each)),
+    }).finally(() => progress.end());
+    all.push(...results.map(named));
+    if (!json && programs.length > 1)
+      console.log(`${program}: ${results.map(named).map(inShort).join('; ')}`);
   }
   if (json) console.log(JSON.stringify(all.map(asJson), undefined, 2));
   if (junit !== undefined) writeFileSync(junit, asJUnit(all));

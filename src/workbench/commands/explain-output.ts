@@ -1,5 +1,5 @@
 /** Writes what `explain` has found out: for people, as JSON, and as JUnit XML. */
-import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
+import { wrap } from '../../common/runtime/fold.ts';
 import { nodeNames } from '../../common/sim/network.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { challenges } from '../challenges/course.ts';
@@ -26,55 +26,83 @@ const smallest = ({ program }: Explained, run: Diagnosed) => smallestRun(run, pr
 const failureOf = ({ verdict, counterexamples, measured }: Explained): Diagnosed | undefined =>
   (verdict === 'wrong' || verdict === 'broken') && measured === undefined ? counterexamples[0] : undefined;
 
-/** Each warning gets a line and the command that shows its run, unless that is the command which is being answered. */
-export function render(explained: Named, isOnePlan: boolean): string[] {
-  const { counterexamples, inconclusive, measured, verdict } = explained;
+const runLines = (explained: Named, run: Diagnosed): string[] => [
+  '',
+  ...smallestLines(smallest(explained, run), run.cause, reach),
+];
+
+/** The failure of a stage, if it has one that is news. `told` is what has been printed last. */
+export function failureLines(explained: Named, told: Named | undefined): string[] {
+  const { name, challenge, verdict } = explained;
   const failure = failureOf(explained);
-  const whole = (run: Diagnosed): string[] => [
-    '',
-    ...smallestLines(smallest(explained, run), run.cause, reach),
-  ];
-  const warnings = counterexamples.filter((run) => run !== failure);
-  const brief = (run: Diagnosed): string[] => [
-    cut(`- ${labelOf(run)}: ${run.cause?.id ?? run.problem.replaceAll(/\s+/g, ' ')}`, COLUMNS),
-    `  ${reached(smallest(explained, run).command, reach)}`,
-  ];
-  return [
-    ...wrap(headingOf(explained), ''),
-    ...(failure === undefined ? [] : whole(failure)),
-    ...(measured === undefined ? [] : measuredLines(measured, verdict)),
-    ...(isOnePlan
-      ? warnings.flatMap((run) => ['', ...wrap(`${labelOf(run)}:`, ''), ...whole(run)])
-      : warnings.length === 0
-        ? []
-        : ['', 'Warnings, each with the command that shows its run:', ...warnings.flatMap(brief)]),
-    ...(inconclusive.length === 0 || failure !== undefined ? [] : ['', ...wrap(unjudged(explained), '')]),
-    ...(isOnePlan ? [] : nextLines(explained, failure)),
-  ];
+  const before = told && failureOf(told);
+  if (failure === undefined || failure === before) return [];
+  const fails =
+    (verdict === 'wrong' ? challenge.wrong : undefined) ?? `fails challenge ${describe(challenge)}`;
+  const isLower = before !== undefined && before.challenge.workloads === challenge.workloads;
+  if (isLower && failure.cause !== undefined && failure.cause.id === before.cause?.id)
+    return wrap(`It also ${fails}, for the same reason.`, '');
+  const shows = isLong(failure.trace.plan)
+    ? 'No small run repeats it. In a long one:'
+    : 'The smallest run that shows it:';
+  const heading = isLower ? `It also ${fails}, so begin here.` : `${name} ${fails}.`;
+  return [...wrap(`${heading} ${shows}`, ''), ...runLines(explained, failure)];
 }
 
-function headingOf(explained: Named): string {
-  const { challenge, solved, verdict, passed, generated, otherWorkload, name: program } = explained;
-  if (otherWorkload !== undefined) return `${program} ${otherThanCourse(otherWorkload)}.`;
+/** The result of a challenge. Each warning has the command that shows its run, unless that command is being answered. */
+export function render(explained: Named, isOnePlan: boolean, told?: Named): string[] {
+  const { counterexamples, inconclusive, measured, verdict, leftOut } = explained;
   const failure = failureOf(explained);
-  const shows =
-    failure === undefined
-      ? ''
-      : isLong(failure.trace.plan)
-        ? ' No small run repeats it. In a long one:'
-        : ' The smallest run that shows it:';
-  const [small, long] = [false, true].map((is) => passed.filter((plan) => isLong(plan) === is).length);
-  const runs = [
-    small ? counted(small, 'small run') : [],
-    long ? `${counted(generated, 'request')} in ${counted(long, 'long run')}` : [],
-  ].flat();
-  const solves = solved && `solves challenge ${describe(solved)}`;
-  if (verdict === 'right')
-    return `${program} ${solves}${runs.length === 0 ? '' : `: it passes ${listed(runs)}`}.`;
-  const general = `${verdict === 'undecided' ? 'could not be judged by' : 'fails'} challenge ${describe(challenge)}`;
-  const fails = (verdict === 'wrong' ? challenge.wrong : undefined) ?? general;
-  return `${program} ${solves === undefined ? '' : `${solves}, and `}${fails}.${shows}`;
+  const warnings = counterexamples.filter((run) => run !== failure);
+  const brief = (run: Diagnosed): string[] => [
+    ...wrap(`- ${warningOn(run)}`),
+    `  ${reached(smallest(explained, run).command, reach)}`,
+  ];
+  const slow = `It starts slowly, so ${counted(leftOut, 'plan')} that could only add warnings went untried. --check strict plays all.`;
+  const paragraphs = [
+    failureLines(explained, told),
+    [...wrap(headingOf(explained), ''), ...(measured === undefined ? [] : measuredLines(measured, verdict))],
+    ...(isOnePlan ? warnings.map((run) => [`${labelOf(run)}:`, ...runLines(explained, run)]) : []),
+    isOnePlan || warnings.length === 0
+      ? []
+      : ['Warnings, each with the command that shows its run:', ...warnings.flatMap(brief)],
+    inconclusive.length === 0 || failure !== undefined ? [] : wrap(unjudged(explained), ''),
+    leftOut === 0 || explained.solved === undefined ? [] : wrap(slow, ''),
+    isOnePlan ? [] : nextLines(explained, failure),
+  ];
+  return paragraphs.flatMap((lines) => (lines.join('') === '' ? [] : ['', ...lines])).slice(1);
 }
+
+/** What the program solves, and why it solves no more unless a run has shown that. */
+function headingOf(explained: Named): string {
+  const { challenge, solved, verdict, passed, generated, otherWorkload, counterexamples, name } = explained;
+  if (otherWorkload !== undefined) return `${name} ${otherThanCourse(otherWorkload)}.`;
+  const isOverlooked =
+    !challenge.strict.isEveryRead && counterexamples.some(({ level }) => level === 'strict');
+  const solves =
+    solved &&
+    `solves challenge ${describe(solved)}${isOverlooked ? ', but only as far as Maelstrom checks' : ''}`;
+  if (failureOf(explained) !== undefined) return solves === undefined ? '' : `It ${solves}.`;
+  const long = passed.filter(isLong).length;
+  const runs = [
+    passed.length > long ? counted(passed.length - long, 'small run') : [],
+    long > 0 ? `${counted(generated, 'request')} in ${counted(long, 'long run')}` : [],
+  ].flat();
+  if (verdict === 'right')
+    return `${name} ${solves}${runs.length === 0 ? '' : `: it passes ${listed(runs)}`}.`;
+  const fails = `${verdict === 'undecided' ? 'could not be judged by' : 'fails'} challenge ${describe(challenge)}`;
+  return `${name} ${solves === undefined ? '' : `${solves}, and `}${fails}.`;
+}
+
+function warningOn(run: Diagnosed): string {
+  const { cause, level } = run;
+  const problem = cut(run.problem.split('\n')[0] ?? '', PROBLEM_LENGTH).replace(/\.$/, '');
+  const why = cause === undefined || level === 'protocol' ? '' : ` ${cause.evidence}`;
+  return `${labelOf(run)}: ${problem}.${why}${cause === undefined ? '' : ` (${cause.id})`}`;
+}
+
+/** A problem can quote a reply with thousands of values. */
+const PROBLEM_LENGTH = 160;
 
 const describe = ({ name, title }: Challenge): string => `${name} (${title})`;
 const otherThanCourse = (workload: string): string =>
@@ -108,7 +136,7 @@ function nextLines({ challenge, verdict, program }: Explained, failure: Diagnose
   const lead = isTheirs
     ? `Only ${names} have that node. If the program is written for them:`
     : `${names} have ${next.nodes} nodes, and limits on messages and latency. To try the first:`;
-  return ['', lead, `  ${reached(commandToExplain(program, { challenge: next.name }), reach)}`];
+  return [lead, `  ${reached(commandToExplain(program, { challenge: next.name }), reach)}`];
 }
 
 const labelOf = ({ level, challenge }: Diagnosed): string =>

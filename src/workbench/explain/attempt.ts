@@ -1,5 +1,5 @@
 /** Plays one plan, and the second runs that second-runs.ts asks for. */
-import type { Challenge, Level } from '../challenges/challenge.ts';
+import type { Challenge, Check, Level } from '../challenges/challenge.ts';
 import { contentOf, isPeerMessage } from '../facts/peer-messages.ts';
 import { FULL_SETTLE_MS, type Hosts, type OnWait } from '../hosts/host.ts';
 import { isFaultFree, isLong, type Plan } from '../run/plan.ts';
@@ -23,16 +23,18 @@ const LOCKSTEP_TIMEOUT_MS = 1500;
 const TIMERLESS_TIMEOUT_MS = 1000;
 
 /** A program, and how to play a plan with it. */
-export interface Setting extends Hosts {
+export interface Setting extends Hosts, policy.Circumstances {
   readonly challenge: Challenge;
+  /** With `strict`, plans of all levels decide. */
+  readonly check?: Check;
   /** Ends the attempt early: it rejects with Interrupted. */
   readonly stop?: AbortSignal | undefined;
   /** Called when all nodes wait for their timers, and when they go on. */
   readonly onWait?: OnWait;
+  /** Called with a problem that has to be confirmed. */
+  readonly onDoubt?: (found: Counterexample) => void;
   /** Whether an earlier plan had messages without end. */
   readonly wasEndless?: boolean;
-  /** The time to settle that earlier plans needed. */
-  readonly settleMs: number;
 }
 
 type Aim = Setting & { readonly level: Level };
@@ -54,11 +56,14 @@ export async function attempt({ level, plan }: TestCase, given: Setting): Promis
   const first = await firstRun(plan, setting);
   if (first.kind !== 'failed') return first;
   const { counterexample, trace } = first;
+  setting.onDoubt?.(counterexample);
   const quick = await quickRun(counterexample, setting);
   const isCleared = quick !== undefined && quick.kind !== 'failed';
   const second = isCleared ? quick : await confirmed(counterexample, quick, setting);
   if (second.kind === 'failed') return { ...second, trace };
-  const warning = policy.isProven(counterexample) ? atLevel(counterexample, 'strict') : undefined;
+  // After a shorter time to settle, --plan might not show it again.
+  const isWorthTelling = policy.isProven(counterexample) && setting.settleMs >= SETTLE_MS;
+  const warning = isWorthTelling ? atLevel(counterexample, 'strict') : undefined;
   if (isCleared) return { ...second, trace, warning, settleMs: Math.max(second.settleMs, setting.settleMs) };
   const isExplained =
     policy.mayDifferInRealTime(trace) || setting.wasEndless || second.settleMs > setting.settleMs;
@@ -72,7 +77,11 @@ async function longRun(plan: Plan, setting: Aim, isSecond = false): Promise<Atte
     cluster: challenge,
     hostsOn: setting.inRealTime ?? setting.hostsOn,
     storeModel: 'stalest',
-    isWrong: (soFar) => counterexampleIn(soFar, challenge, 'required') !== undefined,
+    isWrong(soFar) {
+      const found = counterexampleIn(soFar, challenge, 'required');
+      if (found !== undefined) setting.onDoubt?.(found);
+      return found !== undefined;
+    },
   });
   const run = checked(trace, setting, settleMs);
   if (run.kind !== 'failed') {
@@ -84,7 +93,7 @@ async function longRun(plan: Plan, setting: Aim, isSecond = false): Promise<Atte
   const isHeldUp = policy.wasHeldUp(found);
   // That would only be a warning, and is not worth another run.
   if (isHeldUp && found.level !== 'required') return { kind: 'passed', trace, settleMs };
-  if (policy.secondRunsFor(found, settleMs).confirm && !isSecond) return longRun(plan, setting, true);
+  if (policy.secondRunsFor(found, setting).confirm && !isSecond) return longRun(plan, setting, true);
   return isHeldUp ? { kind: 'inconclusive', trace, settleMs } : run;
 }
 
@@ -100,40 +109,40 @@ async function firstRun(plan: Plan, setting: Aim): Promise<Attempt> {
 /** Resolves with undefined if there is no such run, or it shows nothing. */
 async function quickRun(found: Counterexample, setting: Aim): Promise<Attempt | undefined> {
   const { trace } = found;
-  const { quick } = policy.secondRunsFor(found, setting.settleMs);
+  const { quick } = policy.secondRunsFor(found, setting);
   if (quick === undefined) return undefined;
-  if (quick === 'same') return inRealTime(trace, setting, trace.hasTimers ? setting.settleMs : 0);
+  if (quick === 'same') return inRealTime(found, setting, trace.hasTimers ? setting.settleMs : 0);
   setting.onWait?.(true);
-  const run = await inRealTime(trace, setting, Math.max(setting.settleMs, trace.pendingMs + MARGIN_MS));
+  const run = await inRealTime(found, setting, Math.max(setting.settleMs, trace.pendingMs + MARGIN_MS));
   setting.onWait?.(false);
   return run.kind === 'inconclusive' ? undefined : run;
 }
 
 async function confirmed(found: Counterexample, quick: Attempt | undefined, setting: Aim): Promise<Attempt> {
   const { trace } = found;
-  const { confirm } = policy.secondRunsFor(found, setting.settleMs);
+  const { confirm } = policy.secondRunsFor(found, setting);
   const accusation = { kind: 'failed', trace, counterexample: found } as const;
   if (confirm === undefined) return accusation;
   const hasRunOut =
     quick?.kind === 'failed' && quick.counterexample.kind === 'violation' && !quick.trace.hasTimers;
   if (confirm === 'ladder if timers' && hasRunOut) return quick;
   if (confirm === 'once') {
-    const second = await inRealTime(trace, setting, SETTLE_MS);
+    const second = await inRealTime(found, setting, SETTLE_MS);
     if (second.kind !== 'failed') return second;
     // The story comes from lockstep, where it is the same each time, unless nodes that look at the time of day were silent there.
     const wasMute = !trace.events.some(isPeerMessage) && second.trace.events.some(isPeerMessage);
     if (!policy.maySettle(second.counterexample)) return wasMute ? second : accusation;
   }
-  return onLadder(trace, setting);
+  return onLadder(found, setting);
 }
 
 /** Resolves with the first run that passes, or else with the longest. */
-async function onLadder(trace: PlanTrace, setting: Aim): Promise<Attempt> {
+async function onLadder(found: Counterexample, setting: Aim): Promise<Attempt> {
   const others = new AbortController();
   const stop = AbortSignal.any([others.signal, setting.stop ?? []].flat());
-  const settleFor = (ms: number): Promise<Attempt> => inRealTime(trace, { ...setting, stop }, ms);
+  const settleFor = (ms: number): Promise<Attempt> => inRealTime(found, { ...setting, stop }, ms);
   setting.onWait?.(true);
-  const shorter = LADDER_MS.filter((ms) => ms > trace.pendingMs + MARGIN_MS).map(settleFor);
+  const shorter = LADDER_MS.filter((ms) => ms > found.trace.pendingMs + MARGIN_MS).map(settleFor);
   const full = settleFor(FULL_SETTLE_MS);
   const ended = Promise.allSettled([...shorter, full]);
   try {
@@ -145,6 +154,9 @@ async function onLadder(trace: PlanTrace, setting: Aim): Promise<Attempt> {
     setting.onWait?.(false);
   }
 }
+
+export const decides = ({ level, check }: { readonly level: string; readonly check?: Check }): boolean =>
+  check === 'strict' || level === 'required';
 
 const hasFinalReads = ({ challenge, level }: Aim): boolean =>
   level !== 'strict' || !challenge.strict.isEveryRead;
@@ -164,17 +176,17 @@ export async function inLockstep(
     timeoutMs: isFaultFree(plan) ? LOCKSTEP_TIMEOUT_MS : undefined,
     doubted: (soFar): Operation | undefined => {
       const found = counterexampleIn(soFar, challenge, level);
-      return found !== undefined && policy.maySettle(found) && policy.isProven(found)
-        ? found.operation
-        : undefined;
+      if (found === undefined || !policy.onlyHasToLast(found, setting)) return undefined;
+      setting.onDoubt?.(found);
+      return found.operation;
     },
   });
   return checked(trace, setting, settleMs);
 }
 
 /** Plays as Maelstrom does, and again while the machine is to blame for a wrong answer. */
-async function inRealTime(before: PlanTrace, setting: Aim, settleMs: number): Promise<Attempt> {
-  const { plan, storeModel, hasTimers, shortestTimerMs } = before;
+async function inRealTime(first: Counterexample, setting: Aim, settleMs: number): Promise<Attempt> {
+  const { plan, storeModel, hasTimers, shortestTimerMs } = first.trace;
   const { challenge, stop } = setting;
   for (let runs = 1; ; runs++) {
     const trace = await play(plan, {
@@ -187,7 +199,8 @@ async function inRealTime(before: PlanTrace, setting: Aim, settleMs: number): Pr
     });
     const run = checked(trace, setting, settleMs);
     if (run.kind !== 'failed' || !policy.wasHeldUp(run.counterexample, shortestTimerMs)) return run;
-    if (runs === policy.MAX_RUNS) return { kind: 'inconclusive', trace, settleMs };
+    if (policy.repeatsCalmRun(run.counterexample, first)) return run;
+    if (runs === policy.MAX_RUNS || !decides(setting)) return { kind: 'inconclusive', trace, settleMs };
   }
 }
 

@@ -32,6 +32,10 @@ export type Counterexample = {
       }
   );
 
+/** The kind of problem, at its level. */
+export const anomalyOf = (found: Counterexample): string =>
+  `${found.level} ${found.kind === 'violation' ? found.anomaly : found.kind}`;
+
 export const atLevel = (found: Counterexample, level: Level): Counterexample =>
   found.kind === 'warning' ? found : { ...found, level };
 
@@ -105,10 +109,12 @@ function unanswered({ plan, operations }: PlanTrace, { isAvailable }: Challenge)
   return operations.find(({ failure }) => failure !== undefined && kinds.includes(failure.kind));
 }
 
-/** Returns the first warning about a run that passed, if there is one. */
+/** Returns the warnings about a run that passed. */
 export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexample[] {
   const base = { kind: 'warning', challenge, trace } as const;
-  if (hasBrokenProtocol(trace)) return [{ ...base, level: 'protocol', problem: 'a node broke the protocol' }];
+  const warnings: Counterexample[] = [];
+  if (hasBrokenProtocol(trace))
+    warnings.push({ ...base, level: 'protocol', problem: 'a node broke the protocol' });
   const operation = trace.operations.find(
     ({ final, failure }) => failure && (final || failure.kind === 'malformed'),
   );
@@ -117,11 +123,11 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
       operation.failure?.kind === 'error'
         ? `${operation.node} answers ${withArticle(operation.f)} with ${endOf(operation)}`
         : describeFailed(operation, trace.plan);
-    return [{ ...base, level: 'errors', operation, problem }];
+    warnings.push({ ...base, level: 'errors', operation, problem });
   }
-  if (!trace.isEndless) return [];
+  if (!trace.isEndless) return warnings;
   const problem = `the nodes sent each other ${counted(trace.events.filter(isPeerMessage).length, 'message')}, and went on`;
-  return [{ ...base, level: 'endless', problem }];
+  return [...warnings, { ...base, level: 'endless', problem }];
 }
 
 /** Whether a plan has faults that Maelstrom never injects. */

@@ -12,11 +12,12 @@ import type { Challenge, Check } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import type { Checked } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
-import { type Plan, planFrom } from '../run/plan.ts';
+import { isFaultFree, type Plan, planFrom } from '../run/plan.ts';
 import { courseOptions } from '../run/workload.ts';
+import { decides } from './attempt.ts';
 import { counterexampleIn } from './counterexample.ts';
 import { recognise } from './recognise.ts';
-import { findCounterexamples, type Findings, searchPlan, type Subject } from './search.ts';
+import { findCounterexamples, type Findings, NOTHING, searchPlan, type Subject } from './search.ts';
 import { simulate } from './simulation.ts';
 
 /** How long to try a program whose time-outs are too short for this machine. */
@@ -29,8 +30,12 @@ interface Assignment extends Hosts, Pick<Subject, 'diagnose'> {
   /** Undefined for all plans. */
   readonly plan: string | undefined;
   readonly stop: AbortSignal;
-  /** Called after each plan with how many of its stage are done. */
-  readonly onPlayed: (count: number, challenge: Challenge) => void;
+  /** Called with what is being done, for people. */
+  readonly onStatus?: (text: string) => void;
+  /** Called as soon as a stage has failed, if lower ones are still to be tried. */
+  readonly onFailed?: (explained: Explained) => void;
+  /** Called with the result of each challenge, before the next is tried. */
+  readonly onJudged?: (explained: Explained) => void;
 }
 
 /**
@@ -61,12 +66,11 @@ export async function explain(program: readonly string[], task: Assignment): Pro
     stages === undefined
       ? await recognise({ hostsOn, inRealTime }, stop)
       : ({ kind: 'course', challenges: [stages] } as const);
-  if (known.kind === 'other') {
-    const nothing = { counterexamples: [], passed: [], inconclusive: [], generated: 0 };
-    return [{ ...nothing, program, challenge: counter, verdict: 'undecided', otherWorkload: known.workload }];
-  }
   const all: Explained[] = [];
-  for (const each of known.challenges) all.push(...(await byStages(program, each, task)));
+  const add = (explained: Explained): void => void (all.push(explained) && task.onJudged?.(explained));
+  if (known.kind === 'other')
+    add({ ...NOTHING, program, challenge: counter, verdict: 'undecided', otherWorkload: known.workload });
+  else for (const each of known.challenges) (await byStages(program, each, task)).forEach(add);
   return all;
 }
 
@@ -78,20 +82,22 @@ async function byStages(
 ): Promise<Explained[]> {
   let lowest: Explained | undefined;
   for (const challenge of stages.toReversed()) {
-    const explained = (lowest && failedAlike(lowest, challenge)) ?? (await byStage(program, challenge, task));
+    const alike = lowest && failedAlike(lowest, challenge);
+    if (lowest !== undefined && alike === undefined) task.onFailed?.(lowest);
+    const explained = alike ?? (await byStage(program, challenge, task, lowest));
     if (explained.verdict === 'right') {
       const counterexamples = [lowest?.counterexamples.slice(0, 1) ?? [], explained.counterexamples].flat();
-      return [{ ...(lowest ?? explained), counterexamples, solved: challenge }];
+      return [{ ...(lowest ?? explained), counterexamples, leftOut: explained.leftOut, solved: challenge }];
     }
     lowest = explained;
   }
   return lowest === undefined ? [] : [lowest];
 }
 
-/** The run that failed the stage above also fails this one, if this one would play it too. Proving it again can take 15 s. */
+/** The run that failed the stage above also fails this one, if this one could play it too. Proving it again can take 15 s. */
 function failedAlike(above: Explained, challenge: Challenge): Explained | undefined {
   const [found] = above.counterexamples;
-  const isShared = ({ text }: Plan): boolean => challenge.first.includes(text);
+  const isShared = (plan: Plan): boolean => isFaultFree(plan) || challenge.course.hasPartitions === true;
   if (found?.level !== 'required' || challenge.nodes !== above.challenge.nodes || !isShared(found.trace.plan))
     return undefined;
   const alike = counterexampleIn(found.trace, challenge, 'required');
@@ -100,7 +106,7 @@ function failedAlike(above: Explained, challenge: Challenge): Explained | undefi
   return {
     ...above,
     challenge,
-    counterexamples: [{ ...alike, cause: found.cause }],
+    counterexamples: [{ ...found, challenge }],
     passed,
     inconclusive: [],
     generated: 0,
@@ -111,18 +117,22 @@ async function byStage(
   program: readonly string[],
   challenge: Challenge,
   task: Assignment,
+  higher: Explained | undefined,
 ): Promise<Explained> {
   const { check, plan, stop, hostsOn, inRealTime = hostsOn } = task;
   const budget = new AbortController();
   const end = systemClock.after(SEARCH_BUDGET_MS, () => budget.abort());
-  const onPlayed = (count: number): void => task.onPlayed(count, challenge);
-  const subject = { ...task, challenge, onPlayed, budget: budget.signal };
+  const onStatus = (text: string): void => task.onStatus?.(`${challenge.name}: ${text}`);
+  onStatus('playing the first run');
+  const above = higher?.challenge.nodes === challenge.nodes ? higher.attempts : undefined;
+  const subject = { ...task, challenge, above, onStatus, budget: budget.signal };
   const single = plan === undefined ? undefined : planFrom(plan, challenge);
   const search = single === undefined ? findCounterexamples(subject) : searchPlan(single, subject);
   const findings = await search.finally(() => end.cancel());
   const explained = { ...findings, program, challenge, verdict: verdictOf(findings, check) };
   if (explained.verdict !== 'right' || !challenge.hasLimits || single !== undefined) return explained;
   // It has the machine to itself, since its times count.
+  onStatus('measuring messages and latency, for 30 s');
   const settings = { program, check, stop, stage: challenge.name, keepsMessages: true };
   const measured = await simulate(courseOptions(challenge), { hostsOn: inRealTime }, settings);
   if (stop.aborted) throw new Interrupted('interrupted');
@@ -130,11 +140,9 @@ async function byStage(
 }
 
 function verdictOf({ counterexamples, inconclusive }: Findings, check: Check): Judgement {
-  const decides = ({ level }: { readonly level: string }): boolean =>
-    check === 'strict' || level === 'required';
-  const first = counterexamples.find(decides);
+  const first = counterexamples.find(({ level }) => decides({ level, check }));
   if (first !== undefined) return first.kind === 'violation' ? 'wrong' : 'broken';
-  return inconclusive.some(decides) ? 'undecided' : 'right';
+  return inconclusive.some(({ level }) => decides({ level, check })) ? 'undecided' : 'right';
 }
 
 function verdictOnLimits({ results: { verdicts, figures } }: Checked, { name }: Challenge): Judgement {

@@ -10,7 +10,7 @@ const MAX_UNDER_WAY = 12;
 
 export class Queue {
   readonly #atOnce: number;
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiting: { readonly begin: () => void; readonly atOnce: number }[] = [];
   #busy = 0;
   #underWay = 0;
 
@@ -18,9 +18,10 @@ export class Queue {
     this.#atOnce = atOnce;
   }
 
-  async run<T>(task: (onWait: OnWait) => Promise<T>): Promise<T> {
+  /** With `atOnce` 1, the task begins only when all before it have ended or wait. */
+  async run<T>(task: (onWait: OnWait) => Promise<T>, atOnce = this.#atOnce): Promise<T> {
     await new Promise<void>((resolve) => {
-      this.#waiting.push(resolve);
+      this.#waiting.push({ begin: resolve, atOnce });
       this.#beginNext();
     });
     let isBusy = true;
@@ -40,12 +41,10 @@ export class Queue {
   }
 
   #beginNext(): void {
-    while (this.#busy < this.#atOnce && this.#underWay < MAX_UNDER_WAY) {
-      const begin = this.#waiting.shift();
-      if (begin === undefined) return;
+    while (this.#busy < (this.#waiting[0]?.atOnce ?? 0) && this.#underWay < MAX_UNDER_WAY) {
       this.#busy++;
       this.#underWay++;
-      begin();
+      this.#waiting.shift()?.begin();
     }
   }
 }

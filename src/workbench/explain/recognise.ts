@@ -1,5 +1,5 @@
 /**
- * Finds out which challenges a program answers.
+ * Finds out which challenges a program answers, with as few starts as its way with unknown requests allows.
  *
  * Programs treat a request that they do not know in many ways: they end, send an error, stay silent, or acknowledge it. So a
  * program knows a request if it treats that one differently from a request that nobody knows.
@@ -10,10 +10,11 @@ import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import { challenges, otherWorkloads } from '../challenges/course.ts';
 import { missingHandlerIn } from '../facts/facts.ts';
+import { messagesOf } from '../facts/messages.ts';
 import type { Hosts } from '../hosts/host.ts';
+import type { Field } from '../run/client.ts';
 import { planFrom, type Step } from '../run/plan.ts';
 import { isEqual } from '../run/services.ts';
-import { deliveriesIn } from '../run/trace.ts';
 import { Queue } from './queue.ts';
 import { playStepped } from './stepped.ts';
 
@@ -36,16 +37,25 @@ interface Reaction {
   readonly fate: 'no handler' | 'ended' | 'silent';
 }
 
-/** Sends requests to a fresh node, since many programs end at one that they do not know. */
+/** Requests for one node. Those before the last set it up. */
+interface Probe {
+  readonly requests: readonly OutgoingBody[];
+  /** The field of the last reply that has the result. */
+  readonly returns?: Field | undefined;
+}
+
+/** Sends requests to a fresh node: each after the answer to the one before, or without waiting for that. */
 async function reactionsTo(
   requests: readonly OutgoingBody[],
   hosts: Hosts & { readonly stop: AbortSignal },
+  waits: boolean,
 ): Promise<readonly Reaction[] | undefined> {
-  const steps = requests.map(({ type, ...fields }): Step[] => [
+  const asks = requests.map(({ type, ...fields }): Step[] => [
     { f: 'ask', node: 'n0', request: type, fields: () => fields },
+    { f: 'pause', ms: 2 },
   ]);
-  const { events, operations, stopped, hasStarted } = await playStepped(
-    { text: '', steps },
+  const { events, stopped, hasStarted } = await playStepped(
+    { text: '', steps: waits ? asks : [asks.flat()] },
     {
       ...hosts,
       cluster: { ...counter, nodes: 1 },
@@ -56,11 +66,14 @@ async function reactionsTo(
   );
   if (!hasStarted) return undefined;
   const fate = stopped?.kind !== 'exit' ? 'silent' : missingHandlerIn({ stopped }) ? 'no handler' : 'ended';
+  const { all, exchanges, replies } = messagesOf(events);
+  const asked = exchanges.filter(({ request }) => isClient(request.src) && request.body['type'] !== 'init');
   return requests.map((request, at) => {
-    const from = operations[at]?.invoked.index ?? events.findLastIndex(({ kind }) => kind === 'begun');
-    const during = at > operations.length ? [] : events.slice(from, operations[at]?.completed.index);
-    const reply = deliveriesIn(during).findLast(({ message }) => isClient(message.dest))?.message.body;
-    return { request, reply, fate };
+    const sent = asked[at]?.request;
+    // A reply without in_reply_to shows what the program knows, too.
+    const stray =
+      sent && all.find((each) => each.dest === sent.src && each.id > sent.id && !replies.has(each));
+    return { request, reply: (asked[at]?.replies[0] ?? stray)?.exact.body, fate };
   });
 }
 
@@ -74,77 +87,106 @@ function shapeOf({ request, reply, fate }: Reaction, isMirror: boolean): string 
   return [reply['type'] === `${request.type}_ok` ? 'ok' : reply['type'], ...fields.toSorted()].join();
 }
 
-/** The first and the last request of a stage's simplest run, with the field of the reply that has the result. */
-function probesOf(stage: Challenge) {
+/** The first and the last request of a stage's simplest run. One with a result comes first. */
+function probesOf(stage: Challenge): Probe[] {
   const steps = planFrom(`${stage.first[0]}, ${stage.last} n0`, stage)?.steps.flat() ?? [];
   const asks = new Map(
     steps.flatMap((step) => (step.f === 'ask' ? [[step.request, step.fields([])] as const] : [])),
   );
-  const setUp = stage.setUp?.(['n0'], {});
-  return [...asks].map(([type, fields]) => ({
-    requests: [...(setUp === undefined ? [] : [setUp]), { ...fields, type }],
-    returns: stage.requests[type]?.returns,
-  }));
+  const setUp = stage.setUp?.(['n0'], {}) ?? [];
+  return [...asks]
+    .map(([type, fields]) => ({
+      requests: [setUp, { ...fields, type }].flat(),
+      returns: stage.requests[type]?.returns,
+    }))
+    .toSorted((a, b) => Number(!a.returns) - Number(!b.returns));
 }
 
-export async function recognise(hosts: Hosts, stop: AbortSignal): Promise<Recognised> {
-  const queue = new Queue(AT_ONCE);
-  const ask = async (requests: readonly OutgoingBody[]): Promise<readonly Reaction[]> =>
-    (await queue.run(() => reactionsTo(requests, { ...hosts, stop }))) ?? [];
-  // All challenges begin with the same init, and a program that fails there may take 10 s to do so.
-  const [unknown] = await ask([NONSENSE]);
-  if (unknown === undefined) return { kind: 'course', challenges: [[counter]] };
+/** What the reactions to a probe show. */
+function findingOf({ requests, returns }: Probe, reactions: readonly Reaction[], unknown: Reaction) {
   const isMirror = unknown.reply?.['no_such_field'] !== undefined;
-  const isKnown = (reaction: Reaction): boolean => shapeOf(reaction, isMirror) !== shapeOf(unknown, isMirror);
+  // A request that was never sent, since the one before it ended the node, shows nothing.
+  const known = reactions
+    .filter((_, at) => at === 0 || reactions[at - 1]?.reply !== undefined)
+    .filter((each) => shapeOf(each, isMirror) !== shapeOf(unknown, isMirror));
+  const last = reactions.at(-1);
+  const { in_reply_to: _, msg_id: __, ...fields } = last?.reply ?? {};
+  const hasResult = returns?.valueOf(fields[returns.name]) !== undefined;
+  const isKnown = last !== undefined && known.includes(last);
+  // A result under another name tells a broadcast's read from a counter's.
+  const isMisnamed =
+    known.length > 0 && Object.values(fields).some((value) => returns?.valueOf(value) !== undefined);
+  const score = known.length + (isMisnamed ? 0.5 : 0);
+  return { type: requests.at(-1)?.type, hasResult, isKnown, isSolved: hasResult && isKnown, score };
+}
 
-  const probe = async (stages: readonly Challenge[]) => {
-    const probes = await Promise.all(
-      probesOf(stages[0] ?? counter).map(async ({ requests, returns }) => {
-        const reactions = await ask(requests);
-        const last = reactions.at(-1);
-        const hasResult = returns?.valueOf(last?.reply?.[returns.name]) !== undefined;
-        const { in_reply_to: _, msg_id: __, ...fields } = last?.reply ?? {};
-        const isMisnamed = Object.values(fields).some((value) => returns?.valueOf(value) !== undefined);
-        // A request that was never sent, since the one before it ended the node, shows nothing.
-        const known = reactions.filter(
-          (each, at) => isKnown(each) && (at === 0 || reactions[at - 1]?.reply !== undefined),
-        );
-        return {
-          type: last?.request.type,
-          hasResult,
-          // A result under another name tells a broadcast's read from a counter's.
-          known: known.length + (isMisnamed && known.length > 0 ? 0.5 : 0),
-          isKnown: last !== undefined && known.includes(last),
-        };
+export async function recognise(given: Hosts, stop: AbortSignal): Promise<Recognised> {
+  const hosts = { ...given, stop };
+  const candidates = challenges
+    .map((stages) => stages.filter(({ hasLimits }) => !hasLimits))
+    .map((stages) => ({ stages, probes: probesOf(stages[0] ?? counter) }));
+  // One node gets all requests, and then all again: an answer in the second round shows that none has ended or blocked it.
+  const round = [NONSENSE, ...candidates.flatMap(({ probes }) => probes.flatMap(({ requests }) => requests))];
+  const together = await reactionsTo([...round, ...round], hosts, false);
+  const [unknown] = together ?? [];
+  // All challenges begin with the same init, and a program that fails there may take 10 s to do so.
+  if (together === undefined || unknown === undefined) return { kind: 'course', challenges: [[counter]] };
+  const hasSurvived = unknown.fate === 'silent' && together.slice(round.length).some(({ reply }) => reply);
+
+  const queue = new Queue(AT_ONCE);
+  const alone = async (requests: readonly OutgoingBody[]): Promise<readonly Reaction[]> =>
+    (await queue.run(() => reactionsTo(requests, hosts, true))) ?? [];
+  // A node that has answered nothing may have ended at a later request, or have been slower than those that followed.
+  const isClear = hasSurvived || unknown.reply !== undefined || unknown.fate === 'no handler';
+  const reference = isClear ? Promise.resolve([unknown]) : alone([NONSENSE]);
+  const findingsOf = (probes: readonly Probe[]) =>
+    Promise.all(
+      probes.map(async (probe) => {
+        const from = round.indexOf(probe.requests[0] ?? NONSENSE);
+        const reactions = hasSurvived
+          ? together.slice(from, from + probe.requests.length)
+          : alone(probe.requests);
+        const [own, [other = unknown]] = await Promise.all([reactions, reference]);
+        return findingOf(probe, own, other);
       }),
     );
-    const solved = probes.filter((each) => each.hasResult && each.isKnown).map(({ type }) => type);
-    return { stages, probes, solved, known: probes.reduce((sum, { known }) => sum + known, 0) };
-  };
-  const isOther = async ({ write, read, gets }: (typeof otherWorkloads)[number]): Promise<boolean> => {
-    const reply = (await ask([write, read])).at(-1)?.reply;
-    return Object.entries(gets).every(([field, value]) => isEqual(reply?.[field], value));
-  };
-  const [all, areOthers] = await Promise.all([
-    Promise.all(challenges.map((stages) => probe(stages.filter(({ hasLimits }) => !hasLimits)))),
-    Promise.all(otherWorkloads.map(isOther)),
-  ]);
-  const other = otherWorkloads.find((_, at) => areOthers[at]);
+  const firsts = await findingsOf(candidates.flatMap(({ probes }) => probes.slice(0, 1)));
+  const isAnySolved = firsts.some(({ isSolved }) => isSolved);
+  const all = await Promise.all(
+    candidates.map(async ({ stages, probes }, at) => {
+      const first = firsts.slice(at, at + 1);
+      const isOpen = !isAnySolved || first.some(({ isKnown, isSolved }) => isKnown && !isSolved);
+      return { stages, findings: [...first, ...(await findingsOf(isOpen ? probes.slice(1) : []))] };
+    }),
+  );
   // Counters and broadcasts both have `read`, and nodes of one challenge may use the names of another among themselves.
-  const claimed = new Set(all.flatMap(({ solved }) => solved));
-  const sure = all
-    .filter(({ stages }) => stages[0]?.workloads[0] !== other?.like)
-    .filter(
-      ({ probes, solved }) =>
-        solved.length > 0 ||
-        (probes.length > 1 &&
-          probes.every((each) => each.isKnown && !claimed.has(each.type)) &&
-          claimed.size > 0),
-    );
+  const claimed = new Set(
+    all.flatMap(({ findings }) => findings.flatMap((each) => (each.isSolved ? [each.type] : []))),
+  );
+  const isUnclaimed = ({ findings }: (typeof all)[number]): boolean =>
+    claimed.size > 0 &&
+    findings.length > 1 &&
+    findings.every(({ isKnown, type }) => isKnown && !claimed.has(type));
+  const answered = all.filter((each) => each.findings.some(({ isSolved }) => isSolved) || isUnclaimed(each));
+
+  const isLike = ({ stages }: (typeof all)[number], like: string | undefined): boolean =>
+    stages[0]?.workloads[0] === like;
+  const others = await Promise.all(
+    otherWorkloads.map(async (other) => {
+      const { write, read, gets, like } = other;
+      if (answered.length > 0 && !answered.some((each) => isLike(each, like))) return [];
+      const reply = (await alone([write, read])).at(-1)?.reply;
+      return Object.entries(gets).every(([field, value]) => isEqual(reply?.[field], value)) ? [other] : [];
+    }),
+  );
+  const [other] = others.flat();
+  const sure = answered.filter((each) => !isLike(each, other?.like));
   if (sure.length > 0) return { kind: 'course', challenges: sure.map(({ stages }) => stages) };
   if (other !== undefined) return { kind: 'other', workload: other.name };
   // Some programs answer every request as they answer their own.
-  const [likeliest] = all.filter(({ known }) => known > 0).toSorted((a, b) => b.known - a.known);
-  const alike = all.find(({ probes }) => probes.some(({ hasResult }) => hasResult));
+  const scoreOf = ({ findings }: (typeof all)[number]): number =>
+    findings.reduce((sum, { score }) => sum + score, 0);
+  const [likeliest] = all.filter((each) => scoreOf(each) > 0).toSorted((a, b) => scoreOf(b) - scoreOf(a));
+  const alike = all.find(({ findings }) => findings.some(({ hasResult }) => hasResult));
   return { kind: 'course', challenges: [(likeliest ?? alike)?.stages ?? [counter]] };
 }

@@ -4,50 +4,74 @@
  * Written plans find the usual mistakes at once, and generated runs beside them find those that nobody has thought of. A program
  * passes or fails by what the course's command can cause, and Maelstrom judges. The other levels give warnings.
  */
-import { type Level, LEVELS } from '../challenges/challenge.ts';
+import { type Challenge, type Level, LEVELS } from '../challenges/challenge.ts';
 import { Interrupted } from '../hosts/host.ts';
 import { isLong, type Plan } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
-import { type Attempt, attempt, type Setting, SETTLE_MS } from './attempt.ts';
-import { atLevel, type Counterexample, hasOtherFaults, warningsIn } from './counterexample.ts';
+import { counted } from '../run/words.ts';
+import { type Attempt, attempt, decides, type Setting, SETTLE_MS } from './attempt.ts';
+import { anomalyOf, atLevel, type Counterexample, hasOtherFaults, warningsIn } from './counterexample.ts';
 import { diagnose, type Diagnosed } from './diagnose.ts';
 import { Queue } from './queue.ts';
 import {
   beforehandOf,
   burstsOf,
   levelOf,
-  loadOf,
+  loadsOf,
   othersOf,
   type TestCase,
   testCasesOf,
   variationsOf,
 } from './select-plans.ts';
+import { isProven, maySettle } from './second-runs.ts';
 import { shrink } from './shrink.ts';
 
 /** The results of a search. */
 export interface Findings {
-  /** The first counterexample of each level, the most important first. After one of `required`, no others are looked for. */
+  /** One of the level `required`, or else one for each level and cause, the most important first. */
   readonly counterexamples: readonly Diagnosed[];
   readonly passed: readonly Plan[];
   /** The plans whose attempt was inconclusive, and those that were left when the budget ended the search. */
   readonly inconclusive: readonly TestCase[];
   /** The requests in the generated runs that passed. */
   readonly generated: number;
+  /** How many plans that could only warn were left out, since the program starts slowly. */
+  readonly leftOut: number;
+  /** The plans that passed, with their runs. */
+  readonly attempts: ReadonlyMap<string, Attempt>;
 }
 
-export interface Subject extends Pick<Setting, 'challenge' | 'hostsOn' | 'inRealTime' | 'stop'> {
+export const NOTHING: Findings = {
+  counterexamples: [],
+  passed: [],
+  inconclusive: [],
+  generated: 0,
+  leftOut: 0,
+  attempts: new Map(),
+};
+
+export interface Subject extends Pick<
+  Setting,
+  'challenge' | 'check' | 'hostsOn' | 'inRealTime' | 'startMs' | 'stop'
+> {
   /** Once this is aborted, the next inconclusive attempt ends the search. */
   readonly budget?: AbortSignal | undefined;
   /** Finds the causes. No verdict depends on it. */
   readonly diagnose?: typeof diagnose;
   /** Whether to leave out the generated runs. */
   readonly isSmallOnly?: boolean;
-  /** Called after each plan with how many are done. */
-  readonly onPlayed?: (count: number) => void;
+  /** What a stage with the same nodes and higher demands has shown. */
+  readonly above?: Findings['attempts'] | undefined;
+  /** Called with what the search is doing, for people. */
+  readonly onStatus?: (text: string) => void;
 }
 
 const withCauses = (all: readonly Counterexample[], setting: Setting & Subject): Promise<Diagnosed[]> =>
   Promise.all(all.map((found) => (setting.diagnose ?? diagnose)(found, setting)));
+
+/** The reason comes first, since a status line is cut at its end. */
+const doubtAbout = (found: Counterexample): string =>
+  `${maySettle(found) ? 'waiting up to 10 s for timers' : 'trying again in real time'}: ${found.problem.split('\n')[0]}`;
 
 /** A race does not show in every run. */
 const TRIES_OF_LONG = 3;
@@ -55,24 +79,24 @@ const TRIES_OF_LONG = 3;
 /** Plays one plan, for the last answers and for all. */
 export async function searchPlan(plan: Plan, subject: Subject): Promise<Findings> {
   const { challenge } = subject;
-  const setting = { ...subject, settleMs: SETTLE_MS };
+  const setting = {
+    ...subject,
+    settleMs: SETTLE_MS,
+    onDoubt: (found: Counterexample) => subject.onStatus?.(doubtAbout(found)),
+  };
   const testCase = { level: isLong(plan) ? levelOf(plan, challenge) : 'required', plan } as const;
-  const none = { counterexamples: [], passed: [], inconclusive: [], generated: 0 };
   let first = await attempt(testCase, setting);
-  for (
-    let tries = 1;
-    isLong(plan) && first.kind === 'passed' && !first.warning && tries < TRIES_OF_LONG;
-    tries++
-  )
+  const isClean = (): boolean => first.kind === 'passed' && first.warning === undefined;
+  for (let tries = 1; tries < TRIES_OF_LONG && isLong(plan) && isClean(); tries++)
     first = await attempt(testCase, setting);
   if (first.kind === 'failed') {
     const found = isLong(plan)
       ? await shrink(first.counterexample, setting)
       : atLevel(first.counterexample, levelOf(plan, challenge));
     const counterexample = hasOtherFaults(first.trace) ? atLevel(found, 'faults') : found;
-    return { ...none, counterexamples: await withCauses([counterexample], setting) };
+    return { ...NOTHING, counterexamples: await withCauses([counterexample], setting) };
   }
-  if (first.kind === 'inconclusive') return { ...none, inconclusive: [testCase] };
+  if (first.kind === 'inconclusive') return { ...NOTHING, inconclusive: [testCase] };
   const strict = isLong(plan) ? first : await attempt({ plan, level: 'strict' }, setting);
   const missed = strict.kind === 'failed' ? strict.counterexample : first.warning;
   const counterexamples = await withCauses(
@@ -80,43 +104,45 @@ export async function searchPlan(plan: Plan, subject: Subject): Promise<Findings
     setting,
   );
   return {
-    ...none,
+    ...NOTHING,
     counterexamples,
     passed: [plan],
     generated: isLong(plan) ? first.trace.operations.length : 0,
   };
 }
 
-/** Tries the plans of some levels. After a counterexample at `required`, the others prove nothing. */
+/**
+ * Tries the plans of some levels, those that find most for their starts first: the simplest, the other small ones that decide,
+ * the loads, those that can only warn, and the bursts. After a counterexample at `required`, the others prove nothing.
+ */
 export async function findCounterexamples(
   subject: Subject,
   levels: readonly Level[] = LEVELS,
 ): Promise<Findings> {
   const { challenge } = subject;
   const search = new Search(subject, levels);
-  const [simplestText = ''] = challenge.first;
-  // Most wrong programs fail this one, so it has the machine to itself until it waits for timers.
-  const alone = new Queue(1);
-  const simplest = search.tryAll(RANKS.first, testCasesOf(challenge, 'required', [simplestText]), alone);
-  const trySimplest = simplest.then(([trace]) => trace && tryOthers(search, subject, levels, trace));
-  const tryLoad = async (): Promise<unknown> => {
-    // A single node has nobody to wait for, so it is soon known which load it needs.
-    await (challenge.nodes === 1 ? simplest : alone.run(async () => {}));
-    return search.tryAll(
-      RANKS.generated,
-      testCasesOf(challenge, 'required', [loadOf(challenge, search.traceOf(simplestText))]),
-    );
+  const casesOf = (texts: readonly string[]): readonly TestCase[] =>
+    testCasesOf(challenge, 'required', texts);
+  let loads: Promise<unknown> | undefined;
+  const tryLoads = (simplest?: PlanTrace): Promise<unknown> =>
+    (loads ??= search.tryAll(RANKS.generated, casesOf(loadsOf(challenge, simplest)), new Queue(Infinity)));
+  // The loads take longest, so they do not wait for a plan that waits for timers.
+  if (challenge.nodes > 1) search.onLongWait = () => void tryLoads().catch(() => {});
+  const trySmall = async (): Promise<void> => {
+    const [simplest] = await search.tryAll(RANKS.first, casesOf(challenge.first.slice(0, 1)));
+    if (simplest !== undefined) await tryOthers(search, challenge, levels, simplest, tryLoads);
   };
-  await search.settled([trySimplest, tryLoad()]);
+  await search.settled([trySmall()]).finally(() => loads);
   return search.end();
 }
 
 /** Tries the plans that depend on what the program did in the simplest one. */
 async function tryOthers(
   search: Search,
-  { challenge }: Subject,
+  challenge: Challenge,
   levels: readonly Level[],
   simplest: PlanTrace,
+  tryLoads: (simplest: PlanTrace) => Promise<unknown>,
 ): Promise<void> {
   const beforehand = beforehandOf(simplest);
   const casesOf = (level: Level, texts: readonly string[]): readonly TestCase[] =>
@@ -144,25 +170,38 @@ async function tryOthers(
       queue,
     );
   };
-  const tryBursts = async (): Promise<unknown> => {
-    // A burst takes all cores, so it waits until the small plans have begun. It would drown in messages without end.
-    await queue.run(async () => {});
-    const bursts = simplest.isEndless || challenge.hasLimits ? [] : burstsOf(challenge);
-    return search.tryAll(RANKS.generated + 1, casesOf('required', bursts));
-  };
+  const others = levels.flatMap((level) => casesOf(level, othersOf(challenge, level, simplest)));
+  // A burst takes all cores. It would drown in messages without end.
+  const bursts = simplest.isEndless || challenge.hasLimits ? [] : burstsOf(challenge);
+  const turn = (): Promise<void> => queue.run(async () => {}, 1);
   await search.settled([
     tryFirst(),
+    search.tryAll(RANKS.others, others.filter(isRequired), queue),
+    turn().then(() => tryLoads(simplest)),
     search.tryAll(
-      RANKS.others,
-      levels.flatMap((level) => casesOf(level, othersOf(challenge, level, simplest))),
+      RANKS.warning,
+      others.filter((each) => !isRequired(each)),
       queue,
     ),
-    tryBursts(),
+    turn().then(() => search.tryAll(RANKS.bursts, casesOf('required', bursts))),
   ]);
 }
 
+const isRequired = ({ level }: Pick<Counterexample, 'level'>): boolean => level === 'required';
+
 /** Plans run side by side. Of those that fail, the one with the lowest rank is told, whichever ends first. */
-const RANKS = { first: 0, afterStart: 100, varied: 200, others: 300, generated: 400 };
+const RANKS = {
+  first: 0,
+  afterStart: 100,
+  varied: 200,
+  others: 300,
+  warning: 350,
+  generated: 400,
+  bursts: 410,
+};
+
+/** A program that takes longer to start gets only one plan of each level that can only warn. */
+const SLOW_START_MS = 250;
 
 /** Timers up to this length go off early while other plans have their turn. */
 const SHORT_MS = 100;
@@ -175,9 +214,15 @@ interface Trial extends TestCase {
   readonly rank: number;
   readonly abort: AbortController;
   result?: Attempt;
+  /** What it waits for, for people. */
+  doubt?: string;
 }
 
+const keyOf = ({ level, plan }: TestCase): string => `${level} ${plan.text}`;
+
 class Search {
+  /** Called when a plan begins to wait for timers that may mend its answer. */
+  onLongWait = (): void => {};
   readonly #subject: Subject;
   readonly #levels: readonly Level[];
   readonly #trials: Trial[] = [];
@@ -185,6 +230,7 @@ class Search {
   #settleMs: number | undefined;
   /** Whether a run had messages without end. */
   #wasEndless = false;
+  #leftOut = 0;
   /** Ends what is left to try, without a verdict. */
   readonly #givenUp = new AbortController();
 
@@ -195,22 +241,23 @@ class Search {
 
   /** Plays plans, with ranks from `rank` on. Resolves with the traces of those that did not fail. */
   async tryAll(rank: number, testCases: readonly TestCase[], queue = new Queue(1)): Promise<PlanTrace[]> {
-    const trials = testCases
-      .filter(
-        ({ level, plan }) => this.#levels.includes(level) && !(this.#subject.isSmallOnly && isLong(plan)),
-      )
-      .map(({ level, plan }, at): Trial => ({ level, plan, rank: rank + at, abort: new AbortController() }));
-    this.#trials.push(...trials);
+    const { isSmallOnly, check, startMs } = this.#subject;
+    const isThrifty = check !== 'strict' && (startMs?.() ?? 0) > SLOW_START_MS;
+    const trials: Trial[] = [];
+    for (const [at, { level, plan }] of testCases.entries()) {
+      if (!this.#levels.includes(level) || (isSmallOnly && isLong(plan))) continue;
+      // A burst from a crowd can fail a program, by a race.
+      const isSpare =
+        level !== 'required' && !isLong(plan) && this.#trials.some((trial) => trial.level === level);
+      const trial = { level, plan, rank: rank + at, abort: new AbortController() };
+      if (isThrifty && isSpare) this.#leftOut++;
+      else for (const list of [trials, this.#trials]) list.push(trial);
+    }
     this.#abortNeedless();
     await this.settled(trials.map((trial) => this.#try(trial, queue)));
     return trials.flatMap(({ result }) =>
       result === undefined || result.kind === 'failed' ? [] : [result.trace],
     );
-  }
-
-  /** The trace of a plan, if that has been played. */
-  traceOf(text: string): PlanTrace | undefined {
-    return this.#trials.find(({ plan }) => plan.text === text)?.result?.trace;
   }
 
   /** Waits for all, so that no process is left behind if one rejects. */
@@ -223,39 +270,67 @@ class Search {
   }
 
   async end(): Promise<Findings> {
-    // Inconclusive plans get a second attempt, each with the machine to itself.
-    for (const trial of this.#inOrder())
-      if (trial.result?.kind === 'inconclusive') await this.#try(trial, new Queue(1));
+    // Inconclusive plans that decide get a second attempt, each with the machine to itself.
+    for (const trial of this.#inOrder().filter(({ level }) => decides({ ...this.#subject, level })))
+      if (trial.result?.kind === 'inconclusive' && !this.#failure()) await this.#try(trial, new Queue(1));
     const trials = this.#inOrder();
     const passed = trials.filter(({ result }) => result?.kind === 'passed');
     const long = passed.filter(({ plan }) => isLong(plan));
-    const known = new Set(passed.filter(({ level }) => level === 'required').map(({ plan }) => plan.text));
-    const found: Counterexample[] = [];
-    for (const level of this.#levels) {
-      const first = trials.flatMap(problemIn).find((each) => each.level === level);
-      if (first === undefined || found.some((each) => each.level === 'required' || each.level === level))
-        continue;
-      found.push(await shrink(first, this.#setting(), level === 'required' ? known : undefined));
-    }
-    const required = found.find(({ level }) => level === 'required');
-    const { challenge } = this.#subject;
-    const warnings = passed
-      .filter(
-        ({ plan, level }) => challenge.first.includes(plan.text) || (isLong(plan) && level === 'required'),
-      )
-      .flatMap(({ result }) => (result === undefined ? [] : warningsIn(result.trace, challenge)));
+    const failure = this.#failure();
+    const known = new Set(passed.filter(isRequired).map(({ plan }) => plan.text));
+    if (failure !== undefined)
+      this.#subject.onStatus?.(`shrinking a run in which ${failure.problem.split('\n')[0]}`);
     return {
-      counterexamples: await withCauses(
-        required === undefined ? [...found, ...warnings.slice(0, 1)] : [required],
-        this.#setting(),
-      ),
+      counterexamples: await (failure === undefined
+        ? this.#warnings(passed)
+        : withCauses([await shrink(failure, this.#setting(), known)], this.#setting())),
       passed: passed.map(({ plan }) => plan),
       inconclusive: trials.filter(
         ({ result, abort }) =>
           !abort.signal.aborted && (result === undefined || result.kind === 'inconclusive'),
       ),
       generated: long.reduce((sum, { result }) => sum + (result?.trace.operations.length ?? 0), 0),
+      leftOut: this.#leftOut,
+      attempts: new Map(
+        passed.flatMap((trial) => (trial.result ? [[keyOf(trial), trial.result] as const] : [])),
+      ),
     };
+  }
+
+  #failure(): Counterexample | undefined {
+    return this.#inOrder().flatMap(problemIn).find(isRequired);
+  }
+
+  /** Resolves with a warning for each level and cause, or with a failure alone if a shrunk run needs no more than the course has. */
+  async #warnings(passed: readonly Trial[]): Promise<Diagnosed[]> {
+    const { challenge } = this.#subject;
+    const setting = this.#setting();
+    const problems = this.#levels.flatMap((level) =>
+      this.#inOrder()
+        .flatMap(problemIn)
+        .filter((each) => each.level === level),
+    );
+    const harmless = passed
+      .filter(
+        ({ plan, level }) => challenge.first.includes(plan.text) || (isLong(plan) && level === 'required'),
+      )
+      .flatMap(({ result }) => (result === undefined ? [] : warningsIn(result.trace, challenge)));
+    const told: Diagnosed[] = [];
+    const isNew = (found: Diagnosed): boolean =>
+      told.every((other) =>
+        found.cause
+          ? other.level !== found.level || other.cause?.id !== found.cause.id
+          : anomalyOf(other) !== anomalyOf(found),
+      );
+    for (const found of [...problems, ...harmless]) {
+      const [first] = await withCauses([{ ...found, challenge }], setting);
+      if (first === undefined || !isNew(first)) continue;
+      const smallest = first.kind === 'warning' ? first : await shrink(first, setting);
+      const [last = first] = smallest === first ? [] : await withCauses([smallest], setting);
+      if (isRequired(last)) return [last];
+      if (isNew(last)) told.push(last);
+    }
+    return told;
   }
 
   #inOrder(): Trial[] {
@@ -267,33 +342,46 @@ class Search {
   }
 
   async #try(trial: Trial, queue: Queue): Promise<void> {
-    const { stop: stopAll, budget, onPlayed } = this.#subject;
+    const { stop: stopAll, budget, above } = this.#subject;
     const stop = AbortSignal.any([trial.abort.signal, this.#givenUp.signal, stopAll ?? []].flat());
+    const onDoubt = (found: Counterexample): void => {
+      trial.doubt = doubtAbout(found);
+      if (maySettle(found) && !isProven(found)) this.onLongWait();
+      this.#showStatus();
+    };
     try {
       await queue.run(async (onWait) => {
-        const result = (trial.result = await attempt(trial, { ...this.#setting(), stop, onWait }));
+        const result =
+          above?.get(keyOf(trial)) ?? (await attempt(trial, { ...this.#setting(), stop, onWait, onDoubt }));
+        trial.result = result;
         this.#wasEndless ||= result.trace.isEndless;
         if (result.kind !== 'failed' && trial.level !== 'strict')
           this.#settleMs = Math.max(this.#settleMs ?? 0, result.settleMs);
         if (result.kind === 'inconclusive' && budget?.aborted) this.#givenUp.abort();
         this.#abortNeedless();
       });
-      onPlayed?.(this.#trials.filter(({ result }) => result !== undefined).length);
+      this.#showStatus();
     } catch (error) {
       if (stopAll?.aborted || !(error instanceof Interrupted)) throw error;
     }
   }
 
+  #showStatus(): void {
+    const open = this.#inOrder().filter(({ result, abort }) => result === undefined && !abort.signal.aborted);
+    const played = counted(this.#trials.filter(({ result }) => result !== undefined).length, 'run');
+    const waits =
+      open.length > 0 && open.every(({ plan }) => isLong(plan))
+        ? '; waiting for long runs, of up to 12 s'
+        : '';
+    this.#subject.onStatus?.(open.find(({ doubt }) => doubt)?.doubt ?? `${played} played${waits}`);
+  }
+
   /** Ends the plans that could only find what would not be told. */
   #abortNeedless(): void {
-    for (const failed of this.#trials) {
-      for (const { level } of problemIn(failed)) {
-        const isBehind = (trial: Trial): boolean =>
-          trial.level === level ? trial.rank > failed.rank : level === 'required';
-        for (const trial of this.#trials)
-          if (trial.result === undefined && isBehind(trial)) trial.abort.abort();
-      }
-    }
+    const failed = this.#inOrder().find((trial) => problemIn(trial).some(isRequired));
+    if (failed === undefined) return;
+    for (const trial of this.#trials)
+      if (trial.result === undefined && (!isRequired(trial) || trial.rank > failed.rank)) trial.abort.abort();
   }
 }
 

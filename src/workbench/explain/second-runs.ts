@@ -23,12 +23,19 @@ interface SecondRuns {
   readonly confirm?: 'once' | 'ladder' | 'ladder if timers';
 }
 
-/** `settleMs` is how long the cluster had to settle. */
-export function secondRunsFor(found: Counterexample, settleMs: number): SecondRuns {
-  const { plan, pendingMs, timeoutFiredEarly, isRealTime } = found.trace;
+/** The circumstances of a run. */
+export interface Circumstances {
+  /** The time to settle that earlier plans needed. */
+  readonly settleMs: number;
+  /** Whether the program has failed already, and this run only has to show that. */
+  readonly isShrinking?: boolean;
+}
+
+export function secondRunsFor(found: Counterexample, { settleMs, isShrinking }: Circumstances): SecondRuns {
+  const { plan, hasTimers, pendingMs, timeoutFiredEarly, isRealTime } = found.trace;
   // A long run gives nodes all the time that Maelstrom does, so only silence and slow answers have to show twice.
   if (isLong(plan)) return isTimeout(found) || wasHeldUp(found) ? { confirm: 'once' } : {};
-  if (isCertain(found)) return {};
+  if (isCertain(found) || (isShrinking && !hasTimers && !timeoutFiredEarly)) return {};
   if (found.kind !== 'violation') return { confirm: 'once' };
   if (!maySettle(found)) return timeoutFiredEarly ? { quick: 'same', confirm: 'once' } : { confirm: 'once' };
   // In real time, nobody sees how long the timers are.
@@ -59,9 +66,13 @@ export function isCertain(found: Counterexample): boolean {
 }
 
 /**
- * Whether the trace shows a mistake. If a timer may yet mend its effect, the node is asked again after two of its intervals, and
- * the same answer makes the problem certain. If time mends it, it is a warning.
+ * Whether a node is asked again after two of its intervals, so that the same answer makes the problem certain. That takes the
+ * place of the ladder if the trace shows a mistake, and while shrinking.
  */
+export const onlyHasToLast = (found: Counterexample, { isShrinking = false }: Circumstances): boolean =>
+  maySettle(found) && (isShrinking || isProven(found));
+
+/** Whether the trace shows a mistake. If time mends its effect, it is a warning. */
 export function isProven(found: Counterexample): boolean {
   const { trace } = found;
   if (found.kind !== 'violation') {
@@ -93,12 +104,17 @@ export function runsWithFreshStore(trace: PlanTrace): number {
   return hasDelay && trace.hasTimers ? MAX_RUNS : 1;
 }
 
+/** Whether a second run gave the same wrong answer as a run in lockstep in which no node went on without an answer. */
+export function repeatsCalmRun(second: Counterexample, { trace, problem }: Counterexample): boolean {
+  return second.problem === problem && !trace.timeoutFiredEarly && !facts.hasGivenUp(trace);
+}
+
 /** On a machine that is not busy, a node has its answers sooner, and no timeout is shorter. */
 const QUICK_MS = 8;
 
 /**
  * Whether a wrong answer in real time took so long that a timeout of the node may have fired. Then the machine is to blame. The
- * plan gives NO VERDICT if that happens in MAX_RUNS small runs, or in two long ones.
+ * plan gives NO VERDICT if that happens in MAX_RUNS small runs, or in two long ones. A plan that can only warn is given up at once.
  */
 export function wasHeldUp(found: Counterexample, shortestTimerMs = Infinity): boolean {
   if (found.kind !== 'violation' || found.isContradiction) return false;

@@ -1,4 +1,6 @@
 /** Chooses the runs that a program has to pass: the written plans of its challenge, and generated ones. */
+import { nodeNames } from '../../common/sim/network.ts';
+import { shuffled, streams } from '../../common/sim/random.ts';
 import { isPeerMessage } from '../facts/peer-messages.ts';
 import type { Challenge, Level } from '../challenges/challenge.ts';
 import { type Plan, planFrom, sharedNode } from '../run/plan.ts';
@@ -63,14 +65,37 @@ export const beforehandOf = (simplest: PlanTrace | undefined): string =>
   simplest === undefined || simplest.operations[0]?.outcome === 'ok' ? '' : 'rest, ';
 
 /**
- * A run with the course's clients and rate. It has a partition of 10 s, as Maelstrom's last on average, unless the simplest run
- * has shown that the nodes do not talk to each other.
+ * Runs with the course's clients and rate. Unless the simplest run has shown that the nodes do not talk to each other, one has a
+ * partition of 10 s, as Maelstrom's last on average, and another has short ones at other places.
  */
-export function loadOf({ course }: Challenge, simplest: PlanTrace | undefined): string {
+export function loadsOf({ course, nodes }: Challenge, simplest: PlanTrace | undefined): readonly string[] {
   const talks = simplest?.events.some(isPeerMessage) ?? true;
-  const sends = talks || simplest?.counted.length !== 0;
-  const load = course.hasPartitions && talks ? LONG_PARTITION : sends ? LONG_LOAD : SHORT_LOAD;
-  return `${beforehandOf(simplest)}${load}`;
+  const mayTalk = talks || (nodes > 1 && simplest?.hasTimers === true);
+  const calm = mayTalk || simplest?.counted.length !== 0 ? LONG_LOAD : SHORT_LOAD;
+  const loads =
+    course.hasPartitions && mayTalk ? [LONG_PARTITION, ...(talks ? changingPartitions(nodes) : [])] : [calm];
+  return loads.map((load) => `${beforehandOf(simplest)}${load}`);
+}
+
+/** Each cut lasts for a few requests of the slowest course. There are so many of single nodes at most, and of halves. */
+const CUT_MS = 900;
+const SINGLES = 4;
+const HALVES = 2;
+
+/** Cuts off the nodes other than n0 in turn, and then halves. The last cut outlasts the load, so that no later request mends it. */
+function changingPartitions(count: number): string[] {
+  if (count < 3) return [];
+  const random = streams(1)('cuts');
+  const names = nodeNames(count);
+  const singles = shuffled(random, names.slice(1)).slice(0, SINGLES);
+  const half = (): string =>
+    shuffled(random, names)
+      .slice(0, count >> 1)
+      .toSorted()
+      .join(' ');
+  const cuts = [...singles, ...(count > 3 ? Array.from({ length: HALVES }, half) : [])];
+  const steps = cuts.map((cut) => `partition ${cut} + pause ${CUT_MS}`).join(' + heal + ');
+  return [`load ${CUT_MS * cuts.length} + ${steps}, pause ${CUT_MS}`];
 }
 
 /** Runs with as many requests as the course has, at once: from its clients, and from a crowd. */

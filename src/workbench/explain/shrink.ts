@@ -3,14 +3,14 @@
  *
  * A long run is first written down as a small plan: the requests around its problem. If that passes, the problem needed a lucky
  * order of messages, so each message is delayed in turn. Then requests, keys, clients and faults are left out while the plan
- * fails. Each candidate is judged as any plan is, so the result is no weaker evidence than the run that it came from.
+ * fails. The verdict stands by then, so a wrong answer that lasts is enough for a candidate (second-runs.ts).
  */
 import { systemClock } from '../../common/runtime/system.ts';
 import { isNode } from '../hosts/addresses.ts';
 import { Interrupted } from '../hosts/host.ts';
 import { type Groups, groupsIn, isLong, planFrom, requestsIn, SLOT_MS, textOf } from '../run/plan.ts';
-import { type Attempt, attempt, type Setting } from './attempt.ts';
-import { atLevel, type Counterexample, involvedIn } from './counterexample.ts';
+import { type Attempt, attempt, type Setting, SETTLE_MS } from './attempt.ts';
+import { anomalyOf, atLevel, type Counterexample, involvedIn } from './counterexample.ts';
 import { Queue } from './queue.ts';
 import { levelOf } from './select-plans.ts';
 import { KEY, requestsFor, slicesOf, stepsFor } from './slices.ts';
@@ -86,10 +86,10 @@ class Shrinker {
     // In real time, a plan with the partition takes 10 s, so the few requests come first without it.
     const few = requestsFor(selections[0] ?? [], challenge);
     return (
-      (await this.firstFailing([few, ...slices.slice(0, -2)])) ??
+      (await this.firstFailing([few, ...slices.slice(0, -2).flat()])) ??
       (await this.#withDelay(requestsFor(apart, challenge))) ??
       (await this.#withDelay(requestsFor(selections[1] ?? [], challenge))) ??
-      (await this.firstFailing(slices.slice(-2)))
+      (await this.firstFailing(slices.slice(-2).flat()))
     );
   }
 
@@ -148,12 +148,24 @@ class Shrinker {
     if (kind === 'warning' || levelOf(plan, challenge, level) !== level) return undefined;
     const { stop } = this.#setting;
     const signals = [this.#late.signal, needless ?? [], stop ?? []].flat();
-    return attempt({ level, plan }, { ...this.#setting, onWait, stop: AbortSignal.any(signals) }).catch(
-      (error: unknown) => {
-        if (!(error instanceof Interrupted)) throw error;
-        return undefined;
-      },
-    );
+    const setting = {
+      ...this.#setting,
+      // A plan that fails with the course's clients turns a warning into a failure, so it needs all second runs.
+      isShrinking: level !== 'clients',
+      // As with --plan, so that the command of the result shows the same.
+      settleMs: Math.max(SETTLE_MS, this.#setting.settleMs),
+      onWait,
+      stop: AbortSignal.any(signals),
+    };
+    const result = await attempt({ level, plan }, setting).catch((error: unknown) => {
+      if (!(error instanceof Interrupted)) throw error;
+    });
+    // A warning must not shrink to another one, which has a line of its own.
+    const isOther =
+      level === 'strict' &&
+      result?.kind === 'failed' &&
+      anomalyOf(result.counterexample) !== anomalyOf(this.#found);
+    return isOther ? undefined : (result ?? undefined);
   }
 }
 

@@ -1,6 +1,6 @@
 /** Selects requests of a long run, and writes them down as the steps of a small plan. */
 import type { Challenge } from '../challenges/challenge.ts';
-import { type Groups, MAX_PAUSE_MS } from '../run/plan.ts';
+import { type Groups, MAX_PAUSE_MS, type Plan } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import type { Operation } from '../run/trace.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
@@ -60,24 +60,36 @@ export function requestsFor(operations: readonly Operation[], challenge: Challen
   );
 }
 
-/** The same between the faults of the long run. */
-export function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge: Challenge): Groups {
-  const { events, plan } = trace;
-  const timeOf = (operation: Operation | undefined): number => operation?.invoked.timeMs ?? 0;
-  const steps = events.flatMap((event) => (event.kind === 'step' ? [event.step] : []));
-  const before = steps.flatMap((step) =>
-    step.f === 'rest' ? [['rest']] : 'node' in step ? [[`${step.f} ${step.node}`]] : [],
-  );
-  // A partition goes on for as long after the last request as it did in the long run.
-  const lengthMs = plan.steps.reduce(
-    (sum, [step]) => sum + (step?.f === 'load' || step?.f === 'pause' ? step.ms : 0),
-    0,
-  );
-  const leftMs = lengthMs + timeOf(trace.operations[0]) - timeOf(operations.at(-1));
-  const pause = `pause ${Math.min(MAX_PAUSE_MS, 1000 * Math.max(1, Math.ceil(leftMs / 1000)))}`;
-  return [
-    ...before,
-    ...requestsFor(operations, challenge),
-    ...(steps.some(({ f }) => f === 'partition') ? [[pause]] : []),
-  ];
+/** The same in the partition that was on at the last request, and in the next one, which a timer may have met. */
+export function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge: Challenge): Groups[] {
+  const rest = trace.plan.steps.flat().some(({ f }) => f === 'rest') ? [['rest']] : [];
+  const requests = requestsFor(operations, challenge);
+  const lastMs = (operations.at(-1)?.invoked.timeMs ?? 0) - (trace.operations[0]?.invoked.timeMs ?? 0);
+  const cuts = cutsIn(trace.plan).filter(({ endMs }) => endMs > lastMs);
+  if (cuts.length === 0) return [[...rest, ...requests]];
+  return cuts.slice(0, 2).map(({ step, endMs }) => {
+    // It goes on for as long after the last request as it did in the long run.
+    const ms = Math.min(MAX_PAUSE_MS, 1000 * Math.ceil((endMs - lastMs) / 1000));
+    return [...rest, [step], ...requests, [`pause ${ms}`]];
+  });
+}
+
+/** The cuts of a plan, each with the time from its first request to the next `heal`, or to its end. */
+function cutsIn({ steps }: Plan): { readonly step: string; endMs: number }[] {
+  const cuts: ReturnType<typeof cutsIn> = [];
+  let atMs = 0;
+  const heal = (): void => cuts.forEach((cut) => (cut.endMs = Math.min(cut.endMs, atMs)));
+  for (const group of steps) {
+    let loadEndMs = 0;
+    for (const step of group) {
+      if (step.f === 'pause') atMs += step.ms;
+      if (step.f === 'load') loadEndMs = atMs + step.ms;
+      if (step.f === 'heal') heal();
+      if (step.f === 'partition' || step.f === 'isolate-store' || step.f === 'kill')
+        cuts.push({ step: [step.f, ...(step.others ?? []), step.node].join(' '), endMs: Infinity });
+    }
+    atMs = Math.max(atMs, loadEndMs);
+  }
+  heal();
+  return cuts;
 }

@@ -60,6 +60,9 @@ export type StartHost = (nodeId: string, events: HostEvents) => Host;
 /** How long Maelstrom lets a cluster settle before the final reads. A longer timer cannot help a program. */
 export const FULL_SETTLE_MS = 10_000;
 
+/** No planned run waits for a timer that is further away, such as that of an idle thread in a pool. */
+export const OUT_OF_REACH_MS = 30_000;
+
 /** What a run knows of the timers of a program. */
 export interface Timers {
   /** Whether a node does something by itself when enough time has passed. */
@@ -97,6 +100,8 @@ export interface Hosts {
   readonly hostsOn: HostsOn;
   /** As Maelstrom does, without steps; nodes in memory need no other way. */
   readonly inRealTime?: HostsOn;
+  /** The shortest time so far from the start of a process to its first message. */
+  readonly startMs?: () => number;
 }
 
 /** Builds a node from the ports it needs. */

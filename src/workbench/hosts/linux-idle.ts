@@ -66,6 +66,9 @@ const [SIGALRM, SIGUSR2] = [1 << 13, 1 << 11];
 const ALARM = /^signal: (?!26\/)/m;
 /** The type and the name of the note with a build id, near the start of each program of Go. */
 const GO_NOTE = '\x04\0\0\0Go\0\0';
+/** The threads that wake at intervals to look after a JVM. Linux cuts names at 15 characters. */
+const JVM_THREAD =
+  /^(?:VM Periodic Tas|VM Thread|G1 |C[12] CompilerThre|Monitor Deflati|Sweeper thread|Service Thread|Common-Cleaner)/;
 
 /** Whether this system says what threads do.  */
 export const canSeeThreads = platform() === 'linux' && arch() in WAITS;
@@ -124,6 +127,7 @@ export class Threads {
         untilMs = Math.min(untilMs, known.untilMs ?? nowMs + UNSEEN_TIMER_MS);
         continue;
       }
+      if (JVM_THREAD.test(textOf(`${folder}/comm`))) continue;
       hasRun = true;
       const call = textOf(`${folder}/syscall`).split(' ').map(Number);
       this.#threads.set(id, { runs, sinceMs: machineMs(), untilMs: this.#waitsUntilMs(call) });

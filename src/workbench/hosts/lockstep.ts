@@ -17,6 +17,7 @@ import {
   type HostEvents,
   type Hosting,
   type OnWait,
+  OUT_OF_REACH_MS,
   type StartHost,
   type Unfinished,
 } from './host.ts';
@@ -75,7 +76,7 @@ export class Lockstep implements Hosting {
 
   /** Whether a program does something by itself when enough time has passed. */
   get hasTimers(): boolean {
-    return this.timers.size > 0;
+    return [...this.timers.values()].some((ms) => ms <= OUT_OF_REACH_MS);
   }
 
   get pendingMs(): number {

@@ -2,10 +2,10 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock } from '../../common/runtime/clock.ts';
-import { afterThisTurn, systemClock } from '../../common/runtime/system.ts';
+import { afterThisTurn, machineMs, systemClock } from '../../common/runtime/system.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
-import type { Hosting, Hosts, StartHost } from './host.ts';
+import { type Hosting, type Hosts, OUT_OF_REACH_MS, type StartHost } from './host.ts';
 import { processHosts, type StartProcess } from './process-host.ts';
 import { Lockstep, START_MS } from './lockstep.ts';
 import { canSeeThreads, NEVER_MS, Threads } from './linux-idle.ts';
@@ -23,10 +23,11 @@ export function programHosts(
     ...environment,
     NODE_OPTIONS: `${environment['NODE_OPTIONS'] ?? ''} ${quietNode()}`.trim(),
   };
+  let startMs = Infinity;
   const start = (changes: NodeJS.ProcessEnv): StartProcess => {
     // A run must not see the files of another run, nor the logs of its own nodes.
     const workingDirectory = newFolder();
-    return processHosts({
+    const startProcess = processHosts({
       bin,
       args,
       workingDirectory,
@@ -37,6 +38,14 @@ export function programHosts(
         ...changes,
       },
     });
+    return (nodeId, events) => {
+      const begunMs = systemClock.nowMs();
+      const onMessage: typeof events.onMessage = (message) => {
+        startMs = Math.min(startMs, systemClock.nowMs() - begunMs);
+        events.onMessage(message);
+      };
+      return startProcess(nodeId, { ...events, onMessage });
+    };
   };
   // The variable makes Linux behave as other systems do.
   const isVisible = canSeeThreads && environment['WORKBENCH_NO_PROC'] !== '1';
@@ -47,6 +56,7 @@ export function programHosts(
         ? new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait, budgetMs)
         : new FreeRun(start({}), isVisible),
     inRealTime: () => new FreeRun(start({}), isVisible),
+    startMs: () => startMs,
   };
 }
 
@@ -90,7 +100,7 @@ class FreeRun implements Hosting {
   /** Whether a program may do something by itself. It surely does not if all have slept since the last look. */
   get hasTimers(): boolean {
     const sleeps = [...this.#threads.values()].map(
-      (threads) => this.#isVisible && threads.sleepsUntilMs() === Infinity,
+      (threads) => this.#isVisible && (threads.sleepsUntilMs() ?? 0) > machineMs() + OUT_OF_REACH_MS,
     );
     return sleeps.includes(false);
   }

@@ -37,11 +37,12 @@ import {
 } from './trace.ts';
 import { type Exercise, courseOptions } from './workload.ts';
 
-/** How long faults go on after the last step. */
+/** How long faults go on after the last step, in lockstep and in real time. */
 const AFTERMATH_MS = 10;
+const REAL_AFTERMATH_MS = 300;
 /** Extra time to settle. Many programs have a timeout as long as the settle time, which would fire during the final reads. */
 const GRACE_MS = 100;
-/** How often to look whether a cluster has settled early. */
+/** How long to wait at most between two looks whether a cluster has settled early. */
 const LOOK_MS = 500;
 /** A log comes in no more parts than it has messages, and these. */
 const MAX_PARTS = 20;
@@ -233,14 +234,16 @@ class PlannedRun {
       await Promise.all(
         group.map((step) => {
           if (step.f === 'pause') afterMs += step.ms;
-          return afterMs === 0
-            ? this.#take(step)
-            : this.#wait(afterMs).then(() => this.#isOver || this.#take(step));
+          if (afterMs === 0) return this.#take(step);
+          // Idle nodes end only a wait that is alone: other steps wake them, and have to keep their order.
+          const due = group.length === 1 ? this.#wait(afterMs) : pause(this.#clock, afterMs);
+          return due.then(() => this.#isOver || this.#take(step));
         }),
       );
     }
     // Faults still hit the messages that the last step causes.
-    await pause(this.#clock, AFTERMATH_MS);
+    const isSlow = this.#hosting.realClock !== undefined && !isFaultFree(this.#plan);
+    await pause(this.#clock, isSlow ? REAL_AFTERMATH_MS : AFTERMATH_MS);
     this.#network.heal();
     this.#network.switchFaults(false);
     this.#timers.hasTimers = this.#hosting.hasTimers;
@@ -332,8 +335,8 @@ class PlannedRun {
     if (this.#hosting.realClock === undefined || ms <= GRACE_MS) return pause(this.#clock, ms);
     this.#options.onWait?.(true);
     const endMs = this.#clock.nowMs() + ms;
-    while (this.#clock.nowMs() < endMs) {
-      await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), LOOK_MS));
+    for (let ms = GRACE_MS; this.#clock.nowMs() < endMs; ms *= 2) {
+      await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), ms, LOOK_MS));
       // Where nothing wakes a node any more, more time changes nothing.
       if (!this.#hosting.hasTimers) break;
     }

@@ -54,7 +54,6 @@ async function verdictWithoutCauses(bin: string, stage: string, flags: readonly 
     stages: stagesNamed(stage),
     plan: given('--plan'),
     stop: new AbortController().signal,
-    onPlayed() {},
     diagnose: async (found) => ({ ...found, cause: undefined }),
   });
   return result?.verdict;

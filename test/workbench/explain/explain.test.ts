@@ -562,14 +562,11 @@ test('a time-out that goes off too early proves nothing', async () => {
 test('a search ends at the first plan without a verdict when its time is up', async () => {
   const node = nodeWith(TellsAtIntervals);
   const subject = { challenge: counter, hostsOn: unseenTimers(node), inRealTime: inMemory(node) };
-  let trace = 0;
-  const onPlayed = () => trace++;
-  const { counterexamples, inconclusive } = await findCounterexamples({
+  const { counterexamples, inconclusive, passed } = await findCounterexamples({
     ...subject,
-    onPlayed,
     budget: AbortSignal.abort(),
   });
-  expect([counterexamples, inconclusive.length > 1, trace]).toEqual([[], true, 1]);
+  expect([counterexamples, inconclusive.length > 1, passed]).toEqual([[], true, []]);
 });
 
 /** Keeps one total for all nodes: the largest that it has heard of. */

@@ -1,8 +1,9 @@
 /** Generated runs find what no written plan shows, and what they find is shrunk, or told as an excerpt. */
 import { expect, test } from 'vitest';
+import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
-import { asJson, inShort, render } from '../../../src/workbench/commands/explain-output.ts';
-import { explain } from '../../../src/workbench/explain/explain.ts';
+import { asJson, failureLines, inShort, render } from '../../../src/workbench/commands/explain-output.ts';
+import { explain, type Explained } from '../../../src/workbench/explain/explain.ts';
 import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import { smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
@@ -174,7 +175,6 @@ const explained = async (hostsOn: HostsOn, stages: readonly string[], inRealTime
     check: 'maelstrom',
     plan: undefined,
     stop: new AbortController().signal,
-    onPlayed() {},
   } as const;
   const [result] = await explain(['./node'], { ...task, stages: stages.map(stage) });
   if (result === undefined) throw new Error('no result');
@@ -212,7 +212,6 @@ test('the warnings of a stage that passes are kept when the next one fails, a li
     check: 'maelstrom',
     plan: undefined,
     stop: new AbortController().signal,
-    onPlayed() {},
   });
   const named = result && { ...result, name: './node' };
   expect(named && asJson(named).failures).toMatchObject([
@@ -220,7 +219,7 @@ test('the warnings of a stage that passes are kept when the next one fails, a li
     { challenge: '5a', demand: 'reads', diagnosis: { id: 'forgets-commit' } },
   ]);
   expect(named && render(named, false).slice(-2)).toEqual([
-    '- Maelstrom overlooks this: forgets-commit',
+    expect.stringMatching(/ had acknowledged the commit\. \(forgets-commit\)$/),
     expect.stringMatching(/ explain --bin \.\/node --plan '.*list n0'$/),
   ]);
 });
@@ -233,7 +232,7 @@ test('a plan that fails a stage is not played again for the stage below, which h
     check: 'maelstrom',
     plan: undefined,
     stop: new AbortController().signal,
-    onPlayed: (_, { name }) => played.add(name),
+    onStatus: (text) => played.add(text.slice(0, 2)),
   });
   expect(results).toMatchObject([
     {
@@ -312,4 +311,115 @@ test('3d and 3e hold 25 nodes to the limits of the course, and to a partition', 
     verdict: 'wrong',
     counterexamples: [{ cause: { id: 'told-once' } }],
   });
+});
+
+/** Tells each value to its neighbours in the grid, and again only to the one at `place` among them. */
+const retriesOne =
+  (place: number): Node =>
+  (ports) => {
+    const { node, others, ask, tell } = ports;
+    const values = new Set<unknown>();
+    const links = neighboursIn('grid', [node, ...others].toSorted())[node] ?? [];
+    const insist = async (dest: string, message: unknown) => {
+      while (!(await ask(dest, { type: 'broadcast', message })));
+    };
+    return ({ type, message }, src) => {
+      if (type === 'read') return { type: 'read_ok', messages: [...values] };
+      const next = values.has(message) ? [] : links.filter((link) => link !== src);
+      values.add(message);
+      for (const dest of next)
+        if (dest === next.at(place)) void insist(dest, message);
+        else tell(dest, { type: 'pass', message });
+      return type === 'broadcast' ? { type: 'broadcast_ok' } : undefined;
+    };
+  };
+
+test.each([0, -1])(
+  'a node that repeats to one neighbour only fails, whichever that is: %d',
+  async (place) => {
+    const { level, cause, trace } = await firstOf('3c', retriesOne(place));
+    expect([level, cause?.id, requestsIn(trace.plan)]).toEqual(['required', 'told-once', 1]);
+  },
+);
+
+test('a partition can cut off several nodes together', async () => {
+  const options = { cluster: stage('3c'), settleMs: undefined, storeModel: 'latest' } as const;
+  const hostsOn = hosted(broadcast({ isStubborn: false }));
+  const { events } = await play(planOf('partition n0 n1, broadcast n0', '3c'), { ...options, hostsOn });
+  const reached = deliveriesIn(events).filter(
+    ({ message, receivedMs }) => message.src === 'n0' && receivedMs,
+  );
+  expect(new Set(reached.map(({ message }) => message.dest).filter((dest) => dest.startsWith('n')))).toEqual(
+    new Set(['n1']),
+  );
+});
+
+const assignment = { check: 'maelstrom', plan: undefined, stop: new AbortController().signal } as const;
+
+test('a failure is told before the stage below is tried, and only once', async () => {
+  const happened: string[] = [];
+  let told: (Explained & { name: string }) | undefined;
+  const [result] = await explain(['./node'], {
+    ...assignment,
+    hostsOn: hosted(ownLog(false)),
+    stages: ['5a', '5b'].map(lighter),
+    onStatus: (text) => happened.push(text.slice(0, 2)),
+    onFailed(each) {
+      told = { ...each, name: './node' };
+      happened.push(
+        ...failureLines(told, undefined)
+          .filter((line) => line.startsWith('Why'))
+          .map(() => 'Why'),
+      );
+    },
+  });
+  expect([...new Set(happened)]).toEqual(['5b', 'Why', '5a']);
+  expect(result && render({ ...result, name: './node' }, false, told)[0]).toMatch(/^It solves challenge 5a /);
+});
+
+test('while a timer may mend an answer, the status says what was seen and why it waits', async () => {
+  const statuses: string[] = [];
+  const hostsOn = hosted(broadcast({ tells: () => [] }));
+  await findCounterexamples({
+    challenge: lighter('3b'),
+    hostsOn: (clock) => ({ ...hostsOn(clock), hasTimers: true }),
+    onStatus: (text) => statuses.push(text),
+  });
+  expect(statuses).toContain('waiting up to 10 s for timers: n1 returned [], without 1001');
+});
+
+test('a program that starts slowly gets fewer plans that can only warn, all that decide, and is told so', async () => {
+  const judged = async (startMs: number, check: 'maelstrom' | 'strict') => {
+    const task = { ...assignment, check, hostsOn: hosted(log()), startMs: () => startMs };
+    const [result] = await explain(['./node'], { ...task, stages: [lighter('5b')] });
+    const required = [...(result?.attempts.keys() ?? [])].filter((key) => key.startsWith('required'));
+    return {
+      required,
+      leftOut: result?.leftOut,
+      text: result && render({ ...result, name: '' }, false).join(' '),
+    };
+  };
+  const quick = await judged(50, 'maelstrom');
+  expect(quick.leftOut).toBe(0);
+  expect(await judged(900, 'maelstrom')).toEqual({
+    required: quick.required,
+    leftOut: 2,
+    text: expect.stringContaining('It starts slowly, so 2 plans'),
+  });
+  expect((await judged(900, 'strict')).leftOut).toBe(0);
+});
+
+test('different causes at one level each get a warning, whose plan shows it again', async () => {
+  const readsFirst = (txn: readonly unknown[]) =>
+    txn.toSorted((a, b) => Number(Object(a)[0] === 'w') - Number(Object(b)[0] === 'w'));
+  const subject = {
+    challenge: lighter('6c'),
+    hostsOn: hosted(transactions({ tells: 'never', answers: readsFirst })),
+  };
+  const { counterexamples } = await findCounterexamples(subject);
+  expect(counterexamples.map(({ cause }) => cause?.id)).toEqual(['tells-nobody', 'changes-transaction']);
+  for (const { trace, cause } of counterexamples)
+    expect((await searchPlan(trace.plan, subject)).counterexamples).toMatchObject([
+      { cause: { id: cause?.id } },
+    ]);
 });

@@ -1,7 +1,8 @@
 /** A program is judged by each challenge that it answers, however it treats requests that it does not know. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { recognise } from '../../../src/workbench/explain/recognise.ts';
+import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { hosted, type Node } from '../challenges/nodes.ts';
 
 /** The fields of the answer to each type of request; undefined for a request that hangs. */
@@ -79,4 +80,35 @@ test('a program that answers every request with its own body is an echo only', a
   expect(await recognise({ hostsOn: hosted(node) }, new AbortController().signal)).toMatchObject({
     challenges: [[{ name: '1' }]],
   });
+});
+
+test.each([
+  ['is silent', 1],
+  ['sends error 10', 1],
+  ['ends', 8],
+])('a counter that %s at unknown requests is recognised with %d starts', async (way, starts) => {
+  const node: Node = () => (body) => {
+    const fields = counter[String(body['type'])]?.(body, []);
+    return fields === undefined ? otherwise[way]?.(body) : { ...fields, type: `${String(body['type'])}_ok` };
+  };
+  const hostsOn = vi.fn<HostsOn>(hosted(node));
+  await recognise({ hostsOn }, new AbortController().signal);
+  expect(hostsOn.mock.calls.length).toBe(starts);
+});
+
+test('a request that blocks a node does not hide the challenges that are asked after it', async () => {
+  const node: Node = () => (body) =>
+    body['type'] === 'echo' ? { type: 'echo_ok', echo: body['echo'] } : undefined;
+  const hostsOn: HostsOn = (clock) => ({
+    hasTimers: false,
+    startHost(id, events) {
+      const host = hosted(node)(clock).startHost(id, events);
+      return {
+        ...host,
+        deliver: (message) => (message.body['type'] === 'generate' ? host.pause() : host.deliver(message)),
+      };
+    },
+  });
+  const known = await recognise({ hostsOn }, new AbortController().signal);
+  expect(known.kind === 'course' && known.challenges.map(([first]) => first?.name)).toEqual(['1']);
 });
