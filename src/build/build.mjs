@@ -42,6 +42,7 @@ const TEST_PROGRAMS = {
   'test/bench/node': 'test/bench/node.ts',
   'test/bench/designs': 'test/bench/designs.ts',
   'test/bench/workbench': 'test/bench/workbench.ts',
+  'test/bench/explain': 'test/bench/explain.ts',
   'test/bench/server': 'test/bench/server.ts',
   'test/bench/limits': 'test/bench/limits.ts',
   'test/bench/cluster': 'test/bench/cluster.ts',

@@ -10,20 +10,12 @@ import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import { challengeOf, challengesOf, stageNames, stagesNamed } from '../challenges/course.ts';
 import { explain, type Explained } from '../explain/explain.ts';
-import { isFile } from '../hosts/process-host.ts';
+import { isDirectory, isFile, isProgram } from '../hosts/files.ts';
 import { programHosts } from '../hosts/program-hosts.ts';
 import { stepsHelp } from '../run/plan.ts';
 import { asJson, asJUnit, asSvg, EXIT, failureLines, inShort, type Named, render } from './explain-output.ts';
 import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
-import {
-  type Command,
-  commandWith,
-  howToBuild,
-  isDirectory,
-  isExecutable,
-  StartError,
-  withCommandApart,
-} from './program.ts';
+import { type Command, commandWith, howToBuild, StartError, withCommandApart } from './program.ts';
 import { checkFlag, helpFlag } from './run-options.ts';
 import * as flag from '../../common/cli/flags.ts';
 
@@ -75,19 +67,12 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
     console.log(explainHelp);
     return 0;
   }
-  const {
-    bin: given,
-    challenge: name,
-    check,
-    plan,
-    json,
-    junit,
-    svg,
-  } = new Settings(values).valuesOf(explainFlags);
-  const [bin, ...others] = [...(given === undefined ? [] : [given]), ...positionals];
+  const given = new Settings(values).valuesOf(explainFlags);
+  const { challenge: name, check, plan, json, junit, svg } = given;
+  const [bin, ...others] = [given.bin ?? [], positionals].flat();
   if (bin === undefined) throw new UsageError('which program? For example, explain ./my-node');
   const [second = ''] = [...others, ...(args.includes('--') ? [] : forNode)];
-  if (isFile(bin) && isFile(second) && isExecutable(second))
+  if (isFile(bin) && isProgram(second))
     throw new UsageError('explain takes one program or a folder; arguments that are programs follow --');
   const asked = values['workload'] === undefined ? undefined : [challengeOf(maelstromOptions(0, values))];
   if (asked === undefined) {
@@ -159,7 +144,7 @@ function programsIn(path: string, args: readonly string[]): readonly (Command & 
     .toSorted()
     .map((name) => join(path, name))
     // Beside sources, shell scripts build and test; they are no nodes.
-    .filter((file) => isFile(file) && isExecutable(file) && !(build !== undefined && file.endsWith('.sh')));
+    .filter((file) => isProgram(file) && !(build !== undefined && file.endsWith('.sh')));
   if (programs.length === 0) throw new StartError(`${path} ${build ?? 'has no executable files'}`);
   return programs.map((bin) => ({ bin, nodeArguments: args, name: bin }));
 }

@@ -1,9 +1,9 @@
 /** Finds the program under test, or explains why it cannot be started. */
-import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { delimiter, extname, join, resolve } from 'node:path';
 import { splitNodeArguments } from '../../common/cli/arguments.ts';
 import type { Flags } from '../../common/cli/settings.ts';
-import { isFile } from '../hosts/process-host.ts';
+import { hasShebang, isDirectory, isFile, isProgram } from '../hosts/files.ts';
 import { refuseWindows, StartError } from '../hosts/start-error.ts';
 import { commandLine } from '../run/words.ts';
 
@@ -19,10 +19,8 @@ export class ProgramError extends StartError {}
 export function programFrom(text: string): string {
   // First, since the search below would miss python.exe and give the wrong advice.
   refuseWindows();
-  if (isFile(text)) {
-    if (isExecutable(text)) return text;
-    throw new ProgramError(`${text} ${howToRun(text)}`);
-  }
+  if (isProgram(text)) return text;
+  if (isFile(text)) throw new ProgramError(`${text} ${howToRun(text)}`);
   const onPath = search(text);
   if (onPath !== undefined) return onPath;
   if (isDirectory(text))
@@ -52,14 +50,6 @@ function howToRun(file: string): string {
   if (runner === undefined || hasShebang(file))
     return `is not executable: ${commandLine(['chmod', '+x', file])}`;
   return `cannot be started by itself: give a command in its place, such as ${runner} ${commandLine([file])}`;
-}
-
-function hasShebang(file: string): boolean {
-  try {
-    return readFileSync(file).subarray(0, 2).toString() === '#!';
-  } catch {
-    return false;
-  }
 }
 
 /** Completes a sentence about a folder, if it holds the sources of a program in Go. */
@@ -130,22 +120,4 @@ const search = (name: string): string | undefined =>
     : (process.env['PATH'] ?? '')
         .split(delimiter)
         .map((directory) => join(directory, name))
-        .find((candidate) => isFile(candidate) && isExecutable(candidate));
-
-/** An argument of a program need not be a valid path. */
-export function isDirectory(path: string): boolean {
-  try {
-    return statSync(path).isDirectory();
-  } catch {
-    return false;
-  }
-}
-
-export function isExecutable(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
-}
+        .find(isProgram);

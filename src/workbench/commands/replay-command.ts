@@ -7,7 +7,7 @@ import { stderrLog, systemClock } from '../../common/runtime/system.ts';
 import { utf8Text } from '../../common/runtime/utf8.ts';
 import type { ConversationOptions } from '../replay/conversation.ts';
 import { processHosts } from '../hosts/process-host.ts';
-import { temporaryFolder } from '../hosts/temporary-folder.ts';
+import { temporaryFolder } from '../hosts/files.ts';
 import { record } from '../replay/record.ts';
 import {
   type Difference,

@@ -1,9 +1,13 @@
 /** Declares the flags of `simulate -w peers` and `simulate -w etcd`. */
-import { etcdFaults, type EtcdOptions } from '../../server/simulation/etcd/options.ts';
-import { peersFaults, type PeersOptions } from '../../server/simulation/peers/options.ts';
+import { shippedFrontEnd } from '../../server/simulation/etcd/host.ts';
+import * as onEtcd from '../../server/simulation/etcd/options.ts';
+import { simulateEtcd } from '../../server/simulation/etcd/run.ts';
+import * as amongPeers from '../../server/simulation/peers/options.ts';
+import { shippedPeer } from '../../server/simulation/peers/peer.ts';
+import { simulatePeers } from '../../server/simulation/peers/run.ts';
 import { type FaultTable, namesOf } from '../../common/sim/faults/fault.ts';
 import { nodeNames } from '../../common/sim/network.ts';
-import type { ServerRunOptions } from '../../server/simulation/server-run.ts';
+import type { ServerRunOptions, ServerRunResults } from '../../server/simulation/server-run.ts';
 import { choicesFrom } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { argumentsFor, type Flags, type Given, Settings } from '../../common/cli/settings.ts';
@@ -47,35 +51,14 @@ const faultsFlag = <Fault extends string>(
   write: (faults) => [...faults].join(','),
 });
 
-export const peersFlags = { ...common, faults: faultsFlag(peersFaults), ...peersOnlyFlags };
-export const etcdFlags = { ...common, ...etcdOnlyFlags, faults: faultsFlag(etcdFaults) };
-
-const defaults = new Settings({});
-
-/** Returns the options of a cluster without faults. */
-export const peersDefaults = (seed: number): PeersOptions => ({
-  ...defaults.valuesOf(peersFlags),
-  seed,
-  nodeIds: nodeNames(5),
-  rate: 20,
-  recoveryTimeMs: 40_000,
-});
-
-/** Returns the options of three servers on three members, without faults. */
-export const etcdDefaults = (seed: number): EtcdOptions => ({
-  ...defaults.valuesOf(etcdFlags),
-  seed,
-  nodeIds: nodeNames(3),
-  rate: 20,
-  recoveryTimeMs: 60_000,
-});
+const peersFlags = { ...common, faults: faultsFlag(amongPeers.peersFaults), ...peersOnlyFlags };
+const etcdFlags = { ...common, ...etcdOnlyFlags, faults: faultsFlag(onEtcd.etcdFaults) };
 
 /** Returns `base` with the given flags applied. Throws a UsageError. */
-export const applyServerFlags = <Options extends object>(
-  flags: Flags,
-  base: Options,
-  values: Given,
-): Options => ({ ...base, ...new Settings(values).given(flags) });
+export const applyServerFlags = <T extends object>(flags: Flags, base: T, values: Given): T => ({
+  ...base,
+  ...new Settings(values).given(flags),
+});
 
 /** Returns the flags that reproduce these options. */
 export const toServerFlags = (flags: Flags, options: ServerRunOptions): string =>
@@ -90,13 +73,62 @@ function describeServerRun(options: ServerRunOptions): string {
   ].join('');
 }
 
-export const describePeersOptions = (options: PeersOptions): string =>
-  [
-    `peers, ${describeServerRun(options)}`,
-    options.clockSkew === 0 ? '' : `, clocks wrong by up to ${100 * options.clockSkew} %`,
-    options.hasLowerBounds ? ', with lower bounds' : '',
-    `, seed ${options.seed}`,
-  ].join('');
+/** Connects the flags of one kind of servers with its simulation. */
+export interface Servers<Options extends ServerRunOptions> {
+  readonly defaults: (seed: number) => Options;
+  readonly draw: (seed: number) => Options;
+  readonly smaller: (options: Options) => Iterable<Options>;
+  readonly flags: Flags & { readonly faults: Flags[string] };
+  readonly describe: (options: Options) => string;
+  readonly run: (options: Options) => Promise<ServerRunResults>;
+  /** Names the senders and receivers of the messages. */
+  readonly parties: string;
+  /** The statement that a valid run proves, and the one for many valid runs. */
+  readonly claimOfOne: string;
+  readonly claim: string;
+}
 
-export const describeEtcdOptions = (options: EtcdOptions): string =>
-  `servers on etcd of ${options.members}, ${describeServerRun(options)}, seed ${options.seed}`;
+const unset = new Settings({});
+
+export const peers: Servers<amongPeers.PeersOptions> = {
+  flags: peersFlags,
+  defaults: (seed) => ({
+    ...unset.valuesOf(peersFlags),
+    seed,
+    nodeIds: nodeNames(5),
+    rate: 20,
+    recoveryTimeMs: 40_000,
+  }),
+  draw: amongPeers.drawPeersOptions,
+  smaller: amongPeers.smallerPeersOptions,
+  describe: (options) =>
+    [
+      `peers, ${describeServerRun(options)}`,
+      options.clockSkew === 0 ? '' : `, clocks wrong by up to ${100 * options.clockSkew} %`,
+      options.hasLowerBounds ? ', with lower bounds' : '',
+      `, seed ${options.seed}`,
+    ].join(''),
+  run: (options) => simulatePeers(options, shippedPeer),
+  parties: 'servers',
+  claimOfOne: 'all nodes agree, on exactly what was acknowledged',
+  claim: 'all nodes agreed in the end, on exactly what was acknowledged',
+};
+
+export const etcd: Servers<onEtcd.EtcdOptions> = {
+  flags: etcdFlags,
+  defaults: (seed) => ({
+    ...unset.valuesOf(etcdFlags),
+    seed,
+    nodeIds: nodeNames(3),
+    rate: 20,
+    recoveryTimeMs: 60_000,
+  }),
+  draw: onEtcd.drawEtcdOptions,
+  smaller: onEtcd.smallerEtcdOptions,
+  describe: (options) =>
+    `servers on etcd of ${options.members}, ${describeServerRun(options)}, seed ${options.seed}`,
+  run: (options) => simulateEtcd(options, shippedFrontEnd),
+  parties: 'servers and etcd',
+  claimOfOne: 'every operation fits one order, and nothing acknowledged is lost or counted twice',
+  claim: 'every operation fitted one order, and nothing acknowledged was lost or counted twice',
+};

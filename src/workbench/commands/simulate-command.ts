@@ -4,31 +4,13 @@
  * It simulates a cluster of Maelstrom nodes, of servers among peers (`-w peers`), or of servers on etcd (`-w etcd`).
  */
 import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
-import { type Flags, type Given, optionsFrom, parseOptions, Settings } from '../../common/cli/settings.ts';
+import { type Given, optionsFrom, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { fold } from '../../common/runtime/fold.ts';
 import { silent } from '../../common/runtime/log.ts';
 import { systemClock, timestamp } from '../../common/runtime/system.ts';
 import { createCounterNode, workloads } from '../../node/maelstrom/counter-node.ts';
 import { nodeFlags } from '../../node/options.ts';
-import { shippedFrontEnd } from '../../server/simulation/etcd/host.ts';
-import {
-  drawEtcdOptions,
-  type EtcdOptions,
-  smallerEtcdOptions,
-} from '../../server/simulation/etcd/options.ts';
-import { simulateEtcd } from '../../server/simulation/etcd/run.ts';
-import {
-  drawPeersOptions,
-  type PeersOptions,
-  smallerPeersOptions,
-} from '../../server/simulation/peers/options.ts';
-import { shippedPeer } from '../../server/simulation/peers/peer.ts';
-import { simulatePeers } from '../../server/simulation/peers/run.ts';
-import {
-  formatServerRun,
-  type ServerRunOptions,
-  type ServerRunResults,
-} from '../../server/simulation/server-run.ts';
+import { formatServerRun, type ServerRunOptions } from '../../server/simulation/server-run.ts';
 import type { Check } from '../challenges/challenge.ts';
 import type { Results } from '../challenges/results.ts';
 import { simulate } from '../explain/simulation.ts';
@@ -53,19 +35,7 @@ import {
 } from './run-options.ts';
 import { formatResults } from './run-output.ts';
 import { search, type SeedSearch, type Simulated, type SimulateSeed } from './seed-search.ts';
-import {
-  applyServerFlags,
-  describeEtcdOptions,
-  describePeersOptions,
-  etcdDefaults,
-  etcdFlags,
-  etcdOnlyFlags,
-  nodesOnlyFlags,
-  peersDefaults,
-  peersFlags,
-  peersOnlyFlags,
-  toServerFlags,
-} from './server-run-options.ts';
+import * as servers from './server-run-options.ts';
 import { reach } from './started-as.ts';
 import { EXIT_STATUS, newSeed, unlessStopped } from './test-command.ts';
 import * as flag from '../../common/cli/flags.ts';
@@ -103,12 +73,12 @@ each other and replicate each other's counters, with the shipped store on
 simulated disks. There is no key-value store: --store-model, --concurrency and
 arguments after -- do not apply.
 
-${flagsHelp({ faults: peersFlags.faults, ...peersOnlyFlags })}
+${flagsHelp({ faults: servers.peers.flags.faults, ...servers.peersOnlyFlags })}
 
 With -w etcd, it runs servers on etcd, with the shipped engine, over a model of
 etcd. Clients ask any server, and repeat idempotent requests at others.
 
-${flagsHelp({ ...etcdOnlyFlags, faults: etcdFlags.faults })}
+${flagsHelp({ ...servers.etcdOnlyFlags, faults: servers.etcd.flags.faults })}
 
 Exit status: 0 valid, 1 invalid, 2 unknown or a bad command line, 255 the
 workbench failed. The results of a single run, or of the failure that --seeds
@@ -121,8 +91,8 @@ export async function simulateCommand(args: string[], stop: AbortSignal): Promis
     searchFlags,
     binFlags,
     runFlags('simulate'),
-    peersOnlyFlags,
-    etcdOnlyFlags,
+    servers.peersOnlyFlags,
+    servers.etcdOnlyFlags,
     { checkFlag, helpFlag },
   ]);
   if (values['help']) {
@@ -136,9 +106,9 @@ export async function simulateCommand(args: string[], stop: AbortSignal): Promis
   });
   const ofServers = workload === 'peers' || workload === 'etcd';
   if (ofServers && forNode.length > 0) throw new UsageError(`-w ${workload} takes no arguments after --`);
-  if (ofServers) settings.refuse([nodesOnlyFlags], `does not go with -w ${workload}`);
-  if (workload !== 'peers') settings.refuse([peersOnlyFlags], 'goes with -w peers');
-  if (workload !== 'etcd') settings.refuse([etcdOnlyFlags], 'goes with -w etcd');
+  if (ofServers) settings.refuse([servers.nodesOnlyFlags], `does not go with -w ${workload}`);
+  if (workload !== 'peers') settings.refuse([servers.peersOnlyFlags], 'goes with -w peers');
+  if (workload !== 'etcd') settings.refuse([servers.etcdOnlyFlags], 'goes with -w etcd');
   const { check = 'strict' } = settings.given({ check: checkFlag });
   const { bin } = settings.valuesOf(binFlags);
   if (bin !== undefined && (ofServers || seeds !== undefined))
@@ -214,8 +184,8 @@ const simulationWith = <Options extends { readonly seed: number }>(
 /** Throws a UsageError. */
 function simulationOf(task: Task, program?: readonly string[]): Simulation {
   const { kind, flags, check, nodeArguments } = task;
-  if (kind === 'peers') return serversWith(task, peers);
-  if (kind === 'etcd') return serversWith(task, etcd);
+  if (kind === 'peers') return serversWith(task, servers.peers);
+  if (kind === 'etcd') return serversWith(task, servers.etcd);
   const ofCheck = check === 'strict' ? '' : ` --check ${check}`;
   const forNode = nodeArguments.length > 0 ? ` -- ${nodeArguments.join(' ')}` : '';
   const { workload } = applyFlags(maelstromDefaults(0), flags);
@@ -266,29 +236,17 @@ async function simulateNodesOnce(
   return explained.results.valid;
 }
 
-/** Connects the flags of one kind of servers with its simulation. */
-interface Servers<Options extends ServerRunOptions> {
-  readonly defaults: (seed: number) => Options;
-  readonly draw: (seed: number) => Options;
-  readonly smaller: (options: Options) => Iterable<Options>;
-  readonly flags: Flags;
-  readonly describe: (options: Options) => string;
-  readonly run: (options: Options) => Promise<ServerRunResults>;
-  /** Names the senders and receivers of the messages. */
-  readonly parties: string;
-  /** The statement that a valid run proves, and the one for many valid runs. */
-  readonly claimOfOne: string;
-  readonly claim: string;
-}
-
-function serversWith<Options extends ServerRunOptions>(task: Task, servers: Servers<Options>): Simulation {
-  const { defaults, draw, flags, describe, run, parties, claimOfOne } = servers;
-  const apply = (base: Options): Options => applyServerFlags(flags, base, task.flags);
+function serversWith<Options extends ServerRunOptions>(
+  task: Task,
+  kind: servers.Servers<Options>,
+): Simulation {
+  const { defaults, draw, flags, describe, run, parties, claimOfOne } = kind;
+  const apply = (base: Options): Options => servers.applyServerFlags(flags, base, task.flags);
   return simulationWith(task, {
-    ...servers,
+    ...kind,
     one: (seed) => apply(defaults(seed)),
     drawn: (seed) => apply(draw(seed)),
-    argumentsFor: (options) => `--workload ${task.kind} ${toServerFlags(flags, options)}`,
+    argumentsFor: (options) => `--workload ${task.kind} ${servers.toServerFlags(flags, options)}`,
     simulate: run,
     async show(options, stop) {
       console.log(fold(`simulating ${describe(options)}`).join('\n'));
@@ -298,30 +256,6 @@ function serversWith<Options extends ServerRunOptions>(task: Task, servers: Serv
     },
   });
 }
-
-const peers: Servers<PeersOptions> = {
-  flags: peersFlags,
-  defaults: peersDefaults,
-  draw: drawPeersOptions,
-  smaller: smallerPeersOptions,
-  describe: describePeersOptions,
-  run: (options) => simulatePeers(options, shippedPeer),
-  parties: 'servers',
-  claimOfOne: 'all nodes agree, on exactly what was acknowledged',
-  claim: 'all nodes agreed in the end, on exactly what was acknowledged',
-};
-
-const etcd: Servers<EtcdOptions> = {
-  flags: etcdFlags,
-  defaults: etcdDefaults,
-  draw: drawEtcdOptions,
-  smaller: smallerEtcdOptions,
-  describe: describeEtcdOptions,
-  run: (options) => simulateEtcd(options, shippedFrontEnd),
-  parties: 'servers and etcd',
-  claimOfOne: 'every operation fits one order, and nothing acknowledged is lost or counted twice',
-  claim: 'every operation fitted one order, and nothing acknowledged was lost or counted twice',
-};
 
 /** Draws the options of one seed, except for those that the flags set. */
 export const seedOptions = (seed: number, flags: Given): RunOptions => applyFlags(drawOptions(seed), flags);

@@ -13,16 +13,7 @@ import { type Attempt, attempt, decides, type Setting, SETTLE_MS } from './attem
 import { anomalyOf, atLevel, type Counterexample, hasOtherFaults, warningsIn } from './counterexample.ts';
 import { diagnose, type Diagnosed } from './diagnose.ts';
 import { Queue } from './queue.ts';
-import {
-  beforehandOf,
-  burstsOf,
-  levelOf,
-  loadsOf,
-  othersOf,
-  type TestCase,
-  testCasesOf,
-  variationsOf,
-} from './select-plans.ts';
+import * as plans from './select-plans.ts';
 import { isProven, maySettle } from './second-runs.ts';
 import { shrink } from './shrink.ts';
 
@@ -32,7 +23,7 @@ export interface Findings {
   readonly counterexamples: readonly Diagnosed[];
   readonly passed: readonly Plan[];
   /** The plans whose attempt was inconclusive, and those that were left when the budget ended the search. */
-  readonly inconclusive: readonly TestCase[];
+  readonly inconclusive: readonly plans.TestCase[];
   /** The requests in the generated runs that passed. */
   readonly generated: number;
   /** How many plans that could only warn were left out, since the program starts slowly. */
@@ -50,10 +41,7 @@ export const NOTHING: Findings = {
   attempts: new Map(),
 };
 
-export interface Subject extends Pick<
-  Setting,
-  'challenge' | 'check' | 'hostsOn' | 'inRealTime' | 'startMs' | 'stop'
-> {
+export interface Subject extends Omit<Setting, 'settleMs'> {
   /** Once this is aborted, the next inconclusive attempt ends the search. */
   readonly budget?: AbortSignal | undefined;
   /** Finds the causes. No verdict depends on it. */
@@ -66,8 +54,8 @@ export interface Subject extends Pick<
   readonly onStatus?: (text: string) => void;
 }
 
-const withCauses = (all: readonly Counterexample[], setting: Setting & Subject): Promise<Diagnosed[]> =>
-  Promise.all(all.map((found) => (setting.diagnose ?? diagnose)(found, setting)));
+const withCause = (found: Counterexample, setting: Setting & Subject): Promise<Diagnosed> =>
+  (setting.diagnose ?? diagnose)(found, setting);
 
 /** The reason comes first, since a status line is cut at its end. */
 const doubtAbout = (found: Counterexample): string =>
@@ -79,12 +67,9 @@ const TRIES_OF_LONG = 3;
 /** Plays one plan, for the last answers and for all. */
 export async function searchPlan(plan: Plan, subject: Subject): Promise<Findings> {
   const { challenge } = subject;
-  const setting = {
-    ...subject,
-    settleMs: SETTLE_MS,
-    onDoubt: (found: Counterexample) => subject.onStatus?.(doubtAbout(found)),
-  };
-  const testCase = { level: isLong(plan) ? levelOf(plan, challenge) : 'required', plan } as const;
+  const onDoubt = (found: Counterexample): void => subject.onStatus?.(doubtAbout(found));
+  const setting = { ...subject, settleMs: SETTLE_MS, onDoubt };
+  const testCase = { level: isLong(plan) ? plans.levelOf(plan, challenge) : 'required', plan } as const;
   let first = await attempt(testCase, setting);
   const isClean = (): boolean => first.kind === 'passed' && first.warning === undefined;
   for (let tries = 1; tries < TRIES_OF_LONG && isLong(plan) && isClean(); tries++)
@@ -92,23 +77,17 @@ export async function searchPlan(plan: Plan, subject: Subject): Promise<Findings
   if (first.kind === 'failed') {
     const found = isLong(plan)
       ? await shrink(first.counterexample, setting)
-      : atLevel(first.counterexample, levelOf(plan, challenge));
+      : atLevel(first.counterexample, plans.levelOf(plan, challenge));
     const counterexample = hasOtherFaults(first.trace) ? atLevel(found, 'faults') : found;
-    return { ...NOTHING, counterexamples: await withCauses([counterexample], setting) };
+    return { ...NOTHING, counterexamples: [await withCause(counterexample, setting)] };
   }
   if (first.kind === 'inconclusive') return { ...NOTHING, inconclusive: [testCase] };
   const strict = isLong(plan) ? first : await attempt({ plan, level: 'strict' }, setting);
   const missed = strict.kind === 'failed' ? strict.counterexample : first.warning;
-  const counterexamples = await withCauses(
-    [missed ?? [], warningsIn(first.trace, challenge)].flat(),
-    setting,
-  );
-  return {
-    ...NOTHING,
-    counterexamples,
-    passed: [plan],
-    generated: isLong(plan) ? first.trace.operations.length : 0,
-  };
+  const warnings = [missed ?? [], warningsIn(first.trace, challenge)].flat();
+  const counterexamples = await Promise.all(warnings.map((found) => withCause(found, setting)));
+  const generated = isLong(plan) ? first.trace.operations.length : 0;
+  return { ...NOTHING, counterexamples, passed: [plan], generated };
 }
 
 /**
@@ -121,18 +100,26 @@ export async function findCounterexamples(
 ): Promise<Findings> {
   const { challenge } = subject;
   const search = new Search(subject, levels);
-  const casesOf = (texts: readonly string[]): readonly TestCase[] =>
-    testCasesOf(challenge, 'required', texts);
+  const casesOf = (texts: readonly string[]): readonly plans.TestCase[] =>
+    plans.testCasesOf(challenge, 'required', texts);
   let loads: Promise<unknown> | undefined;
   const tryLoads = (simplest?: PlanTrace): Promise<unknown> =>
-    (loads ??= search.tryAll(RANKS.generated, casesOf(loadsOf(challenge, simplest)), new Queue(Infinity)));
+    (loads ??= search.tryAll(
+      RANKS.generated,
+      casesOf(plans.loadsOf(challenge, simplest)),
+      new Queue(Infinity),
+    ));
   // The loads take longest, so they do not wait for a plan that waits for timers.
   if (challenge.nodes > 1) search.onLongWait = () => void tryLoads().catch(() => {});
   const trySmall = async (): Promise<void> => {
     const [simplest] = await search.tryAll(RANKS.first, casesOf(challenge.first.slice(0, 1)));
     if (simplest !== undefined) await tryOthers(search, challenge, levels, simplest, tryLoads);
   };
-  await search.settled([trySmall()]).finally(() => loads);
+  try {
+    await search.settled([trySmall()]);
+  } finally {
+    await loads;
+  }
   return search.end();
 }
 
@@ -144,21 +131,21 @@ async function tryOthers(
   simplest: PlanTrace,
   tryLoads: (simplest: PlanTrace) => Promise<unknown>,
 ): Promise<void> {
-  const beforehand = beforehandOf(simplest);
-  const casesOf = (level: Level, texts: readonly string[]): readonly TestCase[] =>
-    testCasesOf(challenge, level, texts, beforehand);
+  const beforehand = plans.beforehandOf(simplest);
+  const casesOf = (level: Level, texts: readonly string[]): readonly plans.TestCase[] =>
+    plans.testCasesOf(challenge, level, texts, beforehand);
   const queue = new Queue(atOnceAfter(simplest));
-  const tryVaried = async (testCase: TestCase, at: number): Promise<PlanTrace[]> => {
+  const tryVaried = async (testCase: plans.TestCase, at: number): Promise<PlanTrace[]> => {
     const traces = await search.tryAll(RANKS.first + 1 + at, [testCase], queue);
     const varied = traces.flatMap((trace) =>
-      levels.flatMap((level) => casesOf(level, variationsOf(challenge, level, trace))),
+      levels.flatMap((level) => casesOf(level, plans.variationsOf(challenge, level, trace))),
     );
     await search.tryAll(RANKS.varied + 10 * at, varied, queue);
     return traces;
   };
   const tryFirst = async (): Promise<unknown> => {
     const traces = await Promise.all(
-      testCasesOf(challenge, 'required', challenge.first.slice(1)).map(tryVaried),
+      plans.testCasesOf(challenge, 'required', challenge.first.slice(1)).map(tryVaried),
     );
     const operations = [simplest, ...traces.flat()].flatMap((trace) => trace.operations);
     const succeeded = new Set(operations.filter(({ outcome }) => outcome === 'ok').map(({ f }) => f));
@@ -166,13 +153,13 @@ async function tryOthers(
     const again = beforehand === '' ? [] : casesOf('required', challenge.first);
     return search.tryAll(
       RANKS.afterStart,
-      [...testCasesOf(challenge, 'required', [challenge.afterStart]), ...again],
+      [...plans.testCasesOf(challenge, 'required', [challenge.afterStart]), ...again],
       queue,
     );
   };
-  const others = levels.flatMap((level) => casesOf(level, othersOf(challenge, level, simplest)));
+  const others = levels.flatMap((level) => casesOf(level, plans.othersOf(challenge, level, simplest)));
   // A burst takes all cores. It would drown in messages without end.
-  const bursts = simplest.isEndless || challenge.hasLimits ? [] : burstsOf(challenge);
+  const bursts = simplest.isEndless || challenge.hasLimits ? [] : plans.burstsOf(challenge);
   const turn = (): Promise<void> => queue.run(async () => {}, 1);
   await search.settled([
     tryFirst(),
@@ -210,7 +197,7 @@ const SHORT_MS = 100;
 const atOnceAfter = ({ shortestTimerMs, hasTimers }: PlanTrace): number =>
   shortestTimerMs > SHORT_MS ? 4 : hasTimers ? 2 : 1;
 
-interface Trial extends TestCase {
+interface Trial extends plans.TestCase {
   readonly rank: number;
   readonly abort: AbortController;
   result?: Attempt;
@@ -218,7 +205,7 @@ interface Trial extends TestCase {
   doubt?: string;
 }
 
-const keyOf = ({ level, plan }: TestCase): string => `${level} ${plan.text}`;
+const keyOf = ({ level, plan }: plans.TestCase): string => `${level} ${plan.text}`;
 
 class Search {
   /** Called when a plan begins to wait for timers that may mend its answer. */
@@ -240,7 +227,11 @@ class Search {
   }
 
   /** Plays plans, with ranks from `rank` on. Resolves with the traces of those that did not fail. */
-  async tryAll(rank: number, testCases: readonly TestCase[], queue = new Queue(1)): Promise<PlanTrace[]> {
+  async tryAll(
+    rank: number,
+    testCases: readonly plans.TestCase[],
+    queue = new Queue(1),
+  ): Promise<PlanTrace[]> {
     const { isSmallOnly, check, startMs } = this.#subject;
     const isThrifty = check !== 'strict' && (startMs?.() ?? 0) > SLOW_START_MS;
     const trials: Trial[] = [];
@@ -280,10 +271,9 @@ class Search {
     const known = new Set(passed.filter(isRequired).map(({ plan }) => plan.text));
     if (failure !== undefined)
       this.#subject.onStatus?.(`shrinking a run in which ${failure.problem.split('\n')[0]}`);
+    const smallest = failure && (await shrink(failure, this.#setting(), known));
     return {
-      counterexamples: await (failure === undefined
-        ? this.#warnings(passed)
-        : withCauses([await shrink(failure, this.#setting(), known)], this.#setting())),
+      counterexamples: smallest ? [await withCause(smallest, this.#setting())] : await this.#warnings(passed),
       passed: passed.map(({ plan }) => plan),
       inconclusive: trials.filter(
         ({ result, abort }) =>
@@ -315,22 +305,14 @@ class Search {
         ({ plan, level }) => challenge.first.includes(plan.text) || (isLong(plan) && level === 'required'),
       )
       .flatMap(({ result }) => (result === undefined ? [] : warningsIn(result.trace, challenge)));
-    const told: Diagnosed[] = [];
-    const isNew = (found: Diagnosed): boolean =>
-      told.every((other) =>
-        found.cause
-          ? other.level !== found.level || other.cause?.id !== found.cause.id
-          : anomalyOf(other) !== anomalyOf(found),
-      );
-    for (const found of [...problems, ...harmless]) {
-      const [first] = await withCauses([{ ...found, challenge }], setting);
-      if (first === undefined || !isNew(first)) continue;
-      const smallest = first.kind === 'warning' ? first : await shrink(first, setting);
-      const [last = first] = smallest === first ? [] : await withCauses([smallest], setting);
-      if (isRequired(last)) return [last];
-      if (isNew(last)) told.push(last);
-    }
-    return told;
+    const diagnosed = [...problems, ...harmless].map((found) => withCause({ ...found, challenge }, setting));
+    const shrunk = distinct(await Promise.all(diagnosed)).map(async (found, at, all) => {
+      const isWorthIt = isLong(found.trace.plan) || all[at - 1]?.level !== found.level;
+      const smallest = isWorthIt && found.kind !== 'warning' ? await shrink(found, setting) : found;
+      return smallest === found ? found : withCause(smallest, setting);
+    });
+    const warnings = distinct(await Promise.all(shrunk));
+    return warnings.some(isRequired) ? warnings.filter(isRequired).slice(0, 1) : warnings;
   }
 
   #inOrder(): Trial[] {
@@ -383,6 +365,15 @@ class Search {
     for (const trial of this.#trials)
       if (trial.result === undefined && (!isRequired(trial) || trial.rank > failed.rank)) trial.abort.abort();
   }
+}
+
+/** Keeps the first of each level and cause. One without a cause has to be a new kind of problem. */
+function distinct(all: readonly Diagnosed[]): Diagnosed[] {
+  const repeats = (found: Diagnosed, other: Diagnosed): boolean =>
+    found.cause
+      ? other.level === found.level && other.cause?.id === found.cause.id
+      : anomalyOf(other) === anomalyOf(found);
+  return all.filter((found, at) => !all.slice(0, at).some((other) => repeats(found, other)));
 }
 
 function problemIn({ result }: Trial): Counterexample[] {

@@ -5,7 +5,7 @@
  * and no node outlives this process.
  */
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
-import { appendFileSync, closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
+import { appendFileSync, closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { devNull } from 'node:os';
 import { join, resolve } from 'node:path';
 import { LineWriter, readLines } from '../../common/runtime/lines.ts';
@@ -14,7 +14,7 @@ import { Gate } from '../../common/sim/process-clock.ts';
 import type { Host, HostEvents, Unfinished } from './host.ts';
 import { receiveLine, toJson } from './node-lines.ts';
 import { refuseWindows } from './start-error.ts';
-import { temporaryFolder } from './temporary-folder.ts';
+import { temporaryFolder } from './files.ts';
 
 interface ProcessHostOptions {
   /** The program, started once per node. */
@@ -277,12 +277,3 @@ const quoted = (stderr: readonly string[]): string =>
   stderr.join('') === ''
     ? ', having written nothing to stderr'
     : `; its stderr ended with\n  ${stderr.join('\n  ')}`;
-
-/** A link can lead nowhere, or to itself. */
-export function isFile(path: string): boolean {
-  try {
-    return statSync(path).isFile();
-  } catch {
-    return false;
-  }
-}

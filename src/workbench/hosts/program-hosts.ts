@@ -9,7 +9,7 @@ import { type Hosting, type Hosts, OUT_OF_REACH_MS, type StartHost } from './hos
 import { processHosts, type StartProcess } from './process-host.ts';
 import { Lockstep, START_MS } from './lockstep.ts';
 import { canSeeThreads, NEVER_MS, Threads } from './linux-idle.ts';
-import { temporaryFolder } from './temporary-folder.ts';
+import { temporaryFolder } from './files.ts';
 
 /**
  * Hosts a program, with its arguments, in step with a clock, and in real time. Where threads cannot be seen, both are real time:

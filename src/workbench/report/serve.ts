@@ -8,7 +8,7 @@ import { createReadStream, readdirSync, readFileSync, realpathSync, statSync } f
 import { isLocalOrAddress, parseAuthority } from '../../common/runtime/authority.ts';
 import { asError } from '../../common/runtime/error.ts';
 import { parseJson } from '../../common/runtime/json.ts';
-import { isFile } from '../hosts/process-host.ts';
+import { isFile } from '../hosts/files.ts';
 import { runListPage, type StoredRun } from './run-list.ts';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';

@@ -35,6 +35,7 @@ import {
   type Stop,
   type Trace,
 } from './trace.ts';
+import { never } from './worker.ts';
 import { type Exercise, courseOptions } from './workload.ts';
 
 /** How long faults go on after the last step, in lockstep and in real time. */
@@ -42,7 +43,7 @@ const AFTERMATH_MS = 10;
 const REAL_AFTERMATH_MS = 300;
 /** Extra time to settle. Many programs have a timeout as long as the settle time, which would fire during the final reads. */
 const GRACE_MS = 100;
-/** How long to wait at most between two looks whether a cluster has settled early. */
+/** How often to look whether a cluster has settled early. A node without timers can still look at the time of day. */
 const LOOK_MS = 500;
 /** A log comes in no more parts than it has messages, and these. */
 const MAX_PARTS = 20;
@@ -220,7 +221,9 @@ class PlannedRun {
     await Promise.all(
       this.#nodeIds.map(async (node) => {
         const refusal = await new Client(this.#network, this.#clock).setUp(node, request);
-        if (refusal !== undefined) this.#stop(refusal);
+        if (refusal === undefined) return;
+        this.#stop(refusal);
+        await never();
       }),
     );
   }
@@ -335,8 +338,8 @@ class PlannedRun {
     if (this.#hosting.realClock === undefined || ms <= GRACE_MS) return pause(this.#clock, ms);
     this.#options.onWait?.(true);
     const endMs = this.#clock.nowMs() + ms;
-    for (let ms = GRACE_MS; this.#clock.nowMs() < endMs; ms *= 2) {
-      await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), ms, LOOK_MS));
+    while (this.#clock.nowMs() < endMs) {
+      await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), LOOK_MS));
       // Where nothing wakes a node any more, more time changes nothing.
       if (!this.#hosting.hasTimers) break;
     }

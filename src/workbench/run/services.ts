@@ -20,19 +20,19 @@ export interface Service {
 }
 
 /** The content of one key in one state. */
-interface Found {
+interface Content {
   readonly present: boolean;
   readonly value: unknown;
 }
 
 /** The result of one operation. `written` is undefined if nothing changes. */
-interface Step {
+interface Effect {
   readonly reply: OutgoingBody;
   readonly written?: { readonly value: unknown } | undefined;
 }
 
 /** Applies one operation to the content of its key. Writing the value that is there already changes nothing. */
-function step(held: Found, request: Body): Step | undefined {
+function step(held: Content, request: Body): Effect | undefined {
   const { present, value: found } = held;
   switch (request['type']) {
     case 'read':
@@ -50,7 +50,7 @@ function step(held: Found, request: Body): Step | undefined {
   }
 }
 
-const change = ({ present, value: found }: Found, value: unknown): Step['written'] =>
+const change = ({ present, value: found }: Content, value: unknown): Effect['written'] =>
   present && isEqual(found, value) ? undefined : { value };
 
 /** As in Clojure, where 0 and the empty string are true. */
@@ -181,7 +181,7 @@ export class SequentialKv implements Service {
 class KeyHistory {
   readonly #values: { readonly since: number; readonly value: unknown }[] = [];
 
-  at(state: number): Found {
+  at(state: number): Content {
     const values = this.#values;
     for (let last = values.length - 1; last >= 0; last--) {
       const held = values[last];
@@ -198,7 +198,7 @@ class KeyHistory {
   }
 }
 
-const ABSENT: Found = { present: false, value: undefined };
+const ABSENT: Content = { present: false, value: undefined };
 
 const REPLICAS = 2;
 
@@ -232,25 +232,18 @@ class LastWriteWinsKv implements Service {
     const replica = this.#at(serving);
     const key = mapKey(request['key']);
     const found = replica.written.get(key);
-    const write = (value: unknown): void => {
+    // Unlike the other services, this one creates no key by a swap, and counts a write that changes nothing.
+    const { reply } =
+      step(
+        { present: found !== undefined, value: found?.value },
+        { ...request, create_if_not_exists: false },
+      ) ?? {};
+    if (reply?.type === 'write_ok' || reply?.type === 'cas_ok') {
+      const value = request[reply.type === 'write_ok' ? 'value' : 'to'];
       const written = new Map(replica.written).set(key, { value, time: replica.time });
       this.#replicas[serving] = { time: replica.time + 1, written };
-    };
-    switch (request['type']) {
-      case 'read':
-        return found === undefined ? keyError.missing() : { type: 'read_ok', value: found.value };
-      case 'write':
-        write(request['value']);
-        return { type: 'write_ok' };
-      case 'cas':
-        // Unlike the other services, this one creates no key.
-        if (found === undefined) return keyError.missing();
-        if (!isEqual(found.value, request['from'])) return keyError.different(found.value, request['from']);
-        write(request['to']);
-        return { type: 'cas_ok' };
-      default:
-        return undefined;
     }
+    return reply;
   }
 
   #draw(): number {

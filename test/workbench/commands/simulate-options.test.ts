@@ -12,10 +12,8 @@ import {
 } from '../../../src/workbench/commands/run-options.ts';
 import {
   applyServerFlags,
-  etcdDefaults,
-  etcdFlags,
-  peersDefaults,
-  peersFlags,
+  etcd,
+  peers,
   toServerFlags,
 } from '../../../src/workbench/commands/server-run-options.ts';
 import { seedOptions, simulateCommand } from '../../../src/workbench/commands/simulate-command.ts';
@@ -67,21 +65,21 @@ describe('the flags that are printed for a run ask for exactly this run', () => 
   );
   testRuns(
     'servers among peers',
-    peersFlags,
-    (base, values) => applyServerFlags(peersFlags, base, values),
+    peers.flags,
+    (base, values) => applyServerFlags(peers.flags, base, values),
     drawPeersOptions,
     smallerPeersOptions,
-    peersDefaults,
-    (options) => toServerFlags(peersFlags, options),
+    peers.defaults,
+    (options) => toServerFlags(peers.flags, options),
   );
   testRuns(
     'servers on etcd',
-    etcdFlags,
-    (base, values) => applyServerFlags(etcdFlags, base, values),
+    etcd.flags,
+    (base, values) => applyServerFlags(etcd.flags, base, values),
     drawEtcdOptions,
     smallerEtcdOptions,
-    etcdDefaults,
-    (options) => toServerFlags(etcdFlags, options),
+    etcd.defaults,
+    (options) => toServerFlags(etcd.flags, options),
   );
 });
 

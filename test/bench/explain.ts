@@ -1,0 +1,87 @@
+/**
+ * How soon `explain` tells a cause or a pass, without flags: `npm run bench -- explain [FOLDER]`.
+ *
+ * It takes the executable files of a folder, or else the programs of docs/course.md with and without their mistakes.
+ */
+import { spawn } from 'node:child_process';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join, resolve } from 'node:path';
+import { isProgram } from '../../src/workbench/hosts/files.ts';
+import { commandLine } from '../../src/workbench/run/words.ts';
+import { lessonsIn, programsIn } from '../support/docs/diagnosis-programs.ts';
+
+const scratch = mkdtempSync(join(tmpdir(), 'g-counter-bench-'));
+process.once('exit', () => rmSync(scratch, { recursive: true }));
+
+function written(name: string, text: string): string {
+  writeFileSync(join(scratch, name), text, { mode: 0o755 });
+  return join(scratch, name);
+}
+
+function programsOfManual(): string[] {
+  const page = readFileSync('docs/course.md', 'utf8');
+  return [
+    ...[...programsIn(page)].map(([name, text]) => written(name, text)),
+    ...lessonsIn(page).map(({ id, name, wrong }) => written(`${id}-${name}`, wrong)),
+  ];
+}
+
+interface Timed {
+  /** Until the last failure was on the screen; undefined if there was none. */
+  readonly toldS: number | undefined;
+  readonly endS: number;
+  readonly status: number | null;
+  readonly starts: number;
+}
+
+function timed(program: string): Promise<Timed> {
+  const log = written('starts', '');
+  const counting = written(
+    'counting',
+    `#!/bin/sh\nprintf . >> ${commandLine([log])}\nexec ${commandLine([program])}\n`,
+  );
+  const startMs = performance.now();
+  const elapsedS = (): number => (performance.now() - startMs) / 1000;
+  const child = spawn('bin/g-counter-workbench', ['explain', counting], {
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  let toldS: number | undefined;
+  child.stdout.on('data', (text) => {
+    if (/^Again: /m.test(String(text))) toldS = elapsedS();
+  });
+  return new Promise((done) =>
+    child.once('close', (status) =>
+      done({ toldS, endS: elapsedS(), status, starts: readFileSync(log).length }),
+    ),
+  );
+}
+
+const quantile = (values: readonly number[], share: number): string =>
+  values.toSorted((a, b) => a - b)[Math.ceil(share * values.length) - 1]?.toFixed(1) ?? '-';
+
+async function main(folder: string | undefined): Promise<void> {
+  const programs =
+    folder === undefined ? programsOfManual() : readdirSync(folder).map((name) => resolve(folder, name));
+  const all: Timed[] = [];
+  console.log('| program | failure told, s | end, s | starts |\n| --- | --: | --: | --: |');
+  for (const program of programs.filter(isProgram)) {
+    const run = await timed(program);
+    all.push(run);
+    console.log(
+      `| ${basename(program)} | ${run.toldS?.toFixed(1) ?? ''} | ${run.endS.toFixed(1)} | ${run.starts} |`,
+    );
+  }
+  const told = all.flatMap(({ toldS }) => toldS ?? []);
+  const passes = all
+    .filter(({ toldS, status }) => toldS === undefined && status === 0)
+    .map(({ endS }) => endS);
+  console.log(
+    `\n${told.length} failures: half told within ${quantile(told, 0.5)} s, three in four within ${quantile(told, 0.75)} s`,
+  );
+  console.log(
+    `${passes.length} passes: half within ${quantile(passes, 0.5)} s, all within ${quantile(passes, 1)} s`,
+  );
+}
+
+void main(process.argv[2]);
