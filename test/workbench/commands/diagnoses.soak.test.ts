@@ -7,6 +7,7 @@ import { stagesNamed } from '../../../src/workbench/challenges/course.ts';
 import { explain } from '../../../src/workbench/explain/explain.ts';
 import { programHosts } from '../../../src/workbench/hosts/program-hosts.ts';
 import { allMistakes, lessonsIn, programsIn } from '../../support/docs/diagnosis-programs.ts';
+import { textOf } from '../../support/docs/documents.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
 import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
@@ -105,4 +106,12 @@ const programs = [...programsIn(allMistakes)]
 test.each(programs)('$name passes every small run', async ({ bin }) => {
   const told = await explained(bin, []);
   expect(told).toEqual({ ...told, passed: true });
+});
+
+test('the tutorial ends in success', async () => {
+  const page = textOf('docs/explain.md');
+  const [, before = '', added = ''] = /^```diff\n (.*\n)\+(.*\n)/m.exec(page) ?? [];
+  const mended = programsIn(page).get('my-node.mjs')?.replace(before, `${before}${added}`) ?? '';
+  const told = await explained(written('my-node.mjs', mended), ['--challenge', '3c']);
+  expect(told).toEqual({ ...told, verdict: 'right' });
 });
