@@ -94,15 +94,14 @@ const unknownIsRefused = withIncrement(
     }),
 );
 
-/** Repeats a request whose outcome is unknown, and relies on a record that can have expired. */
-const repeatsLate = withIncrement(
-  (increment) => (increments, idempotency) =>
-    increment(increments, idempotency).catch((error: unknown) => {
-      const isUnknown = error instanceof ApiError && error.code === 'unknown_outcome';
-      if (!isUnknown || idempotency === undefined) throw error;
-      return increment(increments, idempotency).catch(() => Promise.reject(error));
-    }),
-);
+/** Repeats a request that has taken long, and relies on a record that can have expired. */
+const repeatsLate: CreateFrontEnd = (ports) =>
+  withIncrement((increment) => async (increments, idempotency) => {
+    const startMs = ports.clock.nowMs();
+    const counted = await increment(increments, idempotency);
+    if (idempotency === undefined || ports.clock.nowMs() - startMs < 2000) return counted;
+    return increment(increments, idempotency).catch(() => counted);
+  })(ports);
 
 /** Keeps idempotency keys apart by server. */
 const keysOfItsOwn = withIncrement(

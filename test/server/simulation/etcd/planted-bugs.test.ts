@@ -20,7 +20,7 @@ const firstSeeds = {
   'keeps-token': 9,
   'serializable-reads': 2,
   'unknown-is-refused': 11,
-  'repeats-late': 57,
+  'repeats-late': 27,
 };
 
 eachIsFound(
