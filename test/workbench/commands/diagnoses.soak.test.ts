@@ -50,7 +50,7 @@ async function explained(bin: string, options: readonly string[]) {
 async function verdictWithoutCauses(bin: string, stage: string, flags: readonly string[]) {
   const given = (flag: string) => (flags.includes(flag) ? flags[flags.indexOf(flag) + 1] : undefined);
   const [result] = await explain([bin], {
-    ...programHosts([bin], process.env),
+    ...programHosts([bin], { ...process.env, PYTHONUNBUFFERED: '' }),
     check: given('--check') === 'strict' ? 'strict' : 'maelstrom',
     stages: stagesNamed(stage),
     plan: given('--plan'),
@@ -79,7 +79,8 @@ describe('a program with the mistake', () => {
     'a long run of $name shows $id',
     async ({ id, name, wrong, flags }) => {
       const { stdout, ids, report } = await judged(written(`${id}-${name}`, wrong), flags);
-      expect({ ids, stdout }).toEqual({ ids: [id], stdout });
+      // With one key, the counter also loses adds, and may be told so first.
+      expect({ id: ids.at(-1), stdout }).toEqual({ id, stdout });
       expect(stdout).toContain(`\n- ${id}: `);
       expect(stdout).toContain(`docs/diagnoses.md#${id}\n`);
       expect(report).toContain(`<h3>${id}`);

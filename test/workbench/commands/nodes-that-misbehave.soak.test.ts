@@ -68,7 +68,7 @@ test.each([
   const script = join(workbenches.path, name);
   writeFileSync(script, text, { mode: 0o755 });
   const { status, stdout } = await workbenches.run([...short, '--node-count', '1', '--bin', script]);
-  expect(stdout).toContain(`n0 ${reason}`);
+  expect(stdout.replaceAll('\n  ', ' ')).toContain(`n0 ${reason}`);
   expect(status).toBe(255);
 });
 
@@ -96,7 +96,7 @@ test.concurrent.each([
     const { status, stdout, stderr } = await workbenches.run([...short, '--bin', odd, '--time-limit', '1']);
     const said = `n0 ${complaint}`;
     expect(stderr).toContain(said);
-    expect(stdout).toContain(`\n- ${said}`);
+    expect(stdout.replaceAll('\n  ', ' ')).toContain(`\n- ${said}`);
     expect(stdout).toMatch(/^every read +INVALID: [23] problems/m);
     expect(stdout).toMatch(
       /^Maelstrom's check +VALID, though\n- 1 of 3 final reads was not answered\n- nothing from n0 was read after \d\.\d{3} s: it /m,
@@ -144,7 +144,7 @@ test('a folder is graded to its end, also if a program in it is never idle', asy
   }
   const { status, stdout } = await workbenches.run(['explain', '--bin', folder, '--junit', 'graded.xml']);
   expect(status).toBe(3);
-  expect(stdout).toMatch(/busy: nothing-arrives: .+\n.+silent: crashes: n0 exited with status 3/);
+  expect(stdout).toMatch(/busy: 4: nothing-arrives: .+\n.+silent: 4: crashes: n0 exited with status 3/);
   const junit = readFileSync(join(workbenches.path, 'graded.xml'), 'utf8');
   expect(junit).toContain('failures="2" errors="0"');
 });
