@@ -75,18 +75,12 @@ export function storyOf(
 
 const isCitedIn = ({ rows }: Line): boolean => rows.some((row) => typeof row !== 'string' && row.isCited);
 
+/** Also cuts a long line, in its middle: the end says how a message fared. */
 function repeated({ text, rows }: Line, times: number): Line {
-  const suffix = times === 1 ? '' : ` (${times} times)`;
-  return {
-    text: fitted(text, suffix),
-    rows: rows.map((row) => (typeof row === 'string' ? row : { ...row, times })),
-  };
-}
-
-/** Cuts a line in the middle: its end says how a message fared. */
-function fitted(text: string, suffix: string): string {
-  const [, start = text, end = ''] = /^(.*?)(: .{1,40}| \(delayed\))$/.exec(text) ?? [];
-  return cut(start, WIDTH - end.length - suffix.length) + end + suffix;
+  const [, start = text, fate = ''] = /^(.*?)(: .{1,40}| \(delayed\))$/.exec(text) ?? [];
+  const end = times === 1 ? fate : `${fate} (${times} times)`;
+  const counted = rows.map((row) => (typeof row === 'string' ? row : { ...row, times }));
+  return { text: cut(start, WIDTH - end.length) + end, rows: counted };
 }
 
 /** Tells equal messages once, and leaves out what is too much. */

@@ -109,12 +109,9 @@ export function timeFrame({ fromMs, toMs }: TimeWindow, place: FramePlace): Fram
 export const xOf = ({ x, left, right }: Frame, timeMs: number): number =>
   Math.min(right, Math.max(left, x.at(timeMs / 1000)));
 
-/** Vertical lines with the seconds below them. */
-export const timeAxis = (frame: Frame, caption = 'seconds since the run began'): string =>
-  bottomAxis(frame, caption);
-
 /** Vertical lines with their values below them, and the caption below these. */
-export function bottomAxis({ x, left, right, top, bottom }: Frame, caption: string): string {
+export function timeAxis(frame: Frame, caption = 'seconds since the run began'): string {
+  const { x, left, right, top, bottom } = frame;
   const lines = x.ticks.map((tick) => `M${px(x.at(tick))} ${px(top)}V${px(bottom)}`);
   return [
     element('path', { class: 'grid', d: lines.join('') || 'M0 0' }),

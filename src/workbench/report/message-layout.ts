@@ -34,8 +34,8 @@ export function chooseMessages({ deliveries, problems, operations }: View): Choi
   const [problem] = problems;
   if (problem === undefined) return { shown: inOrder.slice(0, MAX_MESSAGES), marked: new Set(), only: [] };
   const { operation } = problem;
-  const { suspects = [], value } = isReadProblem(problem) ? detailsOf(problem, operations) : {};
-  const marked = messagesOf(operation, value, inOrder);
+  const { suspects = [] } = isReadProblem(problem) ? detailsOf(problem, operations) : {};
+  const marked = messagesOf(operation, inOrder);
   const concerned = new Set([operation.node, ...[...suspects].map((add) => add.node)]);
   const isMany = inOrder.length > MAX_MESSAGES;
   const candidates = isMany
@@ -51,30 +51,21 @@ export function chooseMessages({ deliveries, problems, operations }: View): Choi
 /** How far the clock may move between an event of an operation and its message. */
 const TOLERANCE_MS = 5;
 
-/** The request and the reply of an operation, found by time, node, and the sum that it returned, if any. */
+/** The request and the reply of an operation, found by node and time. */
 function messagesOf(
-  operation: Operation,
-  value: number | undefined,
+  { f, node, invoked, completed }: Operation,
   deliveries: readonly Delivery[],
 ): Set<Delivery> {
-  const { f, node, invoked, completed } = operation;
-  const near = (a: number, b: number): boolean => Math.abs(a - b) <= TOLERANCE_MS;
-  const requests = deliveries.filter(
-    ({ sentMs, message: { src, dest, body } }) =>
-      isClient(src) && dest === node && String(body['type']).startsWith(f) && near(sentMs, invoked.timeMs),
-  );
-  const [best] = requests
-    .map((request) => ({ request, reply: replyTo(request.message, deliveries) }))
-    .filter(({ reply }) => {
-      if (value === undefined || reply === undefined) return value === undefined;
-      const { sentMs, receivedMs = sentMs, message } = reply;
-      return message.body['value'] === value && near(receivedMs, completed.timeMs);
-    })
-    .toSorted(
-      (a, b) => Math.abs(a.request.sentMs - invoked.timeMs) - Math.abs(b.request.sentMs - invoked.timeMs),
-    );
-  if (best === undefined) return new Set();
-  return new Set(best.reply === undefined ? [best.request] : [best.request, best.reply]);
+  const pairs = deliveries.flatMap((request) => {
+    const { src, dest, body } = request.message;
+    const earlyMs = Math.abs(request.sentMs - invoked.timeMs);
+    if (!isClient(src) || dest !== node || !String(body['type']).startsWith(f) || earlyMs > TOLERANCE_MS)
+      return [];
+    const reply = replyTo(request.message, deliveries);
+    const offMs = earlyMs + Math.abs((reply?.receivedMs ?? completed.timeMs) - completed.timeMs);
+    return [{ both: [request, reply ?? request], offMs }];
+  });
+  return new Set(pairs.toSorted((a, b) => a.offMs - b.offMs)[0]?.both);
 }
 
 const replyTo = ({ src, dest, body }: Message, deliveries: readonly Delivery[]): Delivery | undefined =>

@@ -5,24 +5,12 @@
  */
 import type { Row } from '../challenges/results.ts';
 import { isNode } from '../hosts/addresses.ts';
-import type { Body, Message } from '../../common/message.ts';
+import type { Body } from '../../common/message.ts';
 import type { Operation } from '../run/trace.ts';
 import { cut, duration, grouped, listed, seconds, shown as written } from '../run/words.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
 import { type Choice, chooseMessages, messageRows, type Rows } from './message-layout.ts';
-import {
-  box,
-  element,
-  HUES,
-  label,
-  legend,
-  type LegendEntry,
-  type Picture,
-  px,
-  textWidth,
-  tooltip,
-  WIDTH,
-} from './svg.ts';
+import { box, element, HUES, label, legend, type Picture, px, textWidth, tooltip, WIDTH } from './svg.ts';
 import type { View } from './view.ts';
 
 const LEFT = 96;
@@ -41,8 +29,12 @@ export function messagesPicture(view: View): Picture {
   const rows = messageRows(shown);
   const lanes = lanesOf(view, shown);
   const bottom = TOP + rows.height;
-  const legendTop = bottom + 44;
-  const key = legend(LEFT, legendTop, WIDTH - 18, legendOf(shown));
+  const kinds = [...new Set(shown.map(({ message }) => messageKind(message.body)))];
+  const colourOf = (kind: string): string => (kind === 'error' ? 'fail' : `c${kinds.indexOf(kind) % HUES}`);
+  const key = legend(
+    { left: LEFT, right: WIDTH - 18, bottom },
+    kinds.map((kind) => ({ text: cut(kind, 24), colour: colourOf(kind), look: 'line', className: 'thick' })),
+  );
   const drawing = [
     shades(view, rows),
     drawLanes(lanes, bottom),
@@ -63,7 +55,7 @@ export function messagesPicture(view: View): Picture {
       const text = room < MIN_LABEL ? '' : cut(messageLabel(body), room);
       return element(
         'g',
-        { class: isLoud ? 'bad' : colourOf(message) },
+        { class: isLoud ? 'bad' : colourOf(messageKind(body)) },
         tooltip(`${src} → ${dest}, sent ${seconds(sentMs)}, ${fate}\n${JSON.stringify(body)}`),
         arrow(body, isLoud, [from, TOP + sentY], [to, receivedY === undefined ? undefined : TOP + receivedY]),
         isClient(src) ? label(from - 7, TOP + sentY + 3.5, cut(src, 6), { class: 'fill small end' }) : '',
@@ -79,7 +71,7 @@ export function messagesPicture(view: View): Picture {
     name: 'messages',
     title: 'Messages',
     note: noteOf(view, choice, focus),
-    height: legendTop + key.height,
+    height: key.height,
     drawing: shown.length === 0 ? label(LEFT, TOP, 'No messages in this part of the run.') : drawing.join(''),
   };
 }
@@ -205,33 +197,6 @@ function shades({ faults }: View, rows: Rows): string {
 /** Text that runs downwards, and so covers no lane. */
 const sideways = (x: number, y: number, text: string): string =>
   label(x, y, text, { class: 'muted small', transform: `rotate(90 ${px(x)} ${px(y)})` });
-
-const kindColours = new Map([
-  ['add', 'c0'],
-  ['read', 'c1'],
-  ['cas', 'c2'],
-  ['write', 'c3'],
-  ['error', 'fail'],
-  ['init', 'muted'],
-]);
-
-/** Other types get one of the remaining hues, always the same. */
-function colourOf({ body }: Message): string {
-  const kind = messageKind(body);
-  let sum = 0;
-  for (const character of kind) sum += character.codePointAt(0) ?? 0;
-  return kindColours.get(kind) ?? `c${4 + (sum % (HUES - 4))}`;
-}
-
-function legendOf(deliveries: readonly Delivery[]): LegendEntry[] {
-  const kinds = new Map(deliveries.map(({ message }) => [messageKind(message.body), colourOf(message)]));
-  return [...kinds].map(([text, colour]) => ({
-    text: cut(text, 24),
-    colour,
-    look: 'line',
-    className: 'thick',
-  }));
-}
 
 /** How far an arrow of a lost message gets, as a part of its way, and how many pixels it falls. */
 const LOST_AFTER = 0.62;

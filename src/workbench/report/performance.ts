@@ -15,7 +15,6 @@ import {
   roundStep,
   type Scale,
   stripsHeight,
-  TIME_AXIS_HEIGHT,
   timeAxis,
   timeFrame,
   valueAxis,
@@ -87,13 +86,12 @@ export function latencyRawPicture({ operations, faults, whole, kinds }: View): P
       return drawMarks(thinned(own.map(mark), outcome === 'ok' ? 3 : 1), shape, colourOf(f, kinds));
     }),
   );
-  const legendTop = frame.bottom + TIME_AXIS_HEIGHT + 16;
-  const key = legend(frame.left, legendTop, frame.right, entries);
+  const key = legend(frame, entries);
   return {
     name: 'latency-raw',
     title: 'Latency of each operation',
     note: 'From request to reply, or to the timeout; each operation is drawn where it began.',
-    height: legendTop + key.height,
+    height: key.height,
     drawing: plot(frame, faults, y, 'latency, ms') + marks.join('') + key.drawing,
   };
 }
@@ -125,14 +123,13 @@ export function latencyQuantilesPicture({ operations, faults, whole, kinds }: Vi
     look: 'line',
     className,
   }));
-  const legendTop = left.bottom + TIME_AXIS_HEIGHT + 16;
-  const key = legend(left.left, legendTop, WIDTH - 18, entries);
+  const key = legend({ ...left, right: WIDTH - 18 }, entries);
   const { widthMs } = bucketed([], whole, QUANTILES_BUCKETS);
   return {
     name: 'latency-quantiles',
     title: 'Latency quantiles',
     note: `Of the operations answered with ok, in stretches of ${duration(widthMs)}.`,
-    height: legendTop + key.height,
+    height: key.height,
     drawing: kinds.map((f, at) => panel(f, at === 0 ? left : frameOf(at))).join('') + key.drawing,
   };
 }
@@ -163,18 +160,15 @@ export function ratePicture({ operations, faults, whole, kinds }: View): Picture
     const d = `M${px(frame.left)} ${px(frame.bottom)}${steps.join('')}`;
     return element('path', { class: `stroke ${colour} ${className}`, d });
   });
-  const legendTop = frame.bottom + TIME_AXIS_HEIGHT + 16;
   const key = legend(
-    frame.left,
-    legendTop,
-    frame.right,
+    frame,
     present.map(({ entry }) => entry),
   );
   return {
     name: 'rate',
     title: 'Rate',
     note: `Operations completed a second, in stretches of ${duration(widthMs)}.`,
-    height: legendTop + key.height,
+    height: key.height,
     drawing: plot(frame, faults, y, 'operations per second') + lines.join('') + key.drawing,
   };
 }

@@ -1,7 +1,7 @@
 /** Draws how one value spread: a row for each node, and a line for each hop that brought it somewhere first. */
 import type { Hop, Spread } from '../challenges/challenge.ts';
 import { counted, cut, duration } from '../run/words.ts';
-import { bottomAxis, linear, TIME_AXIS_HEIGHT, timeFrame } from './axes.ts';
+import { linear, timeAxis, timeFrame } from './axes.ts';
 import { drawMarks, element, label, legend, type Picture, px, tooltip } from './svg.ts';
 
 const ROW = 17;
@@ -48,8 +48,7 @@ export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
   };
   const onWay = new Set([origin, ...way.map(({ to }) => to)]);
   const reached = hops.filter(({ to }) => nodes.includes(to));
-  const legendTop = frame.bottom + TIME_AXIS_HEIGHT + 16;
-  const key = legend(frame.left, legendTop, frame.right, [
+  const key = legend(frame, [
     { text: 'the longest way: on the wire', colour: 'c0', look: 'line', className: 'thick' },
     { text: 'waiting at a node', colour: 'c1', look: 'line', className: 'thick dashed' },
     { text: 'other ways', colour: 'muted-line', look: 'line', className: 'thin' },
@@ -58,9 +57,9 @@ export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
     name: 'spread',
     title: 'How the slowest value spread',
     note: `Value ${value}, from its request to ${origin} until the last node had it: ${counted(way.length, 'hop')} in ${duration(way.at(-1)?.receivedMs ?? 0)}. Only its first arrival at each node is drawn.`,
-    height: legendTop + key.height,
+    height: key.height,
     drawing: [
-      bottomAxis(frame, 'ms since the request'),
+      timeAxis(frame, 'ms since the request'),
       ...nodes.map((node) =>
         label(frame.left - 8, rowOf(node) + 4, cut(node, 12), {
           class: `end ${onWay.has(node) ? 'strong' : 'muted'}`,

@@ -138,18 +138,17 @@ export interface LegendEntry {
   readonly className?: string;
 }
 
+const LEGEND_TOP = 54;
 const LEGEND_ROW = 18;
 const LEGEND_GAP = 18;
 const SIGN_WIDTH = 22;
 
-/** Entries in a row, and in further rows where they do not fit; with the height of all rows. */
+/** Draws entries below a plot and its axis, in as many rows as they need. `height` is that of the whole picture. */
 export function legend(
-  left: number,
-  top: number,
-  right: number,
+  { left, right, bottom }: Readonly<Record<'left' | 'right' | 'bottom', number>>,
   entries: readonly LegendEntry[],
 ): { readonly drawing: string; readonly height: number } {
-  let [x, y] = [left, top];
+  let [x, y] = [left, bottom + LEGEND_TOP];
   const drawn: string[] = [];
   for (const entry of entries) {
     const width = SIGN_WIDTH + textWidth(entry.text, 12) + LEGEND_GAP;
@@ -157,7 +156,7 @@ export function legend(
     drawn.push(sign(entry, x, y), label(x + SIGN_WIDTH, y + 4, entry.text, { class: 'muted' }));
     x += width;
   }
-  return { drawing: drawn.join(''), height: entries.length === 0 ? 0 : y - top + LEGEND_ROW + 4 };
+  return { drawing: drawn.join(''), height: y + LEGEND_ROW + 4 };
 }
 
 function sign({ look, colour, className = '' }: LegendEntry, x: number, y: number): string {

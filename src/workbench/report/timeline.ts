@@ -46,14 +46,13 @@ export function timelinePicture(view: View): Picture {
       ? 'below, client by client'
       : `below, client by client, only from ${seconds(window.fromMs)} to ${seconds(window.toMs)}, ` +
         (view.problems.length > 0 ? 'around what went wrong first' : 'as an example');
-  const legendTop = detail.frame.bottom + TIME_AXIS_HEIGHT + 16;
-  const key = legend(left, legendTop, right, legendOf(view));
+  const key = legend(detail.frame, legendOf(view));
   const omitted = detail.hiddenClients > 0 ? ` (${counted(detail.hiddenClients, 'client')} left out)` : '';
   return {
     name: 'timeline',
     title: 'Operations',
     note: `Bars from request to reply. Above, the whole run node by node; ${shown}${omitted}.`,
-    height: legendTop + key.height,
+    height: key.height,
     drawing: [
       faultStrips(frame, faults, stripsTop, frame.bottom),
       timeAxis(frame, ''),

@@ -13,7 +13,6 @@ import {
   linear,
   type Scale,
   stripsHeight,
-  TIME_AXIS_HEIGHT,
   timeAxis,
   timeFrame,
   valueAxis,
@@ -56,8 +55,7 @@ export function valuePicture(view: View): Picture {
   const stripsTop = 26;
   const upper = timeFrame(whole, { top: stripsTop + stripsHeight(faults), height: VALUE_HEIGHT });
   const lower = timeFrame(whole, { top: upper.bottom + 40, height: DISTANCE_HEIGHT });
-  const legendTop = lower.bottom + TIME_AXIS_HEIGHT + 16;
-  const key = legend(upper.left, legendTop, upper.right, legendOf(view));
+  const key = legend(lower, legendOf(view));
 
   const value = linear(valueDomain(bounds.steps, readings), [upper.bottom, upper.top], 6, 1);
   const distance = linear(distanceDomain(readings), [lower.bottom, lower.top], 5, 1);
@@ -93,7 +91,7 @@ export function valuePicture(view: View): Picture {
     note:
       'Each mark is a read, where it ended. It is allowed to lie in the band: no lower than the adds acknowledged ' +
       'before it began, no higher than all that had been asked for when it ended.',
-    height: legendTop + key.height,
+    height: key.height,
     drawing,
   };
 }

@@ -4,7 +4,7 @@ import {
   type Interval,
   type Scale,
   TIME_AXIS_HEIGHT,
-  bottomAxis,
+  timeAxis,
   linear,
   logarithmic,
   roundStep,
@@ -42,7 +42,7 @@ export type Point = readonly [size: number, value: number];
 /** Two fit beside each other in a page, and one on a phone, where it is hardly made smaller. */
 const WIDTH = 380;
 const [LEFT, RIGHT, TOP, BOTTOM] = [50, WIDTH - 32, 22, 182];
-const LEGEND_TOP = BOTTOM + TIME_AXIS_HEIGHT + 14;
+const LEGEND_TOP = BOTTOM + TIME_AXIS_HEIGHT + 16;
 /** That of a legend in two rows. All plots have room for it, so that those beside each other are as high. */
 const LEGEND_HEIGHT = 40;
 
@@ -59,16 +59,16 @@ export function drawn({ name, title, note, over, measured, lines }: Plot): strin
     [BOTTOM, TOP],
   );
   const entries = lines.map((line): LegendEntry => ({ ...line, look: 'line' }));
-  const key = legend(LEFT, LEGEND_TOP, WIDTH, lines.length === 1 ? [] : entries);
+  const key = legend({ ...frame, right: WIDTH }, lines.length === 1 ? [] : entries);
   return standalone({
     name,
     title,
     note,
     width: WIDTH,
-    height: LEGEND_TOP + Math.max(LEGEND_HEIGHT, key.height),
+    height: Math.max(LEGEND_TOP + LEGEND_HEIGHT, key.height),
     drawing: [
       valueAxis(frame, y, measured),
-      bottomAxis(frame, over),
+      timeAxis(frame, over),
       ...lines.map((line) => curve(line, x, y)),
       key.drawing,
     ].join(''),
