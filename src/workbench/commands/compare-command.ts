@@ -11,7 +11,7 @@ import {
   withCourseFlags,
 } from './maelstrom-flags.ts';
 import { commandFrom } from './program.ts';
-import { checkFlag, flagsHelp, helpFlag, seedFlag } from './run-options.ts';
+import { checkFlag, flagsHelp, helpFlag, printHelp, seedFlag } from './run-options.ts';
 import { sideBySide } from './run-output.ts';
 import { EXIT_STATUS, newSeed, noteMeaningless, runAndPrint } from './test-command.ts';
 
@@ -38,10 +38,7 @@ export async function compareCommand(args: string[], stop: AbortSignal): Promise
   const flags = [compareFlags, maelstromFlags, meaninglessFlags, { helpFlag }];
   const { values: given, positionals } = parseOptions(args, flags, true);
   const { values, stage } = withCourseFlags(given, flags);
-  if (values['help']) {
-    console.log(compareHelp);
-    return 0;
-  }
+  if (values['help']) return printHelp(compareHelp);
   if (positionals.length !== 2) throw new UsageError(`compare takes two programs, not ${positionals.length}`);
   const { seed = newSeed(), check, availability } = new Settings(values).valuesOf(compareFlags);
   const options = checkableOptions(seed, values);

@@ -16,7 +16,7 @@ import { stepsHelp } from '../run/plan.ts';
 import { asJson, asJUnit, asSvg, EXIT, failureLines, inShort, type Named, render } from './explain-output.ts';
 import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
 import { type Command, commandWith, howToBuild, StartError, withCommandApart } from './program.ts';
-import { checkFlag, helpFlag } from './run-options.ts';
+import { checkFlag, helpFlag, printHelp } from './run-options.ts';
 import * as flag from '../../common/cli/flags.ts';
 
 export const explainFlags = {
@@ -63,10 +63,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   const flags = [maelstromFlags, explainFlags, { helpFlag }];
   const { own, forNode } = splitNodeArguments(withCommandApart(args, flags));
   const { values, positionals } = parseOptions(own, flags, true);
-  if (values['help']) {
-    console.log(explainHelp);
-    return 0;
-  }
+  if (values['help']) return printHelp(explainHelp);
   const given = new Settings(values).valuesOf(explainFlags);
   const { challenge: name, check, plan, json, junit, svg } = given;
   const [bin, ...others] = [given.bin ?? [], positionals].flat();

@@ -18,6 +18,7 @@ import { compareCommand } from './compare-command.ts';
 import { explainCommand } from './explain-command.ts';
 import { StartError } from './program.ts';
 import { replayCommand } from './replay-command.ts';
+import { printHelp } from './run-options.ts';
 import { serveCommand } from './serve-command.ts';
 import { seedSimulator, simulateCommand } from './simulate-command.ts';
 import { EXIT_STATUS, interruptedBy, testCommand } from './test-command.ts';
@@ -62,19 +63,10 @@ const statusesOf = (command: string | undefined): { usage: number; start: number
 async function main([name, ...args]: string[], stop: AbortSignal): Promise<number> {
   const command = commands.get(name ?? '');
   if (command !== undefined) return command(args, stop);
-  switch (name) {
-    case '--version':
-      console.log(version);
-      return 0;
-    case '-h':
-    case '--help':
-      console.log(help);
-      return 0;
-    case undefined:
-      throw new UsageError(`which command? ${listed([...commands.keys()], 'or')}`);
-    default:
-      throw new UsageError(`unknown command '${name}'${didYouMean(name, commands.keys())}`);
-  }
+  if (name === '--version') return printHelp(version);
+  if (name === '-h' || name === '--help') return printHelp(help);
+  if (name === undefined) throw new UsageError(`which command? ${listed([...commands.keys()], 'or')}`);
+  throw new UsageError(`unknown command '${name}'${didYouMean(name, commands.keys())}`);
 }
 
 /** Prints one line for a mistake of the user, and a stack trace for one of the workbench. Returns the exit status. */

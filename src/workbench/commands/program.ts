@@ -4,13 +4,11 @@ import { delimiter, extname, join, resolve } from 'node:path';
 import { splitNodeArguments } from '../../common/cli/arguments.ts';
 import type { Flags } from '../../common/cli/settings.ts';
 import { hasShebang, isDirectory, isFile, isProgram } from '../hosts/files.ts';
-import { refuseWindows, StartError } from '../hosts/start-error.ts';
+import { StartError } from '../hosts/host.ts';
+import { refuseWindows } from '../hosts/process-host.ts';
 import { commandLine } from '../run/words.ts';
 
 export { StartError };
-
-/** A program is not there or cannot be started. */
-export class ProgramError extends StartError {}
 
 /**
  * Returns the path of a program. Searches the PATH for a name without a slash that is not in the current directory. Throws a
@@ -20,13 +18,13 @@ export function programFrom(text: string): string {
   // First, since the search below would miss python.exe and give the wrong advice.
   refuseWindows();
   if (isProgram(text)) return text;
-  if (isFile(text)) throw new ProgramError(`${text} ${howToRun(text)}`);
+  if (isFile(text)) throw new StartError(`${text} ${howToRun(text)}`);
   const onPath = search(text);
   if (onPath !== undefined) return onPath;
   if (isDirectory(text))
-    throw new ProgramError(`${text} ${howToBuild(text) ?? 'is a directory, not a program'}`);
+    throw new StartError(`${text} ${howToBuild(text) ?? 'is a directory, not a program'}`);
   const where = text.includes('/') ? '' : ': looked in the current directory and on the PATH';
-  throw new ProgramError(`${text} is not found${where}`);
+  throw new StartError(`${text} is not found${where}`);
 }
 
 /** Commands that run a file, by its extension. */
@@ -65,7 +63,7 @@ export interface Command {
   readonly nodeArguments: readonly string[];
 }
 
-/** Reads a program, or a command such as `python3 x.py`, with further arguments. Throws a ProgramError. */
+/** Reads a program, or a command such as `python3 x.py`, with further arguments. Throws a StartError. */
 export function commandWith(text: string, more: readonly string[]): Command {
   const isCommand =
     !isFile(text) && /\s/.test(text.trim()) && search(text.trim().split(/\s/)[0] ?? '') !== undefined;
@@ -100,7 +98,7 @@ export function withCommandApart(args: readonly string[], groups: readonly Flags
   return [...own, ...(moved.length + forNode.length === 0 ? [] : ['--', ...moved, ...forNode])];
 }
 
-/** Splits a program from its arguments at a blank. The path can contain blanks too. Throws a ProgramError. */
+/** Splits a program from its arguments at a blank. The path can contain blanks too. Throws a StartError. */
 export function commandFrom(command: string): Command {
   const text = command.trim();
   const ends = [...text.matchAll(/\s|$/g)].map(({ index }) => index);

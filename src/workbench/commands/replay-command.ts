@@ -21,7 +21,7 @@ import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { programFrom } from './program.ts';
-import { helpFlag } from './run-options.ts';
+import { helpFlag, printHelp } from './run-options.ts';
 import { unlessStopped } from './test-command.ts';
 
 /** The time-out for a message. It exceeds the node's deadline, after which the node sends an error. */
@@ -53,10 +53,7 @@ that has both.`;
 export async function replayCommand(args: string[], stop: AbortSignal): Promise<number> {
   const { own, forNode } = splitNodeArguments(args);
   const { values, positionals } = parseOptions(own, [replayFlags, { helpFlag }], true);
-  if (values['help']) {
-    console.log(replayHelp);
-    return 0;
-  }
+  if (values['help']) return printHelp(replayHelp);
   if (positionals.length === 0) throw new UsageError('no FILE to replay');
   const ours = (): string => programFrom(join(dirname(realpathSync(process.argv[1] ?? '')), 'g-counter'));
   const { bin = ours() } = new Settings(values).valuesOf(replayFlags);

@@ -98,6 +98,12 @@ export const checkFlag = flag.choice(
 
 export const helpFlag = flag.toggle('-h, --help', 'print this text');
 
+/** Returns the exit status. */
+export function printHelp(text: string): number {
+  console.log(text);
+  return 0;
+}
+
 export const seedFlag = (unless: string): flag.Flag<number | undefined> =>
   flag.number('--seed N', `the seed of all random choices (default: a new one${unless})`, {
     min: 0,

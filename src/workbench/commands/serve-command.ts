@@ -6,7 +6,7 @@ import { hostNameFrom, listFrom, UsageError } from '../../common/cli/arguments.t
 import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { listenErrorText } from '../../common/cli/listen-error.ts';
-import { helpFlag } from './run-options.ts';
+import { helpFlag, printHelp } from './run-options.ts';
 import { whenStopped } from './test-command.ts';
 
 export const serveFlags = {
@@ -36,10 +36,7 @@ bad command line.`;
 /** Serves past runs until `stop` is aborted. Resolves with the exit status. */
 export async function serveCommand(args: string[], stop: AbortSignal): Promise<number> {
   const { values } = parseOptions(args, [serveFlags, { helpFlag }]);
-  if (values['help']) {
-    console.log(serveHelp);
-    return 0;
-  }
+  if (values['help']) return printHelp(serveHelp);
   const { port, store, hostNames } = new Settings(values).valuesOf(serveFlags);
   if (!statSync(store, { throwIfNoEntry: false })?.isDirectory()) {
     throw new UsageError(`--store ${store} is not a directory; the first run creates it`);

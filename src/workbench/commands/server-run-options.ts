@@ -13,14 +13,7 @@ import * as flag from '../../common/cli/flags.ts';
 import { argumentsFor, type Flags, type Given, Settings } from '../../common/cli/settings.ts';
 import { checkFlag, runFlags, seedFlag } from './run-options.ts';
 
-const {
-  workload: _workload,
-  nemesis: _nemesis,
-  concurrency,
-  storeModel,
-  network,
-  ...common
-} = runFlags('servers');
+const { workload: _, nemesis: __, concurrency, storeModel, network, ...common } = runFlags('servers');
 
 /** Flags that apply only to runs of Maelstrom nodes. */
 export const nodesOnlyFlags = { concurrency, storeModel, network, check: checkFlag };

@@ -26,6 +26,7 @@ import {
   describeOptions,
   flagsHelp,
   helpFlag,
+  printHelp,
   maelstromDefaults,
   optionsOfOneRun,
   runFlags,
@@ -95,16 +96,14 @@ export async function simulateCommand(args: string[], stop: AbortSignal): Promis
     servers.etcdOnlyFlags,
     { checkFlag, helpFlag },
   ]);
-  if (values['help']) {
-    console.log(simulateHelp);
-    return 0;
-  }
+  if (values['help']) return printHelp(simulateHelp);
   const settings = new Settings(values);
   const { seed, seeds, keepGoing } = settings.valuesOf(searchFlags);
   const { workload = 'g-counter' } = settings.given({
     workload: workloadFlag<string>([...workloads, 'peers', 'etcd']),
   });
-  const ofServers = workload === 'peers' || workload === 'etcd';
+  const kind = workload === 'peers' || workload === 'etcd' ? workload : 'nodes';
+  const ofServers = kind !== 'nodes';
   if (ofServers && forNode.length > 0) throw new UsageError(`-w ${workload} takes no arguments after --`);
   if (ofServers) settings.refuse([servers.nodesOnlyFlags], `does not go with -w ${workload}`);
   if (workload !== 'peers') settings.refuse([servers.peersOnlyFlags], 'goes with -w peers');
@@ -114,7 +113,6 @@ export async function simulateCommand(args: string[], stop: AbortSignal): Promis
   if (bin !== undefined && (ofServers || seeds !== undefined))
     throw new UsageError('--bin goes with one run of nodes: give each run a --seed');
   const program = bin === undefined ? undefined : [programFrom(bin), ...forNode];
-  const kind = workload === 'peers' || workload === 'etcd' ? workload : 'nodes';
   const simulation = simulationOf({ kind, flags: values, check, nodeArguments: forNode }, program);
   if (seeds === undefined) {
     if (keepGoing) throw new UsageError('--keep-going goes with --seeds');
@@ -162,15 +160,9 @@ const simulationWith = <Options extends { readonly seed: number }>(
   async search(range) {
     // This reports mistakes in the flags before anything runs.
     kind.one(range.first);
-    const seeds: SeedSearch = {
-      ...range,
-      task,
-      // Its threads run the same bundle.
-      program: process.argv[1] ?? '',
-      clock: systemClock,
-      log: (text) => console.log(text),
-      progress: process.stderr,
-    };
+    // Its threads run the same bundle.
+    const program = process.argv[1] ?? '';
+    const seeds = { ...range, task, program, clock: systemClock, log: console.log, progress: process.stderr };
     return search(seeds, {
       ...kind,
       commandFor: (options) => `${reach.command} simulate ${kind.argumentsFor(options)}`,

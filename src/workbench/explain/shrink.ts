@@ -34,22 +34,20 @@ export async function shrink(
   const { first, afterStart } = found.challenge;
   // Written plans are ordered by size, so the short ones cannot shrink.
   if (!isLong(plan) && (requestsIn(plan) <= 2 || [...first, afterStart].includes(plan.text))) return found;
-  const shrinker = new Shrinker(found, setting, passed);
+  const late = new AbortController();
+  const timer = systemClock.after(LIMIT_MS, () => late.abort());
+  const stop = AbortSignal.any([late.signal, setting.stop ?? []].flat());
+  const shrinker = new Shrinker(found, { ...setting, stop }, passed);
   try {
-    let smallest = isLong(plan) ? await shrinker.writtenDown() : found;
-    for (
-      let next = smallest;
-      next !== undefined;
-      next = await shrinker.firstFailing(smaller(groupsIn(next.trace.plan.text)))
-    )
-      smallest = next;
-    if (smallest === undefined) return found;
+    const small = isLong(plan) ? await shrinker.writtenDown() : found;
+    if (small === undefined) return found;
+    const smallest = await shrinker.smallest(small);
     // What fails in a few steps with the course's clients does not need the pace of a burst.
     return found.level === 'clients'
       ? atLevel(smallest, levelOf(smallest.trace.plan, found.challenge))
       : smallest;
   } finally {
-    shrinker.end();
+    timer.cancel();
   }
 }
 
@@ -57,8 +55,6 @@ class Shrinker {
   readonly #found: Counterexample;
   readonly #setting: Setting;
   readonly #tried: Set<string>;
-  readonly #late = new AbortController();
-  readonly #timer = systemClock.after(LIMIT_MS, () => this.#late.abort());
   readonly #endMs = systemClock.nowMs() + BUDGET_MS;
 
   constructor(found: Counterexample, setting: Setting, passed: ReadonlySet<string>) {
@@ -67,8 +63,9 @@ class Shrinker {
     this.#tried = new Set(passed);
   }
 
-  end(): void {
-    this.#timer.cancel();
+  async smallest(found: Counterexample): Promise<Counterexample> {
+    const next = await this.firstFailing(smaller(groupsIn(found.trace.plan.text)));
+    return next === undefined ? found : this.smallest(next);
   }
 
   /** Resolves with a small plan that fails as the long run did. */
@@ -147,7 +144,7 @@ class Shrinker {
     if (plan === undefined || requestsIn(plan) === 0 || systemClock.nowMs() > this.#endMs) return undefined;
     if (kind === 'warning' || levelOf(plan, challenge, level) !== level) return undefined;
     const { stop } = this.#setting;
-    const signals = [this.#late.signal, needless ?? [], stop ?? []].flat();
+    const signals = [needless ?? [], stop ?? []].flat();
     const setting = {
       ...this.#setting,
       // A plan that fails with the course's clients turns a warning into a failure, so it needs all second runs.

@@ -145,6 +145,9 @@ export function memoryHosts(clock: Clock, seed: number, createNode: CreateNode):
   };
 }
 
+/** No run can start, though the command line is well-formed. The message is one line for the user. */
+export class StartError extends Error {}
+
 /** The work was stopped before its end. */
 export class Interrupted extends Error {}
 

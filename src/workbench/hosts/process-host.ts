@@ -11,9 +11,8 @@ import { join, resolve } from 'node:path';
 import { LineWriter, readLines } from '../../common/runtime/lines.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
-import type { Host, HostEvents, Unfinished } from './host.ts';
+import { type Host, type HostEvents, StartError, type Unfinished } from './host.ts';
 import { receiveLine, toJson } from './node-lines.ts';
-import { refuseWindows } from './start-error.ts';
 import { temporaryFolder } from './files.ts';
 
 interface ProcessHostOptions {
@@ -60,7 +59,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
       stdio: ['pipe', 'pipe', onStderr === undefined ? log : 'pipe'],
     });
     closeSync(log);
-    const [stdin, stdout] = [child.stdin, child.stdout];
+    const { stdin, stdout } = child;
     if (stdin === null || stdout === null) throw new Error('stdin and stdout are pipes');
     const ended = new Promise<void>((done) => child.once('exit', () => done()));
     let killed = false;
@@ -123,6 +122,12 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
       lastError: () => lastReason(lastLinesOf(logFile)),
     };
   };
+}
+
+/** Throws a StartError on Windows, which has neither `#!` nor the signals that pause and kill a process group. */
+export function refuseWindows(): void {
+  const advice = 'use WSL (wsl --install), and run this command there';
+  if (process.platform === 'win32') throw new StartError(`cannot run programs on Windows itself: ${advice}`);
 }
 
 const ignore = (): void => {};

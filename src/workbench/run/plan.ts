@@ -28,11 +28,9 @@ export interface Plan {
 }
 
 export const stepsHelp = ({ requests }: Workload): string =>
-  `${Object.keys(requests)
-    .map((word) => `${word} n0, `)
-    .join(
-      '',
-    )}partition n0, isolate-store n0, kill n0, heal, rest, pause 50, wait, wait n0, delay-told, lose 1 and delay 1 (a message), load 3000 (ms), burst 500 (requests), with + for what begins together, and *3 for three in a row`;
+  `${Object.keys(requests).join(' n0, ')} n0, partition n0, partition n0 n1, isolate-store n0, kill n0, heal, rest, pause 50, wait, ` +
+  'wait n0, delay-told, lose 1 and delay 1 (a message), load 3000 (ms), burst 500 (requests), with + for what begins together, ' +
+  'and *3 for three in a row';
 
 /** Whether nothing is in the way of the nodes. */
 export const isFaultFree = ({ steps }: Plan): boolean =>

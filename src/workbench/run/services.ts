@@ -182,12 +182,8 @@ class KeyHistory {
   readonly #values: { readonly since: number; readonly value: unknown }[] = [];
 
   at(state: number): Content {
-    const values = this.#values;
-    for (let last = values.length - 1; last >= 0; last--) {
-      const held = values[last];
-      if (held !== undefined && held.since <= state) return { present: true, value: held.value };
-    }
-    return ABSENT;
+    const held = this.#values.findLast(({ since }) => since <= state);
+    return { present: held !== undefined, value: held?.value };
   }
 
   set(state: number, value: unknown): void {
@@ -197,10 +193,6 @@ class KeyHistory {
     while (values[1] !== undefined && values[1].since <= oldest) values.shift();
   }
 }
-
-const ABSENT: Content = { present: false, value: undefined };
-
-const REPLICAS = 2;
 
 interface Written {
   readonly value: unknown;
@@ -213,13 +205,15 @@ interface Replica {
   readonly written: ReadonlyMap<unknown, Written>;
 }
 
+const EMPTY: Replica = { time: 0, written: new Map() };
+
 /**
  * `lww-kv`: two replicas, each with a Lamport clock, where the last write wins. A random replica serves each request,
  * after one has been merged into another at random. So a read may miss acknowledged writes, and these may be lost.
  */
 class LastWriteWinsKv implements Service {
   readonly #random: Random;
-  readonly #replicas: Replica[] = Array.from({ length: REPLICAS }, () => ({ time: 0, written: new Map() }));
+  readonly #replicas: [Replica, Replica] = [EMPTY, EMPTY];
 
   constructor(random: Random) {
     this.#random = random;
@@ -227,9 +221,9 @@ class LastWriteWinsKv implements Service {
 
   handle(_client: string, request: Body): OutgoingBody | undefined {
     const [source, target] = [this.#draw(), this.#draw()];
-    this.#replicas[target] = merge(this.#at(source), this.#at(target));
+    this.#replicas[target] = merge(this.#replicas[source], this.#replicas[target]);
     const serving = this.#draw();
-    const replica = this.#at(serving);
+    const replica = this.#replicas[serving];
     const key = mapKey(request['key']);
     const found = replica.written.get(key);
     // Unlike the other services, this one creates no key by a swap, and counts a write that changes nothing.
@@ -246,14 +240,8 @@ class LastWriteWinsKv implements Service {
     return reply;
   }
 
-  #draw(): number {
-    return below(this.#random, REPLICAS);
-  }
-
-  #at(index: number): Replica {
-    const replica = this.#replicas[index];
-    if (replica === undefined) throw new Error(`no replica ${index}`);
-    return replica;
+  #draw(): 0 | 1 {
+    return below(this.#random, 2) === 0 ? 0 : 1;
   }
 }
 

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { UsageError } from '../../../src/common/cli/arguments.ts';
 import { namesOf } from '../../../src/common/sim/faults/fault.ts';
 import { challengeNamed, challengeOf, stageNames } from '../../../src/workbench/challenges/course.ts';
-import { ProgramError, StartError } from '../../../src/workbench/commands/program.ts';
+import { StartError } from '../../../src/workbench/commands/program.ts';
 import { type TestPlan, testPlan } from '../../../src/workbench/commands/test-command.ts';
 import { nodesFaults, type RunOptions } from '../../../src/workbench/run/options.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
@@ -331,24 +331,24 @@ describe('the program', () => {
     expect(plan('bin/g-counter')?.bin).toBe('bin/g-counter');
     // package.json is in the current directory: it is this file that is meant, and no other on the PATH.
     expect(() => plan('package.json')).toThrow(
-      new ProgramError('package.json is not executable: chmod +x package.json'),
+      new StartError('package.json is not executable: chmod +x package.json'),
     );
   });
 
   test('not found, not executable and a directory are told apart', () => {
     const script = file('script', '#!/bin/sh\n');
-    expect(() => plan(script)).toThrow(new ProgramError(`${script} is not executable: chmod +x ${script}`));
+    expect(() => plan(script)).toThrow(new StartError(`${script} is not executable: chmod +x ${script}`));
     chmodSync(script, 0o755);
     expect(plan(script)?.bin).toBe(script);
     expect(() => plan('nope')).toThrow(
-      new ProgramError('nope is not found: looked in the current directory and on the PATH'),
+      new StartError('nope is not found: looked in the current directory and on the PATH'),
     );
-    expect(() => plan('./nope')).toThrow(new ProgramError('./nope is not found'));
+    expect(() => plan('./nope')).toThrow(new StartError('./nope is not found'));
     const folder = join(directory, 'folder');
     mkdirSync(folder);
-    expect(() => plan(folder)).toThrow(new ProgramError(`${folder} is a directory, not a program`));
-    expect(() => plan('src')).toThrow(new ProgramError('src is a directory, not a program'));
-    expect(() => plan('')).toThrow(ProgramError);
+    expect(() => plan(folder)).toThrow(new StartError(`${folder} is a directory, not a program`));
+    expect(() => plan('src')).toThrow(new StartError('src is a directory, not a program'));
+    expect(() => plan('')).toThrow(StartError);
   });
 
   test('a command runs, with the full path of its script, since nodes start elsewhere', () => {
@@ -370,7 +370,7 @@ describe('the program', () => {
     ['node.py', 'cannot be started by itself: give a command in its place, such as python3 FILE'],
   ])('%s is told how it becomes a program', (name, advice) => {
     const source = file(name, 'text\n');
-    expect(() => plan(source)).toThrow(new ProgramError(`${source} ${advice.replace('FILE', source)}`));
+    expect(() => plan(source)).toThrow(new StartError(`${source} ${advice.replace('FILE', source)}`));
   });
 
   test('a folder of Go sources is told how to build it', () => {
