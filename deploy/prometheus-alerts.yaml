@@ -1,4 +1,4 @@
-# Alerts for g-counter-server. What each means, and what to do: docs/operations.md, Alerts.
+# Alerts for g-counter-server. What each means, and what to do: docs/server-reference.md#alerts.
 groups:
   - name: g-counter
     rules:

@@ -65,7 +65,7 @@ const deadLinks = (texts: Documents): string[] =>
 test('each link leads to a file, and to a heading in it', () => {
   expect(deadLinks(documents)).toEqual([]);
   const offender =
-    '# A b\n[a](#a-b) [b](#c) [c](nowhere.md) [d](docs/node.md#limits) <img src="x.png"> `[e](f)`';
+    '# A b\n[a](#a-b) [b](#c) [c](nowhere.md) [d](docs/cluster.md#limits) <img src="x.png"> `[e](f)`';
   expect(deadLinks(new Map([...documents, ['offender.md', offender]]))).toEqual([
     'offender.md: #c',
     'offender.md: nowhere.md',

@@ -41,17 +41,17 @@ const flagsIn = (text: string): string[] =>
 
 /** Each program, and the documents that have its flags. */
 const programs = {
-  'g-counter': { help: helpOf('g-counter'), pages: ['docs/node.md'] },
+  'g-counter': { help: helpOf('g-counter'), pages: ['docs/how-it-works.md'] },
   'g-counter-workbench': {
     help: helpOf('g-counter-workbench', ['explain', 'test', 'compare', 'simulate', 'replay', 'serve']),
     pages: ['docs/workbench.md'],
   },
   'g-counter-server': {
     help: helpOf('g-counter-server', ['import', 'export']),
-    pages: ['docs/operations.md', 'docs/cluster.md', 'docs/etcd.md', 'docs/moving.md'],
+    pages: ['docs/server-reference.md', 'docs/etcd.md', 'docs/moving.md'],
   },
-  'g-counter-etcd': { help: helpOf('g-counter-etcd'), pages: ['docs/cluster.md', 'docs/etcd.md'] },
-  'g-counter-cluster': { help: helpOf('g-counter-cluster'), pages: ['docs/cluster.md'] },
+  'g-counter-etcd': { help: helpOf('g-counter-etcd'), pages: ['docs/server-reference.md'] },
+  'g-counter-cluster': { help: helpOf('g-counter-cluster'), pages: ['docs/server-reference.md'] },
 };
 
 test.each(Object.entries(programs))('each flag of %s is on its page', async (_, { help, pages }) => {
@@ -150,13 +150,11 @@ test('the metrics in the documents are those that the server has', async () => {
       ([, name, type]) => `${name} ${type}`,
     ),
   );
-  const rows = ['docs/operations.md', 'docs/etcd.md']
-    .flatMap((page) => rowsOf(textOf(page)))
-    .filter(
-      ({ first, cells }) =>
-        /^`(?:g_counter|process)_/.test(first) &&
-        (process.platform === 'linux' || !cells.get('meaning')?.includes('on Linux')),
-    );
+  const rows = rowsOf(textOf('docs/server-reference.md')).filter(
+    ({ first, cells }) =>
+      /^`(?:g_counter|process)_/.test(first) &&
+      (process.platform === 'linux' || !cells.get('meaning')?.includes('on Linux')),
+  );
   expect(families.length).toBeGreaterThan(5);
   expect(rows.map(({ first, cells }) => `${first.slice(1, -1)} ${cells.get('type')}`).toSorted()).toEqual(
     families,

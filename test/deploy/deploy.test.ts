@@ -44,7 +44,7 @@ test('each alert is explained to operators', () => {
   const names = [...readFileSync('deploy/prometheus-alerts.yaml', 'utf8').matchAll(/- alert: (\w+)/g)].map(
     ([, name = '']) => name,
   );
-  const rows = [...readFileSync('docs/operations.md', 'utf8').matchAll(/^\| (GCounter\w+)/gm)].map(
+  const rows = [...readFileSync('docs/server-reference.md', 'utf8').matchAll(/^\| (GCounter\w+)/gm)].map(
     ([, name]) => name,
   );
   expect(rows).toEqual(names);

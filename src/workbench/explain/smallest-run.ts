@@ -16,7 +16,7 @@ export const NAME = 'g-counter-workbench';
 export interface Reach {
   /** The workbench as they type it. */
   readonly command: string;
-  /** The path of a section of the manual, such as `docs/node.md#fresh`; undefined if that is not there. */
+  /** The path of a section of the manual, such as `docs/diagnoses.md#stale-read`; undefined if that is not there. */
   readonly pageOf: (docs: string) => string | undefined;
 }
 
