@@ -34,7 +34,7 @@ export function blocksOf(text: string): Block[] {
 }
 
 /** The text without fenced blocks. */
-export const proseOf = (text: string): string => text.replaceAll(/^```[^]*?^```$/gm, '');
+export const proseOf = (text: string): string => text.replaceAll(/^ *```[^]*?^ *```$/gm, '');
 
 /** The code spans. */
 export const spansOf = (text: string): string[] =>
