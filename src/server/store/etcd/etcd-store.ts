@@ -172,7 +172,14 @@ export class EtcdStore implements Store {
       return this.#append({ ...request, idempotency: this.#log.state.asFirstSent(idempotency) });
     const arrivedMs = this.#options.clock.nowMs();
     // The log knows a retry only under the id of its first attempt, which another server can have just appended.
-    await this.#log.catchUp();
+    try {
+      await this.#log.catchUp();
+    } catch (error) {
+      const { state } = this.#log;
+      return (
+        state.answerTo({ ...request, idempotency: state.asFirstSent(idempotency) }) ?? Promise.reject(error)
+      );
+    }
     const content = idempotency.fingerprint + keyIn(idempotency.id);
     const first = this.#underWay.get(content) ?? this.#log.state.asFirstSent(idempotency);
     this.#underWay.set(content, first);
