@@ -14,7 +14,7 @@ import { anomalyOf, atLevel, type Counterexample, hasOtherFaults, warningsIn } f
 import { diagnose, type Diagnosed } from './diagnose.ts';
 import { Queue } from './queue.ts';
 import * as plans from './select-plans.ts';
-import { isProven, maySettle } from './second-runs.ts';
+import { maySettle } from './second-runs.ts';
 import { shrink } from './shrink.ts';
 
 /** The results of a search. */
@@ -109,14 +109,11 @@ export async function findCounterexamples(
       casesOf(plans.loadsOf(challenge, simplest)),
       new Queue(Infinity),
     ));
-  // The loads take longest, so they do not wait for a plan that waits for timers.
+  // The loads take longest, so they do not wait for a simplest plan that waits for timers.
   if (challenge.nodes > 1) search.onLongWait = () => void tryLoads().catch(() => {});
-  const trySmall = async (): Promise<void> => {
+  try {
     const [simplest] = await search.tryAll(RANKS.first, casesOf(challenge.first.slice(0, 1)));
     if (simplest !== undefined) await tryOthers(search, challenge, levels, simplest, tryLoads);
-  };
-  try {
-    await search.settled([trySmall()]);
   } finally {
     await loads;
   }
@@ -158,18 +155,15 @@ async function tryOthers(
     );
   };
   const others = levels.flatMap((level) => casesOf(level, plans.othersOf(challenge, level, simplest)));
+  const warning = others.filter((each) => !isRequired(each));
   // A burst takes all cores. It would drown in messages without end.
   const bursts = simplest.isEndless || challenge.hasLimits ? [] : plans.burstsOf(challenge);
-  const turn = (): Promise<void> => queue.run(async () => {}, 1);
+  const turn = (atOnce?: number): Promise<void> => queue.run(async () => {}, atOnce);
   await search.settled([
     tryFirst(),
     search.tryAll(RANKS.others, others.filter(isRequired), queue),
-    turn().then(() => tryLoads(simplest)),
-    search.tryAll(
-      RANKS.warning,
-      others.filter((each) => !isRequired(each)),
-      queue,
-    ),
+    turn(1).then(() => tryLoads(simplest)),
+    search.tryAll(RANKS.warning, warning, queue),
     turn().then(() => search.tryAll(RANKS.bursts, casesOf('required', bursts))),
   ]);
 }
@@ -201,14 +195,14 @@ interface Trial extends plans.TestCase {
   readonly rank: number;
   readonly abort: AbortController;
   result?: Attempt;
-  /** What it waits for, for people. */
-  doubt?: string;
+  /** The problem that it is confirming. */
+  doubt?: Counterexample;
 }
 
 const keyOf = ({ level, plan }: plans.TestCase): string => `${level} ${plan.text}`;
 
 class Search {
-  /** Called when a plan begins to wait for timers that may mend its answer. */
+  /** Called when the simplest plan begins to wait for timers. */
   onLongWait = (): void => {};
   readonly #subject: Subject;
   readonly #levels: readonly Level[];
@@ -327,12 +321,16 @@ class Search {
     const { stop: stopAll, budget, above } = this.#subject;
     const stop = AbortSignal.any([trial.abort.signal, this.#givenUp.signal, stopAll ?? []].flat());
     const onDoubt = (found: Counterexample): void => {
-      trial.doubt = doubtAbout(found);
-      if (maySettle(found) && !isProven(found)) this.onLongWait();
+      trial.doubt = found;
       this.#showStatus();
     };
     try {
-      await queue.run(async (onWait) => {
+      await queue.run(async (leaveRoom) => {
+        const onWait = (isWaiting: boolean): void => {
+          if (isWaiting && trial.rank === RANKS.first && (!trial.doubt || maySettle(trial.doubt)))
+            this.onLongWait();
+          leaveRoom(isWaiting);
+        };
         const result =
           above?.get(keyOf(trial)) ?? (await attempt(trial, { ...this.#setting(), stop, onWait, onDoubt }));
         trial.result = result;
@@ -355,7 +353,8 @@ class Search {
       open.length > 0 && open.every(({ plan }) => isLong(plan))
         ? '; waiting for long runs, of up to 12 s'
         : '';
-    this.#subject.onStatus?.(open.find(({ doubt }) => doubt)?.doubt ?? `${played} played${waits}`);
+    const [doubt] = open.flatMap((trial) => trial.doubt ?? []);
+    this.#subject.onStatus?.(doubt ? doubtAbout(doubt) : `${played} played${waits}`);
   }
 
   /** Ends the plans that could only find what would not be told. */
