@@ -18,7 +18,7 @@ module.exports = (name) => {
   } else {
     const directory = path.join(__dirname, '..');
     // An installed package has no sources.
-    const toDo = existsSync(path.join(directory, 'src'))
+    const toDo = existsSync(path.join(directory, 'src/build'))
       ? `run \`npm ci && npm run build\` in ${directory}`
       : 'install the package again with `--ignore-scripts=false`';
     console.error(`${name} is not built: ${toDo}`);

@@ -73,6 +73,16 @@ test('each link leads to a file, and to a heading in it', () => {
   ]);
 });
 
+test('each page that a program or a file of deploy/ names is there, with its section', () => {
+  const paths = [...filesBelow('src'), ...filesBelow('deploy')].filter((path) =>
+    /\.(?:ts|yaml|html)$/.test(path),
+  );
+  const links = paths.flatMap((path) => read(path).match(/\bdocs\/[\w-]+\.md(?:#[\w-]+)?/g) ?? []);
+  expect(links).toContain('docs/server-reference.md#alerts');
+  const page = links.map((link) => `[link](${link})`).join('\n');
+  expect(deadLinks(new Map([...documents, ['programs.md', page]]))).toEqual([]);
+});
+
 test('each document is reached by links from the README', () => {
   const reached = new Set<string>();
   const follow = (path: string): void => {

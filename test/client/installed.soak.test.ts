@@ -1,11 +1,11 @@
 /** The package as a user installs it, into an empty folder outside the checkout. */
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { temporaryDirectory } from '../support/process/program.ts';
+import { Program, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
 
 const directory = temporaryDirectory();
@@ -59,6 +59,15 @@ describe.each(sources)('installed from %s', (name, makeSource) => {
       installed('g-counter'),
     );
     expect(printed).toMatch(/^Maelstrom's check +VALID/m);
+  });
+
+  test('explain finds a mistake, and points to a page that is there', async () => {
+    const program = 'node_modules/g-counter/docs/swap-first.mjs';
+    const args = ['explain', program, '--challenge', '4'];
+    const { status, stdout } = await new Program(installed('g-counter'), args, { cwd: project }).exit;
+    const [, page = ''] = /^More:\s+(\S+)#stale-read$/m.exec(stdout) ?? [];
+    expect([status, stdout]).toEqual([1, expect.stringContaining('counts wrong')]);
+    expect(readFileSync(resolve(project, page), 'utf8')).toContain('### stale-read');
   });
 
   test('programs count through the client, and their types check', async () => {

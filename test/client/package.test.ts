@@ -4,13 +4,14 @@
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
-import { allText, filesBelow, textOf } from '../support/docs/documents.ts';
+import { allText, documents, filesBelow, textOf } from '../support/docs/documents.ts';
+import { linksOf } from '../support/docs/markdown.ts';
 import { listFrom, objectFrom, textFrom } from '../support/json.ts';
 import { temporaryDirectory } from '../support/process/program.ts';
 
@@ -62,6 +63,10 @@ test('it has the programs, the entry points with their types, the manual with it
     ...[...filesBelow('docs'), ...filesBelow('deploy')].filter(
       (path) => !/^(?:deploy\/secrets|docs\/images$)/.test(path),
     ),
+    // The README links them.
+    ...['main', 'counter/stored-counter', 'maelstrom/node', 'maelstrom/key-value-client'].map(
+      (name) => `src/node/${name}.ts`,
+    ),
     'bin/launch.js',
     'bin/package.json',
     ...programs.flatMap((name) => [`bin/${name}`, `dist/${name}.cjs`, `dist/${name}.cjs.map`]),
@@ -75,6 +80,16 @@ test('it has every file of docs/ and deploy/ that the manual names', () => {
   const named = [...allText.matchAll(/(?<![\w./-])(?:docs|deploy)\/[\w./-]*\.\w+/g)].map(String);
   expect(named).toContain('docs/likes.js');
   expect(named.filter((path) => !files.includes(path))).toEqual([]);
+});
+
+test('it has every file that the manual links', () => {
+  const linked = [...documents].flatMap(([path, text]) =>
+    linksOf(text)
+      .filter((link) => !/^(?:https?:|#)/.test(link))
+      .map((link) => join(dirname(path), link.split('#')[0] ?? '')),
+  );
+  expect(linked).toContain('src/node/main.ts');
+  expect(linked.filter((path) => !files.includes(path))).toEqual([]);
 });
 
 test('it leaves out the secrets that the manual puts into deploy/', async () => {
