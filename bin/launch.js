@@ -17,7 +17,7 @@ module.exports = (name) => {
     require(program);
   } else {
     const directory = path.join(__dirname, '..');
-    // An installed package has no sources.
+    // An installed package cannot build itself.
     const toDo = existsSync(path.join(directory, 'src/build'))
       ? `run \`npm ci && npm run build\` in ${directory}`
       : 'install the package again with `--ignore-scripts=false`';

@@ -27,10 +27,13 @@ const HEAVY = [
   /planted-bugs\.test/,
   /^operator\//,
   /^common\/sim\/faults\/new-fault\.test/,
-  /^server\/simulation\/peers\/disk\.test/,
+  /^server\/simulation\/(?:peers\/disk|etcd\/etcd)\.test/,
+  /^server\/store\/etcd\/(?:shared-log|silent-watch)\.test/,
   /^server\/store\/disk\/(?:backup-stream|corruption|failure|segments)\.test/,
   /^server\/cluster\/(?:anti-entropy|hand-over|merkle-index|messages|peer-rpc)\.test/,
-  /^workbench\/(?:run\/designs|challenges\/efficiency|explain\/generated)\.test/,
+  /^workbench\/run\/(?:adversary|designs|seeds)\.test/,
+  /^workbench\/challenges\/(?:course|efficiency|whole-runs)\.test/,
+  /^workbench\/explain\/(?:explain|generated)\.test/,
 ];
 
 /** What `npm test` runs of REAL: each thing that people start, the server's main routes, and the manual's links. */

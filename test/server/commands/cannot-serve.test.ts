@@ -111,12 +111,12 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
   });
 
   test.each([
-    ['in a checkout', 'src', (directory: string) => `run \`npm ci && npm run build\` in ${directory}`],
+    ['in a checkout', 'src/build', (directory: string) => `run \`npm ci && npm run build\` in ${directory}`],
     ['as a package', 'dist', () => 'install the package again with `--ignore-scripts=false`'],
   ])('that it is not built, %s', (_, folder, toDo) => {
     const directory = temporaryDirectory();
     cpSync('bin', join(directory, 'bin'), { recursive: true });
-    mkdirSync(join(directory, folder));
+    mkdirSync(join(directory, folder), { recursive: true });
     const { status, stdout, stderr } = spawnSync(join(directory, 'bin/g-counter-server'), {
       encoding: 'utf8',
     });
