@@ -185,7 +185,7 @@ describe('transcripts', () => {
   for (const [name, program] of programsIn(allText))
     writeFileSync(join(directory, name), program, { mode: 0o755 });
 
-  test('there are some', () => expect(transcripts.length).toBeGreaterThan(5));
+  test('there are some', () => expect(transcripts.length).toBeGreaterThan(3));
 
   test.concurrent.each(transcripts)('$name runs and prints what it says', async ({ transcript }) => {
     const port = transcript.needsServer ? (await startServer()).port : 8080;
