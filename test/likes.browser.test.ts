@@ -116,9 +116,11 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
   async function importAsIn(page: string, rows: string): Promise<void> {
     const [command = '', file = ''] = /bin\/g-counter-server import --from (\S+).*/.exec(textOf(page)) ?? [];
     writeFileSync(join(directory, file), rows);
-    const line = command.replace('bin', resolve('bin')).replace('localhost:8080', `127.0.0.1:${server.port}`);
+    const line = command.replace('bin', '"$0"').replace('localhost:8080', `127.0.0.1:${server.port}`);
     const token = line.includes('--token-file') ? '' : ' --token-file token';
-    expect(await run('sh', ['-c', line + token], { cwd: directory })).toMatchObject({ status: 0 });
+    expect(await run('sh', ['-c', line + token, resolve('bin')], { cwd: directory })).toMatchObject({
+      status: 0,
+    });
   }
 
   const likesOf = async (post: string): Promise<number> => (await server.read(`likes/${post}`)).value;
