@@ -55,6 +55,7 @@ interface Progress {
 /** Shows `status`: a terminal gets one line that is redrawn, anything else each new line, every five seconds. */
 export function showProgress(screen: Screen, clock: Clock, status: () => string): Progress {
   const line = screen.isTTY ? new StatusLine(screen) : undefined;
+  const intervalMs = line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS;
   let timer: Timer;
   let last = '';
   const show = (): void => {
@@ -62,9 +63,9 @@ export function showProgress(screen: Screen, clock: Clock, status: () => string)
     if (line !== undefined) line.show(text);
     else if (text !== last) screen.write(`${text}\n`);
     last = text;
-    timer = clock.after(line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS, show);
+    timer = clock.after(intervalMs, show);
   };
-  timer = clock.after(line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS, show);
+  timer = clock.after(intervalMs, show);
   return {
     log(text) {
       line?.erase();

@@ -15,7 +15,7 @@ import {
 } from '../../common/runtime/authority.ts';
 import { ApiError } from '../store/api-error.ts';
 import type { Increment } from '../store/store.ts';
-import type { Grant, Permission, RestrictedGrant, Tokens } from './tokens.ts';
+import { type Grant, incrementsOf, type Permission, type Tokens } from './tokens.ts';
 
 export interface Access {
   /** Writers must present one of these; undefined if anybody may write. */
@@ -193,9 +193,6 @@ export function withMaxAmounts(grant: Grant, increments: readonly Increment[]): 
     return maxAmount < Number.MAX_SAFE_INTEGER ? { ...one, maxAmount } : one;
   });
 }
-
-const incrementsOf = ({ permissions }: RestrictedGrant): readonly Permission[] =>
-  permissions.filter(({ action }) => action === 'increment');
 
 const permits = ({ keyOrPrefix, isPrefix }: Permission, key: string): boolean =>
   isPrefix ? key.startsWith(keyOrPrefix) : key === keyOrPrefix;

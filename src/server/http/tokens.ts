@@ -91,10 +91,12 @@ export class Tokens {
   }
 }
 
+export const incrementsOf = ({ permissions }: RestrictedGrant): readonly Permission[] =>
+  permissions.filter(({ action }) => action === 'increment');
+
 /** The counters that a token may increment, as a text. */
-const scopeOf = ({ permissions }: RestrictedGrant): string =>
-  permissions
-    .filter(({ action }) => action === 'increment')
+const scopeOf = (grant: RestrictedGrant): string =>
+  incrementsOf(grant)
     .map(({ keyOrPrefix, isPrefix }) => `${isPrefix ? 'prefix' : 'key'} ${keyOrPrefix}`)
     .toSorted()
     .join('\n');

@@ -7,7 +7,16 @@ import { isCountName, isKeyName } from './column-names.ts';
 import { type ColumnOptions, isSameName } from './columns.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
-import { BadFile, firstRows, lineBreaksIn, type Row, shown, someOf, type Table } from './table.ts';
+import {
+  BadFile,
+  firstRows,
+  lineBreaksIn,
+  MAX_LISTED,
+  type Row,
+  shown,
+  someOf,
+  type Table,
+} from './table.ts';
 
 export const EXPORT_HEADER = 'key,value';
 
@@ -143,8 +152,6 @@ const isPageWithCount = ({ cells }: CsvRow): boolean =>
 const hasNumberBelow = (names: CsvRow, { cells, width }: CsvRow): boolean =>
   width === names.width && cells.some((cell, index) => looksLikeNumber(cell) && names.cells[index] !== '');
 
-const MAX_LISTED_TABLES = 20;
-
 /** Throws a BadFile if another header stands below rows of data, and above more of them. */
 function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
   const tables: { readonly first: CsvRow; lastLine: number }[] = [];
@@ -173,7 +180,7 @@ function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
   const second = tables[1]?.first;
   if (second === undefined) return;
   const listed = tables
-    .slice(0, MAX_LISTED_TABLES)
+    .slice(0, MAX_LISTED)
     .map(({ first, lastLine }) => `  lines ${first.line} to ${lastLine}: ${someOf(first.cells, 5)}`);
   throw new BadFile(
     'a second table begins here: keep only the table with the counts. If they are parts of one, remove the later headers',

@@ -15,6 +15,7 @@ import {
   BadFile,
   type Cell,
   lineBreaksIn,
+  MAX_LISTED,
   type Row,
   shown,
   someOf,
@@ -122,8 +123,6 @@ function parse(text: string): Json {
   const [first, second] = members;
   return first !== undefined && second === undefined ? first.json : { isList: true, members };
 }
-
-const MAX_LISTED = 20;
 
 /** Throws a BadFile. */
 export function jsonTable(text: string, options: JsonOptions): Table {

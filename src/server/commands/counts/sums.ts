@@ -4,7 +4,7 @@
  * Small and round numbers add up by chance. So a sum needs evidence: numbers that are unlikely to, or a key that stands out.
  */
 import { looksLikePath } from './paths.ts';
-import { BadFile, shown, type Table } from './table.ts';
+import { BadFile, MAX_LISTED, shown, type Table } from './table.ts';
 
 export interface CountedRow {
   readonly name: string;
@@ -19,8 +19,6 @@ interface Sum {
 
 const SUM_WORD =
   /^(?:(?:grand |sub)?totals?(?: .*)?|totale|totaal|sum|summe|gesamt(?:summe|ergebnis)?|[合总]计|合計):?$/i;
-
-const MAX_LISTED = 20;
 
 /** As many rows as a spreadsheet has. Many more would fill the memory. */
 export const MAX_CHECKED_ROWS = 2 ** 20;

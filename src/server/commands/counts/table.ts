@@ -71,6 +71,9 @@ export function shown(cell: Cell): string {
   return `"${escaped(text.length > MAX_SHOWN ? `${text.slice(0, half)}…${text.slice(-half)}` : text)}"`;
 }
 
+/** How many tables, parts or rows a refusal lists. */
+export const MAX_LISTED = 20;
+
 /** Shows the first few different values of a column or row. */
 export function someOf(cells: readonly Cell[], most = 3): string {
   const different = [...new Set(cells.filter((cell) => cell !== ''))];

@@ -1,10 +1,11 @@
 /** Finds nodes that disturb each other with swaps of one key. */
+import { errorCodes } from '../../../node/maelstrom/errors.ts';
 import type { Found } from '../../causes/causes.ts';
 import { type Exchange, listIn, messagesOf } from '../../facts/messages.ts';
 import type { Trace } from '../../run/trace.ts';
 import { counted, listed, shown } from '../../run/words.ts';
 
-const REFUSED = 22;
+const REFUSED = errorCodes['precondition-failed'].code;
 /** Some refusals are normal: seq-kv may judge a swap by an old state. */
 const MANY = 5;
 const MANY_SHARE = 0.2;

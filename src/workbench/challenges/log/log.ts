@@ -1,4 +1,5 @@
 /** Challenge 5: logs whose messages keep their offsets. */
+import { errorCodes } from '../../../node/maelstrom/errors.ts';
 import { isObject } from '../../../common/runtime/json.ts';
 import { isClient } from '../../../common/sim/network.ts';
 import { messagesOf } from '../../facts/messages.ts';
@@ -134,7 +135,7 @@ const nextOf = (before: readonly Operation[], key: string, node: string): number
       .flatMap((poll) => entriesOf(poll, key).map(([at]) => at + 1)),
   );
 
-const REFUSED = 22;
+const REFUSED = errorCodes['precondition-failed'].code;
 /** Rarer kinds of messages share a row. */
 const KINDS_SHOWN = 8;
 
