@@ -100,7 +100,7 @@ export interface Hosts {
   readonly hostsOn: HostsOn;
   /** As Maelstrom does, without steps; nodes in memory need no other way. */
   readonly inRealTime?: HostsOn;
-  /** The shortest time so far from the start of a process to its first message. */
+  /** The shortest time so far from the start of a process to its first message, without its wait for a core. */
   readonly startMs?: () => number;
 }
 

@@ -240,6 +240,13 @@ export class Threads {
   }
 }
 
+/** How long a process has waited for a core, by the thread that has waited most; 0 on a system that does not say. */
+export function waitedForCoreMs(pid: string): number {
+  const waitedNs = (id: string): number =>
+    Number(textOf(`/proc/${pid}/task/${id}/schedstat`).split(' ')[1] ?? 0);
+  return Math.max(0, ...entriesOf(`/proc/${pid}/task`).map(waitedNs)) / 1e6;
+}
+
 const fromWallClock = (timeMs: number): number => timeMs - wallClockMs() + machineMs();
 
 function stateOf(folder: string): string | undefined {

@@ -8,7 +8,7 @@ import { Gate } from '../../common/sim/process-clock.ts';
 import { type Hosting, type Hosts, OUT_OF_REACH_MS, type StartHost } from './host.ts';
 import { processHosts, type StartProcess } from './process-host.ts';
 import { Lockstep, START_MS } from './lockstep.ts';
-import { canSeeThreads, NEVER_MS, Threads } from './linux-idle.ts';
+import { canSeeThreads, NEVER_MS, Threads, waitedForCoreMs } from './linux-idle.ts';
 import { temporaryFolder } from './files.ts';
 
 /**
@@ -40,11 +40,15 @@ export function programHosts(
     });
     return (nodeId, events) => {
       const begunMs = systemClock.nowMs();
+      let hasSpoken = false;
       const onMessage: typeof events.onMessage = (message) => {
-        startMs = Math.min(startMs, systemClock.nowMs() - begunMs);
+        if (!hasSpoken)
+          startMs = Math.min(startMs, systemClock.nowMs() - begunMs - waitedForCoreMs(String(host.pid)));
+        hasSpoken = true;
         events.onMessage(message);
       };
-      return startProcess(nodeId, { ...events, onMessage });
+      const host = startProcess(nodeId, { ...events, onMessage });
+      return host;
     };
   };
   // The variable makes Linux behave as other systems do.
