@@ -57,9 +57,9 @@ export interface Subject extends Omit<Setting, 'settleMs'> {
 const withCause = (found: Counterexample, setting: Setting & Subject): Promise<Diagnosed> =>
   (setting.diagnose ?? diagnose)(found, setting);
 
-/** The reason comes first, since a status line is cut at its end. */
+/** Right programs get this too, so it must not read as a verdict. The reason comes first, since a status line is cut at its end. */
 const doubtAbout = (found: Counterexample): string =>
-  `${maySettle(found) ? 'waiting up to 10 s for timers' : 'trying again in real time'}: ${found.problem.split('\n')[0]}`;
+  `${maySettle(found) ? 'waiting up to 10 s, as timers may mend this' : 'checking whether this happens in real time'}: ${found.problem.split('\n')[0]}`;
 
 /** A race does not show in every run. */
 const TRIES_OF_LONG = 3;

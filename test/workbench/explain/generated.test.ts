@@ -385,7 +385,7 @@ test('while a timer may mend an answer, the status says what was seen and why it
     hostsOn: (clock) => ({ ...hostsOn(clock), hasTimers: true }),
     onStatus: (text) => statuses.push(text),
   });
-  expect(statuses).toContain('waiting up to 10 s for timers: n1 returned [], without 1001');
+  expect(statuses).toContain('waiting up to 10 s, as timers may mend this: n1 returned [], without 1001');
 });
 
 test('a program that starts slowly gets fewer plans that can only warn, all that decide, and is told so', async () => {
