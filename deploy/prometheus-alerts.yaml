@@ -24,7 +24,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} was removed from its cluster, and still runs.'
       - alert: GCounterNotServing
-        expr: g_counter_state{state=~"starting|joining|draining"} == 1
+        expr: g_counter_state{state=~"joining|draining"} == 1
         for: 10m
         labels: { severity: warning }
         annotations:
