@@ -1,6 +1,6 @@
 /**
  * Divides the tests into suites, which `--mode` chooses. `npm test` is `quick`, and `npm run test:full` is `slow`, `soak`,
- * `api`, `browser` and `containers`. Without a mode, Vitest finds the files of `quick` and `slow`.
+ * `simulation`, `api`, `browser` and `containers`. Without a mode, Vitest finds the files of `quick` and `slow`.
  */
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
@@ -10,6 +10,11 @@ import { defineConfig } from 'vitest/config';
 import { inlineDocument } from '../src/build/inline-document.mjs';
 
 const SOAK = /\.soak\.test/;
+/** The soak tests in virtual time. They keep a core busy, so they are kept away from those that look at the clock. */
+const SIMULATION = [
+  /^(?:operator|server\/simulation|workbench\/(?:causes|run))\//,
+  /^server\/cluster\/convergence\./,
+];
 const BROWSER = /\.browser\.test/;
 const CONTAINERS = /^containers\//;
 
@@ -55,12 +60,15 @@ const isQuick = (file: string): boolean => matches(file, QUICK_REAL) || !matches
 const suites: Readonly<Record<string, (file: string) => boolean>> = {
   quick: (file) => isOrdinary(file) && isQuick(file),
   slow: (file) => isOrdinary(file) && !isQuick(file),
-  soak: (file) => SOAK.test(file),
+  soak: (file) => SOAK.test(file) && !matches(file, SIMULATION),
+  simulation: (file) => SOAK.test(file) && matches(file, SIMULATION),
   api: (file) => API.test(file),
   browser: (file) => BROWSER.test(file),
   containers: (file) => CONTAINERS.test(file),
   unit: (file) => isOrdinary(file) && !matches(file, REAL),
 };
+
+const isLong = (mode: string): boolean => mode === 'soak' || mode === 'simulation';
 
 const files = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter((file) =>
   file.endsWith('.test.ts'),
@@ -89,11 +97,11 @@ export default defineConfig(({ mode }) => ({
     setupFiles: './test/support/setup.ts',
     ...(mode === 'api' && { globalSetup: './test/support/etcd/on-etcd.ts' }),
     // Ends only what hangs. It is far more than a test needs, since no test is to fail on a machine that is busy.
-    testTimeout: mode === 'soak' ? 900_000 : 300_000,
+    testTimeout: isLong(mode) ? 900_000 : 300_000,
     hookTimeout: 300_000,
     env: {
       // Read by support/suite.ts.
-      SUITE: mode,
+      SUITE: isLong(mode) ? 'soak' : mode,
       PATH: [...(mode === 'quick' ? [] : pythonFolder()), process.env['PATH']].join(delimiter),
     },
     // Outside the quick suite, many tests wait for processes and timers, so two workers keep a core busy.

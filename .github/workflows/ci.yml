@@ -53,7 +53,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [slow, soak, api, browser, containers]
+        suite: [slow, soak, simulation, api, browser, containers]
     steps:
       - uses: actions/checkout@v7
         with:
