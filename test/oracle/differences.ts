@@ -70,7 +70,7 @@ export const ofRequests: readonly Difference<Case>[] = [
     note: 'A request for a reset (`?reset=true`) or a period (`?period=week`, `?days=7`, `?since=2026-01-01`, `?from=7d`) gets 400',
     explains: (each, { now }) =>
       isRefused(now, /^400 invalid_query/) &&
-      (has(each, /^\?(?:reset|days|period|range|interval|window|timeframe)$/) ||
+      (has(each, /^\?(?:reset|days|period|range|interval|window|timeframe|since|until)$/) ||
         has(each, /^/, /^(?:7d|2026-)/)),
   },
   {

@@ -49,7 +49,7 @@ const A_PERIOD = new RegExp(`${A_TIME.source}|^(?:(?:hour|day|week|month|year)(?
  */
 export const noPeriod = {
   ...noReset,
-  period: refused(/^(?:period|range|interval|window|timeframe)$/i, A_PERIOD, PERIOD),
-  since: refused(/^(?:since|until|from|to|start|end)$/i, A_TIME, PERIOD),
+  period: refused(/^(?:period|range|interval|window|timeframe|since|until)$/i, A_PERIOD, PERIOD),
+  from: refused(/^(?:from|to|start|end)$/i, A_TIME, PERIOD),
   days: refused(/^days$/i, /^\d+$/, PERIOD),
 };

@@ -123,6 +123,7 @@ test.each([
   ['POST', '/counter/incr/x?reset=true', 'Start again from 0'],
   ['POST', '/counter/decr/x', 'Count down'],
   ['GET', '/counter/x?period=week', 'Count by day or week'],
+  ['GET', '/counter/x?since=month', 'Count by day or week'],
   ['GET', '/counter/x?days=7', 'Count by day or week'],
   ['GET', '/counters?since=2026-01-01', 'Count by day or week'],
   ['GET', '/count?from=2026-01-01&to=2026-02-01', 'Count by day or week'],
