@@ -43,7 +43,8 @@ function copyOf(directory: string): Promise<string> {
 async function valuesIn(directory: string): Promise<Record<string, number>> {
   const server = await onDisk(await copyOf(directory));
   const { counters } = objectFrom(jsonOf(await server.get('/counters')));
-  await server.kill('SIGTERM');
+  // A clean stop would wait for peers that are gone.
+  await server.kill('SIGKILL');
   return Object.fromEntries(
     listFrom(counters)
       .map(counterFrom)

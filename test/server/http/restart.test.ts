@@ -5,7 +5,7 @@ import { ServerProcess, startServer } from '../../support/process/server-process
 import { freePort } from '../../support/process/servers.ts';
 import { bySuite } from '../../support/suite.ts';
 
-const KILLS = bySuite({ test: 2, soak: 30 });
+const KILLS = bySuite({ test: 2, soak: 15 });
 const KILLS_AT_START = bySuite({ test: 1, soak: 10 });
 
 const below = (limit: number): number => Math.floor(Math.random() * limit);

@@ -10,6 +10,14 @@ export const answerInit =
   `read line; id=$(echo "$line" | sed 's/.*"src":"\\([^"]*\\)".*/\\1/'); ` +
   `echo '{"src":"n0","dest":"'$id'","body":{"type":"init_ok","in_reply_to":1}}'; `;
 
+export const environmentOfNodes = (): NodeJS.ProcessEnv => ({
+  ...process.env,
+  // Python is to buffer its output, as it does by itself.
+  PYTHONUNBUFFERED: '',
+  // Reading these can take Node.js longer than the rest of its start, and `explain` starts many nodes.
+  NODE_EXTRA_CA_CERTS: '',
+});
+
 export class WorkbenchDirectory {
   readonly path = temporaryDirectory();
 
@@ -17,12 +25,7 @@ export class WorkbenchDirectory {
   start(args: readonly string[], maxFileBlocks?: number): Program {
     return new Program('g-counter-workbench', args, {
       cwd: this.path,
-      // Python is to buffer its output, as it does by itself.
-      env: {
-        ...process.env,
-        PATH: `${resolve('bin')}${delimiter}${process.env['PATH']}`,
-        PYTHONUNBUFFERED: '',
-      },
+      env: { ...environmentOfNodes(), PATH: `${resolve('bin')}${delimiter}${process.env['PATH']}` },
       maxFileBlocks,
     });
   }

@@ -9,7 +9,7 @@ import { programHosts } from '../../../src/workbench/hosts/program-hosts.ts';
 import { allMistakes, lessonsIn, programsIn } from '../../support/docs/diagnosis-programs.ts';
 import { textOf } from '../../support/docs/documents.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
-import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
+import { environmentOfNodes, WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
 /** What the programs of the course solve. To find that out takes longer than to find the mistake. */
 const stages: Readonly<Record<string, string>> = {
@@ -50,7 +50,7 @@ async function explained(bin: string, options: readonly string[]) {
 async function verdictWithoutCauses(bin: string, stage: string, flags: readonly string[]) {
   const given = (flag: string) => (flags.includes(flag) ? flags[flags.indexOf(flag) + 1] : undefined);
   const [result] = await explain([bin], {
-    ...programHosts([bin], { ...process.env, PYTHONUNBUFFERED: '' }),
+    ...programHosts([bin], environmentOfNodes()),
     check: given('--check') === 'strict' ? 'strict' : 'maelstrom',
     stages: stagesNamed(stage),
     plan: given('--plan'),
@@ -79,7 +79,7 @@ describe('a program with the mistake', () => {
     'a long run of $name shows $id',
     async ({ id, name, wrong, flags }) => {
       const { stdout, ids, report } = await judged(written(`${id}-${name}`, wrong), flags);
-      // With one key, the counter also loses adds, and may be told so first.
+      // With one key, a node also takes another's add of the same amount for its own. That may be told first.
       expect({ id: ids.at(-1), stdout }).toEqual({ id, stdout });
       expect(stdout).toContain(`\n- ${id}: `);
       expect(stdout).toContain(`docs/diagnoses.md#${id}\n`);
