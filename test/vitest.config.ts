@@ -7,6 +7,7 @@ import { readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { delimiter, dirname } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { inlineDocument } from '../src/build/inline-document.mjs';
 
 const SOAK = /\.soak\.test/;
@@ -74,6 +75,18 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter(
   file.endsWith('.test.ts'),
 );
 
+/** The files that take longest in their suites. Vitest would guess that from their size. */
+const LONGEST = /\/(?:(?:diagnoses|import|oracle)\.soak|planted-bugs|traces|(?:client|likes)\.browser)\.test/;
+
+/** Begins with those, so that no suite ends with one file at work and the other cores idle. */
+class LongestFirst extends BaseSequencer {
+  override async sort(all: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification): number => (LONGEST.test(moduleId) ? 0 : 1);
+    // oxlint-disable-next-line unicorn/no-array-sort -- This is no array.
+    return (await super.sort(all)).toSorted((a, b) => rank(a) - rank(b));
+  }
+}
+
 /** Where Python itself is. The script that pyenv has in its place takes longer than most programs of the tests. */
 function pythonFolder(): readonly string[] {
   const { stdout } = spawnSync('python3', ['-c', 'import sys; print(sys.executable)'], { encoding: 'utf8' });
@@ -109,6 +122,7 @@ export default defineConfig(({ mode }) => ({
     // No module keeps state from one test to the next, so that files can share a process and what it has imported: to
     // begin anew would cost a third of a second for each.
     isolate: false,
+    sequence: { sequencer: LongestFirst },
     // They share images.
     fileParallelism: mode !== 'containers',
     // The reports are where .ci/run finds the count of tests.

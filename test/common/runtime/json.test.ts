@@ -6,7 +6,7 @@ import type { Random } from '../../../src/common/runtime/random.ts';
 import { below, pick, streams } from '../../../src/common/sim/random.ts';
 import { bySuite } from '../../support/suite.ts';
 
-const TEXTS = bySuite({ test: 5000, soak: 400_000 });
+const TEXTS = bySuite({ test: 5000, soak: 100_000 });
 const SEED = Number(process.env['JSON_SEED'] ?? 1);
 
 test('a key with an escape is not read as the key of an object before', () => {

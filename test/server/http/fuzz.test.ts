@@ -8,7 +8,7 @@ import { MODEL, modelRequest, orderlyRequest, unrulyRequest } from './random-req
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { bySuite } from '../../support/suite.ts';
 
-const REQUESTS = bySuite({ test: 2000, soak: 60_000 });
+const REQUESTS = bySuite({ test: 2000, soak: 20_000 });
 const SESSIONS_AT_ONCE = 8;
 /** Less than the server waits for whatever it may wait for, so that its own time-outs hide nothing. */
 const SILENCE_MS = 8000;

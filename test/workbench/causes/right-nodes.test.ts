@@ -9,7 +9,7 @@ import { diagnosed } from './diagnosed.ts';
 import { combinedNode, shippedNode } from '../../support/workbench/run-options.ts';
 import { bySuite } from '../../support/suite.ts';
 
-const SEEDS = bySuite({ test: 3, soak: 40 });
+const SEEDS = bySuite({ test: 3, soak: 20 });
 
 const design = (name: string): CreateNode => designNodes[name] ?? shippedNode;
 

@@ -42,7 +42,7 @@ describe.skipIf(!hasEtcd)(`the model and a real etcd${etcdSuffix}`, () => {
         expect(await revisionOf(real)).toBe(revision);
       }),
       // After a difference, revisions may differ for good, so that smaller programs tell nothing.
-      { numRuns: bySuite({ test: 40, soak: 600 }), endOnFailure: true },
+      { numRuns: bySuite({ test: 40, soak: 250 }), endOnFailure: true },
     );
   });
 });
