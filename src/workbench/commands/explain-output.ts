@@ -31,6 +31,8 @@ const runLines = (explained: Named, run: Diagnosed): string[] => [
   ...smallestLines(smallest(explained, run), run.cause, reach),
 ];
 
+const reasonOf = ({ cause, problem }: Diagnosed): string => cause?.id ?? problem;
+
 /** The failure of a stage, if it has one that is news. `told` is what has been printed last. */
 export function failureLines(explained: Named, told: Named | undefined): string[] {
   const { name, challenge, verdict } = explained;
@@ -40,7 +42,7 @@ export function failureLines(explained: Named, told: Named | undefined): string[
   const fails =
     (verdict === 'wrong' ? challenge.wrong : undefined) ?? `fails challenge ${describe(challenge)}`;
   const isLower = before !== undefined && before.challenge.workloads === challenge.workloads;
-  if (isLower && failure.cause !== undefined && failure.cause.id === before.cause?.id)
+  if (isLower && reasonOf(failure) === reasonOf(before))
     return wrap(`It also ${fails}, for the same reason.`, '');
   const shows = isLong(failure.trace.plan)
     ? 'No small run repeats it. In a long one:'

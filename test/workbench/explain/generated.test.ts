@@ -377,6 +377,20 @@ test('a failure is told before the stage below is tried, and only once', async (
   expect(result && render({ ...result, name: './node' }, false, told)[0]).toMatch(/^It solves challenge 5a /);
 });
 
+test('a problem without a cause is not told again for the stage below', async () => {
+  let told: (Explained & { name: string }) | undefined;
+  const [result] = await explain(['./node'], {
+    ...assignment,
+    hostsOn: hosted(() => () => ({ type: 'error', code: 10, text: 'not supported' })),
+    stages: ['3a', '3b'].map(lighter),
+    onFailed: (each) => void (told = { ...each, name: './node' }),
+  });
+  expect(told?.counterexamples).toMatchObject([{ cause: undefined }]);
+  expect(result && render({ ...result, name: './node' }, false, told)).toEqual([
+    'It also fails challenge 3a (broadcast to one node), for the same reason.',
+  ]);
+});
+
 test('while a timer may mend an answer, the status says what was seen and why it waits', async () => {
   const statuses: string[] = [];
   const hostsOn = hosted(broadcast({ tells: () => [] }));
