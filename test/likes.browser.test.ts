@@ -239,6 +239,19 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     );
   });
 
+  test('a like that is lost as its visitor leaves counts at the next visit', async () => {
+    const before = await likesOf('counting');
+    const page = await visit('/counting');
+    await page.route(/\/counter\/incr\//, (route) => route.abort());
+    await Promise.all([page.waitForEvent('requestfailed'), page.locator('button').click()]);
+    await page.goto('about:blank');
+    await page.unrouteAll();
+    await page.goto(`${ORIGIN}/counting`);
+    await shown(page, `♥ ${before + 1}`);
+    expect(await likesOf('counting')).toBe(before + 1);
+    await page.close();
+  });
+
   /** Visits a page, and notes the likes that it sends and its errors. */
   async function watchedVisit(path: string): Promise<{ page: Page; sent: string[]; errors: Error[] }> {
     const [page, sent, errors]: [Page, string[], Error[]] = [await visitor(), [], []];
