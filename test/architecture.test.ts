@@ -124,7 +124,7 @@ const examples: readonly (readonly [rule: Rule, path: string, text: string, offe
     [statusesInHttp, 'server/store/x', 'return { status: 404 }', ['mentions status: 404']],
     [statusesInHttp, 'server/http/x', 'response.writeHead(204)', []],
     [statusesInHttp, 'server/local/x', 'const status = 404; exit({ status: 1 });', []],
-    [headers, 'server/store/x', "import a from './a.ts';\n/** Late. */\n", ['opens with 0 lines of comment']],
+    [headers, 'server/store/x', "import a from './a.ts';\n/** Late. */\n", ['does not open with a comment']],
     [headers, 'server/store/x', '// What it is,\n// and what it guarantees.\n\nexport {};', []],
     [oneJsonReader, 'common/runtime/lines', 'texts.map(JSON.parse)', ['mentions JSON.parse']],
     [oneJsonReader, 'common/runtime/json', 'JSON.parse(text)', []],

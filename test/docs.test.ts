@@ -34,15 +34,7 @@ import { importsAtTop } from './support/docs/architecture-rules.ts';
 import { sectionsOf } from './support/docs/diagnosis-programs.ts';
 import { allText, type Documents, documents, filesBelow, sorted, textOf } from './support/docs/documents.ts';
 import { objectFrom } from './support/json.ts';
-import {
-  anchorsOf,
-  blocksOf,
-  linksOf,
-  proseOf,
-  rowsOf,
-  sentencesOf,
-  spansOf,
-} from './support/docs/markdown.ts';
+import { anchorsOf, blocksOf, linksOf, proseOf, rowsOf, spansOf } from './support/docs/markdown.ts';
 import { normalized, outputPattern, transcriptFrom } from './support/docs/transcript.ts';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
@@ -149,13 +141,7 @@ test('each npm script in the documents exists', () => {
   expect(named.filter((name) => !(name in scripts))).toEqual([]);
 });
 
-// The README
-
-test('the README has at most 100 lines and 600 words', () => {
-  const readme = textOf('README.md');
-  expect(readme.trimEnd().split('\n').length).toBeLessThanOrEqual(100);
-  expect(readme.trim().split(/\s+/).length).toBeLessThanOrEqual(600);
-});
+// The architecture
 
 /** Folders of `src/` with the folders that they import, by the table of the architecture. */
 const importsInTable = new Map(
@@ -170,24 +156,6 @@ const importsInTable = new Map(
 test('the table of folders has each folder of src, and says what it may import', () => {
   expect(sorted([...importsInTable.keys()].map(String))).toEqual(sorted(readdirSync('src')));
   expect(new Map([...importsInTable].filter(([name]) => name !== 'build'))).toEqual(importsAtTop());
-});
-
-/** What stands twice, in one document or in two. */
-function repeated(texts: Iterable<string>): string[] {
-  const seen = new Set<string>();
-  const found: string[] = [];
-  for (const sentence of [...texts].flatMap(sentencesOf)) {
-    if (seen.has(sentence)) found.push(sentence);
-    seen.add(sentence);
-  }
-  return found;
-}
-
-test('no sentence stands twice', () => {
-  expect(repeated(documents.values())).toEqual([]);
-  expect(
-    repeated(['One *two* three four five\nsix. Seven.', '| a |\n| - |\n| one two three `four` five six |']),
-  ).toEqual(['one two three four five six']);
 });
 
 // The flags

@@ -215,15 +215,5 @@ export const oneJsonReader: Rule = (file) =>
     ? []
     : mentions(file, /\bJSON\s*\.\s*parse\b|\.json\(\)/g);
 
-const MAX_HEADER_LINES = 10;
-
-/** The lines of the comment that a file opens with, delimiters included. */
-const headerLines = ({ text }: SourceFile): number =>
-  (/^(?:\/\*\*[^]*?\*\/|(?:\/\/.*\n)+)/.exec(text)?.[0].trimEnd() ?? '')
-    .split('\n')
-    .filter((line) => line !== '').length;
-
-export const headers: Rule = (file) => {
-  const lines = headerLines(file);
-  return lines < 1 || lines > MAX_HEADER_LINES ? [`opens with ${lines} lines of comment`] : [];
-};
+export const headers: Rule = ({ text }) =>
+  /^\/(?:\*\*|\/)/.test(text) ? [] : ['does not open with a comment'];

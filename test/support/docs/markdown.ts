@@ -80,25 +80,3 @@ export function rowsOf(text: string): Row[] {
   }
   return rows;
 }
-
-const MIN_WORDS = 6;
-
-/** The sentences and the cells of tables that are long enough to be recognized, without markup. */
-export function sentencesOf(text: string): string[] {
-  const tables = rowsOf(text).flatMap(({ cells }) => [...cells.values()]);
-  const paragraphs = proseOf(text)
-    .replaceAll(/^\|.*$/gm, '')
-    .replaceAll(/^(?:#+|\d+\.|-) /gm, '\n')
-    .split(/\n\s*\n/)
-    .flatMap((paragraph) => paragraph.split(/(?<=[.:!?])\s+/));
-  return [...tables, ...paragraphs]
-    .map((sentence) =>
-      sentence
-        .replaceAll(/\]\([^)]*\)|[[*_`]/g, '')
-        .replaceAll(/\s+/g, ' ')
-        .replace(/[.:]$/, '')
-        .trim()
-        .toLowerCase(),
-    )
-    .filter((sentence) => sentence.split(' ').length >= MIN_WORDS);
-}
