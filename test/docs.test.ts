@@ -11,7 +11,7 @@ import * as node from '../src/node/options.ts';
 import { clusterFlags } from '../src/server/commands/cluster-options.ts';
 import { etcdFlags, storeFlag } from '../src/server/commands/etcd-options.ts';
 import { exportFlags } from '../src/server/commands/export.ts';
-import { fileFlags } from '../src/server/commands/import-file.ts';
+import { fileFlags } from '../src/server/commands/import/import-file.ts';
 import { urlFlags } from '../src/server/commands/url-command.ts';
 import { programFlags, serverFlags } from '../src/server/commands/server-options.ts';
 import { tlsFlags } from '../src/server/commands/tls-files.ts';

@@ -46,7 +46,7 @@ const HEAVY = [
 const QUICK_REAL = [
   /^(?:smoke|docs)\.test/,
   /^server\/http\/(?:api|batch|idempotency|tokens|watchers)\.test/,
-  /^server\/commands\/(?:server-options\.test|counts\/)/,
+  /^server\/commands\/(?:server-options\.test|import\/counts\/)/,
 ];
 
 /** What the API promises with every store. */

@@ -12,7 +12,7 @@ import { NODE_ID } from '../store/etcd/log-state.ts';
 import { earlierTotals } from '../store/etcd/upgrade.ts';
 import { listPage } from '../store/named-counter.ts';
 import type { NamedCounter } from '../store/store.ts';
-import { csvCell, EXPORT_HEADER } from './counts/csv.ts';
+import { csvCell, EXPORT_HEADER } from './import/counts/csv.ts';
 import { type ConnectedEtcd, connectEtcd, etcdCommandFlags, etcdCommandFrom } from './etcd-command.ts';
 import { HELP_COLUMN } from './server-options.ts';
 import { prefixFlag, remoteServerFrom, urlFlags, withoutVariable } from './url-command.ts';

@@ -30,7 +30,7 @@ import { startEtcdEngine } from './etcd-engine.ts';
 import { exportCounters } from './export.ts';
 import { connectionsWithin } from './file-limit.ts';
 import { showHealth } from './health.ts';
-import { importCounters } from './import.ts';
+import { importCounters } from './import/import.ts';
 import { processFigures } from './process-figures.ts';
 import { restore } from './restore.ts';
 import { limitsOf, type ServerCliOptions, serverHelp, serverOptionsFrom } from './server-options.ts';

@@ -4,7 +4,7 @@
  * A comma or a point before three digits can mark thousands or decimals. The comma is taken for thousands unless the file
  * suggests a decimal comma; for the point, the user has to say so.
  */
-import { isTotal } from '../../../common/crdt/g-counter.ts';
+import { isTotal } from '../../../../common/crdt/g-counter.ts';
 import { BadFile, type Cell, shown } from './table.ts';
 
 export const MARKS = ['comma', 'point'] as const;

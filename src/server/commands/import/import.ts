@@ -1,14 +1,14 @@
 /** Runs `g-counter-server import`: a file into a server, or a directory into etcd. */
 import { stdout } from 'node:process';
-import { UsageError } from '../../common/cli/arguments.ts';
-import * as flag from '../../common/cli/flags.ts';
-import { type Environment, helpFlag, helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
+import { UsageError } from '../../../common/cli/arguments.ts';
+import * as flag from '../../../common/cli/flags.ts';
+import { type Environment, helpFlag, helpOf, parseOptions, Settings } from '../../../common/cli/settings.ts';
 import { MAX_FILE_MIB } from './counts/text.ts';
-import { etcdCommandFlags, etcdCommandFrom } from './etcd-command.ts';
+import { etcdCommandFlags, etcdCommandFrom } from '../etcd-command.ts';
 import { importDirectory } from './import-directory.ts';
 import { fileFlags, importFile } from './import-file.ts';
-import { HELP_COLUMN } from './server-options.ts';
-import { remoteServerFrom, urlFlags, withoutVariable } from './url-command.ts';
+import { HELP_COLUMN } from '../server-options.ts';
+import { remoteServerFrom, urlFlags, withoutVariable } from '../url-command.ts';
 
 const common = {
   from: withoutVariable(

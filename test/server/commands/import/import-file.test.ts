@@ -4,14 +4,14 @@ import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { nameFault } from '../../../src/common/crdt/names.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
-import { eventually } from '../../support/eventually.ts';
-import { counterFrom, listFrom, objectFrom, textFrom } from '../../support/json.ts';
-import { type Exit, Program, run, temporaryDirectory } from '../../support/process/program.ts';
-import { type Fate, Proxy } from '../../support/http/proxy.ts';
-import { jsonOf, type ServerProcess, startServer } from '../../support/process/server-process.ts';
-import { addressOf, freePort, trio } from '../../support/process/servers.ts';
+import { nameFault } from '../../../../src/common/crdt/names.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { counterFrom, listFrom, objectFrom, textFrom } from '../../../support/json.ts';
+import { type Exit, Program, run, temporaryDirectory } from '../../../support/process/program.ts';
+import { type Fate, Proxy } from '../../../support/http/proxy.ts';
+import { jsonOf, type ServerProcess, startServer } from '../../../support/process/server-process.ts';
+import { addressOf, freePort, trio } from '../../../support/process/servers.ts';
 
 const SERVER = 'bin/g-counter-server';
 

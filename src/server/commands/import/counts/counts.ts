@@ -1,6 +1,6 @@
 /** Reads the counts of a CSV or JSON text by key, and never guesses. */
-import { plus } from '../../../common/crdt/g-counter.ts';
-import { nameFault } from '../../../common/crdt/names.ts';
+import { plus } from '../../../../common/crdt/g-counter.ts';
+import { nameFault } from '../../../../common/crdt/names.ts';
 import { chooseColumns, type Columns, labelOf } from './columns.ts';
 import { csvTable } from './csv.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';

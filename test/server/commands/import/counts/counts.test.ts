@@ -1,12 +1,12 @@
 /** Files of counts as people have them, read in memory. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { nameFault } from '../../../../src/common/crdt/names.ts';
-import { countsOf, type ReadOptions } from '../../../../src/server/commands/counts/counts.ts';
-import { BadFile } from '../../../../src/server/commands/counts/table.ts';
-import { textOf } from '../../../../src/server/commands/counts/text.ts';
-import { exportText } from '../../../../src/server/commands/export.ts';
-import type { NamedCounter } from '../../../../src/server/store/store.ts';
+import { nameFault } from '../../../../../src/common/crdt/names.ts';
+import { countsOf, type ReadOptions } from '../../../../../src/server/commands/import/counts/counts.ts';
+import { BadFile } from '../../../../../src/server/commands/import/counts/table.ts';
+import { textOf } from '../../../../../src/server/commands/import/counts/text.ts';
+import { exportText } from '../../../../../src/server/commands/export.ts';
+import type { NamedCounter } from '../../../../../src/server/store/store.ts';
 
 /** The counts, or the refusal with its line and its listing. */
 function read(file: string | Buffer, options: ReadOptions = {}, encoding?: string): object | string {

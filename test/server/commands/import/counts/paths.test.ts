@@ -2,9 +2,9 @@
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { keyOfPath } from '../../../../src/server/commands/counts/paths.ts';
-import { textOf } from '../../../support/docs/documents.ts';
-import { blocksOf } from '../../../support/docs/markdown.ts';
+import { keyOfPath } from '../../../../../src/server/commands/import/counts/paths.ts';
+import { textOf } from '../../../../support/docs/documents.ts';
+import { blocksOf } from '../../../../support/docs/markdown.ts';
 
 const snippet = blocksOf(textOf('docs/recipes.md')).find(({ info }) => info === 'js');
 const count: unknown = runInNewContext(`(location, Image) => {${snippet?.lines.join('\n')}}`);

@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { stdin } from 'node:process';
 import type { Readable } from 'node:stream';
-import { asError } from '../../../common/runtime/error.ts';
+import { asError } from '../../../../common/runtime/error.ts';
 import { BadFile, lineAt, shown } from './table.ts';
 
 /** The whole file is checked in memory before anything is written. */

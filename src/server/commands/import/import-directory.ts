@@ -5,23 +5,23 @@
  */
 import { readdir } from 'node:fs/promises';
 import { stderr, stdout } from 'node:process';
-import { carriedOver, carriedOverAs } from '../../common/crdt/carried-over.ts';
-import { asError } from '../../common/runtime/error.ts';
-import type { Files } from '../../common/runtime/files.ts';
-import { uniqueIntegers } from '../../common/runtime/random.ts';
-import { showProgress } from '../../common/runtime/status-line.ts';
-import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../common/runtime/system.ts';
-import { type Directory, readDirectory } from '../store/disk/directory.ts';
-import { DiskStore } from '../store/disk/disk-store.ts';
-import { lockDirectory } from '../store/disk/lock.ts';
-import { openDirectory } from '../store/disk/system-files.ts';
-import type { Total } from '../store/etcd/entry.ts';
-import { asApiError } from '../store/etcd/errors.ts';
-import { appendTotals, upgrade } from '../store/etcd/upgrade.ts';
-import { UsageError } from '../../common/cli/arguments.ts';
-import { dataDirError } from './data-dir-error.ts';
-import { type ConnectedEtcd, connectEtcd, say } from './etcd-command.ts';
-import type { EtcdCliOptions } from './etcd-options.ts';
+import { carriedOver, carriedOverAs } from '../../../common/crdt/carried-over.ts';
+import { asError } from '../../../common/runtime/error.ts';
+import type { Files } from '../../../common/runtime/files.ts';
+import { uniqueIntegers } from '../../../common/runtime/random.ts';
+import { showProgress } from '../../../common/runtime/status-line.ts';
+import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../../common/runtime/system.ts';
+import { type Directory, readDirectory } from '../../store/disk/directory.ts';
+import { DiskStore } from '../../store/disk/disk-store.ts';
+import { lockDirectory } from '../../store/disk/lock.ts';
+import { openDirectory } from '../../store/disk/system-files.ts';
+import type { Total } from '../../store/etcd/entry.ts';
+import { asApiError } from '../../store/etcd/errors.ts';
+import { appendTotals, upgrade } from '../../store/etcd/upgrade.ts';
+import { UsageError } from '../../../common/cli/arguments.ts';
+import { dataDirError } from '../data-dir-error.ts';
+import { type ConnectedEtcd, connectEtcd, say } from '../etcd-command.ts';
+import type { EtcdCliOptions } from '../etcd-options.ts';
 import { wasAloneAtFirst } from './import-origin.ts';
 
 /** Throws a UsageError, or an Error that says why the import is incomplete. */

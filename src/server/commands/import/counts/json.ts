@@ -3,9 +3,9 @@
  *
  * It has a parser of its own, because `JSON.parse` drops a member whose name comes again, and knows no lines.
  */
-import { LOWER_BOUND } from '../../../common/crdt/counter-state.ts';
-import { isTotal, value as sumOf } from '../../../common/crdt/g-counter.ts';
-import { parseJson } from '../../../common/runtime/json.ts';
+import { LOWER_BOUND } from '../../../../common/crdt/counter-state.ts';
+import { isTotal, value as sumOf } from '../../../../common/crdt/g-counter.ts';
+import { parseJson } from '../../../../common/runtime/json.ts';
 import { isCountName, isKeyName } from './column-names.ts';
 import type { ColumnOptions } from './columns.ts';
 import { looksLikeNumber } from './numbers.ts';

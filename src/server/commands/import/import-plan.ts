@@ -6,8 +6,8 @@
  * Where counts could be doubled or swallowed, the user has to say what is meant.
  */
 import { createHash } from 'node:crypto';
-import { plus } from '../../common/crdt/g-counter.ts';
-import type { NamedCounter } from '../store/store.ts';
+import { plus } from '../../../common/crdt/g-counter.ts';
+import type { NamedCounter } from '../../store/store.ts';
 import type { Counts } from './counts/counts.ts';
 import { asArgument, BadFile, shown } from './counts/table.ts';
 

@@ -2,14 +2,14 @@
 import { cpSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { parseJson } from '../../../src/common/runtime/json.ts';
-import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
-import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
-import { counterFrom, listFrom, numberFrom, objectFrom, totalsFrom } from '../../support/json.ts';
-import { type Exit, Program, run, temporaryDirectory } from '../../support/process/program.ts';
-import { type Fate, Proxy, portOf } from '../../support/http/proxy.ts';
-import { addressOf, CLUSTER, network, together } from '../../support/process/servers.ts';
-import { type ServerProcess, jsonOf, startServer } from '../../support/process/server-process.ts';
+import { parseJson } from '../../../../src/common/runtime/json.ts';
+import { Gateway } from '../../../../src/server/store/etcd/gateway.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { counterFrom, listFrom, numberFrom, objectFrom, totalsFrom } from '../../../support/json.ts';
+import { type Exit, Program, run, temporaryDirectory } from '../../../support/process/program.ts';
+import { type Fate, Proxy, portOf } from '../../../support/http/proxy.ts';
+import { addressOf, CLUSTER, network, together } from '../../../support/process/servers.ts';
+import { type ServerProcess, jsonOf, startServer } from '../../../support/process/server-process.ts';
 
 const SERVER = 'bin/g-counter-server';
 

@@ -4,13 +4,13 @@
  * It does if the directory had no peers at its first import. Etcd keeps that; earlier versions did not, but what they
  * imported shows it.
  */
-import { sharedName } from '../../common/crdt/carried-over.ts';
-import { nodesOf } from '../../common/crdt/counter-state.ts';
-import { boolean, decodeJson } from '../../common/runtime/decode.ts';
-import type { Counters } from '../store/counters.ts';
-import type { Directory } from '../store/disk/directory.ts';
-import { NODE_ID } from '../store/etcd/log-state.ts';
-import type { ConnectedEtcd } from './etcd-command.ts';
+import { sharedName } from '../../../common/crdt/carried-over.ts';
+import { nodesOf } from '../../../common/crdt/counter-state.ts';
+import { boolean, decodeJson } from '../../../common/runtime/decode.ts';
+import type { Counters } from '../../store/counters.ts';
+import type { Directory } from '../../store/disk/directory.ts';
+import { NODE_ID } from '../../store/etcd/log-state.ts';
+import type { ConnectedEtcd } from '../etcd-command.ts';
 
 /** Resolves when the decision is in etcd. `name` is that of the directory there. */
 export async function wasAloneAtFirst(
