@@ -1,6 +1,6 @@
 /** The node ids in cluster.json change nothing for those who read the file for other reasons. */
 import { expect, test } from 'vitest';
-import { readDirectory } from '../../src/server/store/disk/directory.ts';
+import { readDirectory } from '../../src/server/data-directory.ts';
 import { openDirectory } from '../../src/server/store/disk/system-files.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleases, launcherOf, ORACLES, releasesSuffix } from '../support/process/releases.ts';

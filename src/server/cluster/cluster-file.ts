@@ -63,7 +63,7 @@ export class ClusterFile {
     if (!names.includes(FILE)) return nothing;
     const content = await this.#files.read(FILE);
     try {
-      return rememberedFrom(decodeJson(content.toString()));
+      return rememberedFrom(content);
     } catch (error) {
       if (error instanceof NewerVersionError) throw error;
       this.#warn(`${FILE} is ignored, and the peers and removals in it forgotten: ${String(error)}`);
@@ -109,7 +109,26 @@ export class ClusterFile {
   }
 }
 
-function rememberedFrom(json: unknown): Remembered {
+/**
+ * Returns true if the server with this node id and data directory has never had a peer. It then has no cluster file, or
+ * a file that lists only its own addresses, which `--peers` may include. Any other file, even an empty or damaged one,
+ * was written because of another server.
+ */
+export async function hasNeverHadPeers(files: Files, nodeId: string): Promise<boolean> {
+  if (!(await files.list()).includes(FILE)) return true;
+  const content = await files.read(FILE);
+  try {
+    const { peers, nodeIds, removals } = rememberedFrom(content);
+    const isOnlyItself = nodeIds.size > 0 && [...nodeIds.values()].every((id) => id === nodeId);
+    return isOnlyItself && peers.length === 0 && removals.size === 0;
+  } catch {
+    return false;
+  }
+}
+
+/** Decodes the content of the file. Throws a DecodeError if it is malformed or has a newer version. */
+function rememberedFrom(content: Buffer): Remembered {
+  const json = decodeJson(content.toString());
   checkVersion(json, FILE);
   const { peers, decisions } = fields(json, FILE, ['peers', 'decisions'], ['version']);
   const nodeIds = new Map<Address, string | null>();

@@ -11,7 +11,6 @@ import {
   incremented,
   merged,
   nodeCount,
-  showsMore,
   zero,
 } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
@@ -19,6 +18,7 @@ import type { Identity } from '../../common/crdt/replica-id.ts';
 import { ApiError, overflow } from './api-error.ts';
 import { hasCountedFrom, type IdempotencyRecord, valuesAfterEach } from './idempotency.ts';
 import { idOf, keyIn } from './key-owners.ts';
+import { decideReplicaId } from './new-replica-id.ts';
 import type { Counted, Idempotency, Increment, StoreLimits } from './store.ts';
 import { visitorHash } from './visitors.ts';
 
@@ -161,7 +161,8 @@ export function merge(
 ): Merged {
   const found = known.stateOf(key);
   const before = found ?? zero;
-  const next = showsMore(known.identity(), before, parts) ? nextIdentity() : undefined;
+  const decision = decideReplicaId({ kind: 'merge', identity: known.identity(), state: before, parts });
+  const next = decision === 'renew' ? nextIdentity() : undefined;
   const identity = next ?? known.identity();
   const state = merged(identity, key, before, parts);
   if (state === undefined) throw overflow(key);

@@ -11,7 +11,7 @@ import type { Files } from '../../../common/runtime/files.ts';
 import { uniqueIntegers } from '../../../common/runtime/random.ts';
 import { showProgress } from '../../../common/runtime/status-line.ts';
 import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../../common/runtime/system.ts';
-import { type Directory, readDirectory } from '../../store/disk/directory.ts';
+import { type Directory, readDirectory } from '../../data-directory.ts';
 import { DiskStore } from '../../store/disk/disk-store.ts';
 import { lockDirectory } from '../../store/disk/lock.ts';
 import { openDirectory } from '../../store/disk/system-files.ts';

@@ -8,7 +8,7 @@ import { sharedName } from '../../../common/crdt/carried-over.ts';
 import { nodesOf } from '../../../common/crdt/counter-state.ts';
 import { boolean, decodeJson } from '../../../common/runtime/decode.ts';
 import type { Counters } from '../../store/counters.ts';
-import type { Directory } from '../../store/disk/directory.ts';
+import type { Directory } from '../../data-directory.ts';
 import { NODE_ID } from '../../store/etcd/log-state.ts';
 import type { ConnectedEtcd } from '../etcd-command.ts';
 

@@ -13,7 +13,6 @@ import { type CounterState, LOWER_BOUND, type Totals, zero } from '../../../comm
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import {
   copyOf,
-  hasRandomSuffix,
   type Identity,
   outgrow,
   randomSuffix,
@@ -29,6 +28,7 @@ import type { Counters } from '../counters.ts';
 import { type IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
+import { decideReplicaId } from '../new-replica-id.ts';
 import { asFirstSent, increment, type Known, merge, retryOf, withHashes } from '../state-machine.ts';
 import type {
   Changes,
@@ -322,7 +322,8 @@ export class DiskStore implements Store {
    * disk; rejects with an ApiError.
    */
   async useRandomReplicaId(): Promise<void> {
-    await (hasRandomSuffix(this.#identity.suffix) ? this.#identityCommitted : this.renewReplicaId());
+    const decision = decideReplicaId({ kind: 'share', identity: this.#identity });
+    await (decision === 'renew' ? this.renewReplicaId() : this.#identityCommitted);
   }
 
   /** Whether an earlier run has chosen the replica id. If the disk was rolled back, peers can hold larger totals under it. */

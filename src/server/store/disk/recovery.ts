@@ -7,6 +7,7 @@ import type { Log as Warn } from '../../../common/runtime/log.ts';
 import type { IdempotencyRecords } from '../idempotency.ts';
 import type { IdempotencyLimits } from '../store.ts';
 import type { Counters } from '../counters.ts';
+import { decideReplicaId } from '../new-replica-id.ts';
 import type { VisitorLimits, Visitors } from '../visitors.ts';
 import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
 import { nodesOf } from '../../../common/crdt/counter-state.ts';
@@ -99,9 +100,9 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
     missing.push({ snapshot: placed.snapshot });
   const older = replayed.segments.slice(0, -1);
   const unsynced: string[] = [];
-  const isCopy = (await fingerprintOf(files, name)) !== newest.head.file;
+  const foundIn = await fingerprintOf(files, name);
+  const isCopy = decideReplicaId({ kind: 'open', writtenTo: newest.head.file, foundIn }) === 'renew';
   if (isCopy) {
-    // The original can still be counting.
     identity = { ...firstIdentity(identity.nodeId, newSuffix()), original: carriedOverAs(identity) };
     warn(
       `the data directory is a copy or was restored from one: continuing as ${replicaIdOf(identity.nodeId, identity.suffix)}`,

@@ -16,6 +16,7 @@ import { ApiError } from '../api-error.ts';
 import { type Counter, Counters } from '../counters.ts';
 import { IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { namedCounter } from '../named-counter.ts';
+import { decideReplicaId } from '../new-replica-id.ts';
 import { asFirstSent, increment, type Known, merge, retryOf } from '../state-machine.ts';
 import type { Counted, Idempotency, NamedCounter } from '../store.ts';
 import { Visitors } from '../visitors.ts';
@@ -174,7 +175,9 @@ export class LogState {
   }
 
   #applyEntry({ writer, serial, slot, timeMs, position, requests }: Entry): Outcome[] {
-    if (this.#identity.suffix === 1) this.#identity = this.#nextIdentity(writer);
+    if (decideReplicaId({ kind: 'share', identity: this.#identity }) === 'renew') {
+      this.#identity = this.#nextIdentity(writer);
+    }
     // A writer that was idle for an hour must not make a record that it has not seen an hour old.
     const latestMs = position === this.place.position ? Infinity : this.nowMs + TIME_SLACK_MS;
     this.nowMs = Math.max(this.nowMs, Math.min(timeMs, latestMs));
