@@ -17,8 +17,8 @@ const SYNTAX: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/^\s|\s$/, 'the white space around it is part of the name'],
   [QUOTED, 'the quotes are part of the name'],
   [COMMENT, 'the comment is part of the name'],
-  [/^~/, "only a shell replaces '~', and only at the beginning of a word"],
-  [/\$[\w{(]|`/, 'only a shell replaces variables'],
+  [/^~/, "'~' was not expanded, because only a shell does that, and only at the start of a word"],
+  [/\$[\w{(]|`/, 'the variable was not expanded, because only a shell does that'],
 ];
 
 export const isQuoted = (text: string): boolean => QUOTED.test(text);
@@ -38,12 +38,14 @@ export function dataDirWarning(path: string, name: string): string | undefined {
   if (why === undefined) return undefined;
   const [place, meant] = [resolve(path), meantBy(path)];
   if (!existsSync(place)) {
-    const remedy = whyOdd(meant) === undefined ? meant : 'the path itself';
-    throw new UsageError(`${name} would make the directory ${printable(place)}: ${why}; give ${remedy}`);
+    const remedy = whyOdd(meant) === undefined ? meant : 'the full path';
+    throw new UsageError(
+      `${name} would create the directory ${printable(place)}: ${why}; use ${remedy} instead`,
+    );
   }
   const target = whyOdd(meant) === undefined ? resolve(meant) : resolve('data-moved');
   const free = hasCounters(target) ? `${target}-moved` : target;
-  return `${name} is the directory ${printable(place)}: ${why}. To move it, stop the server, run \`${moveCommand(place, free)}\`, and give ${free}`;
+  return `${name} points to the directory ${printable(place)}: ${why}. To move it, stop the server, run \`${moveCommand(place, free)}\`, and set ${name} to ${free}`;
 }
 
 const whyOdd = (path: string): string | undefined => SYNTAX.find(([pattern]) => pattern.test(path))?.[1];

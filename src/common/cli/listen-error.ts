@@ -11,14 +11,14 @@ export function listenErrorText(error: unknown, host: string, port: number): str
       return `${where} is in use: choose another port with --port`;
     case 'EACCES':
     case 'EPERM':
-      return `${where} cannot be used by user ${process.getuid?.() ?? '?'}: choose a port from 1024 with --port`;
+      return `${where} cannot be used by user ${process.getuid?.() ?? '?'}: choose port 1024 or higher with --port`;
     case 'EADDRNOTAVAIL':
       return `${host} is not an address of this machine: choose another with --host`;
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
     case 'EAI_NODATA':
     case 'EAI_NONAME':
-      return `${host} is not a name that this machine knows: choose an address with --host`;
+      return `${host} cannot be resolved to an address: choose an address with --host`;
     default:
       return `cannot listen on ${where}: ${message}`;
   }

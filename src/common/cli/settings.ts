@@ -149,7 +149,7 @@ export class Settings {
     const isNumber = typeof flag.default === 'number';
     if (!isNumber || name === nameOf(flag) || !/^(?:tcp|udp|sctp):\/\//i.test(given)) return false;
     this.warnings.push(
-      `${name}=${given} is ignored: it is a service address, which Kubernetes sets, not a number; the default is ${flag.default}, and ${nameOf(flag)} sets another`,
+      `${name}=${given} is ignored, because it is a service address that Kubernetes sets and not a number; using the default of ${flag.default}, which you can change with ${nameOf(flag)}`,
     );
     return true;
   }

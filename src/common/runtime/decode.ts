@@ -21,7 +21,7 @@ export function checkVersion(json: unknown, what: string): void {
   const version = integer(json['version']);
   if (version !== KNOWN_VERSION) {
     throw new NewerVersionError(
-      `${what} is of version ${version}, and this program knows ${KNOWN_VERSION}: use a newer one`,
+      `${what} has format version ${version}, but this release only reads version ${KNOWN_VERSION}: use a newer release`,
     );
   }
 }

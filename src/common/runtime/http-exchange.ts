@@ -42,19 +42,19 @@ export function exchange(
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void =>
       reject(signal.aborted ? new LateError(`no response within ${timeoutMs} ms`) : error);
-    const asked = begin({ ...request, signal });
-    asked.on('error', fail);
+    const outgoing = begin({ ...request, signal });
+    outgoing.on('error', fail);
     // A response that is not HTTP causes only `close`; an HTTP response reports its own end.
     const onClose = (): void => fail(new Error('the connection was closed'));
-    asked.on('close', onClose);
-    asked.on('response', (response) => {
-      asked.off('close', onClose);
+    outgoing.on('close', onClose);
+    outgoing.on('response', (response) => {
+      outgoing.off('close', onClose);
       boundedText(response, maxBytes).then(
         (text) => resolve({ status: response.statusCode ?? 0, headers: response.headers, text }),
         (error: unknown) => fail(new Error(asError(error).message, { cause: error })),
       );
     });
-    asked.end(body);
+    outgoing.end(body);
   });
 }
 
@@ -63,7 +63,8 @@ export async function boundedText(stream: Readable, maxBytes: number): Promise<s
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of stream) {
-    if (!Buffer.isBuffer(chunk)) throw new TypeError('the stream has been given an encoding');
+    if (!Buffer.isBuffer(chunk))
+      throw new TypeError('expected a stream of bytes, but the stream has a text encoding');
     chunks.push(chunk);
     bytes += chunk.length;
     if (bytes > maxBytes) throw new Error('its response is too long');

@@ -167,7 +167,7 @@ class Reader {
   /** V8 misreads some keys but still detects invalid JSON, and its messages are the best. */
   #fail(): never {
     JSON.parse(this.#text);
-    throw new Error('a text that V8 takes for JSON was refused');
+    throw new Error('internal error: the JSON reader rejected a text that JSON.parse accepts');
   }
 }
 

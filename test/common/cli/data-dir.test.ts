@@ -42,9 +42,9 @@ describe('a data directory whose name was meant for a shell', () => {
 
   test('is refused when it is new, with the path that was meant', () => {
     for (const [name, meant] of names()) {
-      expect(() => warningsOf({ DATA_DIR: name })).toThrow(/^DATA_DIR would make the directory [^\r\n]*$/);
-      expect(() => warningsOf({ DATA_DIR: name })).toThrow(`; give ${meant}`);
-      expect(() => serverOptionsFrom([`--data-dir=${name}`], {})).toThrow('--data-dir would make');
+      expect(() => warningsOf({ DATA_DIR: name })).toThrow(/^DATA_DIR would create the directory [^\r\n]*$/);
+      expect(() => warningsOf({ DATA_DIR: name })).toThrow(`; use ${meant} instead`);
+      expect(() => serverOptionsFrom([`--data-dir=${name}`], {})).toThrow('--data-dir would create');
     }
     expect(readdirSync(here)).toEqual([]);
   });
@@ -72,7 +72,7 @@ describe('a data directory whose name was meant for a shell', () => {
         const command = /`(.*)`/.exec(JSON.stringify(warning))?.[1] ?? '';
         expect(spawnSync('sh', ['-c', command], { encoding: 'utf8' }).stderr).toBe('');
         expect(readdirSync(`${target}${end}`)).toEqual(['counters.json']);
-        expect(warning).toContain(`and give ${target}${end}`);
+        expect(warning).toContain(`and set DATA_DIR to ${target}${end}`);
       }
     },
   );
@@ -122,7 +122,9 @@ describe('a comment after a variable, which Docker and systemd keep', () => {
   });
 
   test('makes no directory', () => {
-    expect(() => warningsOf({ DATA_DIR: 'd # old' })).toThrow('the comment is part of the name; give d');
+    expect(() => warningsOf({ DATA_DIR: 'd # old' })).toThrow(
+      'the comment is part of the name; use d instead',
+    );
   });
 });
 

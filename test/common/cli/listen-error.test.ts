@@ -7,11 +7,14 @@ const textOf = (code: string): string =>
 
 test.each([
   ['EADDRINUSE', /^port 80 of count\.example is in use: choose another port with --port$/],
-  ['EACCES', /^port 80 of count\.example cannot be used by user \d+: choose a port from 1024 with --port$/],
-  ['EPERM', /^port 80 of count\.example cannot be used by user \d+: choose a port from 1024 with --port$/],
+  [
+    'EACCES',
+    /^port 80 of count\.example cannot be used by user \d+: choose port 1024 or higher with --port$/,
+  ],
+  ['EPERM', /^port 80 of count\.example cannot be used by user \d+: choose port 1024 or higher with --port$/],
   ['EADDRNOTAVAIL', /^count\.example is not an address of this machine: choose another with --host$/],
-  ['ENOTFOUND', /^count\.example is not a name that this machine knows: choose an address with --host$/],
-  ['EAI_AGAIN', /^count\.example is not a name that this machine knows: choose an address with --host$/],
+  ['ENOTFOUND', /^count\.example cannot be resolved to an address: choose an address with --host$/],
+  ['EAI_AGAIN', /^count\.example cannot be resolved to an address: choose an address with --host$/],
   ['EMFILE', /^cannot listen on port 80 of count\.example: listen EMFILE$/],
 ])('%s', (code, text) => {
   expect(textOf(code)).toMatch(text);

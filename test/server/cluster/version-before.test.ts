@@ -65,7 +65,7 @@ describe('a message of a version to come', () => {
   test('is refused as such, whatever else it has', () => {
     expect(() => decodeRequest(newer(request))).toThrow(NewerVersionError);
     expect(() => decodeResponse(newer(response))).toThrow(
-      'the message is of version 2, and this program knows 1: use a newer one',
+      'the message has format version 2, but this release only reads version 1: use a newer release',
     );
   });
 
@@ -96,7 +96,7 @@ test('what a newer version remembers of its cluster is not forgotten by an older
   files.put('cluster.json', Buffer.from('{"version":2,"peers":{},"removals":[]}'));
   const warnings: string[] = [];
   await expect(new ClusterFile(files, (text) => warnings.push(text)).read()).rejects.toThrow(
-    'cluster.json is of version 2, and this program knows 1: use a newer one',
+    'cluster.json has format version 2, but this release only reads version 1: use a newer release',
   );
   expect([warnings, files.names()]).toEqual([[], ['cluster.json']]);
 });

@@ -198,7 +198,7 @@ describe('the environment', () => {
     ['MAX_NODES', 'sctp://10.3.0.1:1', 'max-nodes', 1000],
   ])('that an orchestrator has set is ignored with a warning: %s=%s', (variable, value, flag, usual) => {
     expect(serverOptionsFrom([], { [variable]: value }).warnings).toEqual([
-      `${variable}=${value} is ignored: it is a service address, which Kubernetes sets, not a number; the default is ${usual}, and --${flag} sets another`,
+      `${variable}=${value} is ignored, because it is a service address that Kubernetes sets and not a number; using the default of ${usual}, which you can change with --${flag}`,
     ]);
   });
 

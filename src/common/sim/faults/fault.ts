@@ -91,7 +91,7 @@ export interface EtcdControl {
   restartMember(name: string): void;
   /** Cuts a member off from the others. */
   cutMember(name: string): void;
-  mendMember(name: string): void;
+  reconnectMember(name: string): void;
   readonly heldSlots: readonly string[];
   /** Ends the lease of a held slot. */
   endLease(slot: string): void;

@@ -43,7 +43,7 @@ export const etcdFaults = {
       for (const name of cut) etcd.cutMember(name);
       return {
         description: `${cut.join(' ')} without the other members`,
-        end: () => cut.forEach((name) => etcd.mendMember(name)),
+        end: () => cut.forEach((name) => etcd.reconnectMember(name)),
       };
     },
   },

@@ -171,7 +171,7 @@ class EtcdRun implements EtcdControl {
     this.#members.cut(name);
   }
 
-  mendMember(name: string): void {
+  reconnectMember(name: string): void {
     this.#members.mend(name);
   }
 
