@@ -1,4 +1,5 @@
-# Starts a cluster of three and shows what it does; `make help` lists the targets. The program is in src/server/local/make/.
+# Starts a cluster of three servers and demonstrates how it behaves. `make help` lists the targets, which are implemented
+# in src/server/local/make/.
 TARGETS := start test-full test-health test-all-peers test-increment test-count test-discovery \
   test-remove-existing-peer test-peers test-sync logs stop help
 

@@ -1,22 +1,24 @@
-# g-counter-server in a container. From the root of the project: docker build --file deploy/Dockerfile --tag g-counter .
+# Builds an image of g-counter-server. Run this in the root of the project:
 #
-# Whatever NODE_IMAGE is, it needs Node.js 20.15 or newer and a shell, and npm too if the bundles are not built yet.
+#   docker build --file deploy/Dockerfile --tag g-counter .
+#
+# NODE_IMAGE is the base image. It needs Node.js 20.15 or newer and a shell. It also needs npm unless dist/ is up to date.
 ARG NODE_IMAGE=node:24-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /g-counter
 COPY . .
-# The bundles run on any system, so those that were built from these very sources are taken as they are.
+# The bundles in dist/ do not depend on the platform, so they are reused if they were built from the same sources.
 RUN case "$(node src/build/set-up.mjs)" in \
       '') ;; \
       build) npm run build ;; \
       *) npm ci --include=dev --no-audit --no-fund && npm run build ;; \
     esac && \
-    # The server runs as another user, and files have the modes that the umask of their checkout gave them.
+    # The server runs as another user, so make the files readable even if they were checked out with a strict umask.
     chmod -R a+rX package.json LICENSE bin dist
 
 FROM ${NODE_IMAGE}
-# By number, so that Kubernetes can tell that it is not root.
+# The server runs as user 1000. The id is numeric so that Kubernetes can verify that the user is not root.
 RUN mkdir /data && chown 1000:1000 /data
 WORKDIR /g-counter
 COPY --from=build /g-counter/package.json /g-counter/LICENSE ./
@@ -28,5 +30,5 @@ VOLUME /data
 EXPOSE 8080/tcp 7000/udp
 HEALTHCHECK --interval=10s --timeout=3s --start-period=30s \
   CMD ["node", "bin/g-counter-server", "health"]
-# Node itself is process 1, so that the signals of `docker stop` reach it.
+# Run Node.js directly as process 1, without a shell, so that it receives the signal from `docker stop`.
 ENTRYPOINT ["node", "bin/g-counter-server", "--host", "0.0.0.0"]

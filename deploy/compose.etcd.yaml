@@ -1,5 +1,6 @@
-# Two servers that keep their counters in an etcd of three members, behind one address, port 8080 of 127.0.0.1. Any of them
-# may end, and counting goes on. From the root of the project, with a token in deploy/secrets/token:
+# Runs two servers that store their counters in a three-member etcd cluster, behind a proxy on 127.0.0.1:8080. Counting
+# continues if one server or one etcd member fails. Put a token into deploy/secrets/token, and run this in the root of the
+# project:
 #
 #   docker compose --project-name g-counter-etcd --file deploy/compose.etcd.yaml up --build --detach
 
@@ -21,7 +22,7 @@ x-etcd: &etcd
     timeout: 3s
     start_period: 30s
 
-# What is the same for all members; without the compaction, etcd keeps every entry that the log ever had.
+# Settings for all etcd members. Keep automatic compaction on, or etcd retains every deleted log entry and fills up.
 x-etcd-environment: &etcd-environment
   ETCD_DATA_DIR: /etcd-data
   ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
@@ -40,9 +41,9 @@ x-server: &server
     STORE: etcd://etcd-1,etcd-2,etcd-3
     TOKEN_FILE: /run/secrets/token
   secrets: [token]
-  # Requests in flight have 5 s.
+  # When a server stops, it gives requests in flight up to 5 s to finish.
   stop_grace_period: 15s
-  # They wait for etcd by themselves, but are to be stopped before it.
+  # Servers wait for etcd at startup anyway. This setting makes Compose stop them before it stops etcd.
   depends_on: [etcd-1, etcd-2, etcd-3]
 
 services:
@@ -86,7 +87,7 @@ services:
     image: ${HAPROXY_IMAGE:-haproxy:3.0}
     ports: ['127.0.0.1:${PORT:-8080}:8080']
     volumes: ['./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro']
-    # Its SIGTERM would cut off requests in flight.
+    # SIGUSR1 lets HAProxy finish the requests in flight. SIGTERM would abort them.
     stop_signal: SIGUSR1
     depends_on: [server-1, server-2]
 

@@ -1,16 +1,17 @@
-# Three servers that find each other by UDP broadcast on a network of their own. `make` builds and starts them, with a
-# key and a token in deploy/secrets/. By hand, from the root of the project:
+# Runs three servers that find each other by UDP broadcast on a private network. `make` creates a cluster key and a token
+# in deploy/secrets/, and then builds and starts the servers. If those files exist, you can instead run this in the root of
+# the project:
 #
 #   docker compose --project-name g-counter --file deploy/compose.yaml up --build --detach
 #
-# This machine reaches them on ports 8081 to 8083 of 127.0.0.1.
+# The servers are published on 127.0.0.1, on ports 8081 to 8083.
 
 x-server: &server
   image: g-counter
   pull_policy: never
   secrets: [cluster-key, token]
   restart: unless-stopped
-  # Requests in flight have 5 s, then peers get what they lack.
+  # When a server stops, it gives requests in flight up to 5 s, and then sends its last changes to its peers.
   stop_grace_period: 15s
   read_only: true
   cap_drop: [ALL]
@@ -35,7 +36,7 @@ services:
     environment:
       <<: *environment
       NODE_ID: node-1
-      # Peers know it by its name, since a container may get another address when it is started again.
+      # Advertise the host name to peers, because a container may get a different IP address when it restarts.
       ADVERTISE: node-1:8080
     ports: ['127.0.0.1:${PORT_1:-8081}:8080']
     volumes: ['node-1:/data']

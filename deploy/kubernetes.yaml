@@ -1,9 +1,9 @@
-# Three servers that find each other by the name of their headless service. Before the first time:
+# Runs three servers that find each other through the DNS name of a headless service. Create their secret first:
 #
 #   kubectl create secret generic g-counter --from-literal=cluster-key=$(openssl rand -hex 32) \
 #     --from-literal=token=$(openssl rand -hex 32)
 #
-# The image is that of deploy/Dockerfile, in a registry that the nodes reach.
+# Build the image from deploy/Dockerfile, push it to a registry that your nodes can reach, and set `image` below.
 apiVersion: v1
 kind: Service
 metadata:
@@ -23,8 +23,8 @@ metadata:
   labels: { app: g-counter }
 spec:
   selector: { app: g-counter }
-  # Idempotency keys are not replicated, so a retry should reach the server that was asked first. The client of this
-  # project counts once in any case.
+  # Idempotency keys are not replicated, so a retry should reach the same server as the original request. The g-counter
+  # client library never counts twice, even without session affinity.
   sessionAffinity: ClientIP
   ports: [{ name: http, port: 80, targetPort: http }]
 ---
@@ -51,10 +51,10 @@ spec:
       labels: { app: g-counter }
       annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '8080' }
     spec:
-      # Otherwise Kubernetes sets variables such as DISCOVERY_PORT=tcp://10.3.0.1:7000.
+      # Service links would set variables such as DISCOVERY_PORT=tcp://10.3.0.1:7000, which clash with the server's settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # The wait of preStop, 8 s for requests in flight and for peers, and the snapshot.
+      # This covers the 5 s of preStop, up to 8 s to finish requests and update the peers, and writing the final snapshot.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -70,30 +70,30 @@ spec:
             - { name: ADVERTISE, value: $(NODE_ID).g-counter-peers:8080 }
             - { name: PEERS, value: 'g-counter-peers:8080' }
             - { name: DISABLE_DISCOVERY, value: 'yes' }
-            # By itself, Node.js gives the heap only half of the container's memory.
+            # By default, Node.js limits its heap to half of the container's memory.
             - { name: NODE_OPTIONS, value: --max-old-space-size=1536 }
             - name: CLUSTER_KEY
               valueFrom: { secretKeyRef: { name: g-counter, key: cluster-key } }
             - name: TOKEN
               valueFrom: { secretKeyRef: { name: g-counter, key: token } }
           ports: [{ name: http, containerPort: 8080 }]
-          # While it starts, and when its disk has failed, it answers 503.
+          # /health answers with 503 while the server is starting, and when its disk has failed.
           readinessProbe:
             httpGet: { path: /health, port: http }
             periodSeconds: 5
-          # The page is served from the first moment on, whatever the disk does: a restart mends no full disk. A connection
-          # alone would show nothing, since the kernel accepts it for a process that hangs.
+          # Probe / instead of /health. The server serves / during startup and when its disk is full, which a restart would
+          # not fix. A TCP probe is not enough, because the kernel accepts connections even if the process hangs.
           livenessProbe:
             httpGet: { path: /, port: http }
             timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 6
           lifecycle:
-            # Clients are still sent here until all nodes know that the pod is going.
+            # Keep serving for 5 s, because requests are routed here until every node knows that the pod is terminating.
             preStop: { exec: { command: [node, -e, 'setTimeout(() => {}, 5000)'] } }
           resources:
             requests: { cpu: 100m, memory: 128Mi }
-            # Enough for all default limits together, with three totals in each counter.
+            # This is enough for a server that has reached all its default limits, if three servers add to each counter.
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false

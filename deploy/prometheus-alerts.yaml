@@ -1,9 +1,10 @@
-# Alerts for g-counter-server. What each means, and what to do: docs/server-reference.md#alerts.
+# Alerts for g-counter-server. docs/server-reference.md#alerts explains each alert and what to do about it.
 groups:
   - name: g-counter
     rules:
       - alert: GCounterDown
-        # Servers are known by their metrics, and after a day by this alert itself, until Prometheus forgets the target.
+        # A target counts as a g-counter server if it has exported g_counter_build_info within the last day, or if this alert
+        # was active for it. The alert therefore keeps firing until the target is back or is removed from Prometheus.
         expr: >-
           absent(g_counter_build_info) or up == 0 and on (instance, job)
           (last_over_time(g_counter_build_info[1d]) or last_over_time(ALERTS{alertname="GCounterDown"}[1d]))

@@ -1,4 +1,4 @@
-/** Starts the local cluster programs, and configures their server processes. */
+/** Helpers that `npm run cluster` and `npm run etcd` share, for parsing their flags and describing server processes. */
 import { join, resolve } from 'node:path';
 import { reportsUsage } from '../../common/cli/arguments.ts';
 import { type Flags, parseOptions, Settings, type ValuesOf } from '../../common/cli/settings.ts';
@@ -6,14 +6,17 @@ import type { LocalProcess } from './supervisor.ts';
 
 export const say = (text: string): void => void process.stdout.write(`${text}\n`);
 
-/** Runs a program. `main` resolves with the exit status, or with the reason why it has started nothing. */
+/**
+ * Parses the command line and calls `main`, or prints the help. `main` resolves with the exit status, or with an error
+ * message if it could not start anything. That message is printed, and the exit status is 1.
+ */
 export function launch<All extends Flags>(
   program: string,
   help: string,
   flags: All,
   main: (options: ValuesOf<All>) => Promise<number | string>,
 ): void {
-  // The servers keep running without a reader of their output.
+  // Ignore errors on stdout, so that the servers keep running if the reader of a pipe exits.
   process.stdout.on('error', () => {});
   const run = async (): Promise<number | string> => {
     const { values } = parseOptions(process.argv.slice(2), [flags]);
@@ -32,7 +35,7 @@ export function launch<All extends Flags>(
   );
 }
 
-/** Describes a server process. Its bundle is in the same directory as the running one. */
+/** Returns the command that starts a server. The server's bundle is in the same directory as the running program. */
 export const serverProcess = (id: string, port: number, args: readonly string[]): LocalProcess => ({
   id,
   command: process.execPath,

@@ -1,4 +1,4 @@
-/** Runs `npm run cluster`: several local servers that count together. */
+/** Implements `npm run cluster`, which starts a cluster of servers on this machine. */
 import { join } from 'node:path';
 import type { ValuesOf } from '../../common/cli/settings.ts';
 import { launch, say, serverProcess } from './launcher.ts';
@@ -10,7 +10,7 @@ async function main({ nodes, portsFor, dataDir }: ValuesOf<typeof clusterFlags>)
   const ports = portsFor(nodes);
   const fault = await portsFault(ports);
   if (fault !== undefined) return fault;
-  // The port makes the name unique, so several clusters on one machine stay separate.
+  // Include the first port in the cluster's name, so that several clusters on one machine do not join each other.
   const cluster = `local-${ports[0]}`;
   introduce(ports, cluster);
   const servers = ports.map((port, i) => {

@@ -7,7 +7,10 @@ const HELP_COLUMN = 21;
 
 const MAX_PORT = 65_535;
 
-/** Declares the flag for the first port. Its value is a function that returns `count` ports, or throws a UsageError. */
+/**
+ * Declares `--base-port`. Its parsed value is a function that returns `count` consecutive ports beginning with the
+ * given one. That function throws a UsageError if the ports are out of range.
+ */
 const portsFlag = (help: string, usual: number): flag.Flag<(count: number) => number[]> =>
   flag.custom(
     '--base-port N',

@@ -1,14 +1,14 @@
 /**
  * Checks which local ports are in use.
  *
- * Checking before the start gives one clear message instead of several failing programs.
+ * Checking this before any process starts gives the user one clear message, instead of an error from each process.
  */
 import { createServer } from 'node:net';
 
 /** The address on which all local processes listen. */
 export const HOST = '127.0.0.1';
 
-/** Returns an error message if another process listens on one of `ports`. */
+/** Returns an error message if any of `ports` is in use, or undefined if all are free. */
 export async function portsFault(ports: readonly number[]): Promise<string | undefined> {
   const inUse = await portsInUse(ports);
   if (inUse.length === 0) return undefined;

@@ -1,8 +1,8 @@
 /**
  * Runs several child processes and prints their logs.
  *
- * If one ends early, the others keep running, and Enter starts it again. A stop signal stops all of them, and none outlives this
- * process.
+ * If a process exits early, the others keep running, and the user can press Enter to restart it. A stop signal, such as
+ * Ctrl-C, stops all processes. Any that are still running when this process exits are killed.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fstatSync } from 'node:fs';
@@ -13,24 +13,27 @@ import type { Log } from '../../common/runtime/log.ts';
 import { onStopSignal } from '../../common/cli/stop-signals.ts';
 
 export interface LocalProcess {
-  /** The prefix of its log lines. */
+  /** The name of the process, which is printed before each of its log lines. */
   readonly id: string;
   readonly command: string;
   readonly args: readonly string[];
-  /** The whole environment: inherited variables such as PORT would be wrong for several processes. */
+  /** The complete environment. Nothing is inherited, because a variable such as PORT would apply to every process. */
   readonly env: Readonly<Record<string, string>>;
 }
 
 const STOP = 'SIGTERM';
 
 /**
- * Runs groups of processes. Each group depends on the earlier ones, so the last group stops first. Resolves when all processes
- * have ended: with 0 if the last run of each has ended by a stop signal, otherwise with 1.
+ * Starts all processes and resolves with an exit status when they have all ended. The status is 0 if each was running
+ * until it was told to stop and then stopped cleanly, and otherwise 1. Later groups depend on earlier groups, as
+ * servers depend on etcd, so the groups are stopped in reverse order.
  */
 export async function supervise(groups: readonly (readonly LocalProcess[])[], say: Log): Promise<number> {
   const running = groups.map(() => new Set<ChildProcess>());
   const all = (): ChildProcess[] => running.flatMap((children) => [...children]);
-  /** The processes that have ended without a stop signal, with their groups. */
+  /**
+   * The processes that have exited unexpectedly or with an error, each with the set of running processes of its group.
+   */
   const down = new Map<LocalProcess, Set<ChildProcess>>();
   let isStopping = false;
 
@@ -58,7 +61,7 @@ export async function supervise(groups: readonly (readonly LocalProcess[])[], sa
     const child = start(each);
     group.add(child);
     const end = endOf(child);
-    // People need the process id to kill a process and watch the effect.
+    // Print the process id, so that users can kill a process and watch how the others react.
     if (child.pid !== undefined) log(`started as process ${child.pid}`);
     if (child.stderr !== null) {
       readLines(
@@ -72,7 +75,7 @@ export async function supervise(groups: readonly (readonly LocalProcess[])[], sa
     }
     const how = await end;
     group.delete(child);
-    // The signal itself ends a process that has not installed its handler yet.
+    // Being killed by our stop signal also counts as a clean stop. It happens if the process has no signal handler yet.
     if (!(isStopping && (how === 'with status 0' || how === `by ${STOP}`))) {
       down.set(each, group);
       const offer =
@@ -93,12 +96,16 @@ export async function supervise(groups: readonly (readonly LocalProcess[])[], sa
 const start = ({ command, args, env }: LocalProcess): ChildProcess =>
   spawn(command, args, {
     env,
-    // In its own process group, it receives only our signals, not the terminal's too.
+    // Give the child its own process group, so that Ctrl-C reaches only this process, which stops the children in
+    // order.
     detached: true,
     stdio: ['ignore', 'ignore', 'pipe'],
   });
 
-/** Resolves with the way in which a process has ended, after all of its output has been read. */
+/**
+ * Resolves when a process has exited and all its output has been read. The result describes how it ended, such as `with
+ * status 0` or `by SIGTERM`.
+ */
 function endOf(child: ChildProcess): Promise<string> {
   return new Promise((resolve) => {
     child.once('error', (error) => resolve(error.message));
@@ -110,17 +117,17 @@ function endOf(child: ChildProcess): Promise<string> {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Fields that are noise in the logs of several servers, or that the line shows in another form. */
+/** The log fields that are not listed after the message, because they are noise or are shown elsewhere in the line. */
 const HIDDEN = new Set(
   'time level message node_id data_dir start_ms pid etcd prefix ts msg caller logger stacktrace'.split(' '),
 );
 
-/** Matches gRPC's warnings in etcd 3.4, which ignore its log level and repeat for as long as another member is down. */
+/** Matches the gRPC warnings of etcd 3.4. They ignore etcd's log level, and repeat for as long as a member is down. */
 const GRPC_WARNING = /^WARNING: \S+ \S+ \[core\] grpc: /;
 
 /**
- * Makes a JSON log line of a server or etcd readable: `warning: the message (counters 3)`. Returns other lines unchanged, and
- * undefined for lines to hide.
+ * Converts a JSON log line of a server or of etcd to readable text, such as `warning: the message (counters 3)`.
+ * Returns any other line unchanged, and undefined for a line that should be hidden.
  */
 export function readableLogLine(line: string): string | undefined {
   if (GRPC_WARNING.test(line)) return undefined;
@@ -133,7 +140,7 @@ export function readableLogLine(line: string): string | undefined {
   return `${level}${messageIn(fields)}${details.length === 0 ? '' : ` (${details.join(', ')})`}`;
 }
 
-/** Servers call the member `message`, etcd calls it `msg`. */
+/** Returns the message of a log line. Our servers put it in the field `message`, and etcd puts it in `msg`. */
 function messageIn(fields: Fields): string | undefined {
   const message = fields['message'] ?? fields['msg'];
   return typeof message === 'string' ? message : undefined;
@@ -151,8 +158,8 @@ function fieldsOf(line: string): Fields | undefined {
 const STDIN = 0;
 
 /**
- * Waits for Enter, from a terminal or a pipe. It starts to read only when needed, because a shell stops background programs that
- * read from its terminal.
+ * Listens for the Enter key on stdin, which may be a terminal or a pipe. It does not read until `listen` is called,
+ * because a background job is suspended as soon as it reads from the terminal.
  */
 class EnterKey {
   readonly #onEnter: () => void;
@@ -164,7 +171,7 @@ class EnterKey {
     this.#state = canBeWrittenTo() ? 'unread' : 'closed';
   }
 
-  /** Starts to read. Returns false if no input can arrive. */
+  /** Starts to read stdin, unless it is already being read. Returns false if no input can arrive. */
   listen(): boolean {
     if (this.#state === 'unread') {
       this.#state = 'open';
@@ -179,7 +186,7 @@ class EnterKey {
   }
 }
 
-/** Whether input can arrive on stdin: it is neither a file nor /dev/null. */
+/** Whether stdin is a terminal, pipe or socket, so that input can arrive later. False for a file or /dev/null. */
 function canBeWrittenTo(): boolean {
   try {
     const stdin = fstatSync(STDIN);

@@ -1,7 +1,7 @@
 /**
- * Increments a counter from a form, and shows any error.
+ * Increments a counter when a form is submitted, and shows any error below the form.
  *
- * No increment counts twice. If an error leaves the outcome open, the message says so.
+ * If the server does not answer, the error says that the increment may or may not have been counted.
  */
 import { ApiError, increment, isUnauthorized, messageOf } from './api.ts';
 import { setLine } from './dom.ts';
@@ -13,7 +13,7 @@ export interface AddForm {
   readonly error: HTMLElement;
 }
 
-/** Resolves with the new value, or with undefined if the form shows an error. */
+/** Adds the form's amount to a counter. Resolves with the new value, or shows the error and resolves with undefined. */
 export async function add(
   key: string,
   { amount, button, error: line }: AddForm,

@@ -1,7 +1,8 @@
 /**
- * Sends the page's requests to the server, with the token.
+ * Sends the page's requests to the server, with the user's token if there is one.
  *
- * Bodies go through `parseJson`, because `response.json()` misreads escaped names in some versions of V8.
+ * Responses are parsed with `parseJson`, because in some versions of V8, `response.json()` misreads property names that
+ * contain escapes.
  */
 import { integer, list, members } from '../../common/runtime/decode.ts';
 import { parseJson } from '../../common/runtime/json.ts';
@@ -9,10 +10,10 @@ import { ClusterReply, CounterPage, SlotsReply } from './replies.ts';
 import { authorization } from './token.ts';
 import { urlOf } from './urls.ts';
 
-/** For requests that are repeated anyway. */
+/** The timeout for polling requests. It can be short, because the next poll follows soon. */
 const POLL_TIMEOUT_MS = 4000;
 
-/** The server has refused a request. After any other error, the request may or may not have taken effect. */
+/** An error response from the server. Any other error means that no valid response arrived. */
 export class ApiError extends Error {
   override readonly name = 'ApiError';
   /** The HTTP status. */
@@ -38,10 +39,13 @@ interface RequestOptions {
   readonly signal?: AbortSignal;
 }
 
-/** By key, or the largest values first. */
+/** The order of a list of counters: by key, or by value with the largest first. */
 export type Order = 'key' | 'value';
 
-/** Lists at most `limit` counters whose keys begin with `prefix`, from `cursor` or from the start. */
+/**
+ * Lists at most `limit` counters whose keys begin with `prefix`. `cursor` comes from the previous page, or is null for
+ * the first page.
+ */
 export async function listCounters(
   prefix: string,
   order: Order,
@@ -54,12 +58,13 @@ export async function listCounters(
 }
 
 /**
- * Resolves with the new value. Without a reply, sends the request once more; the idempotency key prevents double
- * counting.
+ * Increments a counter and resolves with its new value. If there is no response, it retries once with the same
+ * idempotency key, so that the server does not count the increment twice.
  */
 export async function increment(key: string, amount: number): Promise<number> {
   const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': newIdempotencyKey() };
-  // A path could change the key: browsers resolve `..`, and some proxies decode slashes.
+  // Send the key in the body, because a URL path could alter it: browsers resolve `..`, and some proxies decode
+  // slashes.
   const body = JSON.stringify({ increments: [{ key, amount }] });
   const send = (): Promise<unknown> => request('counters/incr', { method: 'POST', headers, body });
   const reply = await send().catch((error: unknown) => {
@@ -76,7 +81,10 @@ export const describeCluster = async (): Promise<ClusterReply> =>
 export const describeSlots = async (): Promise<SlotsReply> =>
   SlotsReply(await request('slots', { signal: AbortSignal.timeout(POLL_TIMEOUT_MS) }));
 
-/** Rejects only without a reply: a server that refuses increments replies with status 503. */
+/**
+ * Fetches the server's health status and node id. An unhealthy server answers with status 503 and a normal body, so
+ * this rejects only if there is no valid response.
+ */
 export async function checkHealth(): Promise<{ status: string; nodeId: string | undefined }> {
   const response = await fetch(urlOf('health'), {
     signal: AbortSignal.timeout(POLL_TIMEOUT_MS),
@@ -107,7 +115,7 @@ function messageIn(body: unknown): string | undefined {
 }
 
 function newIdempotencyKey(): string {
-  // Browsers have no randomUUID over plain HTTP from another machine.
+  // `crypto.randomUUID` exists only in secure contexts, which excludes plain HTTP to another machine.
   if (isSecureContext) return crypto.randomUUID();
   return Array.from(crypto.getRandomValues(new Uint32Array(4)), (word) => word.toString(16)).join('-');
 }

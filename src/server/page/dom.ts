@@ -1,10 +1,9 @@
-/**
- * Finds elements of the page by type, and fills them.
- *
- * A missing element, or one of another type, is a bug in this folder, so looking it up throws.
- */
+/** Helpers that find elements of the page and update their content. */
 
-/** Finds the first matching element below `root`. */
+/**
+ * Returns the first element below `root` that matches `selector`. Throws a TypeError if there is none or it is not of
+ * the given type, which would be a bug in the page.
+ */
 export function find<T extends Element>(root: ParentNode, selector: string, type: new () => T): T {
   const found = root.querySelector(selector);
   if (!(found instanceof type)) throw new TypeError(`no ${type.name} matches ${selector}`);
@@ -15,18 +14,21 @@ export const byId = <T extends HTMLElement>(id: string, type: new () => T): T =>
   find(document, `#${id}`, type);
 
 /**
- * Shows a text in a line and as its tooltip, in case the line is too short. Hides the line's row if the text is
- * empty.
+ * Sets the text of an element. The text is also its tooltip, in case the element is too narrow to show all of it. If
+ * the element is in the error row of a counter, that row is hidden while the text is empty.
  */
 export function setLine(line: HTMLElement, text: string): void {
-  // Setting the same text again would undo a selection in it.
+  // Skip unchanged text, because setting it again would clear the user's selection.
   if (line.textContent === text) return;
   line.textContent = text;
   line.title = text;
   line.closest('.slip')?.toggleAttribute('hidden', text === '');
 }
 
-/** Shows a table row for each element, copied from the first row, which stays even without elements. */
+/**
+ * Makes the table body have one row for each element, and calls `show` to fill each row. New rows are copies of the
+ * first row, which is therefore kept even if there are no elements.
+ */
 export function fillRows<T>(
   body: HTMLTableSectionElement,
   elements: readonly T[],

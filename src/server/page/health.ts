@@ -1,8 +1,8 @@
 /**
- * Shows the node id and the server's state in the page's head.
+ * Shows the server's node id and state in the header of the page.
  *
- * The state is `live` if the server accepts increments and the page receives changes. Otherwise it is the status that
- * the server reports, `connecting`, or `unreachable`.
+ * The state is `live` if the server accepts increments and the page is receiving changes. Otherwise it is `connecting`,
+ * `unreachable`, or the status that the server reports.
  */
 import { checkHealth } from './api.ts';
 import { byId } from './dom.ts';
@@ -12,7 +12,7 @@ const state = byId('state', HTMLElement);
 
 let health = 'connecting';
 
-/** Asks for the server's health, which `showState` then shows. Never rejects. */
+/** Fetches the server's health and stores it for `showState`. Never rejects. */
 export async function refreshHealth(): Promise<void> {
   try {
     const { status, nodeId } = await checkHealth();

@@ -1,13 +1,15 @@
 /**
  * Assigns colours to nodes.
  *
- * A node gets the next hue of palette.css when the page first shows it, and keeps it. Its replica ids have shades of
- * that hue.
+ * A node gets the next colour from palette.css when the page first shows it, and keeps that colour. If a node has
+ * several replica ids, they get different shades of its colour.
  */
 
 const HUES = 6; // --c0 to --c5
 
-/** The start of a replica id's suffix: ~2, or ~k3f9qz in a cluster. */
+/**
+ * Matches the position where the suffix of a replica id begins. The suffix looks like `~2`, or `~k3f9qz` in a cluster.
+ */
 const SUFFIX = /(?=~(?:\d+|[a-z][\da-z]{5})$)/;
 
 const hues = new Map<string, { readonly hue: string; readonly replicaIds: string[] }>();
@@ -18,10 +20,13 @@ export function splitReplicaId(replicaId: string): [nodeId: string, suffix: stri
   return [nodeId, suffix];
 }
 
-/** A CSS colour. */
+/** Returns the CSS colour of a node. */
 export const hueOf = (nodeId: string): string => entryOf(nodeId).hue;
 
-/** A CSS colour. Each further replica id of a node is paler, down to a limit. */
+/**
+ * Returns the CSS colour of a replica id. The first replica id of a node has the node's colour, and each further one is
+ * paler, down to a limit.
+ */
 export function shadeOf(replicaId: string): string {
   const { hue, replicaIds } = entryOf(splitReplicaId(replicaId)[0]);
   if (!replicaIds.includes(replicaId)) replicaIds.push(replicaId);

@@ -1,9 +1,10 @@
 /**
  * Shows the table of counters and keeps it up to date.
  *
- * It has the first counters with a prefix, sorted by key or by value. Values only grow, so the larger of two is the later, in
- * whichever order they arrive. Changes that arrive while the list is loading wait for its reply, because they may be
- * newer.
+ * The table holds the first counters whose keys have the chosen prefix, sorted by key or by value. It is loaded with a
+ * list request and then updated from the stream of changes. Changes that arrive during a list request are applied after
+ * its response, because they may be newer. Counters only grow, so a change with a lower value than the row's is
+ * outdated and is ignored.
  */
 import type { AddForm } from './add.ts';
 import { isUnauthorized, listCounters, messageOf, type Order } from './api.ts';
@@ -13,9 +14,11 @@ import { CounterRow } from './row.ts';
 import { askForToken } from './token.ts';
 
 const PAGE_SIZE = 100;
-/** How many rows events can add before the list is loaded again, which cuts it. */
+/**
+ * If change events add this many rows beyond the wanted number, the list is reloaded, which removes the excess rows.
+ */
 const SLACK = 400;
-/** The server lists the largest values in one page, of at most this many. */
+/** The maximum number of counters that the server returns when it sorts by value. That order has no further pages. */
 const MAX_LARGEST = 1000;
 
 interface Loaded {
@@ -34,18 +37,21 @@ const problem = byId('list-error', HTMLElement);
 export class CounterList {
   readonly #onAdd: (key: string, form: AddForm) => void;
   readonly #rows = new Map<string, CounterRow>();
-  /** Rows to paint in the next frame. */
+  /** The rows that have changed and must be repainted in the next animation frame. */
   readonly #dirty = new Set<CounterRow>();
   #prefix = '';
   #order: Order = 'key';
   #wanted = PAGE_SIZE;
-  /** The last loaded counter if more follow it: null if none does, undefined until the list has been loaded. */
+  /**
+   * The last counter of the loaded list, if the server has more counters after it. Null if the list is complete, and
+   * undefined if it has not been loaded yet.
+   */
   #end: Place | null | undefined;
   /** Aborts the pending request for the list. */
   #request: AbortController | undefined;
-  /** The changes that wait for its reply, by key. */
+  /** The changes that have arrived while the list is loading, by key. Undefined if the list is not loading. */
   #held: Map<string, Counter> | undefined;
-  /** The number of characters of the longest value. */
+  /** The width of the value column in characters. It grows with the longest value that has been shown. */
   #digits = 8;
 
   /** Calls `onAdd` when the form of a row is submitted. */
@@ -61,7 +67,7 @@ export class CounterList {
     return problem.textContent !== '';
   }
 
-  /** Selects other keys, or another order. The old rows stay until `load` has replaced them. */
+  /** Changes the prefix or the order of the list. The old rows stay visible until `load` replaces them. */
   select(prefix: string, order: Order): void {
     this.#request?.abort();
     this.#held = undefined;
@@ -76,7 +82,7 @@ export class CounterList {
     void this.load();
   }
 
-  /** Loads the list from the server. Shows errors, and never rejects. */
+  /** Loads the list from the server. Never rejects: an error is shown on the page instead. */
   async load(): Promise<void> {
     this.#request?.abort();
     const { signal } = (this.#request = new AbortController());
@@ -85,7 +91,7 @@ export class CounterList {
       this.#replace(await this.#fetch(signal));
       setLine(problem, '');
     } catch (error) {
-      if (signal.aborted) return; // by a newer request, which takes over what is held
+      if (signal.aborted) return; // A newer request has replaced this one, and will apply the held changes.
       setLine(problem, `The list is missing or out of date: ${messageOf(error)}`);
       if (isUnauthorized(error)) askForToken();
     }
@@ -95,7 +101,10 @@ export class CounterList {
     this.#showExtent();
   }
 
-  /** Shows a changed counter. */
+  /**
+   * Applies a change from the event stream. It updates the counter's row, or adds a row if the counter belongs in the
+   * list.
+   */
   change(counter: Counter): void {
     if (this.#held !== undefined) {
       this.#held.set(counter.key, counter);
@@ -104,23 +113,28 @@ export class CounterList {
     let row = this.#rows.get(counter.key);
     if (row === undefined) {
       if (this.#end && this.#compare(counter, this.#end) > 0) return;
-      // A counter that was missing in the loaded list has started at 0 since, unless it has risen into the list.
+      // If the loaded list would have contained this counter, the counter is new, and its trend starts at 0. In a
+      // partial list sorted by value, it may instead be an old counter that has just grown into the list.
       const isNew = this.#end === null || (this.#end !== undefined && this.#order === 'key');
       row = this.#insert(counter, isNew ? 0 : counter.value);
       row.light();
     } else {
       if (counter.value < row.value) return;
-      // Below a lower bound, the parts can grow while the value stays.
+      // The value can stay the same in a change: the nodes' totals may grow while their sum is still below the lower
+      // bound.
       if (counter.value !== row.value) row.light();
     }
     this.#update(row, counter);
     if (this.#rows.size > this.#wanted + SLACK) void this.load();
   }
 
-  /** Samples the values for the trends. `seconds` have passed since the last samples. */
+  /**
+   * Records a sample of each value for the trend lines, and sorts the rows again if they are ordered by value.
+   * `seconds` is the time since the previous call.
+   */
   tick(seconds: number): void {
     for (const row of this.#rows.values()) row.tick(seconds);
-    // A row must not slip away under a pointer that is about to add to it.
+    // Do not reorder the rows while the pointer is over a row's form, or the user could increment the wrong counter.
     const isAimedAt = matchMedia('(hover: hover)').matches && table.querySelector('form:hover') !== null;
     if (this.#order === 'value' && !isAimedAt) this.#sort();
   }
@@ -159,7 +173,7 @@ export class CounterList {
     return (this.#order === 'value' ? b.value - a.value : 0) || (a.key < b.key ? -1 : Number(a.key > b.key));
   }
 
-  /** Moves the rows that are out of order, around the one with the focus: moving that would take the focus away. */
+  /** Moves the rows into sorted order. The row that has the focus is never moved, because it would lose the focus. */
   #sort(): void {
     const bodies = [...this.#rows.values()].toSorted((a, b) => this.#compare(a, b)).map(({ body }) => body);
     let previous: Element | null = table.tHead;
@@ -194,7 +208,7 @@ export class CounterList {
     this.#showExtent();
   }
 
-  /** Widens the column for values of this length. */
+  /** Widens the value column if it is too narrow for `length` characters. */
   #makeRoom(length: number): void {
     if (length <= this.#digits) return;
     this.#digits = length;

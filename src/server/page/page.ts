@@ -1,8 +1,8 @@
 /**
- * Runs the page at `GET /`: health, peers and changing counters.
+ * The entry point of the page at `GET /`, which shows the server's health, its peers and its counters.
  *
- * This module connects the parts and keeps time: each second it takes samples and asks for the peers, and every five
- * it repairs failed connections.
+ * This module connects the parts of the page and runs two timers. Every second, it samples the counters for their trend
+ * lines and fetches the peers. Every five seconds, it checks the server's health and reconnects if necessary.
  */
 import { type AddForm, add } from './add.ts';
 import { byId, find, setLine } from './dom.ts';
@@ -16,7 +16,7 @@ import { CounterWatch } from './watch.ts';
 
 const TICK_MS = 1000;
 const REPAIR_MS = 5000;
-/** The prefix applies after this time without typing. */
+/** The prefix filter is applied when the user has stopped typing for this long. */
 const TYPING_MS = 200;
 
 const prefix = byId('prefix', HTMLInputElement);
@@ -50,14 +50,20 @@ followVisibility();
 void updateHealth();
 void refreshPeers();
 
-/** Closes the stream of a hidden page: a browser has only six connections to a server for all its tabs. */
+/**
+ * Closes the event stream while the page is hidden, and reopens it when the page is visible. Browsers allow only six
+ * HTTP/1.1 connections to a server across all tabs, so hidden tabs must not hold on to them.
+ */
 function followVisibility(): void {
   if (document.hidden) watch.close();
   else watch.open(list.prefix);
   tick();
 }
 
-/** Does nothing while the page is hidden; the first tick afterwards catches up. */
+/**
+ * Refreshes the peers and samples the counters. It does nothing while the page is hidden, and then fills in the missed
+ * seconds on the next call.
+ */
 function tick(): void {
   const seconds = Math.round((performance.now() - sampledMs) / 1000);
   if (document.hidden || seconds === 0) return;
@@ -94,10 +100,13 @@ async function addToNewKey(): Promise<void> {
   if (value !== undefined) setLine(newDone, `${key} is now ${formatCount(value)}`);
 }
 
-/** Resolves with the new value, or with undefined if the form shows an error. */
+/**
+ * Increments a counter and makes sure that the list shows the change. Resolves with the new value, or with undefined if
+ * the increment failed.
+ */
 async function addAndList(key: string, form: AddForm): Promise<number | undefined> {
   const value = await add(key, form);
-  // An open stream reports the change anyway.
+  // If the event stream is open, it will report the change. Otherwise, reload the list.
   if (value !== undefined && !watch.isOpen) void list.load();
   return value;
 }

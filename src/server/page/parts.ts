@@ -1,13 +1,14 @@
 /**
- * Shows how much each node has counted.
+ * Shows how much each node has contributed to a counter.
  *
- * A stacked bar has the colours of the nodes; below it are their names and totals, sorted by name.
+ * A counter has one part for each replica id, which is the total counted under that id. The parts are drawn as a
+ * stacked bar in the colours of the nodes, and listed by name below the bar.
  */
 import { compareNames, formatCount } from './format.ts';
 import { shadeOf, splitReplicaId } from './hues.ts';
 import type { Counter, Part } from './replies.ts';
 
-/** More than fit into a row. */
+/** The maximum number of parts to list below the bar. This is already more than a row can display. */
 const MAX_WRITTEN = 20;
 
 const SEPARATOR = ' · ';
@@ -35,13 +36,16 @@ function describePart([replicaId, total]: Part): HTMLElement {
   return part;
 }
 
-/** A CSS background. The excess of the lower bound over the parts is grey. */
+/**
+ * Returns a CSS gradient that draws the parts as a stacked bar. If the counter's lower bound makes its value larger
+ * than the sum of its parts, the rest of the bar is grey.
+ */
 function stackedBar(parts: readonly Part[], value: number): string {
   const stops: string[] = [];
   let from = 0;
   for (const [replicaId, total] of parts) {
     const to = from + (100 * total) / value;
-    // A gap of one pixel separates neighbours. A stop at 0 starts at the end of the previous one.
+    // Leave a gap of one pixel after each part. In a CSS gradient, a stop at 0 begins where the previous stop ends.
     stops.push(`${shadeOf(replicaId)} ${from}% calc(${to}% - 1px)`, `transparent 0 ${to}%`);
     from = to;
   }

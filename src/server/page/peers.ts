@@ -10,14 +10,16 @@ import { hueOf } from './hues.ts';
 import type { ClusterReply, Member } from './replies.ts';
 import { refreshSlots } from './slots.ts';
 
-/** Whether the counters are in etcd, where servers have slots and no peers. */
+/** Whether the server has turned out to run on etcd. Such a server has a slot instead of peers. */
 let hasSlots = false;
 
 const summary = byId('peer-count', HTMLElement);
 const table = byId('peers', HTMLTableElement);
 const list = find(table, 'tbody', HTMLTableSectionElement);
 
-/** Loads and shows the server's peers, or its slots on etcd. Shows errors, and never rejects. */
+/**
+ * Loads and shows the server's peers, or the slots if it runs on etcd. Never rejects: an error is shown on the page.
+ */
 export async function refreshPeers(): Promise<void> {
   if (hasSlots) return refreshSlots();
   try {
@@ -37,7 +39,7 @@ function showCluster({ nodeId, peerCount, members }: ClusterReply): void {
   const some = peerCount === 1 ? '1 peer' : `${peerCount} peers`;
   setLine(summary, `${nodeId}: ${others.length === 0 ? none : some}`);
   table.hidden = others.length === 0;
-  // Assigning hues in the order of names gives every server's page the same colours.
+  // Assign the colours in the order of the names, so that a node has the same colour on the page of every server.
   for (const name of [nodeId, ...others.map((other) => other.nodeId ?? nodeId)].toSorted(compareNames))
     hueOf(name);
   fillRows(list, others, showMember);

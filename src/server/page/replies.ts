@@ -1,8 +1,7 @@
 /**
- * Decodes the server's replies for the page.
+ * Decodes the server's responses for the page, and renames their JSON fields to the names that the code uses.
  *
- * It ignores unknown members, because an open page can outlive an upgrade of its server. It also replaces names of the API with
- * those that the code uses.
+ * Unknown fields are ignored, because a page can stay open while its server is upgraded.
  */
 import { as, listOf, nullable, object } from '../../common/runtime/codec.ts';
 import { DecodeError, entries, integer, list, text } from '../../common/runtime/decode.ts';
@@ -16,7 +15,7 @@ export const Counter = object({
   parts: as('nodes', (json): readonly Part[] =>
     entries(json).map(([replicaId, total]) => [replicaId, integer(total)]),
   ),
-  /** The value is at least this, even if the parts add up to less. */
+  /** The minimum value that `POST /sync` has set, or 0. The value is at least this, even if the parts sum to less. */
   lowerBound: as('floor', (json) => (json === undefined ? 0 : integer(json))),
 });
 export type Counter = ReturnType<typeof Counter>;
@@ -24,22 +23,22 @@ export type Counter = ReturnType<typeof Counter>;
 /** A page of the list of counters. */
 export const CounterPage = object({
   counters: listOf(Counter),
-  /** The start of the next page, or null if this is the last. */
+  /** The cursor with which to request the next page, or null if this is the last page. */
   cursor: as('next_cursor', nullable(text)),
 });
 export type CounterPage = ReturnType<typeof CounterPage>;
 
-/** A server of the cluster, or an address that is not verified yet. */
+/** A server in the cluster, or an address that has not yet been verified as a peer. */
 const Member = object({
   address: as('id', text),
-  /** Null if it is unknown. */
+  /** The node id of the server at this address, or null if it is not known yet. */
   nodeId: as('node_id', nullable(text)),
   state: text,
-  /** The reason for the state, or an empty text. */
+  /** An explanation of `state`, or an empty string if there is none. */
   reason: text,
-  /** The time since its last answer, or null if it has never answered. */
+  /** The seconds since the member last answered, or null if it has never answered. */
   answeredAgoS: as('answered_s_ago', nullable(seconds)),
-  /** How long it has lacked changes of this server, or null if it is not a peer. */
+  /** The replication lag: how long the member has been missing changes from this server. Null if it is not a peer. */
   lagMs: as('lag_ms', nullable(integer)),
 });
 export type Member = ReturnType<typeof Member>;
@@ -48,23 +47,23 @@ export const ClusterReply = object({
   /** The node id of this server. */
   nodeId: as('node_id', text),
   peerCount: as('peers', (json) => list(json).length),
-  /** Includes this server, in the state `self`. */
+  /** All known members, including this server, which has the state `self`. */
   members: as('contacts', listOf(Member)),
 });
 export type ClusterReply = ReturnType<typeof ClusterReply>;
 
-/** A name that one server on etcd at a time has. */
+/** A slot is a node id that a server on etcd claims and counts under. Only one server can hold a slot at a time. */
 const Slot = object({
   slot: text,
-  /** `held`, `free` or `retired`. */
+  /** The state of the slot: `held`, `free` or `retired`. */
   state: text,
-  /** The address of the server that holds it, or null. */
+  /** The address of the server that holds the slot, or null if no server does. */
   heldBy: as('held_by', nullable(text)),
 });
 export type Slot = ReturnType<typeof Slot>;
 
 export const SlotsReply = object({
-  /** The slot of this server. */
+  /** The name of the slot that this server holds. */
   nodeId: as('node_id', text),
   slots: listOf(Slot),
 });

@@ -1,7 +1,8 @@
 /**
- * Shows a counter's row, with its form to increment it.
+ * Shows one counter as a table row, with a form to increment it.
  *
- * However many updates arrive, the list paints the row once a frame.
+ * `update` only stores the new state. The list calls `paint` at most once per animation frame, however many updates
+ * arrive.
  */
 import type { AddForm } from './add.ts';
 import { byId, find } from './dom.ts';
@@ -10,7 +11,7 @@ import { paintParts } from './parts.ts';
 import type { Counter } from './replies.ts';
 import { Trend } from './trend.ts';
 
-/** The minimum time that a changed value stays lit. */
+/** The minimum time for which a value stays highlighted after it has changed. */
 const GLOW_MS = 300;
 
 const template = byId('row', HTMLTemplateElement);
@@ -33,7 +34,7 @@ export class CounterRow {
   #counter: Counter;
   #changedMs = -Infinity;
 
-  /** The trend begins at `start`. */
+  /** `start` is the first value of the row's trend line. `onAdd` is called when the row's form is submitted. */
   constructor(counter: Counter, start: number, onAdd: (key: string, form: AddForm) => void) {
     this.#counter = counter;
     this.#trend = new Trend(start);
@@ -60,12 +61,12 @@ export class CounterRow {
     this.#counter = counter;
   }
 
-  /** Lights up the value at the next `paint`. */
+  /** Marks the value as changed, so that the next `paint` highlights it. */
   light(): void {
     this.#changedMs = performance.now();
   }
 
-  /** Shows the counter. Returns the number of characters of its value. */
+  /** Renders the counter's value and parts. Returns the length of the formatted value in characters. */
   paint(): number {
     const text = formatCount(this.value);
     this.#value.textContent = text;
@@ -74,7 +75,10 @@ export class CounterRow {
     return text.length;
   }
 
-  /** Samples the last `seconds` and shows the trend. */
+  /**
+   * Records the current value for the trend, and redraws the trend line and the rate. `seconds` is the time since the
+   * previous call.
+   */
   tick(seconds: number): void {
     this.#trend.sample(this.value, seconds);
     const { perSecond } = this.#trend;

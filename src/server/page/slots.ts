@@ -1,8 +1,8 @@
 /**
- * Shows the table of slots that servers on etcd hold.
+ * Shows the table of slots for a server on etcd. A slot is a node id that one server at a time can hold.
  *
- * The table is sorted by name and has the address of each holder. A slot has the same colour here as in the table of
- * counters.
+ * The table is sorted by name and shows the address of each slot's holder. A slot has the same colour here as in the
+ * table of counters.
  */
 import { describeSlots, messageOf } from './api.ts';
 import { byId, fillRows, find, setLine } from './dom.ts';
@@ -14,7 +14,7 @@ const summary = byId('slot-count', HTMLElement);
 const table = byId('slots', HTMLTableElement);
 const list = find(table, 'tbody', HTMLTableSectionElement);
 
-/** Loads and shows the slots. Shows errors, and never rejects. */
+/** Loads and shows the slots. Never rejects: an error is shown on the page instead. */
 export async function refreshSlots(): Promise<void> {
   try {
     showSlots(await describeSlots());

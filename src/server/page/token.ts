@@ -1,7 +1,7 @@
 /**
- * Asks for the server's token, and keeps it.
+ * Asks the user for the server's token, and stores it until the tab is closed.
  *
- * The form appears when the server has refused a request for its token. The token is kept until the tab is closed.
+ * The form appears when the server refuses a request because the token is missing or wrong.
  */
 import { byId, setLine } from './dom.ts';
 
@@ -10,12 +10,13 @@ const field = byId('token', HTMLInputElement);
 const problem = byId('token-error', HTMLElement);
 
 let token = sessionStorage.getItem('token') ?? '';
-let interrupted: Element | null = null; // what had the focus before the token field
+/** The element that had the focus before the form appeared. It gets the focus back when the form is submitted. */
+let interrupted: Element | null = null;
 
 export const authorization = (): Record<string, string> =>
   token === '' ? {} : { Authorization: `Bearer ${token}` };
 
-/** Call this when the server has refused the token or needs one. */
+/** Shows the form that asks for a token. Call this when the server has answered a request with status 401. */
 export function askForToken(): void {
   setLine(problem, token && 'The server did not accept the token.');
   if (!form.hidden) return;
@@ -24,7 +25,7 @@ export function askForToken(): void {
   field.focus();
 }
 
-/** Calls `retry` after each new token. */
+/** Stores the token whenever the user submits one, and then calls `retry`. */
 export function onToken(retry: () => void): void {
   form.addEventListener('submit', () => {
     token = field.value.trim();

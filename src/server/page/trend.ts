@@ -1,18 +1,19 @@
 /**
- * Computes a counter's growth: a spark line and a rate.
+ * Computes the recent growth of a counter, as a sparkline and a rate.
  *
- * It keeps one sample a second for two minutes; the rate covers the last ten seconds. It does not touch the document.
+ * It keeps one sample per second for two minutes. The rate covers the last ten seconds. This module does not use the
+ * DOM.
  */
 
 const WINDOW_S = 120;
 const RATE_SPAN_S = 10;
 
-/** The edges of the spark line. Its view box has one unit per second of the window. */
+/** The y coordinates of the sparkline's highest and lowest points. Its x axis has one unit per second. */
 const TOP = 2;
 const BOTTOM = 24;
 
 export class Trend {
-  /** Oldest first; never empty. */
+  /** The counter's value at each second, oldest first. There is always at least one sample. */
   #samples: number[];
 
   constructor(start: number) {
@@ -23,12 +24,18 @@ export class Trend {
     return this.#samples.at(-1) ?? 0;
   }
 
-  /** Restarts if the value has fallen, because then the server has lost its history too. */
+  /**
+   * Discards the samples if `value` is lower than the latest one. A counter only falls if the server has lost data, so
+   * the old samples no longer apply.
+   */
   restartBelow(value: number): void {
     if (value < this.#latest) this.#samples = [value];
   }
 
-  /** Adds a sample for each of the last `seconds`. If the page was hidden for several, they form a straight line. */
+  /**
+   * Adds one sample for each of the `seconds` since the previous call, ending at `value`. If several seconds have
+   * passed because the page was hidden, the samples in between are interpolated.
+   */
   sample(value: number, seconds: number): void {
     const before = this.#latest;
     for (let second = Math.max(1, seconds - WINDOW_S); second <= seconds; second++) {
@@ -37,13 +44,16 @@ export class Trend {
     this.#samples.splice(0, this.#samples.length - WINDOW_S);
   }
 
-  /** The rate over the last seconds, or over as many as there are. Needs at least one sample. */
+  /**
+   * The growth per second over the last `RATE_SPAN_S` seconds, or over all samples if there are fewer. `sample` must
+   * have been called at least once.
+   */
   get perSecond(): number {
     const span = Math.min(RATE_SPAN_S, this.#samples.length - 1);
     return (this.#latest - (this.#samples.at(-1 - span) ?? 0)) / span;
   }
 
-  /** The `d` of an SVG path. */
+  /** The sparkline, as the `d` attribute of an SVG path. */
   get path(): string {
     const [first = 0] = this.#samples;
     const start = WINDOW_S - this.#samples.length;

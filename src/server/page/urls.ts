@@ -1,10 +1,10 @@
 /**
  * Builds the URLs of the server's routes.
  *
- * They are relative to the page's own path, because a proxy can serve it below a prefix, with or without a slash at
- * the end.
+ * The URLs are relative to the page's own path, because a proxy may serve the page under a prefix. That path may or may
+ * not end with a slash.
  */
 
-/** The URL of a route, which has no leading slash. */
+/** Returns the absolute URL of a route. Pass the route without a leading slash, such as `counters/incr`. */
 export const urlOf = (route: string): string =>
   `${location.origin}${location.pathname.replace(/\/?$/, '/')}${route}`;

@@ -1,8 +1,9 @@
 /**
- * Receives changed counters from the server's stream of events.
+ * Receives changes of counters from the server's event stream.
  *
- * An EventSource can neither send a token nor tell a silent connection from a dead one, as after a laptop has slept. When the
- * stream ends, `isClosed` is true until `open` is called again.
+ * This uses `fetch` instead of `EventSource`, which can neither send a token nor detect a dead connection, for example
+ * after a laptop has slept. It does not reconnect by itself: when the stream ends, `isClosed` is true until `open` is
+ * called again.
  */
 import { parseJson } from '../../common/runtime/json.ts';
 import { Counter } from './replies.ts';
@@ -10,20 +11,20 @@ import { authorization } from './token.ts';
 import { urlOf } from './urls.ts';
 
 interface WatchEvents {
-  /** Changes may be missing: load the list. */
+  /** Called when changes may have been missed, so that the list must be reloaded. */
   readonly onStale: () => void;
   readonly onChange: (counter: Counter) => void;
   readonly onState: () => void;
 }
 
-/** Servers send something every 15 s. */
+/** The stream counts as dead after this long without data. Servers send a heartbeat every 15 s. */
 const SILENCE_MS = 40_000;
 
 export class CounterWatch {
   readonly #events: WatchEvents;
   #stream: AbortController | undefined;
   #isOpen = false;
-  /** By the time of day, which goes on while the machine sleeps. */
+  /** When data last arrived. This is wall-clock time, because that keeps advancing while the machine sleeps. */
   #heardMs = 0;
 
   constructor(events: WatchEvents) {
@@ -44,7 +45,7 @@ export class CounterWatch {
     this.#isOpen = false;
   }
 
-  /** Watches the counters whose keys begin with `prefix` instead of earlier ones. */
+  /** Closes any previous stream, and starts to watch the counters whose keys begin with `prefix`. */
   open(prefix: string): void {
     this.close();
     const stream = new AbortController();
@@ -76,7 +77,8 @@ export class CounterWatch {
       const events = (text + decoder.decode(value, { stream: true })).split('\n\n');
       text = events.pop() ?? '';
       for (const event of events) {
-        // For `.` and `^`, U+2028 in a key would end the line too.
+        // Match `\n` explicitly. `.` and a multiline `^` would also treat U+2028 as a line break, and a key may contain
+        // it.
         const [, data] = /(?:^|\n)data: ([^\n]*)/.exec(event) ?? [];
         if (event.startsWith('event: reset')) this.#events.onStale();
         else if (data !== undefined) this.#events.onChange(Counter(parseJson(data)));

@@ -1,9 +1,11 @@
 /**
- * Simulates files that lose unsynced data in a crash.
+ * Simulates a directory of files that lose unsynced data when the power fails.
  *
- * A crash keeps any of the blocks that were appended to since the last sync, and leaves zeros in place of the others. After a
- * failed sync, as on Linux, reads still return everything, later syncs succeed without writing the same blocks again, and a
- * crash can lose them. Of the renames, creations and removals since the last sync of the directory, it keeps a random selection.
+ * In a crash, each block that was written since the file's last sync is either kept or replaced by zeros, at random.
+ * Each file creation, rename or removal since the directory's last sync is also either kept or lost.
+ *
+ * A failed sync behaves as on Linux. Reads still return all the data, and later syncs succeed, but they do not write
+ * the affected blocks again. A crash can therefore still lose those blocks.
  */
 import type { AppendFile, Files } from '../../common/runtime/files.ts';
 
@@ -12,9 +14,9 @@ export type Choose = (bound: number) => number;
 
 export class Directory {
   readonly #names: Map<string, Inode>;
-  /** The names that survive a crash. */
+  /** The directory entries as of the last sync. A crash starts from these. */
   readonly #synced: Map<string, Inode>;
-  /** The changes since the last sync. */
+  /** The changes to directory entries since the last sync. A crash may lose any of them. */
   readonly #changes: NameChange[];
 
   constructor(
@@ -43,29 +45,32 @@ export class Directory {
     return inode;
   }
 
-  /** Returns the name of a file. */
+  /** Returns the name of a file, or the text `a removed file` if it is no longer in the directory. */
   nameOf(inode: Inode): string {
     for (const [name, named] of this.#names) if (named === inode) return name;
     return 'a removed file';
   }
 
-  /** Creates, renames or removes files. A crash keeps the change as a whole or not at all. */
+  /** Creates, renames or removes files. The change is atomic: a crash either keeps all of it or loses all of it. */
   change(change: NameChange): void {
     apply(change, this.#names);
     this.#changes.push(change);
   }
 
-  /** Makes all changes of names survive a crash. */
+  /** Makes all earlier creations, renames and removals durable, like an fsync of the directory. */
   sync(): void {
     for (const change of this.#changes.splice(0)) apply(change, this.#synced);
   }
 
-  /** Sets or removes a name, already synced. */
+  /** Points `name` to a file, or removes the name if `inode` is undefined. Unlike `change`, this is durable at once. */
   set(name: string, inode: Inode | undefined): void {
     for (const names of [this.#names, this.#synced]) apply([[name, inode]], names);
   }
 
-  /** Returns the directory after the process has died but not the machine: it has everything, synced or not. */
+  /**
+   * Returns a deep copy of the directory, including unsynced data. This is what a new process finds if the old process
+   * crashed but the machine kept running.
+   */
   clone(): Directory {
     const copies = new Map<Inode, Inode>();
     const copyOf = (inode: Inode): Inode => once(copies, inode, () => inode.clone());
@@ -77,7 +82,9 @@ export class Directory {
     return new Directory(copyNames(this.#names), copyNames(this.#synced), changes);
   }
 
-  /** Returns the directory after a loss of power. */
+  /**
+   * Returns a copy of the directory as it might be after a power failure. `choose` decides which unsynced data is lost.
+   */
   crash(choose: Choose): Directory {
     const names = new Map(this.#synced);
     for (const change of this.#changes) if (choose(2) === 1) apply(change, names);
@@ -88,7 +95,7 @@ export class Directory {
   }
 }
 
-/** The new file of each name; undefined removes the name. */
+/** An atomic change to a directory. Each pair points a name to a file, or removes the name if the file is undefined. */
 type NameChange = readonly (readonly [name: string, inode: Inode | undefined])[];
 
 function apply(change: NameChange, names: Map<string, Inode>): void {
@@ -106,20 +113,23 @@ function once(made: Map<Inode, Inode>, inode: Inode, make: () => Inode): Inode {
 
 let inodes = 0;
 
-/** What a disk writes as a whole or not at all. */
+/** The size of a disk block. A block is the unit that a crash keeps or loses. */
 const BLOCK_BYTES = 512;
 
-/** A block that a crash can lose. */
+/** A block with unsynced bytes, which a crash can lose. */
 interface UncertainBlock {
-  /** How many of its bytes are on the disk for certain. */
+  /** The number of bytes at the start of the block that were synced earlier, and therefore survive a crash. */
   readonly certain: number;
-  /** Whether the next sync writes it. */
+  /** Whether the next sync writes this block. False after a failed sync, until the block is appended to again. */
   readonly isDirty: boolean;
 }
 
-/** A file without its name. */
+/** The content of a simulated file, independent of its name in the directory. */
 export class Inode {
-  /** Has a fixed length: the length of a record must not depend on the number of earlier files. */
+  /**
+   * Identifies this file, like an inode number. It has a fixed length, so that the size of a record that contains it
+   * does not depend on how many files were created earlier in the process.
+   */
   readonly fingerprint: string;
   #chunks: Buffer[] = [];
   #size = 0;
@@ -143,7 +153,10 @@ export class Inode {
     for (const [block, { isDirty }] of this.#uncertain) if (isDirty) this.#uncertain.delete(block);
   }
 
-  /** The system takes all blocks for written, and has written any of them. */
+  /**
+   * Simulates a failed sync. As on Linux, the unsynced blocks are marked clean although they may not be on the disk, so
+   * later syncs skip them and a crash can still lose them.
+   */
   failSync(): void {
     for (const [block, { certain }] of this.#uncertain)
       this.#uncertain.set(block, { certain, isDirty: false });
@@ -153,7 +166,7 @@ export class Inode {
     return Buffer.concat(this.#chunks);
   }
 
-  /** Replaces the content and syncs it. */
+  /** Replaces the whole content of the file with `bytes`, which count as synced. */
   become(bytes: Buffer): void {
     this.#chunks = [bytes];
     this.#size = bytes.length;
@@ -168,11 +181,13 @@ export class Inode {
     return clone;
   }
 
-  /** Returns the file after a loss of power. */
+  /**
+   * Returns a copy of the file as it might be after a power failure. `choose` decides which unsynced blocks are lost.
+   */
   remains(choose: Choose): Inode {
     const whole = this.bytes();
     const bytes = Buffer.from(whole);
-    // Where the lost end begins. It can be missing, or zeros.
+    // The end of the last data that survives. The lost data after it is either cut off or replaced by zeros.
     let size = 0;
     for (let start = 0; start < bytes.length; start += BLOCK_BYTES) {
       const end = Math.min(start + BLOCK_BYTES, bytes.length);
@@ -188,13 +203,20 @@ export class Inode {
   }
 }
 
-/** Awaited before each change, such as `append counters-000001.log 42`. The change fails if this rejects. */
+/**
+ * A hook that is awaited before each change to the files, with a description such as `append counters-000001.log 42`.
+ * It can delay the change, or make it fail by rejecting.
+ */
 type Disk = (operation: string) => Promise<void>;
 
-/** Short enough for records to cross the borders of pieces, long enough to read fast. */
+/**
+ * The size of the chunks that `pieces` yields: small enough that records often span two chunks, but not slow to read.
+ */
 const PIECE_BYTES = 509;
 
-/** Gives one process the port `Files` over a simulated directory. The disk can delay or fail each change. */
+/**
+ * Implements `Files` on a simulated directory, for one server process. The `disk` hook can delay or fail each change.
+ */
 export class SimulatedFiles implements Files {
   readonly directory: Directory;
   readonly #disk: Disk;

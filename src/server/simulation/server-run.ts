@@ -1,7 +1,6 @@
 /**
- * Shares options, shrinking and results between simulated runs of servers.
- *
- * Servers run among peers or on etcd.
+ * Defines what the simulations of a cluster of peers and of servers on etcd have in common: options, shrinking,
+ * results, and the simulated network with its faults.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
@@ -18,16 +17,19 @@ export interface ServerRunOptions<Fault extends string = string> {
   /** Operations per second, of all clients together. */
   readonly rate: number;
   readonly timeLimitMs: number;
-  /** How long there is to recover between healing and the final reads. */
+  /** How long the servers have to recover after all faults have healed, before the final reads. */
   readonly recoveryTimeMs: number;
-  /** Mean one-way latency. */
+  /** The mean one-way latency of a message. */
   readonly latencyMs: number;
   readonly latencyDistribution: LatencyDistribution;
   readonly faults: ReadonlySet<Fault>;
   readonly nemesisIntervalMs: number;
 }
 
-/** Yields simpler versions of a run, the greatest simplification first. Each keeps at least `leastServers` servers. */
+/**
+ * Yields simpler versions of a run's options, for shrinking a failing run. The greatest simplification comes first.
+ * Each version keeps at least `leastServers` servers.
+ */
 export function* smallerServerRuns<Options extends ServerRunOptions>(
   options: Options,
   leastServers: number,
@@ -47,17 +49,17 @@ export function* smallerServerRuns<Options extends ServerRunOptions>(
 /** The counters of a server at the end of a run. */
 export interface FinalValues {
   readonly node: string;
-  /** By counter; undefined if the server did not answer. */
+  /** The value of each counter by key, or undefined if the server did not answer. */
   readonly values: ReadonlyMap<string, number> | undefined;
 }
 
 export interface ServerRunResults {
   readonly valid: boolean;
-  /** One sentence for each; empty if the run is valid. */
+  /** A sentence for each problem that the checker found. Empty if the run is valid. */
   readonly problems: readonly string[];
   readonly operations: number;
   readonly answered: number;
-  /** Without messages to and from clients. */
+  /** The number of messages sent, not counting those to and from clients. */
   readonly messages: number;
   readonly final: readonly FinalValues[];
   readonly faults: readonly FaultInterval[];
@@ -66,8 +68,8 @@ export interface ServerRunResults {
 const PROBLEMS_SHOWN = 10;
 
 /**
- * Returns the faults, the figures, the final values and the verdict as lines for a terminal. `parties` names the senders and
- * receivers of the messages, `claim` says what a valid run proves.
+ * Formats the faults, statistics, final values and verdict of a run for a terminal. `parties` says who exchanged the
+ * messages, such as `servers and etcd`. `claim` is the statement to print after `VALID`.
  */
 export function formatServerRun(results: ServerRunResults, parties: string, claim: string): string {
   const { valid, problems, operations, answered, messages, faults, final } = results;
@@ -94,7 +96,7 @@ interface Environment<Reach extends Targets> {
   readonly nemesis: Nemesis<Reach>;
 }
 
-/** Creates the network of a run and the nemesis that disturbs it and the servers. */
+/** Creates the simulated network of a run, and the nemesis, which injects faults into the network and the servers. */
 export function environmentOf<Reach extends Targets>(
   { latencyDistribution, latencyMs, faults, nemesisIntervalMs }: ServerRunOptions,
   kinds: FaultTable<Reach>,
@@ -140,16 +142,19 @@ export function operateAtRate(
   });
 }
 
-/** Counts the active reasons for each state, because faults overlap: a node is down until its last reason ends. */
+/**
+ * Counts how many active faults hold each named thing in some state. Faults can overlap: if two faults have stopped the
+ * same node, for example, it must stay down until both have ended.
+ */
 export class Reasons {
   readonly #counts = new Map<string, number>();
 
-  /** Adds a reason. Returns whether it is the first. */
+  /** Counts one more reason for `name`. Returns true if there was none before, so that the state begins now. */
   add(name: string): boolean {
     return this.#change(name, 1) === 1;
   }
 
-  /** Takes a reason away. Returns whether it was the last. */
+  /** Counts one reason less for `name`. Returns true if none is left, so that the state ends now. */
   remove(name: string): boolean {
     return this.#change(name, -1) === 0;
   }

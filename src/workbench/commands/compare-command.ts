@@ -1,4 +1,4 @@
-/** Runs `g-counter-workbench compare`: two programs on the same seed. */
+/** Implements `g-counter-workbench compare`, which tests two programs with the same seed and compares the results. */
 import { UsageError } from '../../common/cli/arguments.ts';
 import { parseOptions, Settings } from '../../common/cli/settings.ts';
 import type { Results } from '../challenges/results.ts';
@@ -33,7 +33,7 @@ ${meaninglessHelp}
 
 Exit status: that of the worse program, or 2 after a bad command line.`;
 
-/** Resolves with the exit status. */
+/** Runs `compare` with the given command-line arguments, and resolves with the exit status. */
 export async function compareCommand(args: string[], stop: AbortSignal): Promise<number> {
   const flags = [compareFlags, maelstromFlags, meaninglessFlags, { helpFlag }];
   const { values: given, positionals } = parseOptions(args, flags, true);

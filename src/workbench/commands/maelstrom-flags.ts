@@ -1,7 +1,8 @@
 /**
- * Declares the flags of Maelstrom's `test` that `simulate` lacks.
+ * Declares the flags that `test` and `compare` have in addition to those of `simulate`.
  *
- * Some name the nodes or a challenge, and some belong to a workload. The others have no meaning here, but are accepted: command lines for Maelstrom work unchanged.
+ * Some of these flags name the nodes or a challenge, and some apply only to certain workloads. The remaining flags are
+ * accepted but ignored, so that a command line written for Maelstrom works unchanged.
  */
 import { choiceFrom, NamedFile, notOf, numberFrom, UsageError } from '../../common/cli/arguments.ts';
 import { type Flags, type Given, parseOptions, Settings } from '../../common/cli/settings.ts';
@@ -15,10 +16,10 @@ import { StartError } from './program.ts';
 import { checkFlag, maelstromDefaults, optionsOfOneRun, runFlags } from './run-options.ts';
 import * as flag from '../../common/cli/flags.ts';
 
-/** Splits a list. Ignores separators at its end. */
+/** Splits a list at `separator`, ignoring trailing commas and whitespace. */
 const split = (list: string, separator: RegExp): string[] => list.replace(/[\s,]+$/, '').split(separator);
 
-/** Throws a StartError if the file cannot be read. */
+/** Returns the text of the file given with `--nodes-file`. Throws a StartError if the file cannot be read. */
 function namesIn(file: NamedFile): string {
   try {
     return file.text();
@@ -43,7 +44,7 @@ const nodesFlags = {
 const positive = (text: string, name: string): number =>
   numberFrom(text, name, { min: 1, max: Number.MAX_SAFE_INTEGER, integer: true });
 
-/** The flags that only some workloads have. For the others, they have no meaning. */
+/** The flags that apply only to some workloads. With any other workload, they are ignored. */
 const workloadFlags = {
   topology: flag.custom(
     '--topology NAME',
@@ -72,14 +73,14 @@ const workloadFlags = {
   ),
 };
 
-/** Reads the name of a stage (`5b`), of a challenge (`5`) or of its workload (`kafka`). */
+/** Declares `--challenge`, whose value names a stage (`5b`), a challenge (`5`) or a workload (`kafka`). */
 export const challengeFlag = (help: string): flag.Flag<string | undefined> =>
   flag.custom('--challenge NAME', help, (text, name) => {
     if (stagesNamed(text.toLowerCase()).length > 0) return text.toLowerCase();
     throw notOf(`${stageNames.join(', ')}, or a workload such as kafka`, text, name);
   });
 
-/** The flags of runs, Maelstrom's and our own, without the meaningless ones. */
+/** The flags that configure a run of `test` or `compare`. This excludes the Maelstrom flags that are always ignored. */
 export const maelstromFlags = {
   challenge: challengeFlag(
     `take the course's flags for ${stageNames.join(', ')}; 5 or kafka means 5b. Other flags override them`,
@@ -95,7 +96,10 @@ export const maelstromFlags = {
   ),
 };
 
-/** Returns the given flags over those of the course's command for `--challenge`, and the name of that stage. */
+/**
+ * Expands `--challenge` into the flags that the course uses for that stage. Flags that the user has given take
+ * precedence. Also returns the name of the stage, or undefined if there is no `--challenge`.
+ */
 export function withCourseFlags(
   given: Given,
   flags: readonly Flags[],
@@ -116,8 +120,9 @@ export function withCourseFlags(
 const MAX_NODES = 1000;
 
 /**
- * Combines the names of nodes in Jepsen's order: from `--nodes-file`, then from `--node-count` or else `--nodes`, then from
- * `--node`. Throws a UsageError.
+ * Returns the names of the nodes, in the same order as Jepsen: first those from `--nodes-file`, then those from
+ * `--node-count` (or `--nodes` if there is no count), then those from `--node`. Throws a UsageError if a name is
+ * invalid or repeated, or if there are too many.
  */
 function nodeIdsFrom(values: Given): readonly string[] {
   const { nodeIds } = maelstromFlags;
@@ -134,7 +139,10 @@ function nodeIdsFrom(values: Given): readonly string[] {
   return names;
 }
 
-/** Returns the reason if a name is invalid. The log file of a node has its name, and clients and services have reserved names. */
+/**
+ * Returns the reason why a node cannot have this name, or undefined if the name is valid. The name must be usable as
+ * the name of a log file, and must not be reserved for a client or a service.
+ */
 function nameFault(name: string): string | undefined {
   if (!/^[\w.:-]{1,100}$/.test(name) || /^\.+$/.test(name)) return 'cannot be the name of a node';
   if (isClient(name)) return 'is the name of a client, not of a node';
@@ -142,7 +150,7 @@ function nameFault(name: string): string | undefined {
   return undefined;
 }
 
-/** Flags without a meaning here. They refuse the same values as in Maelstrom. */
+/** Maelstrom flags that the workbench accepts but ignores, each with the function that parses its value. */
 const MEANINGLESS: Readonly<Record<string, (text: string, name: string) => unknown>> = {
   '--leave-db-running': String,
   '--logging-json': String,
@@ -160,7 +168,10 @@ export const meaninglessFlags = Object.fromEntries(
 export const meaninglessHelp = `Flags of Maelstrom's that are accepted and have no meaning here:
 ${wrap(`  ${Object.keys(meaninglessFlags).join(', ')}`).join('\n')}`;
 
-/** Returns the names of the given flags that have no meaning here. Throws a UsageError if Maelstrom would refuse their values. */
+/**
+ * Returns the names of the flags on the command line that this run ignores, including flags of other workloads. Throws
+ * a UsageError if such a flag has an invalid value.
+ */
 export function meaninglessFrom(values: Given, options: RunOptions): string[] {
   const unused = new Set(
     Object.entries(workloadFlags).flatMap(([key, each]) => (key in options ? [] : [flag.nameOf(each)])),
@@ -171,7 +182,9 @@ export function meaninglessFrom(values: Given, options: RunOptions): string[] {
     .filter((name) => name in given || unused.has(name));
 }
 
-/** Returns the given flags over Maelstrom's defaults. Throws a UsageError for values that Maelstrom refuses. */
+/**
+ * Builds the options of a run from Maelstrom's defaults and the given flags. Throws a UsageError for invalid values.
+ */
 export function maelstromOptions(seed: number, values: Given): RunOptions {
   const { 'node-count': _, ...others } = values;
   const nodeIds = nodeIdsFrom(values);
@@ -182,7 +195,10 @@ export function maelstromOptions(seed: number, values: Given): RunOptions {
   return { ...common, ...defaults, ...Object.fromEntries(given) };
 }
 
-/** Does the same for a run that is to be checked. Throws a UsageError if its checker cannot do that. */
+/**
+ * Builds the options of a run like `maelstromOptions`, but also throws a UsageError if the challenge's checker cannot
+ * check such a run, for example because it does not support the consistency model.
+ */
 export function checkableOptions(seed: number, values: Given): RunOptions {
   const options = maelstromOptions(seed, values);
   const refusal = challengeOf(options).refusal?.(options);

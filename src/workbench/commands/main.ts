@@ -1,7 +1,8 @@
 /**
- * Runs a command of `g-counter-workbench`.
+ * The entry point of `g-counter-workbench`. It runs the command that the first argument names.
  *
- * The threads of a search load the same bundle, which then simulates seeds.
+ * The worker threads of `simulate --seeds` load the same bundle. In a worker thread, this module simulates the seeds
+ * that it is sent instead of running a command.
  */
 import { isMainThread, workerData } from 'node:worker_threads';
 import { eraseLine } from '../../common/runtime/status-line.ts';
@@ -41,7 +42,7 @@ Tests solutions of Gossip Glomers, in any language, without a JVM.
   -h, --help   print this text
   --version    print the version`;
 
-/** Runs until it is done or `stop` is aborted. Resolves with the exit status. */
+/** A command of the workbench. It runs until it is done or `stop` is aborted, and resolves with the exit status. */
 type Command = (args: string[], stop: AbortSignal) => Promise<number>;
 
 const commands = new Map<string, Command>([
@@ -53,10 +54,13 @@ const commands = new Map<string, Command>([
   ['replay', replayCommand],
 ]);
 
-/** The exit status when the workbench itself fails, the same as Maelstrom's. */
+/** The exit status for an internal error of the workbench. Maelstrom uses the same status. */
 const EXIT_HARNESS_FAILED = 255;
 
-/** The exit statuses after a bad command line, and if no run can start. `test` has Maelstrom's. */
+/**
+ * Returns the exit statuses for an invalid command line (`usage`) and for a run that cannot start (`start`). The
+ * command `test` uses the same statuses as Maelstrom.
+ */
 const statusesOf = (command: string | undefined): { usage: number; start: number } =>
   command === 'test' ? { usage: 254, start: 255 } : { usage: EXIT_USAGE, start: EXIT_USAGE };
 
@@ -69,7 +73,10 @@ async function main([name, ...args]: string[], stop: AbortSignal): Promise<numbe
   throw new UsageError(`unknown command '${name}'${didYouMean(name, commands.keys())}`);
 }
 
-/** Prints one line for a mistake of the user, and a stack trace for one of the workbench. Returns the exit status. */
+/**
+ * Prints an error and returns the exit status for it. An expected error, such as an invalid flag or a full disk, gets
+ * one line. Any other error is a bug in the workbench, and gets a stack trace.
+ */
 function statusAfter(error: unknown, command: string | undefined, stop: AbortSignal): number {
   const complain = (text: string): void => {
     eraseLine(process.stderr);
@@ -87,7 +94,7 @@ function statusAfter(error: unknown, command: string | undefined, stop: AbortSig
     complain(error.message);
     return command === 'test' ? interruptedBy(stop) : EXIT_STATUS.unknown;
   }
-  // The system's message names the failed operation and the file.
+  // The message of a system error already names the operation that failed and the file.
   if (error instanceof RecordingError || (error instanceof Error && 'syscall' in error))
     complain(error.message);
   else console.error(error);
@@ -101,7 +108,8 @@ function start(): void {
   const end = (error: unknown): void => process.exit(statusAfter(error, command, stop.signal));
   let stdoutFailure: unknown;
   process.stdout.on('error', (error) => {
-    // A run continues if its reader, such as `head`, has ended. It also continues if the disk is full, but reports that at its end.
+    // Keep running if stdout fails. A closed pipe, as after `| head`, is ignored. Any other error, such as a full disk,
+    // is reported when the command ends.
     if (!('code' in error) || error.code !== 'EPIPE') stdoutFailure = error;
   });
   process.stderr.on('error', () => {});

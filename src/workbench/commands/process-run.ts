@@ -1,4 +1,4 @@
-/** Runs one cluster of processes in real time, and records the run. */
+/** Runs one test on a cluster of processes in real time, then checks the run and records it in the run directory. */
 import { cpus } from 'node:os';
 import { type Screen, showProgress } from '../../common/runtime/status-line.ts';
 import { systemClock, timestamp } from '../../common/runtime/system.ts';
@@ -22,32 +22,35 @@ export interface ProcessRunOptions {
   readonly environment: NodeJS.ProcessEnv;
   readonly options: RunOptions;
   readonly check: Check;
-  /** The share of operations that must succeed, from 0 to 1. */
+  /** The fraction of operations that must succeed, from 0 to 1. */
   readonly availability?: number | undefined;
-  /** The stage that the user has named. */
+  /** The stage of the course that the user has named with `--challenge`, such as `3b`. */
   readonly stage?: string | undefined;
   readonly logStderr?: boolean;
   readonly logSend?: boolean;
   readonly logReceive?: boolean;
-  /** Shows progress and log lines. */
+  /** The terminal or stream that shows the progress line and the log lines. */
   readonly screen: Screen;
-  /** Ends the run early. */
+  /** Aborting this signal ends the run early. */
   readonly stop: AbortSignal;
 }
 
 interface ProcessRunResult extends Checked {
-  /** Where the run is recorded. */
+  /** The path of the directory in which the run is recorded. */
   readonly directory: string;
-  /** The first error, if part of the run could not be written. */
+  /** The first error from writing the run's files, or undefined if all of them were written. */
   readonly failure: RecordingError | undefined;
-  /** How busy the workbench itself was, as a sentence. */
+  /** A sentence that says how much CPU time the workbench itself used during the run. */
   readonly overhead: string;
 }
 
-/** Maelstrom's own first message comes 26 to 107 ms after the start. Programs may do something in that time. */
+/**
+ * The delay between starting a node and sending it `init`. Maelstrom takes 26 to 107 ms for this, and some programs
+ * rely on that time to initialize.
+ */
 const FIRST_MESSAGE_MS = 40;
 
-/** Resolves when the run is recorded, also when it was cut short. */
+/** Runs the test and checks it. Resolves when its results have been written, even if the run was interrupted. */
 export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunResult> {
   const { bin, nodeArguments, options, check, availability, environment, logStderr, logSend, logReceive } =
     run;
@@ -80,7 +83,8 @@ export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunRe
       onAdd(operation);
     },
     onProtocolProblem({ node, kind, text, silenced }) {
-      // The results count them all. A late reply can have thousands of values.
+      // Log each kind of problem only once per node, because the results count all occurrences. The text is truncated,
+      // because it can quote a reply with thousands of values.
       if (reported.has(`${node} ${kind}`) && !silenced) return;
       reported.add(`${node} ${kind}`);
       progress.log(
@@ -109,7 +113,10 @@ export function describeStatus({ phase, elapsedMs, operations, ok, inFlight, fau
   return `${time}  ${phase}  ${operations} operations, ${ok} ok, ${inFlight} in flight  ${fault === '' ? 'no fault' : fault}`;
 }
 
-/** Measures how busy all cores are from now on, for so long at most. The returned function ends that, and returns the share. */
+/**
+ * Starts to measure the CPU utilization of the whole machine, for at most `forMs`. The returned function ends the
+ * measurement and returns the utilization, from 0 to 1.
+ */
 function watchCores(forMs: number): () => number {
   const look = (): { idle: number; all: number } => {
     const times = cpus().map((core) => core.times);
@@ -129,7 +136,10 @@ function watchCores(forMs: number): () => number {
   };
 }
 
-/** A busy workbench makes every node look slow. */
+/**
+ * Describes how much CPU time the workbench itself used. This matters because an overloaded workbench delays messages,
+ * which makes every node look slow.
+ */
 function describeOverhead({ user, system }: NodeJS.CpuUsage, run: Run): string {
   const busyMs = (user + system) / 1000;
   const { elapsedMs, operations } = run.status();

@@ -11,11 +11,11 @@ import { commandLine } from '../run/words.ts';
 export { StartError };
 
 /**
- * Returns the path of a program. Searches the PATH for a name without a slash that is not in the current directory. Throws a
- * StartError.
+ * Returns the path of a program. If the name has no slash and is not in the current directory, it is looked up on the
+ * PATH. Throws a StartError that says what to do if the program is missing or not executable.
  */
 export function programFrom(text: string): string {
-  // First, since the search below would miss python.exe and give the wrong advice.
+  // Check for Windows first, because the search below would not find python.exe there and would give wrong advice.
   refuseWindows();
   if (isProgram(text)) return text;
   if (isFile(text)) throw new StartError(`${text} ${howToRun(text)}`);
@@ -27,7 +27,7 @@ export function programFrom(text: string): string {
   throw new StartError(`${text} is not found${where}`);
 }
 
-/** Commands that run a file, by its extension. */
+/** The command that runs a script or an archive, by file extension. */
 const RUNNERS: Readonly<Record<string, string>> = {
   '.cjs': 'node',
   '.jar': 'java -jar',
@@ -39,7 +39,7 @@ const RUNNERS: Readonly<Record<string, string>> = {
   '.ts': 'tsx',
 };
 
-/** Completes a sentence about a file that is not executable. */
+/** Explains how to run a file that is not executable. The text follows the file's name in an error message. */
 function howToRun(file: string): string {
   const runner = RUNNERS[extname(file)];
   if (file.endsWith('.go'))
@@ -50,7 +50,10 @@ function howToRun(file: string): string {
   return `cannot be started by itself: give a command in its place, such as ${runner} ${commandLine([file])}`;
 }
 
-/** Completes a sentence about a folder, if it holds the sources of a program in Go. */
+/**
+ * Explains how to build the Go program in a folder. The text follows the folder's name in an error message. Returns
+ * undefined if the folder contains no Go sources.
+ */
 export function howToBuild(folder: string): string | undefined {
   if (!readdirSync(folder).some((name) => name === 'go.mod' || name.endsWith('.go'))) return undefined;
   const build = commandLine(['go', 'build', '-C', folder, '-o', 'my-node']);
@@ -63,7 +66,10 @@ export interface Command {
   readonly nodeArguments: readonly string[];
 }
 
-/** Reads a program, or a command such as `python3 x.py`, with further arguments. Throws a StartError. */
+/**
+ * Parses `text`, which is either the path of a program or a command such as `python3 x.py`, and appends the arguments
+ * in `more`. Throws a StartError if the program cannot be started.
+ */
 export function commandWith(text: string, more: readonly string[]): Command {
   const isCommand =
     !isFile(text) && /\s/.test(text.trim()) && search(text.trim().split(/\s/)[0] ?? '') !== undefined;
@@ -72,13 +78,17 @@ export function commandWith(text: string, more: readonly string[]): Command {
   return { bin: programFrom(name), nodeArguments: isFile(name) ? args : args.map(anchored) };
 }
 
-/** Nodes run in another directory, where an interpreter would not find its script. */
+/**
+ * Makes an argument absolute if it is the path of an existing file or directory. Nodes run in another working
+ * directory, where an interpreter would not find its script by a relative path.
+ */
 const anchored = (word: string, at: number): string =>
   (/[./]/.test(word) ? isFile(word) || isDirectory(word) : at === 0 && isFile(word)) ? resolve(word) : word;
 
 /**
- * Moves the short options of a command behind `--`, with all its other arguments: `java -jar x.jar --json` becomes
- * `java --json -- -jar x.jar`. Long options stay the workbench's, so that it can point out a typing error.
+ * Separates the arguments of the program under test from the workbench's flags, by moving them after `--`. For example,
+ * `java -jar x.jar --json` becomes `java --json -- -jar x.jar`. Unknown long options stay with the workbench, so that
+ * it can report a misspelled flag. If `--bin` is given, nothing is moved.
  */
 export function withCommandApart(args: readonly string[], groups: readonly Flags[]): string[] {
   const usages = groups.flatMap((flags) => Object.values(flags).map(({ usage }) => usage.split(/,? /)));
@@ -98,7 +108,10 @@ export function withCommandApart(args: readonly string[], groups: readonly Flags
   return [...own, ...(moved.length + forNode.length === 0 ? [] : ['--', ...moved, ...forNode])];
 }
 
-/** Splits a program from its arguments at a blank. The path can contain blanks too. Throws a StartError. */
+/**
+ * Splits a command line into the program and its arguments. The program's path may contain spaces, so the longest
+ * prefix that names an existing file is taken as the program. Throws a StartError if the program cannot be started.
+ */
 export function commandFrom(command: string): Command {
   const text = command.trim();
   const ends = [...text.matchAll(/\s|$/g)].map(({ index }) => index);
@@ -109,7 +122,7 @@ export function commandFrom(command: string): Command {
   return commandWith(text.slice(0, end), text.slice(end).split(/\s+/).filter(Boolean));
 }
 
-/** Languages without an interpreter. */
+/** Matches the extensions of source files that must be compiled before they can run. */
 const SOURCE = /\.(?:c|cc|cpp|cs|go|hs|java|kt|rs|scala|swift|zig)$/;
 
 const search = (name: string): string | undefined =>

@@ -1,4 +1,4 @@
-/** Runs `g-counter-workbench replay`: compares a node with recorded conversations. */
+/** Implements `g-counter-workbench replay`, which checks a node against recorded conversations (fixtures). */
 import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DecodeError } from '../../common/runtime/decode.ts';
@@ -24,7 +24,10 @@ import { programFrom } from './program.ts';
 import { helpFlag, printHelp } from './run-options.ts';
 import { unlessStopped } from './test-command.ts';
 
-/** The time-out for a message. It exceeds the node's deadline, after which the node sends an error. */
+/**
+ * How long to wait for each message from the node. This is longer than g-counter's own request deadline, so that the
+ * error that it sends at that deadline is still received.
+ */
 const MESSAGE_TIMEOUT_MS = 6000;
 
 const replayFlags = {
@@ -59,7 +62,7 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
   const { bin = ours() } = new Settings(values).valuesOf(replayFlags);
   const fixtures = positionals.map((file) => ({ file, fixture: fixtureFrom(file) }));
   const logs = mkdtempSync(join(temporaryFolder(), 'g-counter-replay-'));
-  // The node ends with this process, also after an interruption.
+  // Remove the logs only when this process exits. After an interruption, the node keeps running until then.
   process.once('exit', () => rmSync(logs, { recursive: true }));
   const options: ConversationOptions = {
     startHost(nodeId, events) {
@@ -82,7 +85,7 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
   return unlessStopped(replayAll(), stop);
 }
 
-/** Resolves with whether the node has sent the messages of the fixture. */
+/** Replays one fixture and prints the result. Resolves with true if the node sent exactly the expected messages. */
 async function replayOne(file: string, fixture: Fixture, options: ConversationOptions): Promise<boolean> {
   const difference = await replay(fixture, options);
   if (difference === undefined) console.log(`${file}: as expected, all ${fixture.lines.length} messages`);
@@ -97,7 +100,11 @@ function print(file: string, { line, expected, actual }: Difference): void {
   console.log(`  received ${typeof actual === 'string' ? actual : JSON.stringify(actual)}`);
 }
 
-/** Resolves with whether the node follows the protocol. Prints a single fixture together with the node's messages. */
+/**
+ * Runs the node on a fixture that contains only input. If `isAlone` is true, because this is the only file on the
+ * command line, it prints the fixture with the node's messages added. Resolves with false if the node violates the
+ * protocol.
+ */
 async function recordOne(
   file: string,
   fixture: Fixture,

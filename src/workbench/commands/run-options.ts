@@ -30,7 +30,10 @@ const HELP_COLUMN = 27;
 
 export const flagsHelp = (flags: Flags): string => helpOf(flags, HELP_COLUMN, COLUMNS);
 
-/** The kinds of run differ in the numbers that they allow; `simulate` needs fractions for its smaller runs. */
+/**
+ * The kind of run that the flags configure, which determines the allowed ranges of numbers. `test` and `compare` accept
+ * the same values as Maelstrom. `simulate` also accepts fractions, which it needs for shrunk runs.
+ */
 type Taker = 'maelstrom' | 'simulate' | 'servers';
 
 export const runFlags = (taker: Taker) => {
@@ -98,7 +101,7 @@ export const checkFlag = flag.choice(
 
 export const helpFlag = flag.toggle('-h, --help', 'print this text');
 
-/** Returns the exit status. */
+/** Prints a help text to stdout and returns the exit status 0. */
 export function printHelp(text: string): number {
   console.log(text);
   return 0;
@@ -135,7 +138,10 @@ const nodeIdsFlag = (max: number): flag.Flag<string[] | undefined> => ({
   write: (nodeIds) => `${nodeIds?.length}`,
 });
 
-/** `3` means three clients, `10n` ten per node. The value is a function from the number of nodes to that of clients. */
+/**
+ * Declares `--concurrency`, where `3` means three clients and `10n` means ten clients per node. The parsed value is a
+ * function that takes the number of nodes and returns the number of clients.
+ */
 const concurrencyFlag = (min: number): flag.Flag<(nodes: number) => number> => ({
   ...flag.custom(
     '--concurrency N',
@@ -152,7 +158,7 @@ const concurrencyFlag = (min: number): flag.Flag<(nodes: number) => number> => (
   write: (clients) => `${clients(1)}`,
 });
 
-/** The defaults for `--nemesis all`. They cause enough load for a bug to show in seconds. */
+/** The default flags when `--nemesis all` is given. They create enough load to expose a bug within seconds. */
 const WITH_ALL_FAULTS =
   '--rate 100 --concurrency 10n --time-limit 10 --recovery-time 3 --store-model stalest';
 
@@ -188,7 +194,7 @@ export function maelstromDefaults(seed: number): RunOptions {
   };
 }
 
-/** Returns `base` with the given flags applied. Throws a UsageError. */
+/** Returns a copy of `base` with the given flags applied. Throws a UsageError if a value is invalid. */
 export function applyFlags(base: RunOptions, values: Given, taker: Taker = 'simulate'): RunOptions {
   const { concurrency, nemesis, ...given } = new Settings(values).given(runFlags(taker));
   const options = { ...base, ...given, ...nemesis };
@@ -199,10 +205,16 @@ export function applyFlags(base: RunOptions, values: Given, taker: Taker = 'simu
   };
 }
 
-/** With `--nemesis all`, the time limit is divided into this many intervals, but none is longer than a second. */
+/**
+ * With `--nemesis all`, the default interval between fault changes is the time limit divided by this number, but at
+ * most one second.
+ */
 const CHANGES = 20;
 
-/** Does the same for a single run, where `--nemesis all` has its own defaults. `base` must have Maelstrom's. */
+/**
+ * Applies the given flags to `base` for a single run. Unlike `applyFlags`, it also applies the defaults of `--nemesis
+ * all` if that flag is given. `base` must contain Maelstrom's defaults.
+ */
 export function optionsOfOneRun(base: RunOptions, values: Given, taker: Taker = 'simulate'): RunOptions {
   const options = applyFlags(base, values, taker);
   if (!options.adversary) return options;
@@ -212,7 +224,9 @@ export function optionsOfOneRun(base: RunOptions, values: Given, taker: Taker = 
   return applyFlags({ ...base, nemesisIntervalMs }, { ...usual, ...values }, taker);
 }
 
-/** Returns the flags that reproduce these options, for nodes named from n0. */
+/**
+ * Returns the command-line flags that reproduce these options. It assumes that the nodes are named n0, n1 and so on.
+ */
 export const toFlags = (options: RunOptions): string =>
   argumentsFor(
     { seed: seedFlag(''), ...runFlags('simulate') },

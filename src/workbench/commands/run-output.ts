@@ -10,11 +10,14 @@ import { counted, cut } from '../run/words.ts';
 
 const LABEL = 12;
 const NAME_WIDTH = 19;
-/** A problem can quote a reply with thousands of values. */
+/** Problems are truncated to this many characters, because a problem can quote a reply with thousands of values. */
 const PROBLEM_LENGTH = 150;
 const PROBLEMS_SHOWN = 10;
 
-/** Ends with the cause and the verdicts, which stay on the screen. The figures of a run that never started are left out. */
+/**
+ * Formats the results of a run. The causes and the verdicts come last, so that they remain visible in the terminal. The
+ * statistics are left out if the run had no operations.
+ */
 export function formatResults(
   { results, problems, tables = [] }: Pick<Checked, 'results' | 'problems'> & Partial<Checked>,
   reach: Reach,
@@ -26,7 +29,8 @@ export function formatResults(
   const heading = valid === true ? LUCKY : 'The smallest run that shows what is wrong:';
   return [
     ...(stats.all.count === 0 ? [] : figures(results)),
-    // The speed of a wrong program matters only if it may be the reason.
+    // If the program failed, skip the challenge's performance tables, unless there are further causes that they may
+    // explain.
     ...(results.verdicts.maelstrom.valid === false && others.length === 0 ? [] : tables.flatMap(tableLines)),
     ...paceNotes(results).flatMap((note) => ['', ...wrap(note, '')]),
     ...(details.length === 0 ? [] : ['', ...details]),
@@ -43,7 +47,7 @@ export function formatResults(
 const NOT_FOUND = 'No small run has shown the cause in a few seconds. To try all of them:';
 const LUCKY = 'This run passed by luck. The smallest one that fails:';
 
-/** Each recognised cause once, with its remedy. */
+/** Returns the lines that list each recognised cause, with its evidence and its remedy. */
 export function causeLines(causes: readonly Cause[], reach: Reach): string[] {
   if (causes.length === 0) return [];
   const lines = causes.flatMap((cause) => {
@@ -75,7 +79,7 @@ function figures(results: Results): string[] {
   ];
 }
 
-/** The first column stands at the left, and figures at the right. */
+/** Formats a table as lines of text. The first column is aligned left, and the other columns are aligned right. */
 export function tableLines({ head, rows, notes }: Table): string[] {
   const widths = head.map((_, column) =>
     Math.max(...[head, ...rows].map((cells) => cells[column]?.length ?? 0)),
@@ -96,13 +100,14 @@ export function tableLines({ head, rows, notes }: Table): string[] {
   ];
 }
 
-/** The verdicts, and the first problems behind them. */
+/** Returns the lines with the verdicts, and as `details` the lines with the first problems that led to them. */
 function verdictLines({ check, verdicts, smallest }: Results, problems: readonly Problem[]) {
   const { maelstrom, strict } = verdicts;
   const eventual = check === 'maelstrom' && !smallest ? eventualNote(verdicts, problems) : undefined;
   if (eventual !== undefined)
     return { details: [], verdicts: [...linesOf(maelstrom), '', ...wrap(eventual, '')] };
-  // Of wrong answers, the smallest run says more than ten of hundreds.
+  // If a smallest failing run is shown, do not list the incorrect answers of the long run. The small run explains the
+  // bug better than a sample of ten out of hundreds.
   const told = new Set(
     smallest ? problems.flatMap(({ operation, text }) => (operation.failure ? [] : [text])) : [],
   );
@@ -122,7 +127,10 @@ function verdictLines({ check, verdicts, smallest }: Results, problems: readonly
 
 const ACCEPTED = 'Maelstrom accepts this run. With --check maelstrom, its check decides the exit status.';
 
-/** A stack trace follows some problems. Its paths stay whole, since people open them. */
+/**
+ * Formats a problem as a list item. If a stack trace follows the first line, the trace is neither wrapped nor
+ * truncated, so that its file paths can still be opened.
+ */
 function itemLines(item: string): string[] {
   const [sentence = '', ...trace] = item.split('\n');
   return [...wrap(`- ${cut(sentence, PROBLEM_LENGTH)}`), ...trace];
@@ -155,12 +163,12 @@ function statsRow(name: string, { count, ok, fail, info, latencyMs }: FunctionSt
 const row = (name: string, cells: readonly (string | number)[]): string =>
   name.padEnd(LABEL) + cells.map((cell, i) => String(cell).padStart(i < 5 ? 7 : 8)).join('');
 
-/** The widest cell: three latencies of operations, for which clients wait five seconds at most. */
+/** The width of the widest cell in the table of `compare`: three latencies, each at most the client timeout of 5 s. */
 const WIDEST_CELL = '5000.0 / 5000.0 / 5000.0'.length;
 
 /**
- * Returns the table that `compare` prints, line by line: a column for each of two programs, headed by its name. If a
- * name is too long for a terminal of 80 columns, letters stand for the names.
+ * Returns the lines of the table that `compare` prints. Each program has a column with its name as the heading. If a
+ * name is too long for a terminal of 80 columns, the columns are headed A and B, and a legend gives the names.
  */
 export function sideBySide(names: readonly string[], results: readonly Results[]): string[] {
   if (names.every((name) => name.length <= WIDEST_CELL)) return tableOf(names, results);

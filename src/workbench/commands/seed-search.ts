@@ -1,7 +1,8 @@
 /**
- * Searches many seeds for one that fails, and explains it.
+ * Simulates many seeds in parallel to find a seed that fails.
  *
- * It says what ran, prints the command that repeats it, and shows the smallest run found that still fails.
+ * If a seed fails, the search describes the run and prints the command that repeats it. It then shrinks the run's
+ * options, and shows the smallest run that it finds that still fails.
  */
 import { availableParallelism } from 'node:os';
 import { parentPort, Worker } from 'node:worker_threads';
@@ -10,26 +11,26 @@ import { fold } from '../../common/runtime/fold.ts';
 import type { Log } from '../../common/runtime/log.ts';
 import { type Screen, StatusLine } from '../../common/runtime/status-line.ts';
 
-/** A kind of run that seeds determine: how to describe, simplify and show it. */
+/** The functions that the search needs for one kind of simulated run, whose options are derived from a seed. */
 export interface Simulated<Options> {
-  /** Returns the options that a seed draws. */
+  /** Returns the randomly chosen options for a seed. */
   readonly drawn: (seed: number) => Options;
   /** Describes a run in one line. */
   readonly describe: (options: Options) => string;
   /** Returns the command that simulates exactly this run. */
   readonly commandFor: (options: Options) => string;
-  /** Yields each way to make a run simpler. */
+  /** Yields versions of the options that are one step simpler, such as with fewer nodes or fewer faults. */
   readonly smaller: (options: Options) => Iterable<Options>;
   readonly fails: (options: Options) => Promise<boolean>;
   /** Simulates a run and prints its results. */
   readonly show: (options: Options) => Promise<unknown>;
-  /** The claim that a search without failures supports. */
+  /** The statement to print after `VALID` if no seed fails. */
   readonly claim: string;
 }
 
 /**
- * Resolves with whether all seeds passed, or `unknown` if the search was stopped before any failed. Explains the
- * smallest seed that failed.
+ * Simulates the seeds, and shrinks and prints the lowest seed that failed. Resolves with true if all seeds passed,
+ * false if any failed, and `unknown` if the search was interrupted before any failed.
  */
 export async function search<Options extends { readonly seed: number }>(
   seeds: SeedSearch,
@@ -59,16 +60,19 @@ export async function search<Options extends { readonly seed: number }>(
   return false;
 }
 
-/** Smaller options change every draw after them, so each gets a few seeds to fail with. */
+/**
+ * The number of seeds to try for each simplification. Changing an option changes all later random choices, so the bug
+ * may no longer appear with the original seed.
+ */
 const SEEDS_PER_ATTEMPT = 8;
 const MAX_RUNS = 400;
 
 /**
- * Returns the smallest options found under which `fails` still resolves with true, starting from `failing`, under
- * which it does. `smaller` yields each way to simplify options by one step, the greatest simplification first.
+ * Shrinks the options of a failing run, and returns the simplest options found for which `fails` still resolves with
+ * true. `smaller` yields the options that are one step simpler, with the greatest simplification first.
  *
- * It keeps the first simplification that still fails, until none does. The number of runs is bounded, so the result
- * fails, but need not be the smallest that does.
+ * The search is greedy: it takes the first simplification that still fails, and repeats until there is none. The number
+ * of runs is limited, so the result always fails but may not be the smallest possible.
  */
 export async function shrink<Options extends { readonly seed: number }>(
   failing: Options,
@@ -96,9 +100,9 @@ export async function shrink<Options extends { readonly seed: number }>(
   return smallest;
 }
 
-/** The seeds to simulate, and how. */
+/** The range of seeds to simulate, and the settings of the search. */
 export interface SeedSearch {
-  /** The path of the program that each thread runs; there, it must call `serveSeeds`. */
+  /** The path of the script that each worker thread runs. The script must call `serveSeeds`. */
   readonly program: string;
   /** The `workerData` of each thread. */
   readonly task: unknown;
@@ -108,21 +112,21 @@ export interface SeedSearch {
   readonly keepGoing: boolean;
   readonly clock: Clock;
   readonly log: Log;
-  /** Shows progress, in one line that is redrawn if this is a terminal. */
+  /** Where progress is shown. On a terminal, a single line is redrawn. */
   readonly progress: Screen;
-  /** Ends the search early. */
+  /** Aborting this signal ends the search early. */
   readonly stop: AbortSignal;
 }
 
 const SEEDS_PER_PROGRESS_LINE = 500;
 
 /**
- * Simulates many seeds on all cores. Each thread runs this very program and simulates one seed at a time
- * (`serveSeeds`). Seeds are handed out in ascending order, so a failure that ends the search is among the first, if
- * not always the first.
+ * Simulates many seeds, with one worker thread per core. Each thread runs `options.program` and simulates one seed at a
+ * time. Seeds are handed out in ascending order, but threads finish in any order, so the first failure to be reported
+ * is not always the lowest failing seed.
  *
- * Resolves with the seeds that failed, in the order in which they did; if the search was stopped, with those so far.
- * Rejects if the workbench itself fails.
+ * Resolves with the seeds that failed, in the order in which they were reported. If the search is interrupted, it
+ * resolves with the failures so far. Rejects if a thread throws an error.
  */
 export async function simulateSeeds(options: SeedSearch): Promise<number[]> {
   const { program, task, first, count, keepGoing, clock, log, progress, stop } = options;
@@ -165,25 +169,25 @@ export async function simulateSeeds(options: SeedSearch): Promise<number[]> {
   } finally {
     stop.removeEventListener('abort', interrupt);
     await endAll();
-    // Erased last: until a thread has ended, it can report a seed, which is shown.
+    // Erase the progress line only after all threads have ended, because a late report would draw it again.
     line?.erase();
   }
   log(status());
   return failures;
 }
 
-/** Simulates one seed at a time. */
+/** A worker thread that simulates one seed at a time. */
 class Thread {
   readonly #worker: Worker;
   readonly #hasExited: Promise<unknown>;
 
   constructor(program: string, task: unknown) {
-    // By its command, bin/g-counter knows that it is the workbench.
+    // bin/g-counter runs the workbench instead of the node only if it is given a command, so pass `simulate`.
     this.#worker = new Worker(program, { argv: ['simulate'], workerData: task });
     this.#hasExited = new Promise((resolve) => this.#worker.once('exit', resolve));
   }
 
-  /** Resolves with undefined if the thread has been ended. */
+  /** Simulates one seed on this thread. Resolves with undefined if the thread is terminated before it has a result. */
   simulate(seed: number): Promise<SeedReport | undefined> {
     return new Promise((resolve, reject) => {
       const onExit = (): void => settle();
@@ -199,12 +203,12 @@ class Thread {
   }
 
   async end(): Promise<void> {
-    // In Node 26, this may never resolve for a thread that is about to end by itself.
+    // In Node 26, `terminate()` may never resolve if the thread is already exiting, so also wait for its exit event.
     await Promise.race([this.#worker.terminate(), this.#hasExited]);
   }
 }
 
-/** A thread's report on one seed. */
+/** The result of simulating one seed, which a worker thread sends to the main thread. */
 interface SeedReport {
   readonly seed: number;
   readonly valid: boolean;
@@ -213,9 +217,9 @@ interface SeedReport {
 
 export type SimulateSeed = (seed: number) => Promise<SeedReport>;
 
-/** Simulates the seeds that the pool sends to this thread, one after the other. */
+/** Runs in a worker thread: simulates each seed that the main thread sends, and replies with the result. */
 export function serveSeeds(simulateSeed: SimulateSeed): void {
-  // A rejection ends the thread, and the search with it: the workbench itself is at fault.
+  // A rejection means a bug in the workbench. It is left unhandled, so that it ends the thread and the search.
   parentPort?.on('message', (seed: number) => {
     void simulateSeed(seed).then((report) => parentPort?.postMessage(report));
   });

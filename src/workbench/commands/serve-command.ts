@@ -1,4 +1,4 @@
-/** Runs `g-counter-workbench serve`: lists past runs in a browser. */
+/** Implements `g-counter-workbench serve`, which shows recorded runs in a browser. */
 import { statSync } from 'node:fs';
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import { HOST, type RunServer, serveRuns } from '../report/serve.ts';

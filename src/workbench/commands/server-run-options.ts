@@ -47,7 +47,7 @@ const faultsFlag = <Fault extends string>(
 const peersFlags = { ...common, faults: faultsFlag(amongPeers.peersFaults), ...peersOnlyFlags };
 const etcdFlags = { ...common, ...etcdOnlyFlags, faults: faultsFlag(onEtcd.etcdFaults) };
 
-/** Returns `base` with the given flags applied. Throws a UsageError. */
+/** Returns a copy of `base` with the given flags applied. Throws a UsageError if a value is invalid. */
 export const applyServerFlags = <T extends object>(flags: Flags, base: T, values: Given): T => ({
   ...base,
   ...new Settings(values).given(flags),
@@ -66,7 +66,7 @@ function describeServerRun(options: ServerRunOptions): string {
   ].join('');
 }
 
-/** Connects the flags of one kind of servers with its simulation. */
+/** Describes one kind of server simulation (`-w peers` or `-w etcd`): its flags, its options, and how to run it. */
 export interface Servers<Options extends ServerRunOptions> {
   readonly defaults: (seed: number) => Options;
   readonly draw: (seed: number) => Options;
@@ -74,9 +74,9 @@ export interface Servers<Options extends ServerRunOptions> {
   readonly flags: Flags & { readonly faults: Flags[string] };
   readonly describe: (options: Options) => string;
   readonly run: (options: Options) => Promise<ServerRunResults>;
-  /** Names the senders and receivers of the messages. */
+  /** Who exchanges the messages, such as `servers and etcd`. It completes the text "N messages between …". */
   readonly parties: string;
-  /** The statement that a valid run proves, and the one for many valid runs. */
+  /** The statement to print after `VALID` for a single run. `claim` is the statement for a search over many seeds. */
   readonly claimOfOne: string;
   readonly claim: string;
 }

@@ -1,7 +1,7 @@
 /**
- * Runs `g-counter-workbench simulate`: one seed, or a search over many.
+ * Implements `g-counter-workbench simulate`, which simulates one seed or searches many seeds for a failure.
  *
- * It simulates a cluster of Maelstrom nodes, of servers among peers (`-w peers`), or of servers on etcd (`-w etcd`).
+ * It can simulate a cluster of Maelstrom nodes, a cluster of servers (`-w peers`), or servers on etcd (`-w etcd`).
  */
 import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import { type Given, optionsFrom, parseOptions, Settings } from '../../common/cli/settings.ts';
@@ -85,7 +85,7 @@ Exit status: 0 valid, 1 invalid, 2 unknown or a bad command line, 255 the
 workbench failed. The results of a single run, or of the failure that --seeds
 has found, are in store/latest.`;
 
-/** Resolves with the exit status. */
+/** Runs `simulate` with the given command-line arguments, and resolves with the exit status. */
 export async function simulateCommand(args: string[], stop: AbortSignal): Promise<number> {
   const { own, forNode } = splitNodeArguments(args);
   const { values } = parseOptions(own, [
@@ -124,7 +124,7 @@ export async function simulateCommand(args: string[], stop: AbortSignal): Promis
   return EXIT_STATUS[`${await simulation.search({ first, count: seeds, keepGoing, stop })}`];
 }
 
-/** The command line, the same for all threads of a search. */
+/** The parsed command line. A search passes it to each worker thread, so that all threads use the same settings. */
 interface Task {
   readonly kind: 'nodes' | 'peers' | 'etcd';
   readonly flags: Given;
@@ -132,11 +132,11 @@ interface Task {
   readonly nodeArguments: string[];
 }
 
-/** A kind of run, with the flags of the command line applied. */
+/** The functions for simulating one kind of cluster. The options that they return include the user's flags. */
 interface Kind<Options> extends Pick<Simulated<Options>, 'drawn' | 'smaller' | 'describe' | 'claim'> {
-  /** The options of a single run. */
+  /** Returns the options for a single run without `--seeds`: the defaults, overridden by the user's flags. */
   readonly one: (seed: number) => Options;
-  /** The arguments that simulate exactly this run. */
+  /** Returns the arguments of `simulate` that reproduce exactly this run. */
   readonly argumentsFor: (options: Options) => string;
   /** Simulates a run, and prints nothing. */
   readonly simulate: (options: Options) => Promise<{ readonly valid: boolean; readonly operations: number }>;
@@ -158,9 +158,9 @@ const simulationWith = <Options extends { readonly seed: number }>(
 ): Simulation => ({
   once: async (seed, stop) => kind.show(kind.one(seed), stop),
   async search(range) {
-    // This reports mistakes in the flags before anything runs.
+    // Build the options once, so that an invalid flag throws here and not in a worker thread.
     kind.one(range.first);
-    // Its threads run the same bundle.
+    // The worker threads run the same script as this process.
     const program = process.argv[1] ?? '';
     const seeds = { ...range, task, program, clock: systemClock, log: console.log, progress: process.stderr };
     return search(seeds, {
@@ -173,7 +173,7 @@ const simulationWith = <Options extends { readonly seed: number }>(
   seed: async (seed) => ({ seed, ...(await kind.simulate(kind.drawn(seed))) }),
 });
 
-/** Throws a UsageError. */
+/** Creates the simulation that the command line asks for. Throws a UsageError if a flag is invalid. */
 function simulationOf(task: Task, program?: readonly string[]): Simulation {
   const { kind, flags, check, nodeArguments } = task;
   if (kind === 'peers') return serversWith(task, servers.peers);
@@ -181,7 +181,7 @@ function simulationOf(task: Task, program?: readonly string[]): Simulation {
   const ofCheck = check === 'strict' ? '' : ` --check ${check}`;
   const forNode = nodeArguments.length > 0 ? ` -- ${nodeArguments.join(' ')}` : '';
   const { workload } = applyFlags(maelstromDefaults(0), flags);
-  // This reports mistakes in the flags before anything runs.
+  // Parse the node's flags now, so that an invalid flag is reported before anything runs.
   const node = shippedNode(program === undefined ? nodeArguments : [], workload);
   return simulationWith(task, {
     one: (seed) => optionsOfOneRun(maelstromDefaults(seed), flags),
@@ -203,7 +203,10 @@ function simulationOf(task: Task, program?: readonly string[]): Simulation {
 
 export const seedSimulator = (task: Task): SimulateSeed => simulationOf(task).seed;
 
-/** Simulates one run, prints its results and records them in the run directory. Rejects if that cannot be written. */
+/**
+ * Simulates one run of Maelstrom nodes, prints its results and records it in the run directory. Rejects if the run's
+ * files cannot be written.
+ */
 async function simulateNodesOnce(
   options: RunOptions,
   check: Check,
@@ -249,10 +252,13 @@ function serversWith<Options extends ServerRunOptions>(
   });
 }
 
-/** Draws the options of one seed, except for those that the flags set. */
+/** Chooses random options for a seed. Options that the user has set with flags keep the given values. */
 export const seedOptions = (seed: number, flags: Given): RunOptions => applyFlags(drawOptions(seed), flags);
 
-/** Creates the shipped node with the flags that it would get as a process. Throws a UsageError. */
+/**
+ * Returns a factory for g-counter's own node, configured by the same command-line arguments that it would get as a
+ * process. Throws a UsageError if they are invalid.
+ */
 function shippedNode(nodeArguments: string[], workload: string): CreateNode {
   const nodeOptions = optionsFrom(['--workload', workload, ...nodeArguments], nodeFlags);
   return (ports) => createCounterNode({ ...ports, ...nodeOptions, log: silent });

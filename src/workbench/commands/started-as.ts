@@ -1,4 +1,7 @@
-/** Tells how people reach the workbench and its manual from where they are. */
+/**
+ * Works out how the user started the workbench and where its manual is. Commands and paths in the output use this, so
+ * that they work when they are copied into the user's shell.
+ */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
 import { NAME, type Reach } from '../explain/smallest-run.ts';
@@ -6,7 +9,10 @@ import { commandLine } from '../run/words.ts';
 
 const [, file = ''] = process.argv;
 
-/** They have a checkout, a package or a single file. */
+/**
+ * Returns the command that starts the workbench again. It depends on whether the workbench was started through npx,
+ * from the PATH, from a checkout, or as a single file.
+ */
 function command(): string {
   const [folder, name] = [dirname(file), basename(file)];
   if (folder.endsWith(join('node_modules', '.bin')))
@@ -18,12 +24,15 @@ function command(): string {
   return commandLine([path.includes('/') ? path : `./${path}`]);
 }
 
-/** npx installs the file of a package, which is not in the current project, in its cache. */
+/**
+ * If npx was started with a local package file, returns the path of that file. npx installs such a package in its
+ * cache, and records the path in a package.json there. Returns undefined otherwise.
+ */
 function packageFileOf(folder: string): string | undefined {
   if (basename(dirname(dirname(dirname(folder)))) !== '_npx') return undefined;
   const project = dirname(dirname(folder));
   const [, path] = /"file:(.*)"/.exec(readFileSync(join(project, 'package.json'), 'utf8')) ?? [];
-  // npx takes another spelling for another package.
+  // Begin a relative path with `./`, because npx treats a different spelling of the path as a different package.
   return path === undefined ? undefined : fromHere(resolve(project, path)).replace(/^(?![./])/, './');
 }
 
@@ -37,7 +46,7 @@ function pageOf(docs: string): string | undefined {
   }
 }
 
-/** The shorter of the two ways to write a path. */
+/** Returns `path` relative to the current directory if that is shorter, and otherwise unchanged. */
 function fromHere(path: string): string {
   const way = relative(process.cwd(), path);
   return way.length < path.length ? way : path;

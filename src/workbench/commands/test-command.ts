@@ -1,4 +1,4 @@
-/** Runs `g-counter-workbench test`: a cluster of processes in real time. */
+/** Implements `g-counter-workbench test`, which tests a cluster of processes in real time. */
 import { constants } from 'node:os';
 import { UsageError } from '../../common/cli/arguments.ts';
 import { parseOptions, Settings, withoutIdleValues } from '../../common/cli/settings.ts';
@@ -42,7 +42,7 @@ const testFlags = {
 };
 
 const { bin, ...others } = testFlags;
-/** In the order of the help. */
+/** All flags of `test`, in the order in which the help lists them. */
 export const allTestFlags = { bin, ...maelstromFlags, ...others };
 
 export const testHelp = `Usage: g-counter-workbench test -w WORKLOAD --bin FILE [options] [ARGUMENTS]
@@ -66,22 +66,28 @@ Exit status, as Maelstrom's: 0 valid, 1 invalid, 2 unknown, 130 interrupted,
 /** The exit status for each verdict. */
 export const EXIT_STATUS = { true: 0, false: 1, unknown: 2, crashed: 255 } as const;
 
-/** The exit status of `test` after a signal, as of any program that the signal ends: 130 after Ctrl-C. */
+/**
+ * Returns the exit status of `test` after a signal. By convention, this is 128 plus the signal's number, so 130 after
+ * Ctrl-C.
+ */
 export const interruptedBy = ({ reason }: AbortSignal): number =>
   128 +
   (Object.entries(constants.signals).find(([name]) => name === reason)?.[1] ?? constants.signals.SIGINT);
 
-/** The runs that a command line asks for. */
+/** The parsed command line of `test`: the program to test, and the runs to perform. */
 export interface TestPlan extends Omit<ProcessRunOptions, 'environment' | 'options' | 'screen' | 'stop'> {
   /** The options of each run. */
   readonly runs: readonly RunOptions[];
-  /** The given flags that have no meaning here. */
+  /** The names of the flags on the command line that these runs ignore. */
   readonly meaningless: readonly string[];
 }
 
-/** Parses a command line. Returns undefined if it asks for help. Throws a UsageError or StartError. */
+/**
+ * Parses the command line of `test`. Returns undefined if it asks for help. Throws a UsageError if it is invalid, and a
+ * StartError if the run cannot be started.
+ */
 export function testPlan(args: string[]): TestPlan | undefined {
-  // Without `--`, arguments that are no flags are the node's as well, as in Maelstrom.
+  // As in Maelstrom, positional arguments are passed to the node even if they do not follow `--`.
   const flags = [allTestFlags, meaninglessFlags, { helpFlag }];
   const { values: given, positionals } = parseOptions(
     withCommandApart(withoutIdleValues(args, flags), flags),
@@ -133,7 +139,7 @@ export async function testCommand(args: string[], stop: AbortSignal): Promise<nu
 
 export const newSeed = (): number => Math.floor(systemRandom.next() * 2 ** 32);
 
-/** Runs a test, prints its results and records them in the run directory. Rejects if that cannot be written. */
+/** Runs one test, prints its results and records it in the run directory. Rejects if its files cannot be written. */
 export async function runAndPrint(run: Omit<ProcessRunOptions, 'environment' | 'screen'>): Promise<Results> {
   const command = [run.bin, ...run.nodeArguments].join(' ');
   console.log(fold(`${command}: ${describeOptions(run.options)}`).join('\n'));
@@ -146,7 +152,7 @@ export async function runAndPrint(run: Omit<ProcessRunOptions, 'environment' | '
   return results;
 }
 
-/** Names the given flags that have no meaning here. */
+/** Prints a note on stderr that lists the ignored flags, if there are any. */
 export function noteMeaningless(flags: readonly string[]): void {
   if (flags.length > 0) stderrLog(`g-counter-workbench: no meaning here: ${flags.join(', ')}`);
 }
@@ -158,7 +164,7 @@ export const whenStopped = (stop: AbortSignal): Promise<void> =>
     else stop.addEventListener('abort', () => resolve());
   });
 
-/** Settles like `work`, but rejects with Interrupted if `stop` is aborted first. */
+/** Returns the result of `work`, or rejects with `Interrupted` if `stop` is aborted first. `work` is not cancelled. */
 export function unlessStopped<T>(work: Promise<T>, stop: AbortSignal): Promise<T> {
   const interruption = whenStopped(stop).then(() => {
     throw new Interrupted('interrupted');

@@ -1,8 +1,9 @@
 /**
- * Talks to one node, and tracks which requests are open.
+ * Exchanges messages with a single node, for replaying and recording fixtures.
  *
- * Open requests tell whether the node still has something to say, and whether it speaks only because of a timer. So
- * verdicts do not depend on how long anything takes.
+ * It tracks the open requests, which are the requests in either direction that have no reply yet. They show whether the
+ * node still owes a reply, and whether a message is only a retry or an error caused by one of the node's timers. This
+ * keeps the result of a replay independent of the speed of the machine.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Message, isMessageId } from '../../common/message.ts';
@@ -11,7 +12,7 @@ import { isObject } from '../../common/runtime/json.ts';
 import type { Host, StartHost } from '../hosts/host.ts';
 import { MESSAGES_PER_MESSAGE, UNPROMPTED_MESSAGES } from '../run/nodes.ts';
 
-/** How to start a node, and how long each of its messages may take. */
+/** How to start a node, and how long to wait for each message from it. */
 export interface ConversationOptions {
   readonly startHost: StartHost;
   readonly clock: Clock;
@@ -21,17 +22,20 @@ export interface ConversationOptions {
 export const isReply = ({ body }: Message): boolean => isMessageId(body['in_reply_to']);
 export const requestKey = ({ src, dest, body }: Message): string =>
   `${src} ${dest} ${String(body['msg_id'])}`;
-/** The key of the request that a message replies to. */
+/** Returns the `requestKey` of the request that this reply answers. */
 export const repliedKey = ({ src, dest, body }: Message): string =>
   `${dest} ${src} ${String(body['in_reply_to'])}`;
 
-/** Errors that any request may get: timeout, temporarily unavailable, crash. */
+/** The Maelstrom error codes with which a node may give up on any request: timeout, temporarily unavailable, crash. */
 const GIVEN_UP = new Set<unknown>([0, 11, 13]);
 
-/** The requests without a reply, from the node and to it. */
+/** Tracks the requests that have no reply yet, both those that the node sent and those that it received. */
 export class OpenRequests {
   readonly #open = new Map<string, Message>();
-  /** A recorded reply may be delivered before we have read the request. */
+  /**
+   * The keys of the requests that have a reply. They are remembered because a reply from the fixture may be delivered
+   * before we have read the node's request, and that request must not then count as open.
+   */
   readonly #answered = new Set<string>();
 
   add(message: Message): void {
@@ -48,37 +52,43 @@ export class OpenRequests {
     return this.#open.has(requestKey(request));
   }
 
-  /** Whether the node has requests to answer, and none of its own is open. */
+  /** Whether a reply is due from the node: it has a request to answer, and is not waiting for a reply itself. */
   areDueFrom(nodeId: string): boolean {
     return this.#open.size > 0 && [...this.#open.values()].every(({ src }) => src !== nodeId);
   }
 
-  /** Whether a message repeats one of them. */
+  /** Whether `message` is a retry of an open request, which means that it differs at most in its `msg_id`. */
   isRepeatedBy(message: Message): boolean {
     return [...this.#open.values()].some((request) => matches(request, message));
   }
 
-  /** Whether a message fails one of them with an error that any request may get. */
+  /** Whether `message` answers an open request with one of the error codes in `GIVEN_UP`. */
   isGivenUpBy(message: Message): boolean {
     return GIVEN_UP.has(message.body['code']) && this.#open.has(repliedKey(message));
   }
 }
 
-/** How long a node may work after the last message before its input ends. Some nodes drop their work then. */
+/**
+ * How long to wait after the last message before closing the node's stdin. Some nodes abandon unfinished work as soon
+ * as their input ends.
+ */
 const LAST_WORK_MS = 100;
 
-/** One run of a node. Its events are the messages that it sends, and sentences about anything else that it does. */
+/**
+ * One run of a node, seen as a sequence of events. An event is either a message that the node sent, or a string that
+ * describes something else that it did, such as exiting or printing invalid JSON.
+ */
 export class Conversation {
-  /** Callers add each message that they deliver or read. */
+  /** The requests that have no reply yet. The caller must add each message that it delivers or reads. */
   readonly open = new OpenRequests();
-  /** Whether the node ended with an error after its input had. */
+  /** Whether the node exited with an error after its stdin was closed. */
   hasFailed = false;
-  /** Whether it gave up open requests after its input had ended. */
+  /** Whether the node answered an open request with a timeout or a similar error after the end of the fixture. */
   hasGivenUp = false;
   readonly #options: ConversationOptions;
   readonly #host: Host;
   readonly #waiting: (Message | string)[] = [];
-  /** How many more events are accepted. */
+  /** How many more events the node may produce before it counts as flooding. Each delivered message raises this. */
   #left = UNPROMPTED_MESSAGES;
   #wake: (() => void) | undefined;
   #inputHasEnded = false;
@@ -99,12 +109,12 @@ export class Conversation {
     });
   }
 
-  /** The event of a deadline that passes. */
+  /** The text to report in place of a message if the node sends nothing before the deadline. */
   get silence(): string {
     return `nothing for ${this.#options.timeoutMs / 1000} s`;
   }
 
-  /** The latest moment for the next event. */
+  /** Returns the time until which to wait for the node's next event, if the wait begins now. */
   deadlineMs(): number {
     return this.#options.clock.nowMs() + this.#options.timeoutMs;
   }
@@ -114,7 +124,7 @@ export class Conversation {
     this.#host.deliver(message);
   }
 
-  /** Resolves with the next event, or with undefined if there is none by then. */
+  /** Resolves with the node's next event, or with undefined if there is none by `untilMs` or the node has exited. */
   async next(untilMs: number): Promise<Message | string | undefined> {
     if (this.#waiting.length === 0 && !this.#hasEnded) {
       await new Promise<void>((resolve) => {
@@ -130,9 +140,11 @@ export class Conversation {
   }
 
   /**
-   * Yields the events after the last message, unless open requests explain them. Most nodes end when their input does, so
-   * we have read everything, however slow they are. A node that goes on may also send requests because of its timers, so
-   * only its replies count.
+   * Yields the events that follow the last message of the fixture, except for retries of open requests and errors that
+   * give up on them. If `endsInput` is true, it closes the node's stdin.
+   *
+   * Most nodes exit when their input ends, so we then have all their output, however slow they are. A node that keeps
+   * running may also send requests from its timers, so its late requests are ignored and only its replies are yielded.
    */
   async *rest(endsInput: boolean): AsyncGenerator<Message | string, undefined> {
     yield* await this.#collect(this.#options.clock.nowMs() + LAST_WORK_MS);
@@ -168,7 +180,10 @@ export class Conversation {
   }
 }
 
-/** Whether a message is as expected. `"*"` matches anything, and a `msg_id` any other. */
+/**
+ * Whether the actual message matches the expected message. The value `"*"` in `expected` matches anything. The two
+ * `msg_id`s may differ, but either both messages or neither must have one.
+ */
 export function matches(expected: Message, actual: Message): boolean {
   const { src, dest, body } = actual;
   if (src !== expected.src || dest !== expected.dest) return false;

@@ -1,4 +1,4 @@
-/** Adds the node's messages to a fixture that lacks them. */
+/** Completes a fixture that only contains a node's input, by running the node and adding the messages that it sends. */
 import { isDeepStrictEqual } from 'node:util';
 import { type Body, type Message, isMessageId } from '../../common/message.ts';
 import { isObject } from '../../common/runtime/json.ts';
@@ -12,13 +12,15 @@ import {
 import type { Difference, Fixture } from './replay.ts';
 
 /**
- * Resolves with the text of a fixture that has both sides of the conversation. It has the messages that the node sends in
- * each of two runs, with `"*"` for values that differ. Resolves with a difference if the node breaks the protocol.
+ * Runs the node twice on the fixture, and resolves with the fixture's text plus the node's messages. Only messages that
+ * the node sent in both runs are added, with `"*"` for values that differed between the runs. Resolves with a
+ * `Difference` instead if the node violates the protocol.
  */
 export async function record(fixture: Fixture, options: ConversationOptions): Promise<string | Difference> {
   const first = await listen(fixture, options, []);
   if (!Array.isArray(first)) return first;
-  // The node answers some requests while its own are open. The second run waits for these replies.
+  // A node may answer a request while its own requests are still open, and the first run does not wait for such
+  // replies. The second run waits for the replies that came at the end of the first, to record them in the right place.
   const second = await listen(fixture, options, first.at(-1) ?? []);
   if (!Array.isArray(second)) return second;
   const others = first.flat();
@@ -35,7 +37,7 @@ export async function record(fixture: Fixture, options: ConversationOptions): Pr
       const [other] = match === -1 ? [] : others.splice(match, 1);
       if (other === undefined) continue;
       const common = commonOf(body, other.body);
-      // The id is random, so no reply in the fixture is meant for it.
+      // The `msg_id` differed between the runs, so no reply in the fixture can refer to it. Assign an unused id.
       if (common['msg_id'] === '*') common['msg_id'] = ++lastId;
       const expected = { src, dest, body: common };
       if (open.isRepeatedBy(expected)) continue;
@@ -46,12 +48,12 @@ export async function record(fixture: Fixture, options: ConversationOptions): Pr
   return `${lines.join('\n')}\n`;
 }
 
-/** Merges two bodies, with `"*"` for each value that differs. */
+/** Merges two message bodies, replacing each value that differs with `"*"`. */
 const commonOf = (one: Body, other: Body): Record<string, unknown> =>
   Object.fromEntries(
     Object.keys({ ...one, ...other }).map((key) => {
       const [a, b] = [one[key], other[key]];
-      // Names may be random, too, such as the keys of totals.
+      // Compare nested objects field by field only if their keys match. Keys can be random too, such as replica ids.
       const haveSameKeys = isObject(a) && isObject(b) && isDeepStrictEqual(Object.keys(a), Object.keys(b));
       if (haveSameKeys) return [key, commonOf(a, b)];
       return [key, isDeepStrictEqual(a, b) ? a : '*'];
@@ -59,8 +61,9 @@ const commonOf = (one: Body, other: Body): Record<string, unknown> =>
   );
 
 /**
- * Resolves with the node's messages after each delivery. Delivers the next message when the node has nothing more to
- * say.
+ * Delivers the messages of the fixture one by one, and resolves with the messages that the node sent after each. Before
+ * the next delivery, it waits until no reply is due from the node, and for any matching reply in `awaited`. Resolves
+ * with a `Difference` if the node violates the protocol or does not answer `init`.
  */
 async function listen(
   { nodeId, lines }: Fixture,

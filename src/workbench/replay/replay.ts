@@ -1,10 +1,11 @@
 /**
- * Replays a recorded conversation to one node, and compares its messages.
+ * Replays a recorded conversation (a fixture) to one node, and checks that the node sends the expected messages.
  *
- * A fixture has one message a line: those that the node receives, and those that it must send, with its own name in
- * `src`. It starts with init. Empty lines and lines that begin with `#` are for people. The node can send the
- * messages expected between two deliveries in any order. The `msg_id`s of its requests are only names: it chooses its
- * own, and replies to them are translated. `"*"` in an expected message matches anything.
+ * A fixture has one JSON message per line, beginning with `init`. A message whose `src` is the node is expected from
+ * the node, and every other message is delivered to it. Empty lines and lines that begin with `#` are ignored.
+ *
+ * The node may send the messages that are expected between two deliveries in any order. It may also choose its own
+ * `msg_id`s: the replies in the fixture are rewritten to refer to them. `"*"` in an expected message matches anything.
  */
 import { decodeMessage, type Message } from '../../common/message.ts';
 import { Conversation, type ConversationOptions, isReply, matches } from './conversation.ts';
@@ -20,19 +21,19 @@ export interface Fixture {
   readonly lines: readonly Line[];
 }
 
-/** The text is not a fixture. The message names the line. */
+/** Thrown if a text is not a valid fixture. The message says which line is wrong. */
 export class FixtureError extends Error {}
 
 export interface Difference {
-  /** The line of the fixture at which the node departed from it. */
+  /** The number of the line in the fixture at which the node behaved differently. */
   readonly line: number;
-  /** The messages that would have been right. */
+  /** The messages that the node could have sent at this point. Empty if it should have sent nothing more. */
   readonly expected: readonly Message[];
-  /** The message that came instead, or a sentence about what happened. */
+  /** The message that the node sent instead, or a description of what happened, such as a crash or a timeout. */
   readonly actual: Message | string;
 }
 
-/** Reads a fixture. Throws a FixtureError. */
+/** Parses a fixture. Throws a FixtureError if a line is not a message, or if the first message is not `init`. */
 export function parseFixture(text: string): Fixture {
   const lines: Line[] = [];
   for (const [index, line] of text.split('\n').entries()) {
@@ -48,16 +49,19 @@ export function parseFixture(text: string): Fixture {
   return { text, nodeId: init['node_id'], lines };
 }
 
-/** Whether a fixture has nothing that the node must send. */
+/** Whether a fixture contains only input, and no messages that the node is expected to send. */
 export const expectsNothing = ({ nodeId, lines }: Fixture): boolean =>
   lines.every(({ message }) => message.src !== nodeId);
 
-/** The limit of runs, if timing may have decided each of them. */
+/** The maximum number of times that a fixture is replayed if its result may depend on timing. */
 const MAX_RUNS = 4;
 
 /**
- * Resolves with the first difference, or undefined if there is none. One run is not always enough on a busy machine: a node
- * may ask elsewhere because our answer is late, and an error may come so late that the end of its input seems to cause it.
+ * Replays a fixture. Resolves with the first difference, or with undefined if the node behaved as expected.
+ *
+ * On a busy machine, the result of a single run can depend on timing, so the fixture is replayed again in two cases.
+ * First, the node sent an unexpected request, perhaps only because our reply was late. Second, the node failed or gave
+ * up after its input had ended, which may hide a real error that was merely slow to appear.
  */
 export async function replay(
   fixture: Fixture,
@@ -73,7 +77,8 @@ export async function replay(
         ? !endsInput || !(conversation.hasFailed || conversation.hasGivenUp)
         : typeof difference.actual === 'string' || isReply(difference.actual);
     if (isSure || runs === MAX_RUNS) return difference;
-    // The node failed because its input ended or because of a message. In the latter case, it also fails while input goes on.
+    // If the node failed, the cause is either the end of its input or one of the messages. Keep the input open in the
+    // next run: if a message is the cause, the node will fail again.
     endsInput = !conversation.hasFailed;
   }
 }
@@ -102,7 +107,10 @@ async function compare(
   return actual === undefined ? undefined : { line: fixture.lines.at(-1)?.number ?? 0, expected: [], actual };
 }
 
-/** Waits for all expected messages. Any other message must repeat an open request. */
+/**
+ * Waits until the node has sent all messages in `lines`, in any order, and records the `msg_id`s that it chose in
+ * `ids`. Resolves with a difference if the node sends anything else, except for a retry of an open request.
+ */
 async function expectAll(
   lines: readonly Line[],
   conversation: Conversation,
@@ -125,7 +133,7 @@ async function expectAll(
   return undefined;
 }
 
-/** Gives a reply to one of the node's own requests the id that the node chose for that request. */
+/** Rewrites the `in_reply_to` of a reply from the fixture to the `msg_id` that the node really used in its request. */
 function translate(message: Message, ids: ReadonlyMap<unknown, unknown>): Message {
   const inReplyTo = message.body['in_reply_to'];
   if (!ids.has(inReplyTo)) return message;

@@ -1,7 +1,8 @@
 /**
- * Draws the axes of plots, and the strips that show active faults.
+ * Draws the axes of plots, and the strips above a plot that show when faults were active.
  *
- * A scale maps values to pixels and has round ticks. In a frame, time runs from left to right.
+ * A scale maps values to pixel positions and has ticks at round values. A frame is the rectangle that a plot is drawn
+ * in. Its x axis usually shows time.
  */
 import { grouped } from '../run/words.ts';
 import type { FaultInterval } from '../../common/sim/nemesis.ts';
@@ -14,11 +15,14 @@ export interface Scale {
   readonly at: (value: number) => number;
   readonly domain: Interval;
   readonly range: Interval;
-  /** Round values within the domain, ascending. */
+  /** The round values within the domain that get a grid line and a label, in ascending order. */
   readonly ticks: readonly number[];
 }
 
-/** Equal steps are equal distances. An empty domain is widened. Ticks are at least `leastStep` apart. */
+/**
+ * Creates a linear scale from values in `domain` to pixels in `range`. An empty domain is widened to a length of 1. The
+ * scale has about `tickCount` ticks or fewer, which are at least `leastStep` apart.
+ */
 export function linear(domain: Interval, range: Interval, tickCount: number, leastStep = 0): Scale {
   const [low, high] = domain[0] < domain[1] ? domain : [domain[0], domain[0] + 1];
   const perUnit = (range[1] - range[0]) / (high - low);
@@ -30,7 +34,7 @@ export function linear(domain: Interval, range: Interval, tickCount: number, lea
   };
 }
 
-/** Equal factors are equal distances. Values below the domain, such as 0, are placed at its lower end. */
+/** Creates a logarithmic scale. Values below the domain, such as 0, are drawn at the lower end of the scale. */
 export function logarithmic(domain: Interval, range: Interval): Scale {
   const low = Math.max(Number.MIN_VALUE, domain[0]);
   const high = Math.max(low * 10, domain[1]);
@@ -43,7 +47,10 @@ export function logarithmic(domain: Interval, range: Interval): Scale {
   };
 }
 
-/** At most about `count` multiples of 1, 2 or 5 times a power of ten. */
+/**
+ * Returns evenly spaced ticks that divide the interval into at most `count` steps. The step is 1, 2 or 5 times a power
+ * of ten, and at least `leastStep`.
+ */
 export function linearTicks([low, high]: Interval, count: number, leastStep = 0): number[] {
   const step = roundStep(Math.max(leastStep, (high - low) / Math.max(1, count)));
   const first = Math.ceil(low / step - 1e-9);
@@ -51,7 +58,7 @@ export function linearTicks([low, high]: Interval, count: number, leastStep = 0)
   return Array.from({ length: Math.max(0, last - first + 1) }, (_, i) => tidy((first + i) * step));
 }
 
-/** The smallest of 1, 2, 5, 10, 20, 50 … (and the tenths below) that is not less than `least`. */
+/** Rounds `least` up to 1, 2 or 5 times a power of ten, for example to 0.2, 5 or 100. */
 export function roundStep(least: number): number {
   if (!(least > 0)) return 1;
   const power = 10 ** Math.floor(Math.log10(least));
@@ -59,7 +66,10 @@ export function roundStep(least: number): number {
   return tidy(factor * power);
 }
 
-/** Powers of ten, with 2 and 5 between them where there would be few. */
+/**
+ * Returns the ticks of a logarithmic scale: the powers of ten in the interval. If the interval spans at most three
+ * decades, it also returns 2 and 5 times each power.
+ */
 function decadeTicks([low, high]: Interval): number[] {
   const factors = Math.log10(high / low) <= 3 ? [1, 2, 5] : [1];
   const ticks: number[] = [];
@@ -69,10 +79,10 @@ function decadeTicks([low, high]: Interval): number[] {
   return ticks.filter((tick) => tick >= low * (1 - 1e-9) && tick <= high * (1 + 1e-9));
 }
 
-/** Drops the last digits that binary fractions add: 0.3, not 0.30000000000000004. */
+/** Removes floating-point noise, so that 0.30000000000000004 becomes 0.3. */
 const tidy = (n: number): number => Number(n.toPrecision(12));
 
-/** The rectangle of a plot, with the scale from left to right, which is mostly time. */
+/** The rectangle that a plot is drawn in, and the scale of its x axis, which usually shows time in seconds. */
 export interface Frame {
   readonly left: number;
   readonly right: number;
@@ -83,7 +93,7 @@ export interface Frame {
 
 const LEFT = 96;
 const RIGHT = WIDTH - 18;
-/** The height of the ticks and the caption below a frame. */
+/** The height in pixels that the tick labels and the caption of the time axis need below a frame. */
 export const TIME_AXIS_HEIGHT = 38;
 
 interface FramePlace {
@@ -105,11 +115,11 @@ export function timeFrame({ fromMs, toMs }: TimeWindow, place: FramePlace): Fram
   };
 }
 
-/** The x of a moment, kept within the frame. */
+/** Returns the x coordinate of a time. A time outside the frame is moved to the nearest edge. */
 export const xOf = ({ x, left, right }: Frame, timeMs: number): number =>
   Math.min(right, Math.max(left, x.at(timeMs / 1000)));
 
-/** Vertical lines with their values below them, and the caption below these. */
+/** Draws the x axis: a vertical grid line and a label for each tick, and the caption below the labels. */
 export function timeAxis(frame: Frame, caption = 'seconds since the run began'): string {
   const { x, left, right, top, bottom } = frame;
   const lines = x.ticks.map((tick) => `M${px(x.at(tick))} ${px(top)}V${px(bottom)}`);
@@ -121,7 +131,7 @@ export function timeAxis(frame: Frame, caption = 'seconds since the run began'):
   ].join('');
 }
 
-/** Horizontal lines with their values beside them and the caption above. */
+/** Draws the y axis: a horizontal grid line and a label for each tick, and the caption above the frame. */
 export function valueAxis({ left, right, top }: Frame, y: Scale, caption: string): string {
   const lines = y.ticks.map((tick) => `M${px(left)} ${px(y.at(tick))}H${px(right)}`);
   return [
@@ -137,12 +147,12 @@ const kindsOf = (faults: readonly FaultInterval[]): string[] => [
   ...new Set(faults.map(({ fault }) => fault)),
 ];
 
-/** The height above a frame that its fault strips take. */
+/** Returns the height that the fault strips need above a frame. There is one strip for each kind of fault. */
 export const stripsHeight = (faults: readonly FaultInterval[]): number => kindsOf(faults).length * STRIP;
 
 /**
- * Draws when faults were active: a strip for each kind of fault, named at its left, and a shade behind everything
- * below it down to `bottom`.
+ * Draws when faults were active. Each kind of fault gets a horizontal strip, with its name on the left if `named` is
+ * true. The periods of the faults are also shaded in the plot below the strips, down to `bottom`.
  */
 export function faultStrips(
   frame: Frame,
@@ -175,7 +185,7 @@ export function faultStrips(
         : '',
     );
   });
-  // One path: simultaneous faults are then no darker than one.
+  // All shaded areas form a single path, so that overlapping faults are not darker than a single fault.
   const shades = visible.map((interval) => {
     const [x1, x2] = spanOf(frame, interval);
     return `M${px(x1)} ${px(shadeTop)}H${px(x2)}V${px(bottom)}H${px(x1)}z`;
@@ -184,7 +194,7 @@ export function faultStrips(
   return shade + (named ? names.join('') : '') + intervals.join('');
 }
 
-/** The left and right end of an interval, which is never too short to be seen. */
+/** Returns the left and right x coordinates of a period. They are at least 1.5 pixels apart, to keep it visible. */
 function spanOf(frame: Frame, { fromMs, toMs }: TimeWindow): [number, number] {
   const x1 = xOf(frame, fromMs);
   return [x1, Math.max(x1 + 1.5, xOf(frame, toMs))];

@@ -1,13 +1,13 @@
-/** Writes signs, shares and sentences for reports. */
+/** Formats signed numbers, percentages, sentences and operations for reports. */
 import type { Operation } from '../run/trace.ts';
 import { duration, grouped, seconds, shown } from '../run/words.ts';
 
-/** With the sign always shown: +3, −4. */
+/** Formats a number with an explicit sign, such as +3 or −4. */
 export const signed = (n: number): string => (n < 0 ? grouped(n) : `+${grouped(n)}`);
 
 export const percent = (fraction: number): string => {
   const digits = (100 * fraction).toFixed(1);
-  // Readers would take 100 % to mean all.
+  // Do not round up to 100 %, because readers would take that to mean that there were no exceptions.
   return fraction < 1 && digits === '100.0' ? '> 99.9 %' : `${Number(digits)} %`;
 };
 
@@ -17,7 +17,7 @@ export const sentence = (text: string, nodeIds: readonly string[]): string =>
     nodeIds.includes(word) ? word : word.charAt(0).toUpperCase() + word.slice(1),
   );
 
-/** The tooltip of an operation. */
+/** Describes an operation in one line, for a tooltip: its arguments, node, client process, timing and outcome. */
 export function describeOperation(operation: Operation): string {
   const { f, fields, value, node, process, invoked, completed, outcome, error } = operation;
   const what = [f, ...Object.values(fields), ...(value === undefined ? [] : [value])].map(shown).join(' ');

@@ -1,8 +1,8 @@
 /**
- * Chooses the messages that the diagram shows, and their heights.
+ * Chooses the messages that the message diagram shows, and computes their vertical positions.
  *
- * Both are bounded: if there are too many messages, it shows those around the first problem, and an idle stretch
- * takes no more than a few lines, however long it is.
+ * The size of the diagram is limited in two ways. If there are too many messages, only those around the first problem
+ * are shown. A period without messages takes up at most a few lines, however long it lasts.
  */
 import type { Message } from '../../common/message.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
@@ -11,23 +11,24 @@ import type { Operation } from '../run/trace.ts';
 import { detailsOf } from './problem-details.ts';
 import type { View } from './view.ts';
 
-/** More messages would take long to look at. The window of the diagram aims at fewer. */
+/** The maximum number of messages in the diagram. `diagramWindow` chooses a period that usually has fewer. */
 const MAX_MESSAGES = 220;
-/** How many messages after the reply of the first problem are shown. */
+/** The diagram ends about this many messages after the reply to the first incorrect operation. */
 const MESSAGES_AFTER = 12;
 
 export interface Choice {
-  /** In the order in which they were sent. */
+  /** The messages to draw, in the order in which they were sent. */
   readonly shown: readonly Delivery[];
-  /** The request and the reply of the first problem. */
+  /** The messages to highlight: the request and the reply of the first incorrect operation. */
   readonly marked: ReadonlySet<Delivery>;
-  /** The nodes whose messages are shown, if there were too many to show all. */
+  /** If there were too many messages, the nodes whose messages are shown. Empty if messages of all nodes are shown. */
   readonly only: readonly string[];
 }
 
 /**
- * Chooses all messages of the window; if there are too many, the last ones of the nodes that the first problem
- * concerns.
+ * Chooses the messages to draw. If the run has no problem, these are the first messages. Otherwise, they end shortly
+ * after the reply to the first incorrect operation. If there are too many, only messages to and from the nodes involved
+ * in that problem are kept.
  */
 export function chooseMessages({ deliveries, problems, operations }: View): Choice {
   const inOrder = deliveries.toSorted((a, b) => a.sentMs - b.sentMs || a.id - b.id);
@@ -48,10 +49,13 @@ export function chooseMessages({ deliveries, problems, operations }: View): Choi
   return { shown, marked, only: isMany ? [...concerned] : [] };
 }
 
-/** How far the clock may move between an event of an operation and its message. */
+/** The largest allowed difference between the recorded start of an operation and the send time of its request. */
 const TOLERANCE_MS = 5;
 
-/** The request and the reply of an operation, found by node and time. */
+/**
+ * Finds the request and the reply that belong to an operation. An operation does not record its messages, so this picks
+ * the client request with the same node and type whose times match best.
+ */
 function messagesOf(
   { f, node, invoked, completed }: Operation,
   deliveries: readonly Delivery[],
@@ -74,31 +78,34 @@ const replyTo = ({ src, dest, body }: Message, deliveries: readonly Delivery[]):
       message.src === dest && message.dest === src && message.body['in_reply_to'] === body['msg_id'],
   );
 
-/** Where a message begins and ends in the diagram. */
+/** A message, with the y coordinates at which its arrow begins and ends. */
 interface Placed {
   readonly delivery: Delivery;
   readonly sentY: number;
-  /** Undefined if it was lost. */
+  /** The y coordinate at which the message arrives, or undefined if the message was lost. */
   readonly receivedY: number | undefined;
 }
 
 export interface Rows {
   readonly messages: readonly Placed[];
   readonly height: number;
-  /** The height of any moment. */
+  /** Converts a time to a y coordinate in the diagram. */
   readonly at: (timeMs: number) => number;
-  /** Where idle time was shortened. */
+  /** The places where a long period without messages was shortened, and how long each period really was. */
   readonly gaps: readonly { readonly y: number; readonly idleMs: number }[];
-  /** Moments to write beside the rows, far enough from each other. */
+  /** The times to print in the left margin. They are spaced so that their labels do not overlap. */
   readonly moments: readonly { readonly y: number; readonly timeMs: number }[];
 }
 
-/** The height of a line of text. */
+/** The minimum vertical space for sending a message, in pixels. It leaves room for the message's label. */
 const SEND_ROW = 13;
 const RECEIVE_ROW = 4;
 const IDLE_ROW = 40;
 const MOMENT_EVERY = 30;
-/** Messages of clients take no time, but the clock is read twice. */
+/**
+ * A message that arrives within this time is drawn as a horizontal arrow. Messages to and from clients have no latency,
+ * but their send and receive times are separate clock readings and differ slightly.
+ */
 const INSTANT_MS = 0.05;
 
 interface MessageEvent {
@@ -108,8 +115,9 @@ interface MessageEvent {
 }
 
 /**
- * Places messages by time, downwards, but not to scale: events of one moment are drawn apart in their order, and idle
- * time is shortened. Otherwise a run without latency would be a pile of lines, and one with latency mostly empty.
+ * Computes the vertical position of each message. Time runs downwards, but not to scale: simultaneous events are spread
+ * out in their order, and idle periods are shortened. If it were drawn to scale, the arrows of a run without latency
+ * would overlap, and the diagram of a run with latency would be mostly empty.
  */
 export function messageRows(deliveries: readonly Delivery[]): Rows {
   const events = eventsOf(deliveries);
@@ -154,7 +162,10 @@ export function messageRows(deliveries: readonly Delivery[]): Rows {
 const isInstant = ({ sentMs, receivedMs }: Delivery): boolean =>
   receivedMs !== undefined && receivedMs - sentMs < INSTANT_MS;
 
-/** Sends and receptions in order. Within a moment the earlier message comes first, so a reply follows its request. */
+/**
+ * Returns the send and receive events of the messages, sorted by time. Simultaneous events are sorted by message id, so
+ * that a reply always comes after its request.
+ */
 function eventsOf(deliveries: readonly Delivery[]): MessageEvent[] {
   return deliveries
     .flatMap((delivery): MessageEvent[] => [
@@ -169,7 +180,7 @@ function eventsOf(deliveries: readonly Delivery[]): MessageEvent[] {
     );
 }
 
-/** The height of a moment, interpolated between the rows around it. */
+/** Converts a time to a y coordinate by interpolating between the events just before and after that time. */
 function heightAt(
   points: readonly { readonly timeMs: number; readonly y: number }[],
   timeMs: number,

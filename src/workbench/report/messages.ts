@@ -1,7 +1,8 @@
 /**
- * Draws message diagrams, with a lane for each participant and time running downwards.
+ * Draws message diagrams. Each participant has a vertical line, called its lane, and time runs downwards.
  *
- * That of a whole run has the first problem in its middle. That of a smallest run has all of its story, and fits a phone.
+ * There are two kinds of diagram. `messagesPicture` shows the part of a long run around its first problem.
+ * `smallestPicture` shows all of the smallest failing run, and is narrow enough for a phone.
  */
 import type { Row } from '../challenges/results.ts';
 import { isNode } from '../hosts/addresses.ts';
@@ -14,10 +15,10 @@ import { box, element, HUES, label, legend, type Picture, px, textWidth, tooltip
 import type { View } from './view.ts';
 
 const LEFT = 96;
-/** Beyond this number of lanes, those of nodes without messages are left out. */
+/** If the diagram would have more lanes than this, nodes that have no messages are left out. */
 const MAX_LANES = 8;
 const TOP = 44;
-/** Fewer characters of a label say nothing. */
+/** A message gets no label if there is room for fewer characters than this. */
 const MIN_LABEL = 6;
 
 const CLIENTS = 'clients';
@@ -76,12 +77,12 @@ export function messagesPicture(view: View): Picture {
   };
 }
 
-/** A phone shows this width at almost its full size. */
+/** The minimum width of the diagram of a smallest run, in pixels. A phone can show it at almost full size. */
 const SMALL_WIDTH = 400;
 const SMALL_MARGIN = 36;
 const ROW = 27;
 
-/** Draws the story of a small run, with a row for each message and sentence. */
+/** Draws the smallest failing run. Each row is either a message, drawn as an arrow, or a sentence about an event. */
 export function smallestPicture(rows: readonly Row[]): Picture {
   const names = rows.flatMap((row) => (typeof row === 'string' ? [] : [row.src, row.dest]));
   const nodes = names.filter(isNode).toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1));
@@ -103,7 +104,7 @@ export function smallestPicture(rows: readonly Row[]): Picture {
     const [from, to] = [laneOf(lanes, src), laneOf(lanes, dest)];
     const fate = `${isLost ? ` to ${dest}: lost` : ''}${isDelayed ? ', delayed' : ''}${times > 1 ? `, ${times} times` : ''}`;
     const text = cut(messageLabel(body), room - 4 - fate.length) + fate;
-    // A label may be longer than its arrow, but stays in the picture.
+    // Centre the label on its arrow, but shift it if it would extend beyond the edge of the picture.
     const half = textWidth(text, 12) / 2 + 8;
     const x = Math.min(Math.max((from + to) / 2, half), width - half);
     return element(
@@ -151,7 +152,7 @@ function noteOf({ deliveries, window }: View, { shown, only }: Choice, focus: Op
   );
 }
 
-/** The x of each lane: clients at the left, then the nodes in their order, then services and others. */
+/** Returns the x coordinate of each lane. Clients share the leftmost lane, followed by the nodes and then services. */
 function lanesOf({ nodeIds }: View, deliveries: readonly Delivery[]): Map<string, number> {
   const names = new Set(deliveries.flatMap(({ message: { src, dest } }) => [src, dest]));
   const nodes = nodeIds.length + 2 > MAX_LANES ? nodeIds.filter((node) => names.has(node)) : nodeIds;
@@ -161,7 +162,7 @@ function lanesOf({ nodeIds }: View, deliveries: readonly Delivery[]): Map<string
   return new Map(lanes.map((name, i) => [name, LEFT + 40 + i * width]));
 }
 
-/** From request to reply, on the lane of the node that served it. */
+/** Highlights the time between the marked request and its reply, on the lane of the node that served the request. */
 function highlight(marked: ReadonlySet<Delivery>, rows: Rows, lanes: Lanes, { node }: Operation): string {
   const own = rows.messages.filter(({ delivery }) => marked.has(delivery));
   const x = lanes.get(node);
@@ -194,15 +195,18 @@ function shades({ faults }: View, rows: Rows): string {
     .join('');
 }
 
-/** Text that runs downwards, and so covers no lane. */
+/** Draws a label that is rotated to read downwards, so that it fits into the margin without covering a lane. */
 const sideways = (x: number, y: number, text: string): string =>
   label(x, y, text, { class: 'muted small', transform: `rotate(90 ${px(x)} ${px(y)})` });
 
-/** How far an arrow of a lost message gets, as a part of its way, and how many pixels it falls. */
+/** The arrow of a lost message ends after this fraction of its distance, and `LOST_DROP` pixels below its start. */
 const LOST_AFTER = 0.62;
 const LOST_DROP = 8;
 
-/** One message, from its sender to its receiver. Without a height at which it arrives, it ends in a cross on the way. */
+/**
+ * Draws the arrow of a message. If `arrivalY` is undefined, the message was lost, and the arrow ends in a cross before
+ * it reaches the receiver.
+ */
 function arrow(
   body: Body,
   isLoud: boolean,
@@ -220,7 +224,7 @@ function arrow(
 const cross = (x: number, y: number): string =>
   element('path', { class: 'stroke thick bad lost', d: `M${px(x - 5)} ${px(y - 5)}l10 10m0 -10l-10 10` });
 
-/** The triangle at the end of an arrow. */
+/** Draws an arrowhead at (`x2`, `y2`) for a line that comes from (`x1`, `y1`). */
 function head(x1: number, y1: number, x2: number, y2: number): string {
   const angle = Math.atan2(y2 - y1, x2 - x1);
   const corner = (turn: number): string =>
@@ -228,7 +232,7 @@ function head(x1: number, y1: number, x2: number, y2: number): string {
   return element('path', { class: 'fill', d: `M${px(x2)} ${px(y2)}L${corner(0.38)}L${corner(-0.38)}z` });
 }
 
-/** A message in a few characters: `add 3`, `read_ok 17`, `cas total 4→7`. */
+/** Returns a short label for a message, such as `add 3`, `read_ok 17` or `cas total 4→7`. */
 function messageLabel(body: Body): string {
   const { type, msg_id: _, in_reply_to: __, ...content } = body;
   const { key, from, to, text } = content;
@@ -237,7 +241,7 @@ function messageLabel(body: Body): string {
   return [type ?? '?', ...parts.filter((part) => part !== undefined)].map(written).join(' ');
 }
 
-/** The type without `_ok`: a request and its reply are drawn alike. */
+/** Returns the message type without the suffix `_ok`, so that a request and its reply get the same colour. */
 function messageKind({ type }: Body): string {
   return typeof type === 'string' ? type.replace(/_ok$/, '') : '?';
 }

@@ -40,28 +40,28 @@ const STRIPS_TOP = 26;
 const RAW_HEIGHT = 260;
 const QUANTILES_HEIGHT = 220;
 const RATE_HEIGHT = 180;
-/** Between the plots of two kinds of operations. */
+/** The horizontal gap between the latency plots of two kinds of operations, in pixels. */
 const GUTTER = 56;
 const QUANTILES_BUCKETS = 40;
 const RATE_BUCKETS = 100;
 
 const colourOf = (f: string, kinds: readonly string[]): string => `c${kinds.indexOf(f) % HUES}`;
 
-/** The mark of each outcome. Rare outcomes come last, and so on top. */
+/** The shape and the legend text for each outcome. Rare outcomes come last, so that they are drawn on top. */
 const outcomeShapes: readonly (readonly [Outcome, Shape, string])[] = [
   ['ok', 'dot', 'ok'],
   ['info', 'triangle', 'unknown'],
   ['fail', 'cross', 'failed'],
 ];
 
-/** The line of each outcome. */
+/** The legend text and the CSS classes of the line for each outcome in the rate plot. */
 const outcomeLines: readonly (readonly [Outcome, string, string])[] = [
   ['ok', 'ok', 'thick'],
   ['info', 'unknown', 'dashed thick'],
   ['fail', 'failed', 'dotted thick'],
 ];
 
-/** The quantiles from quickest to slowest with their line and text: the closer to the middle, the stronger. */
+/** The latency quantiles to plot, each with the CSS class of its line and its legend text. */
 const curves: readonly (readonly [keyof Quantiles, string, string])[] = [
   ['p50', 'thick', 'median'],
   ['p95', '', '95 % took no longer'],
@@ -69,7 +69,7 @@ const curves: readonly (readonly [keyof Quantiles, string, string])[] = [
   ['max', 'dotted', 'slowest'],
 ];
 
-/** The latency of each operation: colour tells kinds apart, and shape outcomes. */
+/** Plots the latency of each operation. The colour shows the kind of operation, and the shape shows its outcome. */
 export function latencyRawPicture({ operations, faults, whole, kinds }: View): Picture {
   const frame = timeFrame(whole, { top: STRIPS_TOP + stripsHeight(faults), height: RAW_HEIGHT });
   const y = latencyScale(operations.map(latencyOf), [frame.bottom, frame.top]);
@@ -96,7 +96,7 @@ export function latencyRawPicture({ operations, faults, whole, kinds }: View): P
   };
 }
 
-/** Latency quantiles over time: a plot for each kind of operation, on the same scale. */
+/** Plots latency quantiles over time. Each kind of operation has its own plot, and all plots use the same scale. */
 export function latencyQuantilesPicture({ operations, faults, whole, kinds }: View): Picture {
   const answered = operations.filter((operation) => operation.outcome === 'ok');
   const top = STRIPS_TOP + stripsHeight(faults);
@@ -134,7 +134,7 @@ export function latencyQuantilesPicture({ operations, faults, whole, kinds }: Vi
   };
 }
 
-/** The rate at which operations completed. */
+/** Plots the number of operations that completed per second, by kind and outcome. */
 export function ratePicture({ operations, faults, whole, kinds }: View): Picture {
   const frame = timeFrame(whole, { top: STRIPS_TOP + stripsHeight(faults), height: RATE_HEIGHT });
   const { widthMs, startMs } = bucketed([], whole, RATE_BUCKETS);
@@ -173,7 +173,7 @@ export function ratePicture({ operations, faults, whole, kinds }: View): Picture
   };
 }
 
-/** An empty plot: fault strips and axes. */
+/** Draws the background of a plot: the fault strips and both axes. */
 const plot = (frame: Frame, faults: View['faults'], y: Scale, caption: string, named = true): string =>
   [
     faultStrips(frame, faults, STRIPS_TOP, frame.bottom, named),
@@ -198,10 +198,13 @@ const plural = (f: string): string => (f.endsWith('o') ? `${f}es` : `${f}s`);
 
 const latencyOf = ({ invoked, completed }: Operation): number => completed.timeMs - invoked.timeMs;
 
-/** The greatest latency, as a multiple of the median, that still fits on a linear axis. */
+/** If the highest latency is more than this many times the median, the latency axis is logarithmic. */
 const MAX_LINEAR_RATIO = 30;
 
-/** Logarithmic if the slowest took much longer than most, as in almost every run with faults. */
+/**
+ * Chooses the scale of a latency axis. It is logarithmic if the slowest operation took much longer than the median,
+ * which happens in almost every run with faults. Otherwise it is linear.
+ */
 function latencyScale(latenciesMs: readonly number[], range: Interval): Scale {
   const sorted = latenciesMs.toSorted((a, b) => a - b);
   const max = sorted.at(-1) ?? 0;
@@ -211,16 +214,16 @@ function latencyScale(latenciesMs: readonly number[], range: Interval): Scale {
   return logarithmic([Math.max(0.1, low * 0.9), max * 1.2], range);
 }
 
-/** The run divided into stretches of equal and round length. */
+/** The operations of a run, grouped into time buckets of equal width. */
 interface Buckets {
   readonly widthMs: number;
-  /** The operations that completed in each stretch, empty ones included. */
+  /** For each bucket, the operations that completed in it. A bucket can be empty. */
   readonly contents: readonly (readonly Operation[])[];
-  /** When each stretch began. */
+  /** Returns the time at which the bucket with this index begins. */
   readonly startMs: (bucket: number) => number;
 }
 
-/** At most about `count` stretches, from the beginning of the window on. */
+/** Groups operations by completion time into at most `count` buckets, whose width is a round number. */
 function bucketed(operations: readonly Operation[], { fromMs, toMs }: TimeWindow, count: number): Buckets {
   const widthMs = roundStep((toMs - fromMs) / count);
   const contents: Operation[][] = Array.from(

@@ -1,8 +1,9 @@
 /**
- * Collects the details of one problem, and words it.
+ * Explains one problem that the strict check found in a counter run.
  *
- * A problem is a wrong read, or an operation that failed after healing. Its details are the value that was due and
- * the adds that would explain the difference. The reader need not know the node or the checker.
+ * A problem is a read that returned a wrong value, or an operation that failed after all faults had healed. This module
+ * works out which values were allowed and which adds would explain the difference. It then describes this in sentences
+ * for a reader who knows neither the node's code nor the checker.
  */
 import { formatRanges, type Ranges } from '../../common/sim/ranges.ts';
 import { deltaOf, type ReadProblem, sumOf } from '../challenges/counter/every-read.ts';
@@ -10,22 +11,28 @@ import type { Operation } from '../run/trace.ts';
 import { counted, duration, grouped, listed, seconds } from '../run/words.ts';
 import { signed } from './format.ts';
 
-/** An acknowledged add, with the sum of all adds acknowledged by then. */
+/** An acknowledged add. `total` is the sum of this add and all adds that were acknowledged before it. */
 interface Entry {
   readonly add: Operation;
   readonly total: number;
 }
 
 export interface ProblemDetails extends ReadProblem {
-  /** The value returned, if it is a read that succeeded. */
+  /** The value that the operation returned, or undefined if the operation is not a successful read. */
   readonly value: number | undefined;
-  /** The sum of the adds acknowledged before it began. */
+  /** The sum of the adds that were acknowledged before the operation began. */
   readonly acknowledged: number;
-  /** The adds acknowledged before it began, in this order. */
+  /** The adds that were acknowledged before the operation began, in the order of their acknowledgement. */
   readonly before: readonly Entry[];
-  /** Adds that may be counted or not: not yet acknowledged when it began, invoked before it ended. */
+  /**
+   * The adds that the operation may or may not include. They were invoked before it ended, and were not yet
+   * acknowledged when it began.
+   */
   readonly around: readonly Operation[];
-  /** Adds that would explain it: the last ones of a node that sum to the missing amount, or one counted twice. */
+  /**
+   * The adds that would explain the wrong value. If the value is too low, these are the last adds of one node, which
+   * sum to the missing amount. If it is too high, these are adds that equal the excess and may have been counted twice.
+   */
   readonly suspects: ReadonlySet<Operation>;
 }
 
@@ -63,7 +70,10 @@ function suspectsOf(details: Omit<ProblemDetails, 'suspects'>): Set<Operation> {
   return new Set(twice.slice(-3));
 }
 
-/** The last few acknowledged adds of one node, if they sum to exactly `missing`. */
+/**
+ * Looks for a node whose most recent acknowledged adds sum to exactly `missing`, and returns those adds. Returns an
+ * empty set if there is no such node.
+ */
 function lastOfOneNode(before: readonly Entry[], missing: number): Set<Operation> {
   const backwards = before.toReversed().map(({ add }) => add);
   for (const node of new Set(backwards.map((add) => add.node))) {
@@ -80,7 +90,7 @@ function lastOfOneNode(before: readonly Entry[], missing: number): Set<Operation
   return new Set();
 }
 
-/** The problem in one line, then how it is known and what may have led to it. */
+/** Describes a problem with a headline, followed by sentences that give the evidence and a possible explanation. */
 export function inWords(details: ProblemDetails): { headline: string; sentences: readonly string[] } {
   const { operation, kind, acknowledged, earlier } = details;
   const { node, process, invoked, completed, final } = operation;
@@ -167,7 +177,10 @@ function certain({ value = 0, acknowledged, allowed, before, around }: ProblemDe
   );
 }
 
-/** Says until when the value was right. A counter that falls may have had it several times, so nothing follows. */
+/**
+ * Returns a sentence that says until when the returned value was correct. Returns no sentence if there are negative
+ * adds, because the counter may then have had that value several times.
+ */
 function outdated({ operation, value = 0, before, around }: ProblemDetails): string[] {
   const falls = before.some(({ add }) => deltaOf(add) < 0) || around.some((add) => deltaOf(add) < 0);
   const passed = before.find(({ total }) => total > value);

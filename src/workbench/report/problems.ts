@@ -1,7 +1,8 @@
 /**
- * Shows the strict check's problems, and explains the first at length.
+ * Renders the problems that the strict check found as HTML.
  *
- * Broken rules come first, then wrong operations, then a list of the rest.
+ * Problems that do not belong to an operation, such as protocol violations, come first. The first incorrect operation
+ * is then explained in detail and the next two more briefly. The remaining problems are in a collapsed list.
  */
 import type { Problem } from '../challenges/challenge.ts';
 import { deltaOf, isReadProblem } from '../challenges/counter/every-read.ts';
@@ -12,13 +13,13 @@ import { detailsOf, inWords, type ProblemDetails } from './problem-details.ts';
 import { escape } from './svg.ts';
 import type { View } from './view.ts';
 
-/** How many adds before a wrong read are listed. */
+/** The number of rows in the table of the last adds that were acknowledged before an incorrect read. */
 const ENTRIES = 6;
-/** How many problems of each kind are shown at length, and how many more are listed. */
+/** The number of problems of each kind that are shown in full. Up to `LISTED` more are in a collapsed list. */
 const EXPLAINED = 3;
 const LISTED = 40;
 
-/** All problems, the first at length. Empty if there are none. */
+/** Renders all problems of a run, and explains the first in detail. The result has no content if there are none. */
 export function problemsHtml(view: View): string {
   const { problems, results } = view;
   const { strict } = results.verdicts;
@@ -47,7 +48,10 @@ export function problemsHtml(view: View): string {
   ].join('\n');
 }
 
-/** Names the check that found the problems, unless they only say why the run never started or was cut short. */
+/**
+ * Renders a line with the name of the strict check and its number of problems. Returns an empty string if the check did
+ * not fail or the run had no operations. The problems then only say why the run never started or ended early.
+ */
 function headingHtml({ results: { stats, verdicts } }: View): string {
   const { name, valid, problems } = verdicts.strict;
   if (valid !== false || stats.all.count === 0) return '';

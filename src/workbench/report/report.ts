@@ -1,8 +1,8 @@
 /**
- * Builds a run's report: one page with verdicts, causes and pictures.
+ * Builds the report of a run: one HTML page with its verdicts, causes and pictures.
  *
- * It uses only recorded data, so the same run always gives the same bytes. The content security policy in report.html
- * keeps even a mistake in escaping from loading or running anything.
+ * The report depends only on recorded data, so the same run always produces the same bytes. Even if some text is not
+ * escaped properly, the content security policy in report.html prevents the page from loading or running anything.
  */
 import { commandLine, counted, cut, grouped } from '../run/words.ts';
 import { percent } from './format.ts';
@@ -18,9 +18,9 @@ import { type ReportInput, type View, viewOf } from './view.ts';
 import template from './report.html';
 
 interface Report {
-  /** A self-contained page, which refers to nothing outside itself and needs no script. */
+  /** A self-contained HTML page. It loads no other files and has no scripts. */
   readonly html: string;
-  /** The pictures by file name, each an SVG that stands on its own. */
+  /** The pictures as standalone SVG documents, by file name. */
   readonly pictures: ReadonlyMap<string, string>;
 }
 
@@ -62,7 +62,7 @@ ${operations.length === 0 && deliveries.length === 0 ? '' : sectionHtml(messages
   });
 }
 
-/** The run in one line. */
+/** Summarizes the options of the run in one line: nodes, clients, rate, duration, faults and seed. */
 function subtitle({ results, nodeIds }: View): string {
   const { concurrency, rate, timeLimitMs, faults, seed } = results.options;
   const active = faults.length === 0 ? 'no faults' : faults.join(', ');

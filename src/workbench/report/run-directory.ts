@@ -1,9 +1,9 @@
 /**
- * Writes the directory of a run, with Maelstrom's layout.
+ * Records a run in a directory with the same layout as Maelstrom's.
  *
- * It is `store/<test>/<timestamp>/`, and `store/latest` points to it. Messages are appended to messages.jsonl during
- * the run, since keeping all of them in memory would cost too much. history.jsonl, results.json, report.html and the
- * pictures follow at the end.
+ * The directory is `store/<test>/<timestamp>/`, and the symbolic link `store/latest` points to it. Messages are
+ * appended to messages.jsonl during the run. history.jsonl, results.json, report.html and the pictures are written when
+ * the run has ended.
  */
 import {
   createReadStream,
@@ -31,31 +31,36 @@ import { diagramWindow, type TimeWindow } from './view.ts';
 
 const MESSAGES = 'messages.jsonl';
 
-/** Part of a run could not be written, for example to a full disk. The message names the file and the reason. */
+/**
+ * Thrown if a file of a run cannot be written, for example to a full disk. The message names the file and the reason.
+ */
 export class RecordingError extends Error {}
 
 export class RunDirectory {
   readonly path: string;
   readonly logs: string;
-  /** The test and its time. */
+  /** The title of the report: the name of the test and the timestamp of the run. */
   readonly #title: string;
-  /** The number of messages of each type that arrived or were lost. */
+  /** The number of recorded messages of each type, including lost messages. */
   readonly #messageTypes: Record<string, number> = {};
   readonly #messages: WriteStream;
   readonly #unwritable = new AbortController();
-  /** Aborted when messages cannot be recorded any more. */
+  /** A signal that is aborted when writing to messages.jsonl fails, so that the run can stop early. */
   readonly unwritable = this.#unwritable.signal;
   #unwritten = '';
   #failure: RecordingError | undefined;
 
-  /** Creates the directory, and points `latest` to it. Throws a system error: a run that cannot be recorded need not start. */
+  /**
+   * Creates the directory and points the link `latest` to it. Throws the system's error if that fails, so that a run
+   * that cannot be recorded does not start.
+   */
   constructor(root: string, test: string, timestamp: string) {
     this.path = join(root, test, timestamp);
     this.logs = join(this.path, 'node-logs');
     this.#title = `${test}, ${timestamp}`;
     mkdirSync(this.logs, { recursive: true });
     const latest = join(root, 'latest');
-    // Renamed into place, since another run may be doing the same.
+    // Create the link under a temporary name and rename it, because another run may be replacing it at the same time.
     const link = `${latest}-${process.pid}`;
     symlinkSync(join(test, timestamp), link);
     try {
@@ -71,7 +76,9 @@ export class RunDirectory {
     });
   }
 
-  /** Appends to messages.jsonl, in the order in which messages arrived or were lost. */
+  /**
+   * Appends a message to messages.jsonl when it arrives or is lost. Writes are buffered until there are about 64 KiB.
+   */
   recordDelivery({ id, message, sentMs, receivedMs }: Delivery): void {
     if (this.#failure !== undefined) return;
     const { src, dest, body } = message;
@@ -83,7 +90,10 @@ export class RunDirectory {
     this.#unwritten = '';
   }
 
-  /** Writes the record of a finished run. Resolves with the first error, if part of it could not be written. */
+  /**
+   * Writes the results, history, report and pictures of a finished run. Resolves with the first write error, or with
+   * undefined if everything was written.
+   */
   async finish(
     { trace, problems, results, tables, spread }: Checked,
     faults: readonly FaultInterval[],
@@ -92,9 +102,9 @@ export class RunDirectory {
     this.#write('results.json', `${JSON.stringify(results, undefined, 2)}\n`);
     this.#write('history.jsonl', historyLines(operations));
     this.#messages.end(this.#unwritten);
-    // A failure has been noted by then.
+    // The stream's error handler has already stored any error in `#failure`.
     await finished(this.#messages).catch(() => {});
-    // Read back last: the problems decide which messages the report shows.
+    // The diagram shows the messages around the first problem, which is only known now. Read them back from the file.
     const window = diagramWindow(operations, problems);
     const deliveries = await this.#deliveriesIn(window);
     const { html, pictures } = report({
@@ -126,12 +136,12 @@ export class RunDirectory {
     return join(this.path, name);
   }
 
-  /** Only the first failure is kept: others follow from it. */
+  /** Stores a write error. Only the first error is kept, because later errors usually have the same cause. */
   #fail(name: string, error: unknown): void {
     this.#failure ??= new RecordingError(`${this.#file(name)} cannot be written: ${asError(error).message}`);
   }
 
-  /** Reads back the messages that were in flight at some time in the window. */
+  /** Reads from messages.jsonl the messages that were in flight at some time during `window`. */
   async #deliveriesIn(window: TimeWindow): Promise<Delivery[]> {
     const deliveries: Delivery[] = [];
     if (!existsSync(this.#file(MESSAGES))) return deliveries;
@@ -143,7 +153,10 @@ export class RunDirectory {
   }
 }
 
-/** Decodes a line of messages.jsonl if it is in the window. Most are not, and not worth parsing. */
+/**
+ * Decodes a line of messages.jsonl, or returns undefined if its message is outside the time window. Most messages are
+ * outside, so the times are extracted with a regular expression before the JSON is parsed.
+ */
 function deliveryWithin({ fromMs, toMs }: TimeWindow, line: string): Delivery | undefined {
   const [, id, sent, received] =
     /"id":(\d+),.*?"sentMs":([\d.e+-]+),"receivedMs":([\d.e+-]+|null)/.exec(line) ?? [];
@@ -153,7 +166,10 @@ function deliveryWithin({ fromMs, toMs }: TimeWindow, line: string): Delivery | 
   return message && { id: Number(id), message, sentMs, receivedMs };
 }
 
-/** A history in Jepsen's form: one event when an operation is invoked, another when it completes. Its indexes count only these events. */
+/**
+ * Formats operations as the lines of a Jepsen history, with one event when an operation is invoked and another when it
+ * completes. The events are renumbered so that their indexes are consecutive from 0.
+ */
 function historyLines(operations: readonly Operation[]): string {
   return operations
     .flatMap((operation) => [

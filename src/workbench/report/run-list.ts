@@ -1,7 +1,8 @@
 /**
- * Builds the page that lists all runs, the newest first.
+ * Builds the HTML page that lists all recorded runs, newest first.
  *
- * Another version may have written the results, so it shows the fields that it understands.
+ * The results may have been written by another version of the workbench, so the page checks the type of each field and
+ * skips the fields that it does not understand.
  */
 import { isObject } from '../../common/runtime/json.ts';
 import { type Check, checks } from '../challenges/challenge.ts';
@@ -12,23 +13,26 @@ import { doubtsInShort, type Judged, lookOf } from './summary.ts';
 import { escape, fillIn } from './svg.ts';
 import template from './run-list.html';
 
-/** A run as it is found on disk. */
+/** A recorded run, as read from its directory. */
 export interface StoredRun {
-  /** `g-counter` */
+  /** The name of the test, such as `g-counter`. */
   readonly test: string;
-  /** `20261122T102838.041Z`: the name of its directory. */
+  /** The start time of the run, such as `20261122T102838.041Z`. This is also the name of its directory. */
   readonly timestamp: string;
-  /** Relative to its directory: `results.json`, `node-logs/n0.log`. */
+  /** The paths of the run's files, relative to its directory, such as `results.json` or `node-logs/n0.log`. */
   readonly files: readonly string[];
-  /** The content of results.json, or undefined if there is none. Another version may have written it. */
+  /**
+   * The parsed content of results.json, or undefined if it cannot be read. Its fields depend on the version that wrote
+   * it.
+   */
   readonly results: unknown;
 }
 
-/** Longer texts are cut. The report has all of them. */
+/** Command lines and error texts in the list are truncated to this length. The run's report has the full text. */
 const TEXT_LENGTH = 140;
 const DOUBT_LENGTH = 70;
 
-/** Columns of numbers: their headings, how many digits follow the point, and where the number is in the results. */
+/** The numeric columns of the list. Each has a heading, a number of decimal places, and a path into results.json. */
 const NUMBERS = [
   ['operations', 0, ['stats', 'all', 'count']],
   ['messages/op', 2, ['messages', 'perOperation']],
@@ -58,7 +62,7 @@ export function runListPage(runs: readonly StoredRun[]): string {
   return fillIn(template, { content: `<h1>Runs</h1>\n${content}` });
 }
 
-/** Orders by code units, which for timestamps is by time in every locale. */
+/** Compares strings by code units. This sorts timestamps chronologically, whatever the locale. */
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
 function rowHtml(run: StoredRun): string {
@@ -94,12 +98,15 @@ function verdictCells(results: unknown): string {
 type StoredVerdict = Judged & Pick<Verdict, 'problems'>;
 
 interface Verdicts {
-  /** Which verdict decides, if there is more than one. */
+  /** The name of the check that decided the exit status. Undefined in results that have only one verdict. */
   readonly check: unknown;
   readonly verdicts: Readonly<Record<Check, StoredVerdict | undefined>>;
 }
 
-/** Reads the verdicts. In results with only one, `valid` and `problems` are about every read. */
+/**
+ * Reads both verdicts from the results of a run. Older results have a single verdict in the top-level fields `valid`
+ * and `problems`, which corresponds to the strict check.
+ */
 function verdictsIn(results: unknown): Verdicts {
   const both = at(results, 'verdicts');
   return {
@@ -119,7 +126,7 @@ function verdictIn(value: unknown): StoredVerdict | undefined {
 const textsIn = (value: unknown): string[] =>
   Array.isArray(value) ? value.filter((text) => typeof text === 'string') : [];
 
-/** The figures, or why there are none: a run that never started has a reason, and zeros that say nothing. */
+/** Renders the numeric cells of a run. If the run had no operations, renders the reason instead of a row of zeros. */
 function numberCells(results: unknown): string {
   if (at(results, 'stats', 'all', 'count') === 0) {
     const [reason = 'no operations'] = verdictsIn(results).verdicts.strict?.problems ?? [];
@@ -132,14 +139,14 @@ function numberCells(results: unknown): string {
   }).join('');
 }
 
-/** The value at a path of keys, or undefined. */
+/** Looks up a nested property by following `path`. Returns undefined if any step is missing. */
 function at(value: unknown, ...path: readonly string[]): unknown {
   const [key, ...rest] = path;
   if (key === undefined) return value;
   return isObject(value) ? at(value[key], ...rest) : undefined;
 }
 
-/** The tested program and its options. */
+/** Renders the command line of the tested program and a summary of the run's options. */
 function subjectHtml(results: unknown): string {
   const program = textsIn(at(results, 'program'));
   const options = `<span class="muted">${escape(optionsInShort(at(results, 'options')))}</span>`;
@@ -148,7 +155,7 @@ function subjectHtml(results: unknown): string {
     : `<code>${escape(cut(commandLine(program), TEXT_LENGTH))}</code><br>${options}`;
 }
 
-/** The most telling options, of those that this version understands. The report has them all. */
+/** Summarizes the most important options of a run in one line, and skips any that are missing or have another type. */
 function optionsInShort(options: unknown): string {
   if (!isObject(options)) return '';
   const { nodeIds, concurrency, rate, timeLimitMs, network, latencyMs, storeModel, faults, seed } = options;
@@ -167,7 +174,7 @@ function optionsInShort(options: unknown): string {
   return parts.filter((part) => part !== '').join('; ');
 }
 
-/** Links to the main files; those to the many pictures and logs are folded away. */
+/** Renders links to the files of a run. The links to pictures and logs are in a collapsed list. */
 function filesHtml(run: StoredRun): string {
   const link = (file: string): string => `<a href="${linkTo(run, file)}">${escape(file)}</a>`;
   const isMinor = (file: string): boolean => file.includes('/') || file.endsWith('.svg');

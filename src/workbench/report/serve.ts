@@ -1,8 +1,9 @@
 /**
- * Serves past runs over HTTP, on this machine only.
+ * Serves recorded runs over HTTP, to this machine only.
  *
- * `/` lists the runs; the files of the run directory are below it. It answers only to names that no web page can
- * have, and never serves a file outside that directory, wherever dots and symbolic links lead.
+ * `/` lists the runs, and every other path names a file in the run directory. The server never serves a file outside
+ * that directory, even if a path contains `..` or a symbolic link. To prevent DNS rebinding, it only accepts requests
+ * for localhost, IP addresses and the host names that the user has allowed.
  */
 import { createReadStream, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { isLocalOrAddress, parseAuthority } from '../../common/runtime/authority.ts';
@@ -14,18 +15,18 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { extname, join, sep } from 'node:path';
 
-/** Runs and their logs are private. */
+/** The server listens only on the loopback address, because runs and their logs may contain private data. */
 export const HOST = '127.0.0.1';
 
 export interface RunServer {
   readonly url: string;
-  /** Ends all connections. */
+  /** Stops listening and closes all connections. */
   close(): void;
 }
 
 /**
- * Starts serving a run directory, to requests for this machine and for `hostNames`. `port` 0 takes any free port. Rejects
- * if the port cannot be used.
+ * Starts an HTTP server for the runs in `directory`. It accepts requests for localhost, IP addresses and `hostNames`.
+ * If `port` is 0, it takes any free port. Rejects if it cannot listen on the port.
  */
 export async function serveRuns(
   directory: string,
@@ -38,7 +39,7 @@ export async function serveRuns(
         return plain(response, 421, 'this server does not answer to this host name');
       respond(realpathSync(directory), request, response);
     } catch (error) {
-      // Runs may be deleted while they are being read.
+      // This can happen if a run is deleted while it is being read.
       plain(response, 500, asError(error).message);
     }
   });
@@ -67,7 +68,7 @@ const contentTypes = new Map([
   ['.html', 'text/html; charset=utf-8'],
   ['.svg', 'image/svg+xml'],
   ['.json', 'application/json'],
-  // Browsers show these; under types of their own they would only be downloaded.
+  // Serve these as plain text so that browsers display them. With a more specific type, browsers would download them.
   ['.jsonl', 'text/plain; charset=utf-8'],
   ['.log', 'text/plain; charset=utf-8'],
   ['.txt', 'text/plain; charset=utf-8'],
@@ -94,7 +95,7 @@ function respond(root: string, request: IncomingMessage, response: ServerRespons
     response.end();
     return;
   }
-  // The file may still be growing; exactly the promised length is sent.
+  // The file may still be growing, so send only as many bytes as Content-Length has announced.
   const stream = createReadStream(file.path, { end: Math.max(0, file.size - 1) });
   stream.once('error', () => response.destroy());
   if (file.size === 0) response.end();
@@ -107,8 +108,8 @@ function plain(response: ServerResponse, status: number, text: string): void {
 }
 
 /**
- * Whether a request names this server. Under any other name, a web page could have led the browser here to read what
- * is private (DNS rebinding).
+ * Whether a request is addressed to localhost, an IP address or one of `hostNames`. Other names are refused, because a
+ * web page could point its own name at this machine and then read the runs (DNS rebinding).
  */
 function isFor({ headersDistinct, url = '' }: IncomingMessage, hostNames: readonly string[]): boolean {
   const [host, ...others] = headersDistinct['host'] ?? [];
@@ -126,7 +127,10 @@ function pathOf(url: string): string | undefined {
   }
 }
 
-/** The regular file at `path`, or undefined if there is none or it is really outside `root`. */
+/**
+ * Returns the real path and size of the regular file at `path`. Returns undefined if there is no such file, or if it is
+ * outside `root` after symbolic links have been resolved.
+ */
 function fileBelow(root: string, path: string): { readonly path: string; readonly size: number } | undefined {
   try {
     const real = realpathSync(join(root, path));
@@ -139,7 +143,7 @@ function fileBelow(root: string, path: string): { readonly path: string; readonl
 
 /**
  * Returns all runs, in no particular order. As in Maelstrom, they are in `<run directory>/<test>/<timestamp>/`.
- * Symbolic links such as `latest` lead to runs that are listed anyway.
+ * Symbolic links such as `latest` are skipped, because they point to runs that are already listed.
  */
 function storedRuns(root: string): StoredRun[] {
   return directoriesIn(root).flatMap((test) =>
@@ -158,7 +162,7 @@ const directoriesIn = (path: string): string[] =>
     .filter((entry) => entry.isDirectory())
     .map((entry) => entry.name);
 
-/** Undefined for a run that has not finished, or whose results cannot be read. */
+/** Reads the results.json of a run. Returns undefined if the run has not finished or the file cannot be parsed. */
 function resultsIn(path: string): unknown {
   try {
     return parseJson(readFileSync(join(path, 'results.json'), 'utf8'));

@@ -1,4 +1,7 @@
-/** Draws how one value spread: a row for each node, and a line for each hop that brought it somewhere first. */
+/**
+ * Draws how one broadcast value spread through the cluster. Each node has a row, and a line shows the message that
+ * first brought the value to that node.
+ */
 import type { Hop, Spread } from '../challenges/challenge.ts';
 import { counted, cut, duration } from '../run/words.ts';
 import { linear, timeAxis, timeFrame } from './axes.ts';
@@ -8,7 +11,7 @@ const ROW = 17;
 const TOP = 14;
 
 export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
-  // Each node stands below the one that it had the value from, so lines do not cross.
+  // List the nodes depth first, each below the node that sent it the value, so that few lines cross.
   const below = (node: string): string[] => [
     node,
     ...hops.filter(({ from }) => from === node).flatMap(({ to }) => below(to)),

@@ -1,4 +1,6 @@
-/** Sums up a run in its report: verdicts, figures and causes. */
+/**
+ * Renders the summary at the top of a report: the verdicts, the statistics, the smallest failing run and the causes.
+ */
 import { formatRanges, type Ranges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
 import { type Check, checks } from '../challenges/challenge.ts';
@@ -10,7 +12,7 @@ import { smallestPicture } from './messages.ts';
 import { escape, inline } from './svg.ts';
 import type { View } from './view.ts';
 
-/** How many doubts are shown, and how much of each. The breaches behind them are among the problems in full. */
+/** The maximum number of warnings in the box of a verdict. Each is truncated to the length below. */
 const DOUBTS = 3;
 const DOUBT_LENGTH = 120;
 
@@ -34,13 +36,16 @@ function verdictHtml(check: Check, { results, nodeIds }: View): string {
 
 export type Judged = Pick<Verdict, 'valid' | 'remarks'>;
 
-/** The class that gives a verdict its colours. A pass that proves little has one of its own. */
+/** Returns the CSS class that colours a verdict. A pass with warnings has a different class from a clean pass. */
 export const lookOf = ({ valid, remarks }: Judged): string =>
   ({ true: remarks.length > 0 ? 'doubtful' : 'good', false: 'bad', unknown: 'unsure', crashed: 'bad' })[
     `${valid}`
   ];
 
-/** The first reasons why a pass proves little, in a line; empty if there are none. */
+/**
+ * Joins the first `shown` warnings of a passing verdict into one line, each truncated to `length` characters. Returns
+ * an empty string if the verdict is not a pass or has no warnings.
+ */
 export function doubtsInShort({ valid, remarks }: Judged, shown: number, length: number): string {
   if (valid !== true) return '';
   const more = remarks.length - shown;
@@ -48,7 +53,7 @@ export function doubtsInShort({ valid, remarks }: Judged, shown: number, length:
   return parts.join('; ') + (more > 0 ? `, and ${more} more` : '');
 }
 
-/** The figures and options of a run, beside its problems. A run that never started has only options. */
+/** Renders the statistics and the options of a run. If the run had no operations, the statistics are left out. */
 export function figuresHtml(view: View): string {
   const { options, stats } = view.results;
   const figures: [name: string, value: string][] = stats.all.count === 0 ? [] : figurePairs(view);
@@ -65,7 +70,10 @@ const tablesHtml = ({ results: { stats }, kinds }: View): string =>
 <tbody>${[...kinds, 'all'].map((f) => latencyRow(f, stats[f] ?? stats.all)).join('')}</tbody></table>
 `;
 
-/** The challenge's own figures, and whether the machine kept up. Empty if there is neither. */
+/**
+ * Renders the tables that are specific to the challenge, and any notes that the machine was too slow for the requested
+ * load. Returns an empty string if there are neither.
+ */
 export function ownTablesHtml({ tables = [], results }: View): string {
   const lineHtml = ([name = '', ...figures]: readonly string[]): string =>
     `<tr><th>${escape(name)}</th>${cells(figures.map(escape))}</tr>`;
@@ -109,7 +117,7 @@ const sumPairs = (acceptable: Ranges, view: View): [name: string, value: string]
   ['final reads', finalReads(view)],
 ];
 
-/** `n0 n1: 383; n2: 380`: nodes that agree are named together. */
+/** Formats the final reads, grouping the nodes that returned the same value: `n0 n1: 383; n2: 380`. */
 function finalReads({ results }: View): string {
   const nodes = new Map<string, Set<string>>();
   for (const { node, value } of results.finalReads ?? []) {
@@ -131,7 +139,9 @@ function faultCounts({ faults, results }: View): string {
   return [...counts].map(([fault, count]) => `${fault} × ${count}`).join(', ');
 }
 
-/** The options of the run by name. Units are added where the name tells them. */
+/**
+ * Returns the options of a run as pairs of name and value. An option whose name ends in `Ms` is shown as a duration.
+ */
 function optionPairs(options: View['results']['options']): [name: string, value: string][] {
   const entries: [string, unknown][] = Object.entries(options);
   return entries
@@ -149,10 +159,13 @@ function plain(value: unknown): string {
   return typeof value === 'string' ? value : cut(JSON.stringify(value) ?? '', 80);
 }
 
-/** nodeIds → node ids */
+/** Converts a camel-case name to separate words: `nodeIds` becomes `node ids`. */
 const spaced = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 
-/** The smallest run that fails, drawn, and as the terminal tells it; empty if there is none. */
+/**
+ * Renders the smallest failing run, both as a diagram and as the text that the terminal shows. Returns an empty string
+ * if no such run was found.
+ */
 export function smallestHtml({ results: { smallest } }: View): string {
   if (!smallest) return '';
   const { story, problem, command, diagram } = smallest;
@@ -164,11 +177,11 @@ export function smallestHtml({ results: { smallest } }: View): string {
 <pre class="command">${escape(command)}</pre></div></div></section>`;
 }
 
-/** A long line goes on below its own beginning, not below that of the page. */
+/** Renders a line of the story with a hanging indent, so that the line keeps its indentation when it wraps. */
 const storyLine = (line: string): string =>
   `<span style="--hang:${line.search(/\S|$/) + 2}ch">${escape(line)}\n</span>`;
 
-/** Each recognised cause, with its remedy. Empty if no cause was recognised. */
+/** Renders each cause that was recognised, with its remedy. Returns an empty string if there are no causes. */
 export function causesHtml({ results: { diagnoses: causes } }: View): string {
   if (causes.length === 0) return '';
   return `<section id="diagnoses"><h2>Why, and what to try</h2>

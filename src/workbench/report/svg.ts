@@ -1,7 +1,8 @@
 /**
- * Writes SVG and HTML as text: elements, marks, legends and whole pictures.
+ * Helpers that build SVG and HTML as strings: elements, marks, legends and whole pictures.
  *
- * Text from nodes and users passes through `escape` on its way in. Classes choose how an element looks.
+ * Any text that comes from a node or a user must go through `escape`. Elements are styled by the classes in
+ * picture.css.
  */
 import { wrap } from '../../common/runtime/fold.ts';
 import template from './picture.svg';
@@ -16,17 +17,20 @@ const entities: Readonly<Record<string, string>> = {
   "'": '&#39;',
 };
 
-/** Makes any text safe between tags and in attributes. Characters that XML does not allow become U+FFFD. */
+/** Escapes text for use in element content and attribute values. Characters that XML does not allow become U+FFFD. */
 export const escape = (text: string): string =>
   text
     .replaceAll(/[&<>"']/g, (character) => entities[character] ?? character)
     .replaceAll(/(?![\t\n\r])\p{Cc}|\p{Cs}|[\uFFFE\uFFFF]/gu, '\uFFFD');
 
-/** A document with the part of this name in the place of each `{{name}}`. Parts must be safe already. */
+/** Replaces each `{{name}}` in a template with `parts[name]`. The parts must already be escaped. */
 export const fillIn = (document: string, parts: Readonly<Record<string, string>>): string =>
   document.replaceAll(/\{\{(\w+)\}\}/g, (_, name: string) => parts[name] ?? '');
 
-/** An element around markup that is already safe. Attributes that are undefined are left out. */
+/**
+ * Builds an element. Attribute values are escaped, and undefined attributes are omitted. The children are inserted
+ * unchanged, so they must already be escaped.
+ */
 export function element(name: string, attributes: Attributes, ...children: readonly string[]): string {
   const content = children.join('');
   const written = Object.entries(attributes)
@@ -36,14 +40,14 @@ export function element(name: string, attributes: Attributes, ...children: reado
   return content === '' ? `<${name}${written}/>` : `<${name}${written}>${content}</${name}>`;
 }
 
-/** A line of text at a point. */
+/** Draws a line of text at the given position. */
 export const label = (x: number, y: number, content: string, attributes: Attributes = {}): string =>
   element('text', { x, y, ...attributes }, escape(content));
 
-/** What hovering shows. */
+/** Builds an SVG `title` element, which browsers show as a tooltip when the pointer is over its parent. */
 export const tooltip = (content: string): string => element('title', {}, escape(content));
 
-/** A rectangle; the corners may come in any order. */
+/** Draws a rectangle from two opposite corners, which may be given in any order. */
 export const box = (
   [x1, y1]: readonly [number, number],
   [x2, y2]: readonly [number, number],
@@ -62,25 +66,25 @@ export const box = (
     ...children,
   );
 
-/** A length in pixels, rounded to a tenth: more would only make the file larger. */
+/** Formats a length in pixels, rounded to one decimal place to keep the file small. */
 export const px = (n: number): string => String(Math.round(n * 10) / 10);
 
-/** The approximate width of a text at this font size. There is nothing here to measure it with. */
+/** Estimates the width of a text in pixels. Without a browser, the real width cannot be measured. */
 export const textWidth = (content: string, fontSize: number): number => content.length * fontSize * 0.58;
 
-/** The number of colours for things without a fixed one: the classes c0 to c5. */
+/** The number of general-purpose colours, for nodes and kinds of messages. Their CSS classes are `c0` to `c5`. */
 export const HUES = 6;
 
 export interface Mark {
   readonly x: number;
   readonly y: number;
-  /** What hovering shows, where there are few enough marks for it. */
+  /** Returns the tooltip of the mark. It is not used if there are more than `MAX_SEPARATE_MARKS` marks. */
   readonly title?: () => string;
 }
 
 export type Shape = keyof typeof shapes;
 
-/** The outline of each shape from its centre, and the classes that stroke or fill it. */
+/** For each shape of mark, its SVG path relative to the mark's centre, and the CSS classes that stroke or fill it. */
 const shapes = {
   dot: ['h0', 'dot'],
   square: ['m-2 -2h4v4h-4z', 'fill'],
@@ -90,9 +94,9 @@ const shapes = {
   cross: ['m-3 -3l6 6m0 -6l-6 6', 'stroke thick'],
 } as const;
 
-/** Beyond this number, marks of a kind are one path, without tooltips. */
+/** If a series has more marks than this, they are drawn as a single path without tooltips, to keep the file small. */
 const MAX_SEPARATE_MARKS = 300;
-/** Rings around more marks than this would hide everything else. */
+/** Highlighted marks get a ring around them only if there are at most this many. More rings would hide the plot. */
 const MAX_RINGS = 25;
 
 export function drawMarks(marks: readonly Mark[], shape: Shape, colour: string): string {
@@ -109,7 +113,7 @@ export function drawMarks(marks: readonly Mark[], shape: Shape, colour: string):
   return element('g', attributes, ...drawn);
 }
 
-/** The first mark in each square of `cell` pixels: another one so close would only cover it. */
+/** Keeps only the first mark in each grid square of `cell` pixels, because marks that close would cover each other. */
 export function thinned(marks: readonly Mark[], cell: number): Mark[] {
   const taken = new Set<number>();
   return marks.filter(({ x, y }) => {
@@ -120,7 +124,10 @@ export function thinned(marks: readonly Mark[], cell: number): Mark[] {
   });
 }
 
-/** Marks that must not be missed: none is left out, unless it would lie exactly behind another. */
+/**
+ * Draws marks as prominent red crosses, with rings if there are few. A mark is only omitted if another mark is on the
+ * same pixel.
+ */
 export function drawLoudMarks(marks: readonly Mark[]): string {
   const distinct = thinned(marks, 1);
   const crosses = drawMarks(distinct, 'cross', 'bad');
@@ -129,11 +136,11 @@ export function drawLoudMarks(marks: readonly Mark[]): string {
   return element('g', { class: 'stroke thick bad' }, ...rings) + crosses;
 }
 
-/** The meaning of a mark, a line or an area in a picture. */
+/** An entry in the legend of a picture, which explains one kind of mark, line or area. */
 export interface LegendEntry {
   readonly text: string;
   readonly colour: string;
-  /** A shape, or a line or an area of this class. */
+  /** The sample to draw next to the text: a mark of this shape, or a line or an area styled by `className`. */
   readonly look: Shape | 'line' | 'area';
   readonly className?: string;
 }
@@ -143,7 +150,10 @@ const LEGEND_ROW = 18;
 const LEGEND_GAP = 18;
 const SIGN_WIDTH = 22;
 
-/** Draws entries below a plot and its axis, in as many rows as they need. `height` is that of the whole picture. */
+/**
+ * Draws a legend below a plot and its axis, in as many rows as it needs. The returned `height` is the height of the
+ * whole picture, including the legend.
+ */
 export function legend(
   { left, right, bottom }: Readonly<Record<'left' | 'right' | 'bottom', number>>,
   entries: readonly LegendEntry[],
@@ -167,22 +177,22 @@ function sign({ look, colour, className = '' }: LegendEntry, x: number, y: numbe
   return drawMarks([{ x: x + 8, y }], look, colour);
 }
 
-/** The width of a picture that has the page to itself. */
+/** The width of a full-width picture, in pixels. */
 export const WIDTH = 1200;
 
-/** A drawing with its title and how to read it. */
+/** An SVG drawing, with a title and a note that explains how to read it. */
 export interface Picture {
-  /** `value`: the name of its file, and its anchor in the page. */
+  /** The file name of the picture without `.svg`, such as `value`. It is also the picture's anchor in the report. */
   readonly name: string;
   readonly title: string;
-  /** A sentence or two: how to read it, and what is left out. */
+  /** One or two sentences that explain how to read the picture and what it omits. */
   readonly note: string;
   readonly width?: number;
   readonly height: number;
   readonly drawing: string;
 }
 
-/** A picture within a page, which brings the style and shows title and note. */
+/** Renders a picture as an `svg` element for an HTML page. The page must supply the styles, the title and the note. */
 export const inline = ({ title, width = WIDTH, height, drawing }: Picture): string =>
   element(
     'svg',
@@ -194,7 +204,7 @@ const MARGIN = 12;
 const INDENT = 16;
 const NOTE_ROW = 15;
 
-/** A picture as a file of its own. */
+/** Renders a picture as a standalone SVG file, which includes the styles, the title and the note. */
 export function standalone({ title, note, width = WIDTH, height, drawing }: Picture): string {
   const lines = wrap(note, '', Math.floor((width - 2 * INDENT) / textWidth(' ', 11)));
   const top = -42 - NOTE_ROW * lines.length;

@@ -1,8 +1,8 @@
 /**
- * Draws every operation as a bar from request to reply.
+ * Draws the timeline of a run, in which each operation is a bar from its request to its reply.
  *
- * The upper part shows the whole run with a row for each node, the lower one a part of it with a lane for each
- * client.
+ * The upper part is an overview of the whole run, with a row for each node. The lower part is a close-up of a shorter
+ * period, with a row (a lane) for each client.
  */
 import type { Operation } from '../run/trace.ts';
 import { counted, cut, seconds } from '../run/words.ts';
@@ -25,7 +25,7 @@ import { type TimeWindow, type View, windowAround } from './view.ts';
 
 const LANE = 19;
 const MAX_LANES = 40;
-/** As many operations as can be told apart in the close-up. */
+/** The close-up shows about this many operations per client, so that the bars remain distinguishable. */
 const OPERATIONS_PER_CLIENT = 14;
 const MAX_OPERATIONS = 160;
 
@@ -68,8 +68,8 @@ export function timelinePicture(view: View): Picture {
 }
 
 /**
- * The longest window whose operations can be told apart, around the first problem or else the first operation without
- * success.
+ * Chooses the period that the close-up shows. A short run is shown completely. Otherwise, the period surrounds the
+ * first problem, or else the first operation that did not succeed, or else it is the start of the run.
  */
 function closeUpWindow({ operations, problems, whole, results }: View): TimeWindow {
   const most = Math.min(MAX_OPERATIONS, Math.max(30, results.options.concurrency * OPERATIONS_PER_CLIENT));
@@ -94,7 +94,10 @@ function legendOf({ operations, offenders, kinds: [first, ...others] }: View): L
   ];
 }
 
-/** The whole run with a row for each node. Adjacent operations merge; what went wrong stays visible. */
+/**
+ * Draws the whole run with a row for each node. Adjacent bars are merged. Failed and incorrect operations are drawn
+ * last, so that they stay visible.
+ */
 function overview(view: View, place: Frame): { readonly frame: Frame; readonly drawing: string } {
   const { nodeIds, operations, offenders } = view;
   const row = nodeIds.length > 12 ? 12 : 18;
@@ -129,7 +132,7 @@ function overview(view: View, place: Frame): { readonly frame: Frame; readonly d
   return { frame, drawing: drawing.join('') };
 }
 
-/** The pixels that any of the operations covers, as rectangles in one path. */
+/** Returns an SVG path with one rectangle for each stretch of pixels that the operations cover. */
 function merged(frame: Frame, operations: readonly Operation[], top: number, height: number): string {
   const covered = new Uint8Array(Math.ceil(frame.right) + 2);
   for (const { invoked, completed } of operations) {
@@ -146,7 +149,7 @@ function merged(frame: Frame, operations: readonly Operation[], top: number, hei
   return rectangles.join('');
 }
 
-/** A client, which sends one request at a time and always to the same node. */
+/** A row of the close-up. It holds the operations that one client sent to one node, which never overlap. */
 interface Lane {
   readonly node: string;
   readonly client: number;
@@ -159,7 +162,7 @@ interface CloseUp {
   readonly hiddenClients: number;
 }
 
-/** A part of the run with a lane for each client, grouped by node. */
+/** Draws the operations in `window` with a row for each client. The rows are grouped by node. */
 function closeUp(view: View, window: TimeWindow, top: number): CloseUp {
   const all = lanesOf(view, window);
   const lanes = mostRelevant(view, all);
@@ -185,7 +188,8 @@ function lanesOf({ operations, nodeIds, results }: View, { fromMs, toMs }: TimeW
     const { node, process, invoked, completed } = operation;
     if (completed.timeMs < fromMs || invoked.timeMs > toMs) continue;
     const client = process % Math.max(1, results.options.concurrency);
-    // With fewer clients than nodes, further clients read from the remaining nodes at the end.
+    // The key includes the node, because a client number can appear on two nodes: if there are fewer clients than
+    // nodes, extra clients make the final reads on the remaining nodes.
     const key = `${client} ${node}`;
     const lane = lanes.get(key) ?? { node, client, operations: [] };
     lane.operations.push(operation);
@@ -197,7 +201,10 @@ function lanesOf({ operations, nodeIds, results }: View, { fromMs, toMs }: TimeW
   );
 }
 
-/** As many lanes as can be looked at: those with offenders first, then those with failures, then any. */
+/**
+ * Keeps at most `MAX_LANES` lanes, in their original order. Lanes with incorrect operations have priority, followed by
+ * lanes with operations that did not succeed.
+ */
 function mostRelevant({ offenders }: View, lanes: readonly Lane[]): Lane[] {
   const weight = ({ operations }: Lane): number => {
     if (operations.some((operation) => offenders.has(operation))) return 2;

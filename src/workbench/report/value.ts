@@ -1,8 +1,8 @@
 /**
- * Plots every read against the values that it could have returned.
+ * Plots every read of a counter against the range of values that it was allowed to return.
  *
- * The upper plot shows the values. The lower one shows their distance from the sum of the adds acknowledged when the
- * read began, where a wrong read stands out however large the counter is.
+ * The upper plot shows the values themselves. The lower plot shows the difference between each value and the sum of the
+ * adds that were acknowledged when the read began. An incorrect read stands out there even if the counter is large.
  */
 import { deltaOf } from '../challenges/counter/every-read.ts';
 import type { Operation } from '../run/trace.ts';
@@ -39,7 +39,7 @@ import type { View } from './view.ts';
 const VALUE_HEIGHT = 300;
 const DISTANCE_HEIGHT = 170;
 
-/** A read that returned a value. */
+/** A successful read, with the value that it returned and the range of values that it was allowed to return. */
 interface Reading {
   readonly read: Operation;
   readonly value: number;
@@ -99,7 +99,7 @@ export function valuePicture(view: View): Picture {
 const verticals = ({ x, top, bottom }: Frame): string =>
   x.ticks.map((tick) => `M${px(x.at(tick))} ${px(top)}V${px(bottom)}`).join('') || 'M0 0';
 
-/** The shapes of nodes, each in all hues before the next. */
+/** The shapes of the marks for nodes. The first six nodes get dots in six colours, the next six squares, and so on. */
 const nodeShapes = ['dot', 'square', 'triangle', 'diamond', 'plus'] as const;
 
 function nodeLook({ nodeIds }: View, node: string): { readonly colour: string; readonly shape: Shape } {
@@ -119,7 +119,10 @@ function legendOf(view: View): LegendEntry[] {
   ];
 }
 
-/** From 0 to the highest allowed value. A read far outside is drawn at the edge: it would flatten everything else. */
+/**
+ * Returns the range of the y axis in the upper plot. It covers 0 and all allowed values, and is extended by at most
+ * half on each side for incorrect reads. Including a read that is further out would flatten the rest of the plot.
+ */
 function valueDomain(steps: readonly BoundsStep[], readings: readonly Reading[]): [number, number] {
   let [low, high] = [0, 1];
   for (const step of steps) [low, high] = [Math.min(low, step.low), Math.max(high, step.high)];
@@ -131,7 +134,10 @@ function valueDomain(steps: readonly BoundsStep[], readings: readonly Reading[])
   return [low, high + (high - low) * 0.04];
 }
 
-/** As far as reads reach, and a part of what else is allowed: with many adds in flight, all of it would hide a miss. */
+/**
+ * Returns the range of the y axis in the lower plot. It covers the reads, except for extreme outliers, but only part of
+ * the allowed range. With many adds in flight, the allowed range is so wide that a small error would be invisible.
+ */
 function distanceDomain(readings: readonly Reading[]): [number, number] {
   let [least, most] = [-1, 1];
   for (const { bounds } of readings) {
@@ -151,7 +157,7 @@ function distanceDomain(readings: readonly Reading[]): [number, number] {
   return [low - margin, high + margin];
 }
 
-/** The mark of a read, at the edge of the frame if it lies outside. */
+/** Returns the mark for a read, at the height of `shown`. A mark outside the frame is moved to the nearest edge. */
 function placed(frame: Frame, scale: Scale, { read, value, bounds }: Reading, shown: number): Mark {
   const y = Math.max(frame.top, Math.min(frame.bottom, scale.at(shown)));
   const title = (): string =>
@@ -161,7 +167,7 @@ function placed(frame: Frame, scale: Scale, { read, value, bounds }: Reading, sh
   return { x: xOf(frame, read.completed.timeMs), y, title };
 }
 
-/** The correct reads node by node, and on top of them every wrong one. */
+/** Draws the correct reads in the colours of their nodes, and then highlights the incorrect reads on top of them. */
 function readingMarks(view: View, readings: readonly Reading[], mark: (reading: Reading) => Mark): string[] {
   const right = view.nodeIds.map((node) => {
     const own = readings.filter(({ read }) => read.node === node && !view.offenders.has(read));
@@ -171,7 +177,10 @@ function readingMarks(view: View, readings: readonly Reading[], mark: (reading: 
   return [...right, drawLoudMarks(readings.filter(({ read }) => view.offenders.has(read)).map(mark))];
 }
 
-/** For each column of pixels, how far its reads may be from what had been acknowledged. */
+/**
+ * Draws the allowed ranges of the reads in the lower plot as vertical bars. Reads in the same two-pixel column share
+ * one bar, which covers all their ranges.
+ */
 function whiskers(frame: Frame, scale: Scale, readings: readonly Reading[]): string {
   const columns = new Map<number, { low: number; high: number }>();
   for (const { read, bounds } of readings) {
@@ -189,10 +198,10 @@ function whiskers(frame: Frame, scale: Scale, readings: readonly Reading[]): str
   return element('path', { class: 'whisker', d: lines.join('') || 'M0 0' });
 }
 
-/** More labels than this would overlap. */
+/** If there are more incorrect reads than this, none of them is labelled, because the labels would overlap. */
 const MAX_LABELS = 25;
 
-/** By how much wrong reads are wrong, where there is room for it. */
+/** Labels each incorrect read with its difference from the acknowledged sum. Skips labels that would overlap. */
 function offenderLabels(
   frame: Frame,
   scale: Scale,
@@ -210,14 +219,17 @@ function offenderLabels(
   });
 }
 
-/** The bounds within one column of pixels: as far apart as they were, and as they were last. */
+/** Summarizes the counter's bounds within one column of pixels: the lowest and highest bound, and the last step. */
 interface Column {
   readonly low: number;
   readonly high: number;
   readonly last: BoundsStep;
 }
 
-/** The area between the bounds, with a few points in each column of pixels however many steps there are. */
+/**
+ * Draws the area between the counter's lower and upper bounds. The steps are merged for each column of pixels, so the
+ * size of the path does not depend on the number of steps.
+ */
 function band(frame: Frame, scale: Scale, steps: readonly BoundsStep[]): string {
   const columns = new Map<number, Column>();
   let before: BoundsStep = { timeMs: 0, low: 0, high: 0 };
@@ -232,7 +244,7 @@ function band(frame: Frame, scale: Scale, steps: readonly BoundsStep[]): string 
   return element('path', { class: 'band', d: `M${[...upper, ...lower.toReversed()].join('L')}Z` });
 }
 
-/** The points of one edge, from left to right. */
+/** Returns the points of the lower or upper edge of the band of allowed values, from left to right. */
 function edge(
   frame: Frame,
   scale: Scale,
@@ -253,34 +265,37 @@ function edge(
   return points;
 }
 
-/** The possible values of the counter from some moment on. */
+/** The range of values that the counter may have from `timeMs` until the next step. */
 interface BoundsStep {
   readonly timeMs: number;
-  /** The sum of all acknowledged adds and of those negative ones that may have happened. */
+  /** The lowest possible value: the sum of all acknowledged adds, plus the negative adds that may have taken effect. */
   readonly low: number;
-  /** The sum of all acknowledged adds and of those positive ones that may have happened. */
+  /**
+   * The highest possible value: the sum of all acknowledged adds, plus the positive adds that may have taken effect.
+   */
   readonly high: number;
 }
 
-/** The values that one read could have returned. */
+/** The range of values that one read was allowed to return. */
 interface ReadBounds {
-  /** The sum of the adds acknowledged when it began. */
+  /** The sum of the adds that were acknowledged when the read began. */
   readonly acknowledged: number;
   readonly low: number;
   readonly high: number;
 }
 
 interface Bounds {
-  /** In the order of time, from an empty counter on. */
+  /** The changes of the counter's bounds in chronological order, beginning with the value 0 at time 0. */
   readonly steps: readonly BoundsStep[];
   readonly reads: ReadonlyMap<Operation, ReadBounds>;
 }
 
 /**
- * Computes the possible values of the counter at each moment, and of each read that succeeded, in one pass.
+ * Computes the lower and upper bound of the counter over time, and the bounds for each successful read.
  *
- * These bounds are wider than the checker's judgement, which also knows the sums that no set of adds comes to and the
- * results of earlier reads. A read outside of them is always wrong, a read inside of them not always right.
+ * The checker is stricter than these bounds. It also rejects a value that no subset of the adds sums to, and a value
+ * that contradicts an earlier read. So a read outside the bounds is always incorrect, but a read inside them may be
+ * incorrect too.
  */
 export function boundsOf(operations: readonly Operation[]): Bounds {
   const sums = { acknowledgedUp: 0, acknowledgedDown: 0, possibleUp: 0, possibleDown: 0 };
@@ -319,7 +334,10 @@ interface Event {
   readonly ends: boolean;
 }
 
-/** The events that move a bound, and the reads, in order. */
+/**
+ * Returns the events that affect the bounds, in order: the start of each add that may have taken effect, the end of
+ * each acknowledged add, and the start and end of each successful read.
+ */
 function eventsOf(operations: readonly Operation[]): Event[] {
   const events: Event[] = [];
   for (const operation of operations) {

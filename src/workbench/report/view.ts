@@ -1,8 +1,8 @@
 /**
- * Prepares a recorded run for its report.
+ * Prepares the data of a recorded run for its report.
  *
- * It adds the span of the whole run, the wrong operations, and the part worth a closer look. All pictures use this
- * and nothing else.
+ * A `View` is the recorded data plus a few derived values, such as the run's duration and its incorrect operations. The
+ * sections and pictures of the report are drawn from it. This module also chooses the period that close-ups show.
  */
 import type { FaultInterval } from '../../common/sim/nemesis.ts';
 import type { Delivery } from '../../common/sim/network.ts';
@@ -10,7 +10,7 @@ import type { Problem, Spread, Table } from '../challenges/challenge.ts';
 import { kindsIn, type Results } from '../challenges/results.ts';
 import type { Operation } from '../run/trace.ts';
 
-/** A part of the run, in ms since it began. */
+/** A period of a run, in milliseconds since the run began. */
 export interface TimeWindow {
   readonly fromMs: number;
   readonly toMs: number;
@@ -18,18 +18,18 @@ export interface TimeWindow {
 
 /** The data that a report is made from. */
 export interface ReportInput {
-  /** The test and its time: `g-counter, 20261122T102838.041Z`. */
+  /** The name of the test and the timestamp of the run, such as `g-counter, 20261122T102838.041Z`. */
   readonly title: string;
   readonly results: Results;
   /** The problems that the strict check found. */
   readonly problems: readonly Problem[];
   readonly operations: readonly Operation[];
-  /** The messages inside `window`. */
+  /** The messages that were in flight during `window`. */
   readonly deliveries: readonly Delivery[];
   /** The part of the run that the message diagram shows. */
   readonly window: TimeWindow;
   readonly faults: readonly FaultInterval[];
-  /** The challenge's own figures, and how its slowest value spread. */
+  /** The tables of statistics that are specific to the challenge, such as the latencies of a broadcast. */
   readonly tables?: readonly Table[];
   readonly spread?: Spread | undefined;
   /** The number of messages of each body type. */
@@ -38,10 +38,10 @@ export interface ReportInput {
 
 export interface View extends ReportInput {
   readonly nodeIds: readonly string[];
-  /** The kinds of operations. */
+  /** The kinds of operations in the run, such as `add` and `read`. */
   readonly kinds: readonly string[];
   readonly offenders: ReadonlySet<Operation>;
-  /** From the beginning of the run to the last thing that happened. */
+  /** The period from the start of the run to the end of its last operation or fault. */
   readonly whole: TimeWindow;
 }
 
@@ -58,38 +58,38 @@ export function viewOf(input: ReportInput): View {
     kinds: kindsIn(results),
     offenders: new Set(problems.map((problem) => problem.operation)),
     whole: { fromMs: 0, toMs },
-    // A fault that was still active when the run was cut short has no end.
+    // If the run was interrupted, an active fault has no end time. Draw it up to the end of the run.
     faults: faults.map((fault) => ({ ...fault, toMs: Math.min(fault.toMs, toMs) })),
   };
 }
 
-/** The most messages that a diagram can show and still be read. */
+/** The approximate number of messages that fit into a readable diagram. */
 const MESSAGES = 150;
-/** A request, its reply, and what a node says to the store in between. */
+/** An estimate of the messages per operation: the request, the reply, and the node's messages to and from the store. */
 const MESSAGES_PER_OPERATION = 8;
 const OPERATIONS = Math.floor(MESSAGES / MESSAGES_PER_OPERATION);
 
 /**
- * The part of the run that the message diagram shows: around the first anomaly, reaching back to the adds that were
- * acknowledged shortly before; without an anomaly, the first moments of the run.
+ * Chooses the period that the message diagram shows. It covers the first incorrect operation and the operations shortly
+ * before it. If the run has no problem, it covers the start of the run.
  */
 export function diagramWindow(operations: readonly Operation[], problems: readonly Problem[]): TimeWindow {
   const focus = problems[0]?.operation;
   const window = windowAround(focus, operations, { before: OPERATIONS, after: 2 });
   if (focus === undefined) return window;
-  // Messages long after the anomaly have nothing to do with it.
+  // End the period soon after the incorrect operation, because later messages cannot have caused the problem.
   const endMs = focus.completed.timeMs;
   return { ...window, toMs: Math.min(window.toMs, endMs + 1 + 0.15 * (endMs - window.fromMs)) };
 }
 
 interface WindowSize {
-  /** The number of operations up to the end of the focus, those concurrent with it included. */
+  /** How many operations to include that began before the focused operation ended. */
   readonly before: number;
-  /** The number of operations that began after the focus ended. */
+  /** How many operations to include that began after the focused operation ended. */
   readonly after: number;
 }
 
-/** A window around `focus`, or at the beginning of the run if there is no focus. */
+/** Returns a period around the operation `focus`, or a period at the start of the run if `focus` is undefined. */
 export function windowAround(
   focus: Operation | undefined,
   operations: readonly Operation[],
@@ -98,7 +98,7 @@ export function windowAround(
   const inOrder = operations.toSorted((a, b) => a.invoked.index - b.invoked.index);
   const ended = focus === undefined ? 0 : countBefore(inOrder, focus.completed.index);
   const began = focus === undefined ? 0 : countBefore(inOrder, focus.invoked.index);
-  // However many operations are concurrent, a little of what came before belongs in the picture.
+  // Always include two operations that began before `focus`, even if many operations are concurrent with it.
   const first = Math.max(0, Math.min(began - 2, Math.floor(ended - before)));
   const last = Math.max(ended + after, first + before + after);
   const shown = inOrder.slice(first, Math.ceil(last));

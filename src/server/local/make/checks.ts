@@ -1,15 +1,16 @@
 /**
- * Checks three running servers for the make targets.
+ * Implements the `make test-*` targets, which check the behaviour of three running servers.
  *
- * A check returns a summary, or throws a Failure. Afterwards, the cluster is the same except for its counts.
+ * A check resolves with a summary, or rejects with a Failure. It may increase counters, but otherwise leaves the
+ * cluster as it found it.
  */
 import { type Cluster, codeOf, memberOf, until } from './cluster.ts';
 import { Failure, type Running, type Server } from './deployment.ts';
 
 interface Check {
-  /** The promise that it checks, for its first line and for the help. */
+  /** The behaviour that the check verifies. It is printed when the check starts, and in `make help`. */
   readonly summary: string;
-  /** Returns the observed result, for people. */
+  /** Runs the check. Resolves with a summary of what it observed, or rejects with a Failure. */
   readonly run: (cluster: Cluster) => Promise<string>;
 }
 
@@ -31,7 +32,7 @@ export async function allHealthy(cluster: Cluster): Promise<void> {
   }
 }
 
-/** Resolves when each of `servers` lists all the others as peers, and none of `missing`. */
+/** Waits until each of `servers` lists all the others as its peers, and lists none of the servers in `missing`. */
 export async function knowEachOther(
   cluster: Cluster,
   servers: readonly Server[],
@@ -52,7 +53,7 @@ const showPeers = async (cluster: Cluster, servers: readonly Server[] = cluster.
   for (const server of servers) await cluster.get(server, '/peers');
 };
 
-/** The value in an answer about a counter. Throws a Failure if there is none. */
+/** Extracts the counter's value from a response body. Throws a Failure if the body has no value. */
 function valueIn(json: unknown): number {
   const value = memberOf(json, 'count') ?? memberOf(json, 'value');
   if (typeof value === 'number') return value;
@@ -61,7 +62,10 @@ function valueIn(json: unknown): number {
 
 const COUNT = '/count';
 
-/** Resolves when a counter has the expected value on each server. Then it shows the reads. */
+/**
+ * Waits until the counter at `path` has the expected value on each server, and then prints a read from each. Rejects
+ * with a Failure as soon as a value is higher than expected.
+ */
 async function allHave(
   cluster: Cluster,
   expected: number,
@@ -78,7 +82,7 @@ async function allHave(
   for (const server of servers) await cluster.get(server, path);
 }
 
-/** Resolves with the value of a counter once it is the same on all servers. */
+/** Waits until a counter has the same value on all servers, and resolves with that value. */
 async function commonValue(cluster: Cluster, path = COUNT): Promise<number> {
   return until(`all servers have the same ${path}`, async (instead) => {
     const values: number[] = [];
@@ -151,7 +155,7 @@ const discovery: Check = {
   },
 };
 
-/** Shows the entry of a discovered server in `GET /discovery`. */
+/** Prints the entry for the server `found` in the response of the server `by` to `GET /discovery`. */
 async function showDiscovered(cluster: Cluster, by: Server, found: Server): Promise<void> {
   const answer = await cluster.look(by, '/discovery');
   const members = memberOf(answer?.json, 'contacts');
@@ -167,7 +171,8 @@ const removeExistingPeer: Check = {
   async run(cluster) {
     const { servers, narrator } = cluster;
     const [first, second, third] = servers;
-    // Not the shared counter: test-sync can have set its lower bound, which two separated servers would both raise.
+    // Use a separate counter instead of the default one. test-sync may have given the default counter a lower bound,
+    // and increments on two separated servers would then both raise that bound instead of adding up.
     const key = 'test-remove-existing-peer';
     const [path, add] = [`/counter/${key}`, `/counter/incr/${key}`];
     await knowEachOther(cluster, servers);
@@ -205,7 +210,8 @@ const peers: Check = {
     narrator.step('starting node-5, which sends no beacons and knows no address:');
     const running = await cluster.deployment.startFurther(4, false);
     await stoppedAfter(running, async ({ server }) => {
-      // Servers that know it from an earlier test look for it until it is removed.
+      // If the servers know node-5 from an earlier test, they are still trying to reach it. Remove it so that they
+      // stop.
       const removal = await cluster.ask(first, 'POST', '/remove-peer', { id: server.address });
       if (!removal.isOk && codeOf(removal) !== 'unknown_peer') throw new Failure('node-5 cannot be removed');
       await cluster.waitFor(server, '/peers', 'answers');
@@ -243,7 +249,7 @@ const sync: Check = {
   },
 };
 
-/** Runs `body`, then stops the server even if `body` has failed. */
+/** Runs `body`, and then stops the server, even if `body` has failed. */
 async function stoppedAfter(running: Running, body: (running: Running) => Promise<void>): Promise<void> {
   try {
     await body(running);
@@ -252,7 +258,7 @@ async function stoppedAfter(running: Running, body: (running: Running) => Promis
   }
 }
 
-/** The checks by target, in the order of `test-full`. */
+/** The checks by the name of their make target, in the order in which `test-full` runs them. */
 export const checks: ReadonlyMap<string, Check> = new Map([
   ['test-health', health],
   ['test-all-peers', allPeers],

@@ -1,8 +1,8 @@
 /**
- * Asks the servers, shows what they answer, and waits for what they should.
+ * Sends HTTP requests to the servers for the make targets, prints the responses, and polls for expected states.
  *
- * Readers can repeat each request with curl. The client of the package would sum increments and add idempotency keys. Every
- * request and every wait has a deadline.
+ * It sends plain requests, so that readers can repeat each one with curl. The package's client is not used, because it
+ * would combine increments and add idempotency keys. Every request and every wait has a timeout.
  */
 import { request } from 'node:http';
 import { text as textOf } from 'node:stream/consumers';
@@ -16,18 +16,19 @@ import type { Narrator } from './narrator.ts';
 interface Answer {
   readonly isOk: boolean;
   readonly json: unknown;
-  /** The status and the body, for people. */
+  /** The response as it is printed: the body, preceded by the HTTP status if the request failed. */
   readonly text: string;
 }
 
 const REQUEST_MS = 10_000;
-/** After a partition, servers can take half a minute until they try each other again. */
+/** How long to wait for an expected state. After a partition, servers can take half a minute to retry each other. */
 const PATIENCE_MS = 60_000;
 const INTERVAL_MS = 50;
 
 /**
- * Calls `probe` until it returns a value, and resolves with that. After the deadline, it rejects with a Failure that names the
- * expected state `what` and the last state that `probe` has reported.
+ * Calls `probe` repeatedly until it returns something other than undefined, and resolves with that value. After the
+ * timeout, it rejects with a Failure. The message contains `what`, which describes the expected state, and the last
+ * text that `probe` passed to its callback, which describes the actual state.
  */
 export async function until<T>(
   what: string,
@@ -56,7 +57,9 @@ export class Cluster {
     this.narrator = narrator;
   }
 
-  /** Sends a request and shows it with its answer. Rejects with a Failure if the server does not answer. */
+  /**
+   * Sends a request, and prints it together with the response. Rejects with a Failure if the server does not answer.
+   */
   async ask(server: Server, method: string, path: string, body?: unknown): Promise<Answer> {
     try {
       const answer = await this.#send(server, method, path, body);
@@ -70,7 +73,7 @@ export class Cluster {
     }
   }
 
-  /** The same, but also rejects if the server refuses the request. Resolves with the JSON of the answer. */
+  /** Sends and prints a GET request, and resolves with the parsed body. Rejects with a Failure unless it succeeds. */
   async get(server: Server, path: string): Promise<unknown> {
     return accepted(server, `GET ${path}`, await this.ask(server, 'GET', path));
   }
@@ -79,12 +82,15 @@ export class Cluster {
     return accepted(server, `POST ${path}`, await this.ask(server, 'POST', path, body));
   }
 
-  /** Sends a request without showing it. Resolves with undefined if the server does not answer. */
+  /** Sends a GET request without printing it. Resolves with undefined if the server does not answer. */
   look(server: Server, path: string): Promise<Answer | undefined> {
     return this.#send(server, 'GET', path).catch(() => undefined);
   }
 
-  /** Resolves when a server accepts a request without a body, and `fits` accepts the answer. `what` names that state. */
+  /**
+   * Polls `path` until the request succeeds and `fits` returns true for the body. `what` describes the expected state
+   * for the error message after a timeout.
+   */
   async waitFor(
     server: Server,
     path: string,
@@ -99,8 +105,8 @@ export class Cluster {
   }
 
   /**
-   * Sends a request on a new connection. It avoids `fetch`, because Docker closes connections at once while a server starts, and
-   * `fetch` in Node 20 then waits for ever without keeping the process alive.
+   * Sends a request on a new connection. It does not use `fetch`: while a server is starting, Docker accepts
+   * connections and closes them at once. `fetch` in Node 20 then never settles, and the process exits without an error.
    */
   async #send({ url }: Server, method: string, path: string, body?: unknown): Promise<Answer> {
     const token = method === 'POST' ? this.deployment.token() : undefined;
@@ -137,8 +143,8 @@ function jsonOf(text: string): unknown {
   }
 }
 
-/** Returns a member of an object; undefined if `json` is something else. */
+/** Returns the property `name` of a JSON object, or undefined if `json` is not an object. */
 export const memberOf = (json: unknown, name: string): unknown => (isObject(json) ? json[name] : undefined);
 
-/** The error code of a refused request. */
+/** Returns the error code in a response, or undefined if it has none. */
 export const codeOf = ({ json }: Answer): unknown => memberOf(memberOf(json, 'error'), 'code');

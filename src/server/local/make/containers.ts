@@ -1,7 +1,8 @@
 /**
- * Runs three servers in containers with deploy/compose.yaml.
+ * Runs the three servers of the make targets in containers, using deploy/compose.yaml.
  *
- * It works with Docker's Compose plugin and the older docker-compose, and creates missing secrets.
+ * It works with Docker's Compose plugin and with the older docker-compose. It creates the cluster key and the token in
+ * deploy/secrets if they are missing.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -18,7 +19,7 @@ const DOCKER_MS = 15_000;
 const KEY = 'cluster-key';
 const TOKEN = 'token';
 
-/** Returns the command for Compose, or the reason why this machine cannot run containers. */
+/** Returns the command that runs Docker Compose, or the reason why this machine cannot run containers. */
 export function findCompose(): { readonly compose: readonly string[] } | { readonly obstacle: string } {
   const { error, status, stderr } = docker('version', '--format', '{{.Server.Version}}');
   if (error !== undefined) {
@@ -42,7 +43,7 @@ const lastLineOf = (text: string): string => text.trimEnd().split('\n').at(-1) ?
 interface ContainersOptions {
   /** The directory that contains deploy/. */
   readonly root: string;
-  /** Compose's project name, the prefix of the names of containers, volumes and the network. */
+  /** The Compose project name, which prefixes the names of the containers, the volumes and the network. */
   readonly project: string;
   readonly basePort: number;
   readonly compose: readonly string[];
@@ -69,7 +70,7 @@ export class Containers implements Deployment {
     }
   };
 
-  /** Returns nothing, because Docker restarts failed containers, and `make logs` shows why they fail. */
+  /** Always returns an empty list. Docker restarts a container that fails, and `make logs` shows its errors. */
   lastWords(): string[] {
     return [];
   }
@@ -82,7 +83,7 @@ export class Containers implements Deployment {
   async start(): Promise<void> {
     this.#makeSecrets();
     this.#options.narrator.step('building the image and starting the containers:');
-    // All three share one image.
+    // All three services use the same image, so it is enough to build the first.
     if ((await this.#compose('build', nodeId(0))) !== 0) {
       throw new Failure(
         'the image cannot be built; ON=processes does without, NODE_IMAGE=NAME takes another base image',
@@ -142,8 +143,8 @@ export class Containers implements Deployment {
   }
 
   /**
-   * The server runs as another user, so everybody can read the files, whatever the umask. The permissions of the directory protect
-   * them.
+   * Creates the cluster key and the token if they are missing. The files must be world-readable, because the server in
+   * the container runs as another user. They are protected by their directory, which only its owner can enter.
    */
   #makeSecrets(): void {
     mkdirSync(this.#secrets, { recursive: true, mode: 0o700 });
@@ -156,7 +157,7 @@ export class Containers implements Deployment {
     }
   }
 
-  /** Runs Compose and shows its output. Resolves with the exit status. */
+  /** Runs Compose and shows its output. Resolves with its exit status, or with null if it did not exit normally. */
   #compose(...args: string[]): Promise<number | null> {
     const { compose, root, project, basePort } = this.#options;
     const [command = '', ...words] = compose;

@@ -1,14 +1,14 @@
-/** Declares what the make targets need from containers or processes. */
+/** Defines `Deployment`, through which the make targets control servers in containers or in local processes. */
 
 export interface Server {
   readonly id: string;
-  /** For requests from this machine: `http://127.0.0.1:8081`. */
+  /** The URL at which this machine reaches the server, such as `http://127.0.0.1:8081`. */
   readonly url: string;
-  /** For its peers: `node-1:8080`. */
+  /** The address at which its peers reach the server, such as `node-1:8080`. */
   readonly address: string;
 }
 
-/** A further server, which some targets start. */
+/** An extra server that a test has started temporarily, in addition to the usual three. */
 export interface Running {
   readonly server: Server;
   /** Stops the server and removes its data. */
@@ -16,26 +16,31 @@ export interface Running {
 }
 
 export interface Deployment {
-  /** For people: `three containers`. */
+  /** A description of the deployment for the output, such as `three containers`. */
   readonly what: string;
   readonly servers: readonly [Server, Server, Server];
   /** Whether `start` has started the servers and `stop` has not stopped them. */
   readonly isStarted: boolean;
-  /** Returns the errors in the logs of servers that have ended. */
+  /** Returns the error lines from the servers' log, to show why the servers have exited. */
   lastWords(): string[];
   /** Returns the token for writes, if the servers need one. */
   readonly token: () => string | undefined;
-  /** Builds and starts the servers, but does not wait until they answer. Rejects with a Failure. */
+  /**
+   * Builds and starts the servers, but does not wait until they answer. Rejects with a Failure if they cannot start.
+   */
   start(): Promise<void>;
-  /** Stops the servers but keeps their counters. Resolves with a summary for people. */
+  /** Stops the servers but keeps their counters. Resolves with a summary to print. */
   stop(): Promise<string>;
-  /** Shows new log lines until the servers end. Rejects with a Failure if none run. */
+  /** Prints log lines as they are written, until the servers exit. Rejects with a Failure if no servers are running. */
   followLogs(): Promise<string>;
-  /** Starts a server without counters, at a distance from the port of the first. One that is `isFinding` sends and receives beacons. */
+  /**
+   * Starts an extra server with no counters, on the base port plus `offset`. The second parameter says whether the
+   * server uses discovery, which finds peers by sending and receiving UDP beacons.
+   */
   startFurther(offset: number, isFinding: boolean): Promise<Running>;
 }
 
-/** The ports of the three servers, and of two more that some targets start. */
+/** The number of consecutive ports needed: three for the servers, and two for the extra servers that tests start. */
 export const PORTS = 5;
 
 export const threeOf = <T>(make: (offset: number) => T): readonly [T, T, T] => [make(0), make(1), make(2)];
@@ -45,7 +50,7 @@ export const nodeId = (offset: number): string => `node-${offset + 1}`;
 export const urlOf = (port: number): string => `http://127.0.0.1:${port}`;
 
 /**
- * A make target has failed: it prints the message as its last line and exits with status 1. The message says what to do if that is
- * known. Any other error is a bug and shows its stack.
+ * An expected failure of a make target. The program prints the message as its last line and exits with status 1. Any
+ * other error is a bug, and is printed with its stack trace.
  */
 export class Failure extends Error {}

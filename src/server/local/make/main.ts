@@ -1,7 +1,7 @@
 /**
- * Runs the targets of the Makefile: starts, tests and stops three servers.
+ * Implements the targets of the Makefile, which start, test and stop a cluster of three servers.
  *
- * The servers run in containers if Docker is available, otherwise as local processes.
+ * The servers run in containers if Docker is available, and otherwise as local processes.
  */
 import { dirname, join, resolve } from 'node:path';
 import { EXIT_USAGE, notOf, UsageError } from '../../../common/cli/arguments.ts';
@@ -22,7 +22,7 @@ const WITH_TOKEN = ' \\\n      -H "Authorization: Bearer $(cat deploy/secrets/to
 const tests = [...checks].map(([name, { summary }]) => `  ${name.padEnd(26)} ${summary}`);
 
 const variables = {
-  /** If undefined, the program chooses. */
+  /** Where the servers run. If the variable is not set, `choose` decides. */
   on: flag.custom(
     'ON',
     'where they run: in containers, which is the default where there is Docker with Compose, or as local processes',
@@ -71,7 +71,10 @@ type MakeSettings = ValuesOf<typeof variables>;
 const processesOf = ({ basePort }: MakeSettings, narrator: Narrator): Processes =>
   new Processes({ dist: DIST, basePort, narrator });
 
-/** Returns the reason as a text if this machine cannot run containers. Throws it as a Failure if they are demanded. */
+/**
+ * Returns the deployment in containers, or the reason why this machine cannot run containers. If the user has set
+ * ON=containers, it throws that reason as a Failure instead.
+ */
 function containersOf({ on, basePort, project }: MakeSettings, narrator: Narrator): Containers | string {
   const found = findCompose();
   if ('compose' in found) {
@@ -81,7 +84,10 @@ function containersOf({ on, basePort, project }: MakeSettings, narrator: Narrato
   return found.obstacle;
 }
 
-/** Chooses between containers and processes: the requested kind, or the one that runs already, or containers if possible. */
+/**
+ * Chooses between containers and local processes. The variable ON decides if it is set. Otherwise, servers that are
+ * already running are used. If there are none, containers are preferred when Docker is available.
+ */
 async function choose(settings: MakeSettings, narrator: Narrator): Promise<Deployment> {
   const { on } = settings;
   const processes = processesOf(settings, narrator);
@@ -92,11 +98,11 @@ async function choose(settings: MakeSettings, narrator: Narrator): Promise<Deplo
     return processes;
   }
   if (on === 'containers' || containers.isStarted) return containers;
-  // The servers can also come from `npm run cluster` in another terminal.
+  // Also use local servers that make did not start, such as those of `npm run cluster` in another terminal.
   return (await isRunning(new Cluster(processes, narrator))) ? processes : containers;
 }
 
-/** Stops all servers that make has started, in containers and as processes. */
+/** Stops the servers that make has started. Unless ON is set, it stops both containers and local processes. */
 async function stop(settings: MakeSettings, narrator: Narrator): Promise<string> {
   const { on } = settings;
   const candidates: Deployment[] = on === 'containers' ? [] : [processesOf(settings, narrator)];
@@ -112,13 +118,13 @@ async function stop(settings: MakeSettings, narrator: Narrator): Promise<string>
   return done.join('; ');
 }
 
-/** Whether all servers answer. */
+/** Whether all three servers answer a request for /health, whatever its status. */
 async function isRunning(cluster: Cluster): Promise<boolean> {
   const answers = await Promise.all(cluster.servers.map((server) => cluster.look(server, '/health')));
   return !answers.includes(undefined);
 }
 
-/** Starts the servers, and resolves when they count together. */
+/** Starts the servers, and waits until all are healthy and list each other as peers. */
 async function begin(cluster: Cluster): Promise<void> {
   await cluster.deployment.start();
   await allHealthy(cluster);
@@ -154,7 +160,7 @@ interface Target {
   readonly run: (settings: MakeSettings, narrator: Narrator) => Promise<string>;
 }
 
-/** Creates a target that chooses a deployment, names it and uses it. */
+/** Wraps `run` in a target that first chooses a deployment and prints which one it uses. */
 const onDeployment =
   (run: (cluster: Cluster) => Promise<string>): Target['run'] =>
   async (settings, narrator) => {
@@ -163,7 +169,7 @@ const onDeployment =
     return run(new Cluster(deployment, narrator));
   };
 
-/** The same for a check. Starts the servers first unless all of them answer. */
+/** Wraps a check in a target that chooses a deployment, and starts the servers unless all are already running. */
 const testing = (check: (cluster: Cluster) => Promise<string>): Target['run'] =>
   onDeployment(async (cluster) => {
     if (!(await isRunning(cluster))) await begin(cluster);
@@ -184,7 +190,7 @@ const targets: ReadonlyMap<string, Target> = new Map<string, Target>([
   ['stop', { summary: 'stops the servers', run: stop }],
 ]);
 
-/** Runs a target and prints its outcome. Resolves with whether it has passed. */
+/** Runs a target and prints PASS or FAIL with its summary. Resolves with true if it passed. */
 async function passes(narrator: Narrator, target: string, run: () => Promise<string>): Promise<boolean> {
   try {
     narrator.end(target, true, await run());

@@ -1,8 +1,4 @@
-/**
- * Prints the steps, requests and outcome of a make target.
- *
- * Lines fit into 80 columns, for any terminal and for e-mails.
- */
+/** Prints the steps, requests and outcome of a make target, wrapped to 80 columns. */
 import { COLUMNS, wrap } from '../../../common/runtime/fold.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 
@@ -17,17 +13,17 @@ export class Narrator {
     this.#say = say;
   }
 
-  /** Announces a target. */
+  /** Prints the name and the summary of a target that is about to run. */
   begin(target: string, summary: string): void {
     this.#prose(`${target}: ${summary}`);
   }
 
-  /** Prints the next step, or a finding. */
+  /** Prints an indented sentence about the next step or an observation. */
   step(text: string): void {
     this.#prose(text, INDENT);
   }
 
-  /** Prints a command unbroken, for readers to copy. */
+  /** Prints a shell command without wrapping it, so that readers can copy it. */
   command(line: string): void {
     this.#say(`${INDENT}${INDENT}${line}`);
   }
@@ -47,7 +43,7 @@ export class Narrator {
 
   /** Prints the outcome of a target. */
   end(target: string, hasPassed: boolean, text: string): void {
-    // The lines are broken as if between words there were one blank.
+    // Two spaces follow PASS or FAIL, but `wrap` would collapse them. An underscore stands in for one during wrapping.
     const [first = '', ...more] = wrap(`${hasPassed ? 'PASS' : 'FAIL'}_ ${target}: ${text}`, INDENT);
     for (const line of [first.replace('_', ' '), ...more]) this.#say(line);
   }
@@ -61,7 +57,7 @@ export class Narrator {
   }
 }
 
-/** Splits JSON into pieces of at most `length`, after commas if possible, or between words. */
+/** Splits JSON into lines of at most `length` characters. It prefers to split after a comma, or else after a space. */
 function chunks(json: string, length: number): string[] {
   const found: string[] = [];
   let rest = json;

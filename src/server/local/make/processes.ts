@@ -1,8 +1,8 @@
 /**
- * Runs three servers as local processes.
+ * Runs the three servers of the make targets as local processes.
  *
- * It starts `npm run cluster` in the background, with its output in data/cluster.log. It uses servers that others have started on
- * the same ports, but never stops them.
+ * It starts `npm run cluster` in the background, with its output in data/cluster.log. If servers that make did not
+ * start are listening on the same ports, the targets use those servers but never stop them.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import {
@@ -24,12 +24,12 @@ import { type Deployment, Failure, nodeId, type Running, type Server, threeOf, u
 import type { Narrator } from './narrator.ts';
 
 const LOG = 'data/cluster.log';
-/** Contains the id of the process that `start` has started. */
+/** The file in which `start` stores the process id of the background `npm run cluster`. */
 const PID = 'data/cluster.pid';
 const PROGRAM = 'g-counter-cluster.cjs';
 
 interface ProcessesOptions {
-  /** The folder with the bundles. */
+  /** The directory that contains the built programs. */
   readonly dist: string;
   readonly basePort: number;
   readonly narrator: Narrator;
@@ -38,7 +38,7 @@ interface ProcessesOptions {
 export class Processes implements Deployment {
   readonly what = 'three local processes';
   readonly servers: Deployment['servers'];
-  /** On a loopback address, writes need no token. */
+  /** There is no token, because a server that listens on a loopback address accepts writes without one. */
   readonly token = (): undefined => undefined;
   readonly #options: ProcessesOptions;
 
@@ -106,7 +106,7 @@ export class Processes implements Deployment {
     if ((await portsInUse([port])).length > 0) throw new Failure(`port ${port} for ${id} is in use`);
     const dataDir = mkdtempSync(join(tmpdir(), 'g-counter-make-'));
     const options = ['--node-id', id, '--data-dir', dataDir, '--cluster', `local-${basePort}`];
-    // Only Linux carries beacons on the loopback device.
+    // Only Linux delivers discovery beacons over the loopback device, so on other systems the server is given a peer.
     if (!isFinding) options.push('--disable-discovery');
     else if (process.platform !== 'linux') options.push('--peers', `127.0.0.1:${basePort}`);
     const { command, args, env } = serverProcess(id, port, options);
@@ -130,7 +130,10 @@ export class Processes implements Deployment {
     return { id: nodeId(offset), url: urlOf(port), address: `127.0.0.1:${port}` };
   }
 
-  /** Returns the id of the process that `start` has started. Undefined if it has ended, even if another process has its id. */
+  /**
+   * Returns the id of the process that `start` has started. Returns undefined if that process has exited, even if an
+   * unrelated process now has the same id.
+   */
   #pid(): number | undefined {
     try {
       const pid = Number(readFileSync(PID, 'utf8'));
