@@ -63,13 +63,13 @@ const examples: readonly (readonly [rule: Rule, path: string, text: string, offe
     [layers, 'common/crdt/x', "import { a } from '../runtime/clock.ts';", ['imports common/runtime']],
     [
       layers,
-      'node/counter/x',
+      'node/combined/x',
       "import {\n  a,\n  b,\n} from '../../workbench/run/run.ts';",
       ['imports workbench/run'],
     ],
     [
       layers,
-      'node/counter/x',
+      'node/combined/x',
       "const a = await import('../../server/store/a.ts');",
       ['imports server/store'],
     ],

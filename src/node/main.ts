@@ -3,8 +3,8 @@
  *
  * It ends at the end of stdin or at a signal, after it has answered every open request with an error.
  */
-import { MAX_GATHER_MS } from './counter/rounds.ts';
-import { createCounterNode } from './maelstrom/counter-node.ts';
+import { MAX_GATHER_MS } from './combined/rounds.ts';
+import { createCounterNode } from './options.ts';
 import { LineWriter, readLines } from '../common/runtime/lines.ts';
 import { silent } from '../common/runtime/log.ts';
 import { afterThisTurn, stderrLog, systemClock, systemRandom } from '../common/runtime/system.ts';

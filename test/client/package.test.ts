@@ -63,10 +63,8 @@ test('it has the programs, the entry points with their types, the manual with it
     ...[...filesBelow('docs'), ...filesBelow('deploy')].filter(
       (path) => !/^(?:deploy\/secrets|docs\/images$)/.test(path),
     ),
-    // The README links them.
-    ...['main', 'counter/stored-counter', 'maelstrom/node', 'maelstrom/key-value-client'].map(
-      (name) => `src/node/${name}.ts`,
-    ),
+    // The README links the sources of the node, which import from src/common.
+    ...[...filesBelow('src/node'), ...filesBelow('src/common')].filter((path) => path.endsWith('.ts')),
     'bin/launch.js',
     'bin/package.json',
     ...programs.flatMap((name) => [`bin/${name}`, `dist/${name}.cjs`, `dist/${name}.cjs.map`]),

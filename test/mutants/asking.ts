@@ -2,9 +2,9 @@
  * Nodes that talk to each other: a read asks all others for their totals and waits for all of them. Right under every
  * fault; a read fails while a node is down or cut off. The planted bugs over it are in what nodes say to each other.
  */
-import { CounterError } from '../../src/node/counter/counter.ts';
+import { CounterError } from '../../src/node/interface.ts';
 import type { Body, OutgoingBody } from '../../src/common/message.ts';
-import { type Handler, replyWith } from '../../src/node/maelstrom/node.ts';
+import type { Handler } from '../../src/node/message-loop.ts';
 import type { MutantCounter, MutantKind, MutantOptions } from './plain.ts';
 import { PATIENCE_MS, RetryingCounter } from './retrying.ts';
 
@@ -12,7 +12,7 @@ const RETRY_MS = 100;
 
 export class AskingCounter extends RetryingCounter implements MutantCounter {
   readonly handlers = new Map<string, Handler>([
-    ['total', replyWith(async ({ asker }) => ({ type: 'total_ok', ...(await this.tell(String(asker))) }))],
+    ['total', async ({ asker }) => ({ type: 'total_ok', ...(await this.tell(String(asker))) })],
   ]);
   readonly #call: MutantOptions['call'];
   /** The largest total of each node that is known to be in the store. */

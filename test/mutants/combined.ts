@@ -2,22 +2,19 @@
  * Planted bugs in the shipped combined counter: each takes away, in what it says to the store and to other nodes, one of the
  * things that it relies on.
  */
-import {
-  CombinedCounter,
-  type CombinedCounterOptions,
-} from '../../src/node/counter/combined/combined-counter.ts';
+import { CombinedCounter, type CombinedCounterOptions } from '../../src/node/combined/combined-counter.ts';
 import {
   decodeVector,
   encodeTotals,
   encodeVector,
   none,
   type Totals,
-} from '../../src/node/counter/combined/vector.ts';
-import type { KeyValueStore } from '../../src/node/counter/key-value-store.ts';
+} from '../../src/node/combined/vector.ts';
+import type { KeyValueStore } from '../../src/node/memory-store.ts';
 import { type GCounter, gTotal, merge } from '../../src/common/crdt/g-counter.ts';
-import { askToCombine, combineHandler } from '../../src/node/maelstrom/combine.ts';
-import { counterNodeDefaults } from '../../src/node/maelstrom/counter-node.ts';
-import type { Handler } from '../../src/node/maelstrom/node.ts';
+import { askToCombine, combineHandler } from '../../src/node/combined/combine-request.ts';
+import { counterNodeDefaults } from '../../src/node/options.ts';
+import type { Handler } from '../../src/node/message-loop.ts';
 import { isObject } from '../../src/common/runtime/json.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { MutantOptions, ShippedMutantKind } from './plain.ts';

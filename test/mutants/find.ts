@@ -9,7 +9,7 @@
  * runs in real time.
  */
 import { maelstromOptions } from '../../src/workbench/commands/maelstrom-flags.ts';
-import type { Workload } from '../../src/node/maelstrom/counter-node.ts';
+import type { Workload } from '../../src/node/options.ts';
 import { type CreateFrontEnd, shippedFrontEnd } from '../../src/server/simulation/etcd/host.ts';
 import { drawEtcdOptions } from '../../src/server/simulation/etcd/options.ts';
 import { simulateEtcd } from '../../src/server/simulation/etcd/run.ts';

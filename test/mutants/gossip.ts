@@ -3,7 +3,7 @@
  * passes and the strict one does not. Nodes that gossip are the usual solution of this kind.
  */
 import type { Body } from '../../src/common/message.ts';
-import { type Cluster, type Handler, replyWith } from '../../src/node/maelstrom/node.ts';
+import type { Cluster, Handler } from '../../src/node/message-loop.ts';
 import { type GCounter, merge } from '../../src/common/crdt/g-counter.ts';
 import { isObject } from '../../src/common/runtime/json.ts';
 import { uniqueIntegers } from '../../src/common/runtime/random.ts';
@@ -15,7 +15,7 @@ const RETRY_MS = 500;
 
 /** Keeps all totals in memory, and sends them to all other nodes every so often, which take the larger ones. */
 export class GossipTotals implements MutantCounter {
-  readonly handlers = new Map<string, Handler>([['totals', replyWith((body) => this.#hear(body))]]);
+  readonly handlers = new Map<string, Handler>([['totals', (body) => this.#hear(body)]]);
   readonly #options: MutantOptions;
   #totals: GCounter = new Map();
 
@@ -62,7 +62,7 @@ export class AskNodes extends AskingCounter {
 
 /** Tells all other nodes of each add, again until they have acknowledged it, and counts each that it hears of once. */
 export class BroadcastAdds implements MutantCounter {
-  readonly handlers = new Map<string, Handler>([['added', replyWith((body) => this.#hear(body))]]);
+  readonly handlers = new Map<string, Handler>([['added', (body) => this.#hear(body)]]);
   readonly #options: MutantOptions;
   readonly #nextNumber: () => number;
   readonly #counted = new Set<unknown>();

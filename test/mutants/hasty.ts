@@ -2,8 +2,8 @@
  * Planted bugs over the shipped counter: it is right and fast in all else, so that only the moment of the mistake shows
  * them, and only where messages overtake each other or a node dies just then.
  */
-import { type Client, answer } from '../../src/node/counter/counter.ts';
-import { StoredCounter } from '../../src/node/counter/stored-counter.ts';
+import { type Client, answer } from '../../src/node/interface.ts';
+import { StoredCounter } from '../../src/node/counter.ts';
 import { gTotal } from '../../src/common/crdt/g-counter.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { MutantOptions, ShippedMutantKind } from './plain.ts';

@@ -1,10 +1,10 @@
-import { CombinedCounter } from '../../src/node/counter/combined/combined-counter.ts';
-import { StoredCounter } from '../../src/node/counter/stored-counter.ts';
+import { CombinedCounter } from '../../src/node/combined/combined-counter.ts';
+import { StoredCounter } from '../../src/node/counter.ts';
 import { pnTotal } from '../../src/common/crdt/pn-counter.ts';
-import { counterService } from '../../src/node/maelstrom/counter-node.ts';
-import { KeyValueClient } from '../../src/node/maelstrom/key-value-client.ts';
+import { counterService } from '../../src/node/options.ts';
+import { KeyValueClient } from '../../src/node/seq-kv-client.ts';
 import type { Message } from '../../src/common/message.ts';
-import { MaelstromNode, type NodeOptions } from '../../src/node/maelstrom/node.ts';
+import { MaelstromNode, type NodeOptions, replyWith } from '../../src/node/message-loop.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { CreateNode } from '../../src/workbench/hosts/host.ts';
 import { withoutPromises } from '../node/counter/promised-counter.ts';
@@ -35,7 +35,13 @@ const nodeOptions = (
     const counter = create({ ...ports, ...cluster, store: new KeyValueClient('seq-kv', cluster.call) });
     const isShipped = counter instanceof StoredCounter || counter instanceof CombinedCounter;
     const service = counterService(isShipped ? counter : withoutPromises(counter), pnTotal);
-    return { ...service, handlers: new Map([...service.handlers, ...(counter.handlers ?? [])]) };
+    return {
+      ...service,
+      handlers: new Map([
+        ...service.handlers,
+        ...[...(counter.handlers ?? [])].map(([type, handler]) => [type, replyWith(handler)] as const),
+      ]),
+    };
   },
 });
 

@@ -2,10 +2,10 @@
  * Planted bugs over the plainest counter that is right. Each is a design that has been built and believed in. A workbench
  * that lets one of them pass is not yet a workbench.
  */
-import type { CombinedCounter } from '../../src/node/counter/combined/combined-counter.ts';
-import type { KeyValueStore } from '../../src/node/counter/key-value-store.ts';
-import type { StoredCounter } from '../../src/node/counter/stored-counter.ts';
-import type { Cluster, Handler } from '../../src/node/maelstrom/node.ts';
+import type { CombinedCounter } from '../../src/node/combined/combined-counter.ts';
+import type { KeyValueStore } from '../../src/node/memory-store.ts';
+import type { StoredCounter } from '../../src/node/counter.ts';
+import type { Cluster, Handler } from '../../src/node/message-loop.ts';
 import type { Clock } from '../../src/common/runtime/clock.ts';
 import { type Random, uniqueIntegers } from '../../src/common/runtime/random.ts';
 import type { PromisedCounter } from '../node/counter/promised-counter.ts';

@@ -2,7 +2,7 @@
  * Planted bugs that show only when messages are lost, late or duplicated, or when nodes restart, over a counter that
  * survives all of that.
  */
-import { CounterError } from '../../src/node/counter/counter.ts';
+import { CounterError } from '../../src/node/interface.ts';
 import { type MutantKind, PlainCounter } from './plain.ts';
 
 /** How long a request may take: less than a client waits. */

@@ -1,7 +1,7 @@
 /** Requests and other lines, with the real binary. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { isDefinite } from '../../src/node/maelstrom/errors.ts';
+import { isDefinite } from '../../src/common/error-codes.ts';
 import {
   add,
   addOk,

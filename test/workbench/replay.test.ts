@@ -1,7 +1,7 @@
 /** How a recorded conversation is read, and what counts after its last line; test/workbench/commands replays whole ones. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { counterNodeDefaults, createCounterNode } from '../../src/node/maelstrom/counter-node.ts';
+import { counterNodeDefaults, createCounterNode } from '../../src/node/options.ts';
 import { decodeMessage } from '../../src/common/message.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { StartHost } from '../../src/workbench/hosts/host.ts';

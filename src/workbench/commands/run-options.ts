@@ -18,7 +18,7 @@ import {
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import { namesOf } from '../../common/sim/faults/fault.ts';
 import { latencyDistributions, networkModels, nodeNames } from '../../common/sim/network.ts';
-import { workloads } from '../../node/maelstrom/counter-node.ts';
+import { workloads } from '../../node/options.ts';
 import { checks } from '../challenges/challenge.ts';
 import { otherWorkloads, workloadNames } from '../challenges/course.ts';
 import { nodesFaults, type RunOptions } from '../run/options.ts';

@@ -8,8 +8,7 @@ import { type Given, optionsFrom, parseOptions, Settings } from '../../common/cl
 import { fold } from '../../common/runtime/fold.ts';
 import { silent } from '../../common/runtime/log.ts';
 import { systemClock, timestamp } from '../../common/runtime/system.ts';
-import { createCounterNode, workloads } from '../../node/maelstrom/counter-node.ts';
-import { nodeFlags } from '../../node/options.ts';
+import { createCounterNode, nodeFlags, workloads } from '../../node/options.ts';
 import { formatServerRun, type ServerRunOptions } from '../../server/simulation/server-run.ts';
 import type { Check } from '../challenges/challenge.ts';
 import type { Results } from '../challenges/results.ts';

@@ -4,7 +4,7 @@
  * A host is one incarnation of a node: a process under real time (process-host.ts), an object under virtual time.
  */
 import type { Message } from '../../common/message.ts';
-import type { MaelstromNode } from '../../node/maelstrom/node.ts';
+import type { MaelstromNode } from '../../node/message-loop.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { Gate, ProcessClock } from '../../common/sim/process-clock.ts';

@@ -7,8 +7,8 @@
 import type { Body, Message, OutgoingBody } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Network } from '../../common/sim/network.ts';
-import { isDefinite } from '../../node/maelstrom/errors.ts';
-import { Rpc } from '../../node/maelstrom/rpc.ts';
+import { isDefinite } from '../../common/error-codes.ts';
+import { Rpc } from '../../node/rpc.ts';
 import { isInteger, toJson } from '../hosts/node-lines.ts';
 import type { Completion, Stop } from './trace.ts';
 

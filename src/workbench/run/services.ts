@@ -5,7 +5,7 @@
  * with a consistency model around it, as in `maelstrom.service` of Maelstrom's source.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { errorCodes } from '../../node/maelstrom/errors.ts';
+import { errorCodes } from '../../common/error-codes.ts';
 import type { Body, Message, OutgoingBody } from '../../common/message.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import type { StoreControl } from '../../common/sim/faults/fault.ts';

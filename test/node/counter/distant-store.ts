@@ -1,8 +1,4 @@
-import {
-  type KeyValueStore,
-  MemoryKeyValueStore,
-  type SwapOutcome,
-} from '../../../src/node/counter/key-value-store.ts';
+import { type KeyValueStore, MemoryKeyValueStore, type SwapOutcome } from '../../../src/node/memory-store.ts';
 import type { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 
 export const ROUND_TRIP_MS = 100;

@@ -1,12 +1,8 @@
 /** What the counter needs of a key-value store, checked for every implementation; and the requests of KeyValueClient. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type KeyValueStore, MemoryKeyValueStore } from '../../../src/node/counter/key-value-store.ts';
-import {
-  KeyValueClient,
-  type ReplyBody,
-  type RequestBody,
-} from '../../../src/node/maelstrom/key-value-client.ts';
+import { type KeyValueStore, MemoryKeyValueStore } from '../../../src/node/memory-store.ts';
+import { KeyValueClient, type ReplyBody, type RequestBody } from '../../../src/node/seq-kv-client.ts';
 import { LinearizableKv, SequentialKv, type Service } from '../../../src/workbench/run/services.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 

@@ -1,7 +1,7 @@
 /**
  * Counters that answer with promises, which tests can await, and over which planted bugs are easier to write.
  */
-import { type Counter, answer } from '../../../src/node/counter/counter.ts';
+import { type Counter, answer } from '../../../src/node/interface.ts';
 
 export interface PromisedCounter {
   add(delta: number): Promise<void>;

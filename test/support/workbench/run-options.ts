@@ -3,7 +3,7 @@ import {
   counterNodeDefaults,
   createCounterNode,
   type Workload,
-} from '../../../src/node/maelstrom/counter-node.ts';
+} from '../../../src/node/options.ts';
 import { silent } from '../../../src/common/runtime/log.ts';
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import type { RunOptions } from '../../../src/workbench/run/options.ts';

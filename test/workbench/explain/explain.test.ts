@@ -12,11 +12,10 @@ import { formatResults } from '../../../src/workbench/commands/run-output.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { type CreateNode, type HostsOn, inMemory } from '../../../src/workbench/hosts/host.ts';
 import { designNodes } from '../../mutants/designs.ts';
-import { RequestError } from '../../../src/node/maelstrom/errors.ts';
-import { KeyValueClient } from '../../../src/node/maelstrom/key-value-client.ts';
+import { RequestError } from '../../../src/node/requests.ts';
+import { KeyValueClient } from '../../../src/node/seq-kv-client.ts';
 import type { Body } from '../../../src/common/message.ts';
 import type { Clock } from '../../../src/common/runtime/clock.ts';
-import { replyWith } from '../../../src/node/maelstrom/node.ts';
 import { mutantNamed, nodeWith } from '../../mutants/node.ts';
 import {
   type MutantCounter,
@@ -83,7 +82,7 @@ class OvertakingWrites extends PlainCounter {
 
 /** Tells its total to all, which take what they heard last. */
 class OvertakingTotals implements MutantCounter {
-  readonly handlers = new Map([['total', replyWith((body) => this.#hear(body))]]);
+  readonly handlers = new Map([['total', (body: Body) => this.#hear(body)]]);
   readonly #totals = new Map<unknown, number>();
   readonly #options: MutantOptions;
 
@@ -113,7 +112,7 @@ class OvertakingTotals implements MutantCounter {
 
 /** Tells all totals that it knows to all, which believe each of them, also of their own. */
 class OvertakingTables implements MutantCounter {
-  readonly handlers = new Map([['totals', replyWith((body) => this.#hear(body))]]);
+  readonly handlers = new Map([['totals', (body: Body) => this.#hear(body)]]);
   readonly #totals = new Map<string, number>();
   readonly #options: MutantOptions;
 
@@ -150,7 +149,7 @@ class OvertakingTables implements MutantCounter {
 /** Tells its adds to all, which pass them on once, and count all that they hear. */
 class PassedOnAdds implements MutantCounter {
   protected readonly isPassedOnAgain: boolean = false;
-  readonly handlers = new Map([['added', replyWith((body) => this.#hear(body))]]);
+  readonly handlers = new Map([['added', (body: Body) => this.#hear(body)]]);
   readonly #options: MutantOptions;
   #value = 0;
 
@@ -184,7 +183,7 @@ class PassedOnAdds implements MutantCounter {
 
 /** Tells its total at intervals. The others write what they heard under its key, also over a newer total. */
 class WrittenBack extends PlainCounter {
-  readonly handlers = new Map([['total', replyWith((body) => this.#keep(body))]]);
+  readonly handlers = new Map([['total', (body: Body) => this.#keep(body)]]);
   readonly #options: MutantOptions;
 
   constructor(options: MutantOptions) {
@@ -427,7 +426,7 @@ test.each([
 
 /** Tells the others its total every 300 ms. */
 class TellsAtIntervals implements MutantCounter {
-  readonly handlers = new Map([['total', replyWith((body) => this.#hear(body))]]);
+  readonly handlers = new Map([['total', (body: Body) => this.#hear(body)]]);
   readonly #totals = new Map<unknown, number>();
   readonly #options: MutantOptions;
 
@@ -571,7 +570,7 @@ test('a search ends at the first plan without a verdict when its time is up', as
 
 /** Keeps one total for all nodes: the largest that it has heard of. */
 class LargestTotal implements MutantCounter {
-  readonly handlers = new Map([['total', replyWith((body) => this.#hear(body))]]);
+  readonly handlers = new Map([['total', (body: Body) => this.#hear(body)]]);
   readonly #options: MutantOptions;
   #total = 0;
 

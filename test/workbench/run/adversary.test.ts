@@ -1,7 +1,7 @@
 /** The one command of a first run, `--nemesis all --time-limit 6`, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { maelstromOptions } from '../../../src/workbench/commands/maelstrom-flags.ts';
-import type { Workload } from '../../../src/node/maelstrom/counter-node.ts';
+import type { Workload } from '../../../src/node/options.ts';
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { hastyMutants, ShippedCounter } from '../../mutants/hasty.ts';

@@ -1,6 +1,6 @@
 /** Every planted bug in nodes is found, and a run that fails is shrunk. */
 import { describe, expect, test } from 'vitest';
-import type { Workload } from '../../../src/node/maelstrom/counter-node.ts';
+import type { Workload } from '../../../src/node/options.ts';
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { drawOptions, type RunOptions, smallerOptions } from '../../../src/workbench/run/options.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';

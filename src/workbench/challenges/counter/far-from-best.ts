@@ -5,7 +5,7 @@
  * nodes send depends on time, not on operations.
  */
 import { silent } from '../../../common/runtime/log.ts';
-import { counterNodeDefaults, createCounterNode } from '../../../node/maelstrom/counter-node.ts';
+import { counterNodeDefaults, createCounterNode } from '../../../node/options.ts';
 import { because, type Found } from '../../causes/causes.ts';
 import { messagesOf } from '../../facts/messages.ts';
 import { isService } from '../../hosts/addresses.ts';

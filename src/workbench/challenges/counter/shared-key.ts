@@ -1,5 +1,5 @@
 /** Finds nodes that disturb each other with swaps of one key. */
-import { errorCodes } from '../../../node/maelstrom/errors.ts';
+import { errorCodes } from '../../../common/error-codes.ts';
 import type { Found } from '../../causes/causes.ts';
 import { type Exchange, listIn, messagesOf } from '../../facts/messages.ts';
 import type { Trace } from '../../run/trace.ts';

@@ -1,5 +1,5 @@
 /** Challenge 5: logs whose messages keep their offsets. */
-import { errorCodes } from '../../../node/maelstrom/errors.ts';
+import { errorCodes } from '../../../common/error-codes.ts';
 import { isObject } from '../../../common/runtime/json.ts';
 import { isClient } from '../../../common/sim/network.ts';
 import { messagesOf } from '../../facts/messages.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { CounterError } from '../../../src/node/counter/counter.ts';
-import { MemoryKeyValueStore } from '../../../src/node/counter/key-value-store.ts';
-import { MAX_OPEN_REQUESTS } from '../../../src/node/counter/open-requests.ts';
-import { StoredCounter } from '../../../src/node/counter/stored-counter.ts';
+import { CounterError } from '../../../src/node/interface.ts';
+import { MemoryKeyValueStore } from '../../../src/node/memory-store.ts';
+import { MAX_OPEN_REQUESTS } from '../../../src/node/requests.ts';
+import { StoredCounter } from '../../../src/node/counter.ts';
 import { gTotal } from '../../../src/common/crdt/g-counter.ts';
 import { silent } from '../../../src/common/runtime/log.ts';
 import { streams } from '../../../src/common/sim/random.ts';

@@ -4,9 +4,9 @@
  * A request that fails gets the error that is true of it: an add that may yet take effect an indefinite one, all
  * others a definite one.
  */
-import type { Clock } from '../../common/runtime/clock.ts';
-import { TimeoutQueue } from '../../common/runtime/timeout-queue.ts';
-import { type Client, CounterError } from './counter.ts';
+import type { Clock } from '../common/runtime/clock.ts';
+import { TimeoutQueue } from '../common/runtime/timeout-queue.ts';
+import { type Client, CounterError } from './interface.ts';
 
 /** How many requests may be open at once; further ones fail. */
 export const MAX_OPEN_REQUESTS = 100_000;
@@ -73,3 +73,5 @@ export class OpenRequests<Request extends OpenRequest> {
     request.client.reject(new CounterError(request.sent ? 'timeout' : 'temporarily-unavailable', reason));
   }
 }
+
+export { RequestError } from '../common/error-codes.ts';

@@ -4,10 +4,10 @@
  * It remembers the newest vector that this node has seen. A swap that succeeds proves that this was the store's
  * newest.
  */
-import { type CounterType, mergeTotals } from '../../../common/crdt/counter-type.ts';
-import { CounterError } from '../counter.ts';
-import { barrierOf, type KeyValueStore } from '../key-value-store.ts';
-import { Retrier, type RetrierOptions } from '../retrier.ts';
+import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
+import { CounterError } from '../interface.ts';
+import { barrierOf, type KeyValueStore } from '../memory-store.ts';
+import { Retrier, type RetrierOptions } from '../retry.ts';
 import { decodeVector, emptyVector, encodeVector, type Totals, type Vector } from './vector.ts';
 
 const KEY = 'totals';

@@ -5,8 +5,8 @@
  * counts from zero under a name of its own. So totals merge by maximum, however late, repeated or reordered they are,
  * and the totals of a dead incarnation are never mistaken for those of the next.
  */
-import type { CounterType } from '../../../common/crdt/counter-type.ts';
-import { isObject } from '../../../common/runtime/json.ts';
+import type { CounterType } from '../../common/crdt/counter-type.ts';
+import { isObject } from '../../common/runtime/json.ts';
 
 /** Totals by incarnation. A *claim* is a total that is yet to be stored. */
 export type Totals<Total> = ReadonlyMap<string, Total>;

@@ -6,8 +6,8 @@ import {
   decodeVector,
   encodeVector,
   includes,
-} from '../../../../src/node/counter/combined/vector.ts';
-import { gTotal, merge } from '../../../../src/common/crdt/g-counter.ts';
+} from '../../../src/node/combined/vector.ts';
+import { gTotal, merge } from '../../../src/common/crdt/g-counter.ts';
 
 const names = fc.constantFrom<string>('n0~a', 'n1~b', 'n2~c', '__proto__', 'constructor');
 const totals = fc.array(fc.tuple(names, fc.maxSafeNat())).map((entries) => new Map(entries));

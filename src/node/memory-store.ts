@@ -5,7 +5,7 @@
  * failure of its own; whether a change took effect is then unknown.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type Random, uniqueIntegers } from '../../common/runtime/random.ts';
+import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
 
 export interface KeyValueStore {
   /** Whether a write takes no time. Requests then need not wait to share one. */

@@ -3,13 +3,13 @@
  *
  * Requests that arrive during a round are part of the next.
  */
-import { type CounterType, mergeTotals } from '../../../common/crdt/counter-type.ts';
-import type { Clock } from '../../../common/runtime/clock.ts';
-import { type Client, CounterError } from '../counter.ts';
-import type { KeyValueStore } from '../key-value-store.ts';
-import type { OpenRequest, OpenRequests } from '../open-requests.ts';
-import { Abandoned } from '../retrier.ts';
-import { Rounds } from '../rounds.ts';
+import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
+import type { Clock } from '../../common/runtime/clock.ts';
+import { type Client, CounterError } from '../interface.ts';
+import type { KeyValueStore } from '../memory-store.ts';
+import type { OpenRequest, OpenRequests } from '../requests.ts';
+import { Abandoned } from '../retry.ts';
+import { Rounds } from './rounds.ts';
 import { none, type Totals } from './vector.ts';
 
 export interface QueueOptions<Total> {

@@ -3,9 +3,9 @@
  *
  * It ignores a reply without a waiting request: it is late, repeated or forged.
  */
-import type { Clock } from '../../common/runtime/clock.ts';
-import { TimeoutQueue } from '../../common/runtime/timeout-queue.ts';
-import type { Body, Message, OutgoingBody } from '../../common/message.ts';
+import type { Clock } from '../common/runtime/clock.ts';
+import { TimeoutQueue } from '../common/runtime/timeout-queue.ts';
+import type { Body, Message, OutgoingBody } from '../common/message.ts';
 
 interface PendingCall {
   readonly dest: string;

@@ -4,26 +4,21 @@
  * Lines come in through `receive`, messages go out through `send`. The node replies to `init`, passes every other
  * request to its service, and matches replies with its own requests. It never throws, whatever comes in.
  */
-import { CounterError } from '../counter/counter.ts';
-import type { Clock } from '../../common/runtime/clock.ts';
-import type { Log } from '../../common/runtime/log.ts';
-import { type Random, uniqueIntegers } from '../../common/runtime/random.ts';
-import { RequestError, errorCodes } from './errors.ts';
-import {
-  type Body,
-  type Message,
-  type OutgoingBody,
-  decodeMessage,
-  isMessageId,
-} from '../../common/message.ts';
+import { CounterError } from './interface.ts';
+import type { Clock } from '../common/runtime/clock.ts';
+import type { Log } from '../common/runtime/log.ts';
+import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
+import { RequestError, errorCodes } from '../common/error-codes.ts';
+import { type Body, type Message, type OutgoingBody, decodeMessage, isMessageId } from '../common/message.ts';
 import { Rpc } from './rpc.ts';
 
 /** Handles one type of request: calls `reply` or `fail` of the node, now or later, or throws. */
-export type Handler = (request: Message, node: MaelstromNode) => void;
+export type Callback = (request: Message, node: MaelstromNode) => void;
+export type Handler = (body: Body) => Promise<OutgoingBody>;
 
 /** Returns a handler that replies with the result of `answer`, or with its error. */
 export const replyWith =
-  (answer: (body: Body) => Promise<OutgoingBody>): Handler =>
+  (answer: Handler): Callback =>
   (request, node) =>
     void answer(request.body).then(
       (reply) => node.reply(request, reply),
@@ -32,7 +27,7 @@ export const replyWith =
 
 /** Handles a node's requests, once init has named the node and the others. */
 export interface Service {
-  readonly handlers: ReadonlyMap<string, Handler>;
+  readonly handlers: ReadonlyMap<string, Callback>;
   /** Fails all open requests. */
   close(): void;
 }
@@ -104,7 +99,7 @@ export class MaelstromNode {
     }
   }
 
-  #handlerOf({ type }: Body): Handler {
+  #handlerOf({ type }: Body): Callback {
     if (typeof type !== 'string') throw new RequestError('malformed-request', 'a request needs a type');
     if (type === 'init') return this.#init;
     if (this.#self === undefined) {
@@ -115,7 +110,7 @@ export class MaelstromNode {
     return handler;
   }
 
-  readonly #init: Handler = (request) => {
+  readonly #init: Callback = (request) => {
     const { node_id: nodeId, node_ids: nodeIds } = request.body;
     if (typeof nodeId !== 'string' || !isStringArray(nodeIds) || !nodeIds.includes(nodeId)) {
       throw new RequestError('malformed-request', 'init needs a node_id, and node_ids that include it');

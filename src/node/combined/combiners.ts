@@ -5,7 +5,7 @@
  * only for nodes before itself, so no two ever wait for each other. Combiners only save messages: a node that gets no
  * answer goes to the store itself.
  */
-import type { Clock } from '../../../common/runtime/clock.ts';
+import type { Clock } from '../../common/runtime/clock.ts';
 
 const MAX_COMBINERS = 3;
 /** How long a node that did not answer is skipped. Between one second and eight, the value hardly matters. */

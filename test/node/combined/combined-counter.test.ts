@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
-import { CombinedCounter } from '../../../../src/node/counter/combined/combined-counter.ts';
-import { CounterError } from '../../../../src/node/counter/counter.ts';
-import type { KeyValueStore } from '../../../../src/node/counter/key-value-store.ts';
-import { MAX_GATHER_MS } from '../../../../src/node/counter/rounds.ts';
-import { gTotal } from '../../../../src/common/crdt/g-counter.ts';
-import { isObject } from '../../../../src/common/runtime/json.ts';
-import { silent } from '../../../../src/common/runtime/log.ts';
-import { streams } from '../../../../src/common/sim/random.ts';
-import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { DistantStore } from '../distant-store.ts';
-import { promised, type PromisedCounter } from '../promised-counter.ts';
+import { CombinedCounter } from '../../../src/node/combined/combined-counter.ts';
+import { CounterError } from '../../../src/node/interface.ts';
+import type { KeyValueStore } from '../../../src/node/memory-store.ts';
+import { MAX_GATHER_MS } from '../../../src/node/combined/rounds.ts';
+import { gTotal } from '../../../src/common/crdt/g-counter.ts';
+import { isObject } from '../../../src/common/runtime/json.ts';
+import { silent } from '../../../src/common/runtime/log.ts';
+import { streams } from '../../../src/common/sim/random.ts';
+import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import { DistantStore } from '../counter/distant-store.ts';
+import { promised, type PromisedCounter } from '../counter/promised-counter.ts';
 
 const DEADLINE_MS = 4000;
 const ROUND_TRIP_MS = 50;

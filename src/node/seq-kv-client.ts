@@ -3,7 +3,7 @@
  *
  * Each method sends one request and never repeats it: the counter knows which requests are safe to repeat.
  */
-import type { KeyValueStore, SwapOutcome } from '../counter/key-value-store.ts';
+import type { KeyValueStore, SwapOutcome } from './memory-store.ts';
 
 /**
  * Sends a request to a service and resolves with the body of the reply. May add fields to `body`. Rejects if no reply

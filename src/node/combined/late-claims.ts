@@ -5,9 +5,9 @@
  * swaps come too late every time. It leaves its claims under another key. Nodes that swap often check this key now
  * and then, and store the claims that they find.
  */
-import { type CounterType, mergeTotals } from '../../../common/crdt/counter-type.ts';
-import type { Clock } from '../../../common/runtime/clock.ts';
-import type { KeyValueStore } from '../key-value-store.ts';
+import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
+import type { Clock } from '../../common/runtime/clock.ts';
+import type { KeyValueStore } from '../memory-store.ts';
 import { decodeTotals, encodeTotals, includes, none, type Totals } from './vector.ts';
 
 const KEY = 'late-claims';

@@ -7,11 +7,11 @@
  * ways at once, so a node whose combiner is silent goes to the store itself. docs/how-it-works.md tells why this is
  * right.
  */
-import type { CounterType } from '../../../common/crdt/counter-type.ts';
-import { uniqueIntegers } from '../../../common/runtime/random.ts';
-import { answer, type Client, type Counter, CounterError } from '../counter.ts';
-import { OpenRequests } from '../open-requests.ts';
-import type { StoredCounterOptions } from '../stored-counter.ts';
+import type { CounterType } from '../../common/crdt/counter-type.ts';
+import { uniqueIntegers } from '../../common/runtime/random.ts';
+import { answer, type Client, type Counter, CounterError } from '../interface.ts';
+import { OpenRequests } from '../requests.ts';
+import type { StoredCounterOptions } from '../counter.ts';
 import { type Ask, Combiners } from './combiners.ts';
 import { isRead, mergedClaims, Queue, type Request } from './queue.ts';
 import { SharedTotals } from './shared-totals.ts';

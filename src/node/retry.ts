@@ -4,12 +4,12 @@
  * All of them are safe to repeat. It backs off with jitter, gives up once nobody wants the reply, and accepts a late
  * reply to an earlier try as readily as one to the last.
  */
-import type { Clock } from '../../common/runtime/clock.ts';
-import type { Log } from '../../common/runtime/log.ts';
-import type { Random } from '../../common/runtime/random.ts';
-import { TimeoutQueue } from '../../common/runtime/timeout-queue.ts';
-import { backoffMs } from '../../common/runtime/backoff.ts';
-import { CounterError } from './counter.ts';
+import type { Clock } from '../common/runtime/clock.ts';
+import type { Log } from '../common/runtime/log.ts';
+import type { Random } from '../common/runtime/random.ts';
+import { TimeoutQueue } from '../common/runtime/timeout-queue.ts';
+import { backoffMs } from '../common/runtime/backoff.ts';
+import { CounterError } from './interface.ts';
 
 const BACKOFF = { firstMs: 50, longestMs: 1000 };
 

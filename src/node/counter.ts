@@ -8,12 +8,12 @@
  * was sent. A swap without a reply is repeated (retrier.ts); `#commit` decides what a refused repetition means.
  * docs/how-it-works.md tells why this is right.
  */
-import type { CounterType } from '../../common/crdt/counter-type.ts';
-import { type Client, type Counter, CounterError } from './counter.ts';
-import { barrierOf, type KeyValueStore } from './key-value-store.ts';
-import { type OpenRequest, OpenRequests } from './open-requests.ts';
-import { Abandoned, Retrier, type RetrierOptions } from './retrier.ts';
-import { Rounds } from './rounds.ts';
+import type { CounterType } from '../common/crdt/counter-type.ts';
+import { type Client, type Counter, CounterError } from './interface.ts';
+import { barrierOf, type KeyValueStore } from './memory-store.ts';
+import { type OpenRequest, OpenRequests } from './requests.ts';
+import { Abandoned, Retrier, type RetrierOptions } from './retry.ts';
+import { Rounds } from './combined/rounds.ts';
 
 /** How many sweeps may be under way at once; each has one read per other node in flight. */
 const MAX_SWEEPS = 16;
