@@ -16,7 +16,7 @@ export class Credentials {
   readonly #logs: Logs;
   #etcdTls: GatewayOptions['tls'];
 
-  /** Throws a UsageError. */
+  /** Reads the files that the options name. Throws a UsageError if one is unreadable or invalid. */
   constructor(options: ServerCliOptions, logs: Logs) {
     this.#options = options;
     this.#logs = logs;
@@ -31,7 +31,7 @@ export class Credentials {
     return certificateFigures({ tls: this.tls, etcd: this.#etcdTls });
   }
 
-  /** `engine` is undefined while it starts. */
+  /** Reads all credential files again and applies them. `engine` is undefined if the store is still starting. */
   reload(server: HttpServer, engine: Engine | undefined): void {
     const options = this.#options;
     const readTls = (): TlsMaterial | undefined => tlsFrom(options);

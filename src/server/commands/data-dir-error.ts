@@ -57,7 +57,10 @@ function reasonFor({ code, path }: SystemError, dataDir: string): string | undef
   }
 }
 
-/** Returns the owner of a file, or of the nearest directory above it that is visible. */
+/**
+ * Returns the owner of `path`. If `path` cannot be examined, uses the nearest parent that can. `place` is the path
+ * used.
+ */
 function ownerOf(path: string): { place: string; uid: number | undefined } {
   for (let place = path; ; place = dirname(place)) {
     try {

@@ -8,17 +8,19 @@ import type { Served } from '../http/server.ts';
 export interface Engine extends Served {
   /** Resolves when the server accepts increments for the first time. */
   readonly served: Promise<void>;
-  /** Further metrics of the engine. */
+  /** Returns the metrics that only this kind of store (disk or etcd) has. */
   readonly figures: () => readonly Figure[];
-  /** Details for the log line that announces the server. */
+  /** Extra JSON fields for the `serving …` log line at startup. */
   readonly details: Readonly<Record<string, unknown>>;
   /** Whether the server had to stop because of a failure. The exit status is then 1. */
   readonly hasFailed: boolean;
-  /** Uses new TLS material for connections to peers. */
+  /** Switches connections to peers to certificates that were reloaded after SIGHUP. */
   useTls(tls: TlsMaterial): void;
-  /** Uses another user or other certificates for etcd. */
+  /** Switches the connection to etcd to a login or certificates that were reloaded after SIGHUP. */
   useGateway?(options: GatewayOptions): void;
-  /** Ends requests, hands over what others lack, and closes the store. */
+  /**
+   * Shuts down: calls `endRequests` to finish HTTP requests, sends peers the counts they lack, and closes the store.
+   */
   stop(endRequests: () => Promise<void>): Promise<void>;
 }
 
@@ -35,6 +37,6 @@ export interface EngineOptions extends Logs {
   readonly bootId: string;
   readonly tls: TlsMaterial | undefined;
   readonly metrics: Metrics;
-  /** Stops the server after a failure. */
+  /** The engine calls this to shut the server down after a fatal error. */
   readonly stop: () => void;
 }

@@ -1,16 +1,18 @@
 /**
- * Limits connections to the file descriptors that the system grants.
+ * Keeps the number of connections within the process's limit on open files.
  *
- * Each connection takes one, and the store needs some for its snapshots and segments.
+ * Each connection takes a file descriptor, and the store must still be able to open its log and snapshot files.
  */
 import { readFileSync, readdirSync } from 'node:fs';
 
-/** Reserved for files of the store, for peers and for Node itself. */
+/**
+ * The number of file descriptors to keep free for the store's files, for connections to peers, and for Node.js itself.
+ */
 const RESERVED_DESCRIPTORS = 32;
 
 /**
- * Returns the number of open descriptors and the limit, which can be Infinity. Returns undefined if the system does not tell, as
- * on macOS, or if no descriptor is left to ask with.
+ * Returns the number of open file descriptors and the process's limit, which can be Infinity. Returns undefined if
+ * /proc cannot be read, either because it does not exist, as on macOS, or because no descriptor is free.
  */
 export function fileDescriptors(): { readonly open: number; readonly granted: number } | undefined {
   try {
@@ -22,7 +24,7 @@ export function fileDescriptors(): { readonly open: number; readonly granted: nu
   }
 }
 
-/** Returns `wanted`, or the number that the system allows if that is lower, but at least 1. */
+/** Returns how many of the `wanted` connections fit within the limit on open files. The result is at least 1. */
 export function connectionsWithin(wanted: number): number {
   const { open = 0, granted = Infinity } = fileDescriptors() ?? {};
   return Math.max(1, Math.min(wanted, granted - open - RESERVED_DESCRIPTORS));

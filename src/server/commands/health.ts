@@ -11,7 +11,10 @@ const healthHelp = `Usage: g-counter-server health [options of the server]
 Asks the server on this machine for its health, prints the response, and exits with 0 if it accepts increments, otherwise
 with 1. Without options in a container, it uses those that the container was started with.`;
 
-/** Rejects with an Error if the server does not respond. Throws a UsageError. */
+/**
+ * Prints the local server's health and sets the exit status. Rejects if the server does not respond or a flag is
+ * invalid.
+ */
 export async function showHealth(args: string[], environment: Environment): Promise<void> {
   const settings = serverSettingsFrom(args.length === 0 ? argumentsOfContainer() : args, environment);
   const { port, host } = serverFlags;
@@ -22,7 +25,10 @@ export async function showHealth(args: string[], environment: Environment): Prom
   process.exitCode = isOk ? 0 : 1;
 }
 
-/** The first process of a container is the server, or an init process whose arguments end in the server's. */
+/**
+ * Returns the server's arguments from the command line of process 1, or an empty list if there are none. In a
+ * container, process 1 is the server, or an init process that has the server's command at the end of its own.
+ */
 function argumentsOfContainer(): string[] {
   try {
     return serverArgumentsIn(readFileSync('/proc/1/cmdline', 'utf8'));
@@ -31,7 +37,7 @@ function argumentsOfContainer(): string[] {
   }
 }
 
-/** Returns the arguments after the server's program in the command line of a process; none if it runs no server. */
+/** Returns the arguments that follow `g-counter-server` in a NUL-separated command line, or `[]` if it is not there. */
 export function serverArgumentsIn(commandLine: string): string[] {
   const words = commandLine.split('\0').slice(0, -1);
   const program = words.findIndex((word) => /(?:^|\/)g-counter-server$/.test(word));

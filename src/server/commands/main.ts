@@ -49,11 +49,12 @@ const logs: Logs = {
 };
 
 async function main(args: string[]): Promise<void> {
-  // The server keeps running without a reader of its log, and nobody need read all of the help.
+  // Ignore write errors such as EPIPE. The server must keep running if the reader of its log exits, and `--help | head`
+  // must not fail.
   for (const output of [process.stderr, process.stdout]) output.on('error', () => {});
   const command = COMMANDS.get(args[0] ?? '');
   if (command !== undefined) return doOrExplain(command, args.slice(1));
-  // Help is there also when variables of other programs are in the way.
+  // Ignore the environment for --help and --version, so that an invalid variable cannot make them fail.
   const isQuestion = args.includes('--help') || args.includes('--version');
   const options = serverOptionsFrom(args, isQuestion ? {} : process.env);
   if (options.help) return void process.stdout.write(`${serverHelp}\n`);
@@ -82,7 +83,8 @@ async function doOrExplain(command: Command, args: string[]): Promise<void> {
 }
 
 async function run(options: ServerCliOptions): Promise<void> {
-  // By itself, V8 lets the heap grow to four times what is in use before it collects, and nobody could size a server.
+  // By default, V8 lets the heap grow to four times the live data before it collects garbage. Limit that, so that
+  // operators can predict how much memory the server needs.
   setFlagsFromString('--heap-growing-percent=30');
   for (const warning of options.warnings) logs.warn(warning);
   const credentials = new Credentials(options, logs);
@@ -122,7 +124,9 @@ async function run(options: ServerCliOptions): Promise<void> {
   process.exit(engine.hasFailed ? 1 : 0);
 }
 
-/** Returns as many of `--max-connections` as the system has room for. */
+/**
+ * Returns `--max-connections`, or a lower number with a warning if the limit on open files does not allow that many.
+ */
 function connectionsOf({ maxConnections }: ServerCliOptions): number {
   const possible = connectionsWithin(maxConnections);
   if (possible < maxConnections) {
@@ -138,7 +142,7 @@ function httpServerFor(
   metrics: Metrics,
   bootId: string,
 ): HttpServer {
-  // Built on first request: it takes milliseconds.
+  // The OpenAPI document takes some milliseconds to build, so build it on the first request instead of at startup.
   let openApi: string | undefined;
   return new HttpServer({
     access: { ...options, tokens, isInsecure: isInsecure(options) },
@@ -195,7 +199,7 @@ function startEngine(
     : startEtcdEngine(engine, nodeId, limits, wiring);
 }
 
-/** Servers on etcd have no peers, so `--insecure` has no meaning for them. */
+/** Whether `--insecure` is in effect. The flag concerns peers, so it never applies to a server on etcd. */
 const isInsecure = ({ engine }: ServerCliOptions): boolean =>
   engine.store === 'disk' && engine.cluster.isInsecure;
 

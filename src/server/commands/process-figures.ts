@@ -1,7 +1,7 @@
 /**
- * Measures the process for the metrics.
+ * Collects the metrics about the process: version, processor time, memory, start time and file descriptors.
  *
- * Prometheus' client libraries use the same names in all languages.
+ * The `process_*` metrics have the standard names that Prometheus client libraries use.
  */
 import { wallClockMs } from '../../common/runtime/system.ts';
 import { type Figure, labelsText } from '../http/metrics.ts';

@@ -1,8 +1,9 @@
 /**
  * Runs `g-counter-server restore`, which creates a data directory from a backup.
  *
- * The backup gets the name that servers look for only when it is complete and on the disk. The directory itself can be a link
- * or a mount point, and the only place that the user can write to.
+ * The backup is written to a temporary file, and renamed to a log segment only when it is complete and synced. The
+ * temporary file is inside the target directory, because that directory may be a mount point, a symbolic link, or the
+ * only place that the user can write to.
  */
 import { chown, readdir, rm, rmdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -27,10 +28,13 @@ Try it:
   g-counter-server restore restored < counters.backup
   g-counter-server --data-dir restored --port 8081`;
 
-/** The name of the backup until it is complete. */
+/** The temporary name of the restored file until it has been verified and synced. */
 const INCOMPLETE = 'restoring.tmp';
 
-/** Throws a UsageError, or an Error if the backup is incomplete or cannot be written. Leaves no files behind in that case. */
+/**
+ * Restores the backup on stdin into the directory in `args`. Rejects with a UsageError for bad arguments, and with an
+ * Error if the backup is invalid or cannot be written. A failed restore deletes its temporary file.
+ */
 export async function restore(args: readonly string[]): Promise<void> {
   const [directory, ...others] = args;
   if (args.includes('--help')) return void stdout.write(`${restoreHelp}\n`);
@@ -55,7 +59,7 @@ export async function restore(args: readonly string[]): Promise<void> {
 
 async function restoreInto(path: string): ReturnType<typeof restoreBackup> {
   const files = await openDirectory(path);
-  // A server that started meanwhile would count in the file that the backup replaces.
+  // Lock the directory. Otherwise a server could start in it now, and the backup would overwrite that server's log.
   const lock = await lockDirectory(path, uniqueIntegers(systemRandom)().toString(36));
   try {
     const restored = await restoreBackup(stdin, { ...files, open: () => files.open(INCOMPLETE) });
@@ -71,20 +75,25 @@ async function restoreInto(path: string): ReturnType<typeof restoreBackup> {
   }
 }
 
-/** Lets a server use what root restores: it runs as the owner of the directory. Some file systems do not permit this. */
+/**
+ * When run as root, gives the restored file to the owner of the directory, which is the user that the server will run
+ * as. Errors are ignored, because some file systems do not support `chown`.
+ */
 async function giveToOwner(path: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = await stat(path);
   await chown(join(path, INCOMPLETE), uid, gid).catch(() => {});
 }
 
-/** Returns whether the directory does not exist yet. Throws a UsageError if there is something in it. */
+/**
+ * Resolves with true if the directory does not exist, and false if it is empty. Otherwise rejects with a UsageError.
+ */
 async function checkEmpty(path: string, directory: string): Promise<boolean> {
   const names = await readdir(path).catch((error: unknown) => {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
     throw new UsageError(`${directory} cannot be used: ${asError(error).message}`);
   });
-  // New file systems have this at their root.
+  // Ignore `lost+found`, which a freshly formatted volume has at its root.
   if (names?.some((name) => name !== 'lost+found') === true)
     throw new UsageError(`${directory} is not empty: a backup is restored into a directory of its own`);
   return names === undefined;

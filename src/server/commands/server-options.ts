@@ -26,7 +26,9 @@ import { type EtcdCliOptions, etcdFlags, etcdOptionsFrom, storeFlag } from './et
 import { tlsFlags } from './tls-files.ts';
 import { restrictedTokensFrom } from './tokens-file.ts';
 
-/** Leaves room for the suffix of a replica id. */
+/**
+ * A replica id is the node id plus a suffix such as `~k3f9qz`, and must fit in 256 bytes. This leaves room for that.
+ */
 const MAX_NODE_ID_BYTES = 240;
 
 export const serverFlags = {
@@ -42,10 +44,13 @@ export const serverFlags = {
       hostFrom,
       '127.0.0.1',
     ),
-    // Some shells set HOST to the name of the machine, which would open the server to the network.
+    // Do not read this flag from the environment. Some shells set HOST to the machine's name, which would expose the
+    // server to the network.
     variables: [],
   },
-  /** Without it, the server uses the id in the data directory, or on etcd the lowest free slot. */
+  /**
+   * Without this flag, the server uses the node id stored in its data directory. On etcd, it takes the first free one.
+   */
   nodeId: flag.text(
     '--node-id ID',
     'the node id that this server counts under (default node-1); kept in the data directory',
@@ -143,16 +148,19 @@ export interface ServerCliOptions
     ValuesOf<typeof tlsFlags>,
     ValuesOf<typeof programFlags> {
   readonly engine: EngineCliOptions;
-  /** Reads the files of tokens and keys. Returns undefined if there are none. Throws a UsageError. */
+  /**
+   * Reads the tokens and cluster keys from their files. Returns undefined if none are set, and throws a UsageError if a
+   * file is invalid.
+   */
   readonly readSecrets: () => Secrets | undefined;
-  /** For the log: names the settings that have no effect, with the reason. */
+  /** Warnings to log at startup, about settings that have no effect or are probably mistakes. */
   readonly warnings: readonly string[];
 }
 
 export interface Secrets {
-  /** Undefined if anybody may write. */
+  /** The tokens that clients can present, or undefined if writing does not require a token. */
   readonly tokens: TokenList | undefined;
-  /** Of the cluster. */
+  /** The secret keys with which the servers of a cluster authenticate each other. */
   readonly keys: readonly string[];
 }
 
@@ -164,7 +172,7 @@ export interface DiskCliOptions extends Pick<ValuesOf<typeof serverFlags>, 'data
   readonly cluster: ClusterCliOptions;
 }
 
-/** The column at which explanations begin. */
+/** The column at which the description of each flag begins in `--help`. */
 export const HELP_COLUMN = 30;
 
 export const serverHelp = `Usage: g-counter-server [options]
@@ -206,12 +214,12 @@ Try it:
   curl -X POST http://localhost:8080/counter/incr/mykey -H 'Content-Type: application/json' -d '{"amount": 5}'
   curl http://localhost:8080/counter/mykey`;
 
-/** Parses the command line without reading any values. Throws a UsageError. */
+/** Splits the command line into flags, without validating their values or reading files. Throws a UsageError. */
 export function serverSettingsFrom(args: string[], environment: Environment): Settings {
   const groups = [serverFlags, clusterFlags, { storeFlag }, etcdFlags, tlsFlags, programFlags];
   const { values, overruled } = parseOptions(args, groups);
   const settings = new Settings(values, environment);
-  // Not refused: a container's command line often overrules that of its image.
+  // A repeated flag is only a warning, because a container's command line often overrides a flag of its image.
   settings.warnings.push(
     ...overruled.map((name) => `${name} is given more than once: only the last one counts`),
   );
@@ -254,7 +262,7 @@ export function serverOptionsFrom(args: string[], environment: Environment): Ser
   };
 }
 
-/** Returns the limits by flag, for the metrics. */
+/** Returns the configured limits, keyed by the name of their flag, so that `/metrics` can report them. */
 export const limitsOf = (options: ServerCliOptions): Limits => ({
   '--max-counters': options.maxCounters,
   '--max-nodes': options.maxNodes,
@@ -274,9 +282,10 @@ function secretsFrom(settings: Settings, hasPeers: boolean): Secrets | undefined
 }
 
 /**
- * Returns warnings about settings that came with quotes, white space or a comment, as from a file of variables. Throws a
- * UsageError at the first start of a server by itself: nobody uses such a value yet. Otherwise clients and peers may, and the
- * counters are under it.
+ * Returns warnings about environment variables whose values include quotes, surrounding white space or a `# comment`,
+ * which typically come from an env file. On the first start of a server without peers, this throws a UsageError
+ * instead, because nothing can depend on the value yet. Later, clients, peers or stored counters may depend on the
+ * exact value, so we only warn. Such a value in STORE is always refused.
  */
 function wrappingsOf({ wrapped }: Settings, engine: EngineCliOptions): string[] {
   const [[first, what] = []] = wrapped;
@@ -297,7 +306,9 @@ function wrappingsOf({ wrapped }: Settings, engine: EngineCliOptions): string[] 
   );
 }
 
-/** Normalizes an address, with or without brackets. The check for loopback addresses needs this form. */
+/**
+ * Parses `--host`, with or without IPv6 brackets, into the canonical form that the check for loopback addresses needs.
+ */
 function hostFrom(host: string, name: string): string {
   const parsed = parseAddress(isIP(host) === 6 ? `[${host}]:1` : `${host}:1`);
   if (parsed !== undefined) return parsed.host;
@@ -325,7 +336,7 @@ function tokensFrom(lines: string, name: string): readonly string[] {
 }
 
 function originFrom(origin: string, name: string): string {
-  // Of pages in sandboxed frames, and of those that hide where they are from.
+  // Browsers send the origin `null` for pages in sandboxed frames, and for pages that hide their origin.
   if (origin === '*' || origin === 'null') return origin;
   if (URL.canParse(origin) && new URL(origin).origin === origin && !origin.includes(';')) return origin;
   throw notOf('origins such as https://example.org', origin, name);

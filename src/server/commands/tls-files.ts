@@ -1,7 +1,8 @@
 /**
- * Reads and checks the server's TLS certificates and key.
+ * Reads and validates the server's TLS certificates and private key.
  *
- * The server checks all files before it uses any: a mistake causes one clear message, never a server that nobody can reach.
+ * All files are validated before any is used, so that a mistake produces one clear message instead of a running server
+ * that no client can connect to.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { asError } from '../../common/runtime/error.ts';
@@ -24,7 +25,7 @@ export const tlsFlags = {
   ),
 };
 
-/** Reads the files. Returns undefined if no flag names one. Throws a UsageError. */
+/** Reads the TLS files. Returns undefined if TLS is not configured, and throws a UsageError if a file is invalid. */
 export function tlsFrom({ tlsCert, tlsKey, tlsCa }: ValuesOf<typeof tlsFlags>): TlsMaterial | undefined {
   const own = certificateAndKey(tlsCert, tlsKey, ['--tls-cert', '--tls-key']);
   if (own !== undefined) return { ...own, ca: tlsCa && certificatesIn(tlsCa).pem };
@@ -32,7 +33,10 @@ export function tlsFrom({ tlsCert, tlsKey, tlsCa }: ValuesOf<typeof tlsFlags>): 
   return undefined;
 }
 
-/** Reads a certificate and its key. Returns undefined without both. Throws a UsageError that names the flags. */
+/**
+ * Reads a certificate and its private key. Returns undefined if neither is given. Throws a UsageError if only one is
+ * given, if a file is invalid, or if the key does not match the certificate.
+ */
 export function certificateAndKey(
   certificate: NamedFile | undefined,
   privateKey: NamedFile | undefined,
@@ -66,12 +70,14 @@ interface Certificates {
   readonly ca?: string | undefined;
 }
 
-/** Returns when the certificates in use end, if there are any. */
+/**
+ * Returns the metric with the expiry times of the certificates in use, or an empty list if there are no certificates.
+ */
 export function certificateFigures(
   inUse: Readonly<Record<'tls' | 'etcd', Certificates | undefined>>,
 ): Figure[] {
   const ends = Object.entries(inUse).flatMap(([of, material]): [string, number][] => [
-    // A chain ends with its first certificate, a choice of CAs with its last.
+    // A chain expires as soon as any of its certificates does. A list of CAs is usable until the last one expires.
     [labelsText({ flag: `--${of}-cert` }), Math.min(...endsOf(material?.cert))],
     [labelsText({ flag: `--${of}-ca` }), Math.max(...endsOf(material?.ca))],
   ]);
@@ -85,7 +91,7 @@ const endsOf = (pem = ''): number[] =>
     (certificate) => timeFrom(new X509Certificate(certificate).validTo) / 1000,
   );
 
-/** Reads a file with certificates. Throws a UsageError if it does not begin with one. */
+/** Reads a PEM file of certificates, and parses the first. Throws a UsageError if that is not a valid certificate. */
 export function certificatesIn(certificates: NamedFile): { pem: string; first: X509Certificate } {
   const pem = certificates.content();
   try {

@@ -1,21 +1,26 @@
 /**
- * Reads and checks the file of restricted tokens.
+ * Parses the `--tokens-file`, which lists restricted tokens: tokens that may only increment or read certain counters.
  *
- * Each line is `TOKEN increment PREFIX` or `TOKEN increment-key KEY`, or has `read` instead. After `increment` or
- * `increment-key`, `:N` limits the amount. `TOKEN read` permits reading everything. The server uses the file only if all
- * lines are valid. Messages about mistakes name the line but never show its content.
+ * Each line is `TOKEN increment PREFIX`, `TOKEN increment-key KEY`, `TOKEN read PREFIX` or `TOKEN read-key KEY`.
+ * `increment:N` and `increment-key:N` limit the amount, and `TOKEN read` alone permits reading every counter. One
+ * invalid line makes the whole file invalid. Error messages give the line's number, but never its secret content.
  */
 import { nameFault } from '../../common/crdt/names.ts';
 import type { RestrictedToken } from '../http/tokens.ts';
 import { type NamedFile, UsageError } from '../../common/cli/arguments.ts';
 
-/** Bounds the work for a batch: each of its increments can need a comparison with every prefix. */
+/**
+ * The maximum number of rules in the file. It bounds the cost of checking each increment against a token's prefixes.
+ */
 const MAX_TOKENS = 1000;
 const MAX_TOKEN_CHARS = 256;
 
 const LINE = /^(\S+)\s+(?:increment(-key)?(?::(\d+))?\s+(.*)|read(?:(-key)?\s+(.*))?)$/;
 
-/** Reads the file. Returns nothing if no flag names one. `full` are the tokens that permit everything. */
+/**
+ * Parses the file of restricted tokens, or returns an empty list if there is no file. `full` lists the unrestricted
+ * tokens from `--token-file`. Throws a UsageError if the file is invalid.
+ */
 export function restrictedTokensFrom(
   file: NamedFile | undefined,
   full: readonly string[] | undefined,
@@ -25,7 +30,8 @@ export function restrictedTokensFrom(
     throw new UsageError(`${file.name} is given with --token-file: it restricts tokens besides that one`);
   }
   const lines = file.text().split(/\r\n?|\n/);
-  // An empty file can be one that is just being written. To revoke all tokens, operators leave a comment in it.
+  // Refuse an empty file, because another program may be in the middle of rewriting it. To revoke all tokens, an
+  // operator leaves a comment in the file.
   if (lines.every((line) => line.trim() === '')) throw new UsageError(`${file.place} is empty`);
   const tokens: RestrictedToken[] = [];
   for (const [index, text] of lines.entries()) {
@@ -48,7 +54,7 @@ export function restrictedTokensFrom(
       throw fault(`a token is 1 to ${MAX_TOKEN_CHARS} printable ASCII characters without blanks`);
     }
     const isPrefix = (key ?? readKey) === undefined;
-    // `TOKEN read` permits everything.
+    // An empty prefix is valid: `TOKEN read` permits reading every counter.
     const why = keyOrPrefix === '' && isPrefix ? undefined : nameFault(keyOrPrefix);
     if (why !== undefined) throw fault(`the ${isPrefix ? 'prefix' : 'key'} ${why}`);
     if (full.includes(token)) throw fault('this is a token that permits everything');

@@ -1,4 +1,4 @@
-/** Shares the flags that lead to a running server between `import` and `export`. */
+/** Declares the flags that `import` and `export` share for connecting to a running server. */
 import { notOf, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import type { Flag } from '../../common/cli/flags.ts';
@@ -8,7 +8,10 @@ import { systemClock, systemRandom } from '../../common/runtime/system.ts';
 import { RemoteServer } from '../http/remote-server.ts';
 import { serverFlags } from './server-options.ts';
 
-/** Other programs set variables such as URL and PREFIX, and an import cannot be undone. */
+/**
+ * Returns a copy of a flag that cannot be set by an environment variable. Other programs set variables such as URL and
+ * PREFIX, and an import that picked one up by accident could not be undone.
+ */
 export const withoutVariable = <Value>(declared: Flag<Value>): Flag<Value> => ({
   ...declared,
   variables: [],
@@ -22,7 +25,7 @@ export const urlFlags = {
 export const prefixFlag = (help: string): Flag<string> =>
   withoutVariable(flag.custom('--prefix PREFIX', help, prefixFrom, ''));
 
-/** Returns the server that `--url` names, if it is given. Throws a UsageError. */
+/** Returns a client for the server at `--url`, or undefined without that flag. Throws a UsageError for a bad value. */
 export function remoteServerFrom(settings: Settings): RemoteServer | undefined {
   const { url } = settings.valuesOf({ url: urlFlags.url });
   if (url === undefined) return undefined;

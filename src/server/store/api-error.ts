@@ -1,8 +1,8 @@
 /**
- * Defines the error that refuses a request.
+ * Defines `ApiError`, the error with which the server refuses a request.
  *
- * It has a code for programs and a sentence for people. Nothing has changed, except perhaps after `unknown_outcome`.
- * It knows nothing of HTTP: src/server/http maps codes to statuses.
+ * It has a stable code for programs and a message for people. A refused request has changed nothing, unless the code is
+ * `unknown_outcome`. The store does not depend on HTTP: http/errors.ts maps the codes to status codes.
  */
 
 export class ApiError extends Error {
@@ -18,11 +18,11 @@ export class ApiError extends Error {
 
 export type ErrorCode = StoreErrorCode | ClusterErrorCode | RequestErrorCode;
 
-/** Details that a caller needs to report an error. */
+/** Extra information that some error codes carry. */
 export interface ErrorDetails {
-  /** With `method_not_allowed`: the methods that the path supports. */
+  /** For `method_not_allowed`: the HTTP methods that the path supports, as the value of the `Allow` header. */
   readonly allow?: string;
-  /** With `no_peer`: whether the peer hung up before this server read its address. */
+  /** For `no_peer`: whether the peer closed the connection before this server could read the peer's address. */
   readonly hasHungUp?: boolean;
 }
 
@@ -30,38 +30,38 @@ export interface ErrorDetails {
 export type StoreErrorCode =
   | 'idempotency_key_reused'
   | 'invalid_nodes'
-  /** The engine has no space left. Reads still work. */
+  /** The disk or etcd is full. Reads still work. */
   | 'no_space'
-  /** The engine never supports this. */
+  /** This kind of store (disk or etcd) does not offer the operation. */
   | 'not_supported'
   | 'overflow'
-  /** The store has stopped writing. Reads still work. */
+  /** The disk has failed or does not respond, so writes are refused. Reads still work. */
   | 'read_only'
   /** The server has been removed from its cluster. */
   | 'removed'
-  /** The server has not started, or not joined its cluster. */
+  /** The server is still starting, or has not joined its cluster yet. */
   | 'starting'
-  /** Of earlier versions on etcd, whose clients know it: the request has too many counters. */
+  /** The request has too many counters. Only older servers on etcd send this code, and clients still recognize it. */
   | 'too_many_at_once'
   | 'too_many_counters'
   | 'too_many_idempotency_keys'
   | 'too_many_nodes'
-  /** Too many requests wait for the engine. */
+  /** Too many requests are already waiting for the store. */
   | 'too_many_requests'
-  /** The engine does not respond. */
+  /** The store cannot be reached at the moment, for example because etcd does not respond. */
   | 'unavailable'
   /** The write may or may not take effect. */
   | 'unknown_outcome';
 
-/** Errors of requests about the cluster, and of its peers' requests. */
+/** Errors of the routes that manage the cluster, and of requests from peers. */
 type ClusterErrorCode = 'no_peer' | 'not_a_peer' | 'too_many_peers' | 'unknown_peer';
 
-/** Errors in a request itself. */
+/** Errors that the HTTP layer reports, mostly for requests that are malformed or not permitted. */
 type RequestErrorCode =
   | 'bad_request'
   | 'body_too_large'
   | 'expectation_failed'
-  /** The token is valid but does not permit this. */
+  /** The token is valid, but does not permit this request. */
   | 'forbidden'
   | 'foreign_origin'
   | 'head_too_large'
@@ -85,7 +85,7 @@ type RequestErrorCode =
   | 'not_found'
   | 'not_json'
   | 'not_local'
-  /** The idempotency key names another disk. */
+  /** The idempotency key names the only server that may count the request (`;at=NAME`), and that is another server. */
   | 'other_server'
   | 'timeout'
   | 'too_many_watchers'

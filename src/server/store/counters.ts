@@ -1,7 +1,11 @@
 /**
- * Holds a store's counters by key, sorted, with their latest changes.
+ * The in-memory collection of a store's counters: lookup by key, iteration in key order, and a list of recent changes.
  *
- * All of them are stored. An observer can follow every change synchronously, which the cluster needs.
+ * It only holds state that is durably stored, so everything in it may be shown to clients and peers. The cluster
+ * registers an observer to learn of every change synchronously.
+ *
+ * A server can have millions of counters, so they are stored compactly. Most counters keep only their value and a
+ * reference to a shared `Layout`, which says whose total the value is. Any further totals are packed into a string.
  */
 import {
   type CounterState,
@@ -20,31 +24,34 @@ import { SortedByKey } from './sorted-by-key.ts';
 
 export type { Counter };
 
-/** Called just before each change takes effect; `before` is undefined for a new counter. */
+/** Called just before a counter changes. `before` is undefined if the counter is new. */
 type Observer = (counter: Counter, before: CounterState | undefined, after: CounterState) => void;
 
-/** How many changes are kept for watchers that reconnect. */
+/** The number of recent changes that are remembered, so that an event stream can resume after a reconnect. */
 export const RECENT = 65_536;
 
-/** Counters with more totals keep them in a Map: to unpack them would slow each increment down. */
+/** A counter with more totals than this keeps them in a Map, because unpacking them would slow down each increment. */
 const MAX_PACKED_TOTALS = 8;
 
 export class Counters {
-  /** By default only the counters that were looked up: most of a million are read from the disk or a peer once. */
+  /**
+   * A hash index in front of `#inOrder`. Unless `indexesAll` is set, a counter is only added when it is looked up. That
+   * saves memory, because most counters in a large store are loaded once and never used again.
+   */
   readonly #byKey = new Map<string, CompactCounter>();
   readonly #inOrder = new SortedByKey<CompactCounter>();
   readonly #changes: ChangeRing<Counter>;
   readonly #layouts = new Layouts();
-  /** The readers of counters as they were at some moment. */
+  /** The open point-in-time views (see `asOfNow`), which must be notified before a counter changes. */
   readonly #pasts = new Set<PastCounters>();
   readonly #indexesAll: boolean;
   #observer: Observer | undefined;
-  /** The most totals that any counter has. */
+  /** The largest number of totals (one per replica id) that any single counter has. */
   mostNodes = 0;
 
   /**
-   * Changes up to the position `start` are unknown. With `indexesAll`, each counter takes more memory, and its first look-up
-   * a fifth of the time.
+   * Changes are numbered from `start` + 1. With `indexesAll`, every counter goes into the hash index when it is
+   * created, which takes more memory but makes its first lookup about five times faster.
    */
   constructor({ start = 0, indexesAll = false } = {}) {
     this.#changes = new ChangeRing(RECENT, start);
@@ -55,7 +62,7 @@ export class Counters {
     return this.#inOrder.size;
   }
 
-  /** The position of the latest change. */
+  /** The sequence number of the latest change to any counter. */
   get position(): number {
     return this.#changes.position;
   }
@@ -75,7 +82,7 @@ export class Counters {
     const { own, suffix, others, lowerBound, value } = state;
     const nodes = nodeCount(state);
     this.mostNodes = Math.max(this.mostNodes, nodes);
-    // Nearly every increment at a server by itself comes here.
+    // The fast path for a counter that has only this server's total, as is usual on a server without peers.
     if (lowerBound === 0 && others.size === 0)
       return this.#update(counter, value, this.#layouts.of(suffix, undefined), '');
     if (lowerBound > 0 || nodes > MAX_PACKED_TOTALS) {
@@ -84,7 +91,10 @@ export class Counters {
     this.#pack(counter, value, suffix, others, undefined, own > 0);
   }
 
-  /** Stores the totals of a counter. The own one is under `ownId` among them, or else only part of `value`. */
+  /**
+   * Stores a counter in packed form. `hasOwn` says whether this server has a total in the counter. That total is never
+   * packed, because it can be derived from `value`. If `totals` includes it, `ownId` is its replica id.
+   */
   #pack(
     counter: CompactCounter,
     value: number,
@@ -97,7 +107,8 @@ export class Counters {
     for (const [id, total] of totals) {
       if (total > 0 && id !== ownId) pairs.push(this.#layouts.indexOf(id), total);
     }
-    // The last total follows from the value. That is the own one if there is one, so an increment changes only the value.
+    // One total need not be stored, because it is the value minus all others. Leave out this server's own total if
+    // there is one, so that an increment only changes the value. Otherwise leave out the last total.
     const [index] = hasOwn ? [] : pairs.splice(-2);
     this.#update(
       counter,
@@ -123,7 +134,8 @@ export class Counters {
   }
 
   /**
-   * Merges a total into a counter that has no other. A long log is nearly all of that. Returns false if either has more.
+   * The fast path of `restore` for a counter with a single total and an update of that same total, which is the case
+   * for nearly all records in a long log. Returns false, and changes nothing, in any other case.
    */
   #restoreSingle(counter: CompactCounter, parts: GCounter, ownId: string, suffix: number): boolean {
     const { single } = counter;
@@ -135,7 +147,10 @@ export class Counters {
     return true;
   }
 
-  /** A start restores a million counters: a map for each would take most of its time, and half of the memory. */
+  /**
+   * The fast path of `restore` for a new counter without a lower bound. It packs the totals directly. With a million
+   * counters, building a `CounterState` with a map for each would take most of the startup time and half the memory.
+   */
   #restoreNew(key: string, parts: GCounter, ownId: string, suffix: number): void {
     let value = 0;
     for (const total of parts.values()) value += total;
@@ -156,12 +171,12 @@ export class Counters {
     counter.update(value, parts, packed, this.#changes.position);
   }
 
-  /** Reports each later change. */
+  /** Sets the function that is called just before each change to a counter. There can only be one observer. */
   observe(observer: Observer): void {
     this.#observer = observer;
   }
 
-  /** A view of the counters whose keys begin with `prefix`. Later changes do not affect it. */
+  /** Returns a view of the counters with this key prefix that later changes do not affect. Call its `end` when done. */
   asOfNow(prefix = ''): PastCounters {
     const list = (of: string, after?: string): Iterable<Counter> => this.list(of, after);
     const past = new PastCounters(list, prefix, this.position, (ended) => this.#pasts.delete(ended));
@@ -169,9 +184,9 @@ export class Counters {
     return past;
   }
 
-  /** The counters whose keys begin with `prefix`, sorted by key; with `after`, only those after that key. */
+  /** Yields the counters whose keys begin with `prefix`, in key order. If `after` is given, starts after that key. */
   *list(prefix: string, after?: string): Generator<Counter> {
-    // The next possible key after `after`.
+    // Appending NUL to `after` gives the smallest string that sorts after it.
     const first = after !== undefined && after >= prefix ? `${after}\0` : prefix;
     for (const counter of this.#inOrder.from(first)) {
       if (!counter.key.startsWith(prefix)) return;
@@ -179,14 +194,14 @@ export class Counters {
     }
   }
 
-  /** Whether all changes after `position` are still known. */
+  /** Whether the list of recent changes still has every change after the sequence number `position`. */
   remembers(position: number): boolean {
     return this.#changes.remembers(position);
   }
 
   /**
-   * Each counter that changed after `position`, once, in the order of the latest changes. `position` must be
-   * remembered.
+   * Yields each counter that changed after the sequence number `position` once, ordered by its latest change. The
+   * caller must first check `remembers(position)`.
    */
   *changedAfter(position: number): Generator<Counter> {
     for (let at = position + 1; at <= this.#changes.position; at++) {
@@ -210,10 +225,16 @@ function tooLarge(key: string): never {
 
 type Parts = Layout | Pick<CounterState, 'own' | 'suffix' | 'others' | 'lowerBound'>;
 
-/** What many counters without a lower bound have in common. A Map of totals for each would take twice the memory. */
+/**
+ * Describes how to reconstruct a counter's totals from its value and its packed string. Many counters share one layout,
+ * which halves their memory compared with a Map each. Counters with a lower bound do not use a layout.
+ */
 interface Layout {
   readonly suffix: number;
-  /** The replica id whose total is the value less the packed totals; undefined for this server's own. */
+  /**
+   * The replica id whose total is not stored, but computed as the counter's value minus its packed totals. Undefined
+   * means this server's own replica id.
+   */
   readonly holder: string | undefined;
   /** The replica ids that packed totals refer to by index. */
   readonly ids: readonly string[];
@@ -222,7 +243,9 @@ interface Layout {
 class Layouts {
   readonly #ids: string[] = [];
   readonly #indexes = new Map<string, number>();
-  /** The latest layout of each holder, by its index. */
+  /**
+   * The most recent layout for each `holder`, keyed by the holder's index in `#ids`, or by undefined for this server.
+   */
   readonly #latest = new Map<number | undefined, Layout>();
 
   indexOf(id: string): number {
@@ -240,13 +263,16 @@ class Layouts {
   }
 }
 
-/** It has no private methods: they would make each counter 8 bytes larger. */
+/** A counter as it is stored in memory. Do not add private methods: V8 would make every instance 8 bytes larger. */
 class CompactCounter implements Counter {
   changedAt = 0;
   readonly key: string;
   value = 0;
   #parts: Parts = zero;
-  /** With a Layout: the totals besides that of its holder, each after the index of its replica id. */
+  /**
+   * If `#parts` is a Layout, this has the totals other than the holder's, as packed pairs of replica id index and
+   * total.
+   */
   #packed = '';
 
   constructor(key: string) {
@@ -286,7 +312,7 @@ class CompactCounter implements Counter {
     return 'ids' in this.#parts ? 0 : this.#parts.lowerBound;
   }
 
-  /** The layout of its only total; undefined if it has several, or a lower bound. */
+  /** The counter's layout if it is stored as a single total, or undefined if it has several totals or a lower bound. */
   get single(): Layout | undefined {
     return 'ids' in this.#parts && this.#packed === '' ? this.#parts : undefined;
   }
@@ -294,7 +320,8 @@ class CompactCounter implements Counter {
   update(value: number, parts: Parts, packed: string, position: number): void {
     this.value = value;
     this.#parts = parts;
-    // An equal string would only turn the old one into garbage that stays for long.
+    // Keep the old string if it is equal. Replacing it would create garbage in V8's old generation, which is rarely
+    // collected.
     if (packed !== this.#packed) this.#packed = packed;
     this.changedAt = position;
   }

@@ -1,22 +1,23 @@
 /**
- * Decodes the totals of counters from the log, snapshots and peers.
+ * A fast parser for the JSON `{key: {replica id: total}}` in the log, in snapshots and in messages from peers.
  *
- * These can hold a million counters, and `JSON.parse` takes many times as long: it makes an object for each counter, and V8 a
- * hidden class for each key.
+ * Such a text can hold a million counters. `JSON.parse` is many times slower on it, because it creates an object for
+ * each counter, and V8 creates a hidden class for each key.
  */
 import type { Totals } from '../../common/crdt/counter-state.ts';
 import { type GCounter, isTotal } from '../../common/crdt/g-counter.ts';
 import { decodeJson, entries, integer } from '../../common/runtime/decode.ts';
 
-/** Decodes totals from JSON in UTF-8. Throws a DecodeError for anything else. */
+/** Decodes `{key: {replica id: total}}` from UTF-8 JSON. Throws a DecodeError if the input has another shape. */
 export function decodeTotals(bytes: Buffer): Totals {
   const scanned = scanTotals(bytes);
   return scanned?.rest === '' ? scanned.totals : totalsFrom(decodeJson(bytes.toString()));
 }
 
 /**
- * Parses JSON in UTF-8 with totals directly after `before`, its beginning. If the fast scan succeeds, it returns them as
- * `totals`, and `json` has an empty object in their place. Throws a DecodeError if the text is not JSON.
+ * Parses a UTF-8 JSON text that starts with the prefix `before`, such as `{"totals":`, directly followed by counter
+ * totals. If the fast parser can read the totals, they are returned as `totals`, and `json` has `{}` in their place.
+ * Otherwise, or if `before` is undefined, `json` is the whole value. Throws a DecodeError if the text is not JSON.
  */
 export function decodeWithTotals(
   text: Buffer,
@@ -28,12 +29,12 @@ export function decodeWithTotals(
 }
 
 /**
- * Matches if the rest of the text could name the totals again: of two members with the same name, `JSON.parse` takes the last.
- * Only the escape `\u` can hide a letter.
+ * Matches if the text after the totals may contain a second member with the same name, possibly spelled with a `\u`
+ * escape. `JSON.parse` would use that second member, so the fast parser must not be used in that case.
  */
 const MAYBE_AGAIN = /\\u|"(?:body|totals)"/;
 
-/** Decodes totals from parsed JSON. Throws a DecodeError for anything else. */
+/** Converts parsed JSON of the form `{key: {replica id: total}}` to maps. Throws a DecodeError for another shape. */
 export const totalsFrom = (json: unknown): Totals =>
   new Map(entries(json).map(([key, nodes]) => [key, nodesFrom(nodes)]));
 
@@ -50,11 +51,11 @@ export function scanTotals(bytes: Buffer): { totals: Totals; rest: string } | un
   return totals && { totals, rest: scanner.rest };
 }
 
-/** Each method returns the next item and moves past it, or returns undefined if something else is next. */
+/** A cursor over JSON bytes. Each parsing method consumes and returns one item, or returns undefined on a mismatch. */
 class Scanner {
   readonly #bytes: Buffer;
   #at = 0;
-  /** The replica ids so far: there are few, and counters share their strings to save memory. */
+  /** The replica ids seen so far. There are only a few, so all counters share the same strings to save memory. */
   readonly #replicaIds: { readonly quoted: Buffer; readonly id: string }[] = [];
 
   constructor(bytes: Buffer) {
@@ -131,7 +132,7 @@ class Scanner {
     const start = this.#at;
     let total = 0;
     for (let byte = this.#bytes[start]; byte !== undefined && byte >= ZERO && byte <= NINE;) {
-      // Exact up to 2^53, and rounding never brings a larger total back below it.
+      // This is exact up to 2^53. A larger number is rounded, but never to below 2^53, so `isTotal` rejects it.
       total = 10 * total + (byte - ZERO);
       byte = this.#bytes[++this.#at];
     }

@@ -1,16 +1,17 @@
 /**
  * Finds the counters with the largest values.
  *
- * Reads all counters slice by slice, and keeps few more in memory than were requested.
+ * It scans the counters in slices, so that requests are handled in between, and keeps only slightly more candidates in
+ * memory than the caller asked for.
  */
 import { ApiError } from './api-error.ts';
 import type { Counters } from './counters.ts';
 import { namedCounter } from './named-counter.ts';
 import type { NamedCounter, Store } from './store.ts';
 
-/** How many counters are compared before other work gets a turn: a fraction of a millisecond. */
+/** A scan yields to the event loop after this many counters, which take a fraction of a millisecond to compare. */
 const SLICE_COUNTERS = 2048;
-/** How many surplus counters collect before they are sorted and cut off. */
+/** When a scan has this many more candidates than were requested, it sorts them and drops the smallest. */
 const SLACK_COUNTERS = 256;
 
 type Slices = AsyncIterable<Iterable<NamedCounter>>;
@@ -18,8 +19,8 @@ type Slices = AsyncIterable<Iterable<NamedCounter>>;
 type Valued = Pick<NamedCounter, 'key' | 'value'>;
 
 /**
- * Yields counters in slices, all from the moment of the first slice. It can omit counters that `isWanted` rejects,
- * which saves creating nearly all of them.
+ * A function that yields counters in slices, with the values that they had when the scan began. It may skip counters
+ * for which `isWanted` returns false, which avoids creating objects for nearly all of them.
  */
 type SlicesOf = (isWanted: (counter: Valued) => boolean) => Slices;
 
@@ -29,10 +30,10 @@ export function largestAmong(slicesWith: (prefix: string) => SlicesOf): Store['l
   return (prefix, limit) => scans.share(`${limit} ${prefix}`, () => largestOf(slicesWith(prefix), limit));
 }
 
-/** The `limit` largest counters, largest first; equal ones in the order of their keys. */
+/** Resolves with the `limit` largest counters, largest first. Counters with equal values are sorted by key. */
 export async function largestOf(slices: SlicesOf, limit: number): Promise<NamedCounter[]> {
   let kept: NamedCounter[] = [];
-  /** The smallest of the `limit` largest so far; undefined while there are fewer. */
+  /** The value to beat: the last of the top `limit` counters at the latest sort, or undefined if there were fewer. */
   let smallest: NamedCounter | undefined;
   const isWanted = (counter: Valued): boolean => smallest === undefined || byValue(counter, smallest) < 0;
   const cut = (): void => {
@@ -52,7 +53,9 @@ export async function largestOf(slices: SlicesOf, limit: number): Promise<NamedC
 
 const byValue = (a: Valued, b: Valued): number => b.value - a.value || (a.key < b.key ? -1 : 1);
 
-/** Slices of counters in memory, as seen by the server with this node id. Awaits `pause` between slices. */
+/**
+ * Returns a `SlicesOf` function for the in-memory counters with this key prefix. It awaits `pause` after each slice.
+ */
 export const slicesOf = (
   nodeId: string,
   counters: Counters,
@@ -71,20 +74,20 @@ export const slicesOf = (
     }
   };
 
-/** How many different scans can wait. */
+/** The maximum number of distinct scans in the queue. Further requests fail with `too_many_requests`. */
 export const MAX_SCANS = 64;
 
 /**
- * Runs scans of all counters, which take long, one at a time. Requests for the same scan share one that waits: it begins
- * after they arrived, so it includes everything acknowledged before.
+ * Runs scans of all counters one at a time, because they are expensive. Identical requests share a scan, but only if it
+ * has not started yet. That way, the result includes every increment acknowledged before the request arrived.
  */
 export class FullScans<Found> {
   readonly #waiting = new Map<string, Promise<Found>>();
   #last: Promise<unknown> = Promise.resolve();
 
   /**
-   * Starts a scan with `begin`, or shares the one that waits under the same name. Rejects as the scan does, or with
-   * `too_many_requests`.
+   * Queues a scan that runs `begin`, or joins a queued scan with the same name. Rejects with the scan's error, or with
+   * `too_many_requests` if the queue is full.
    */
   share(name: string, begin: () => Promise<Found>): Promise<Found> {
     const waiting = this.#waiting.get(name);

@@ -1,18 +1,19 @@
 /**
- * Shows an engine's in-memory counters as the port's named counters.
+ * Converts a store's in-memory counters to the `NamedCounter` objects that the `Store` interface returns.
  *
- * A view is a cheap snapshot: it builds its map of totals on request.
+ * Each object is an immutable copy of the counter. It is cheap to create, because the map of totals by replica id is
+ * only built when `nodes` is read.
  */
 import { type CounterState, nodesOf } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import type { Counters } from './counters.ts';
 import type { ChangedCounter, Changes, NamedCounter } from './store.ts';
 
-/** A counter as seen by the server with this node id. */
+/** Returns an immutable view of a counter. `nodeId` is needed to name this server's own total in `nodes`. */
 export const namedCounter = (nodeId: string, key: string, state: CounterState): NamedCounter =>
   new View(nodeId, key, state, 0);
 
-/** The result of `Store.list`. */
+/** Implements `Store.list`: returns up to `limit` counters with the prefix, in key order, after the key `after`. */
 export function listPage(
   nodeId: string,
   counters: Counters,
@@ -28,7 +29,10 @@ export function listPage(
   return page;
 }
 
-/** The result of `Store.changesAfter`. */
+/**
+ * Implements `Store.changesAfter`: returns up to `limit` counters with the prefix that changed after the change
+ * numbered `position`. If `position` is undefined or too old, the result has only the latest position.
+ */
 export function changesAfter(
   nodeId: string,
   counters: Counters,

@@ -1,8 +1,8 @@
 /**
- * Packs integers from 0 to 2^53 − 1 into a short string.
+ * Packs a list of integers from 0 to 2^53 − 1 into a short string, to save memory.
  *
- * It stores the difference of each integer from the one before, seven bits a character, so most take one byte. V8
- * stores such a string with a byte for each character and no further objects.
+ * Each integer is stored as its difference from the previous one, in a variable-length encoding with seven bits per
+ * character, so most take one character. V8 stores such a string as one object with one byte per character.
  */
 
 export function packIntegers(integers: readonly number[]): string {
@@ -12,13 +12,13 @@ export function packIntegers(integers: readonly number[]): string {
     const difference = integer - before;
     before = integer;
     let rest = Math.abs(difference);
-    // The first byte has six bits and the sign.
+    // The first byte holds the sign and the lowest six bits. In every byte, `MORE` means that another byte follows.
     bytes.push((rest % 64) | (difference < 0 ? SIGN : 0) | (rest >= 64 ? MORE : 0));
     for (rest = Math.floor(rest / 64); rest > 0; rest = Math.floor(rest / 128)) {
       bytes.push((rest % 128) | (rest >= 128 ? MORE : 0));
     }
   }
-  // A Buffer takes longer for a few bytes, and a call cannot take very many arguments.
+  // `fromCharCode` is faster than a Buffer for short lists, but the number of arguments to a call is limited.
   return bytes.length < 256 ? String.fromCharCode(...bytes) : Buffer.from(bytes).toString('latin1');
 }
 

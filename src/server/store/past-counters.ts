@@ -1,15 +1,15 @@
 /**
- * Reads counters as they were at one moment, while they change.
+ * Iterates over counters as they were at one moment, while the live counters keep changing.
  *
- * Yields the counters with a prefix in the order of their keys. A counter that changes before it was read is kept as
- * it was, so a reader needs memory only for such changes.
+ * Backups and scans use this to get a consistent view without copying all counters. It is copy-on-write: just before a
+ * counter changes, its old state is saved if the reader has not passed that counter yet.
  */
 import { type CounterState, zero } from '../../common/crdt/counter-state.ts';
 
-/** A counter that is on the disk, so readers can see it. */
+/** A counter whose state is durably stored, and therefore visible to readers. */
 export interface Counter extends CounterState {
   readonly key: string;
-  /** The position of its latest change among all changes since the process started, counted from 1. */
+  /** The sequence number of this counter's latest change. The store numbers the changes of all counters in order. */
   readonly changedAt: number;
 }
 
@@ -21,11 +21,13 @@ export class PastCounters {
   readonly #prefix: string;
   readonly #position: number;
   readonly #onEnd: (past: PastCounters) => void;
-  /** The old states of counters that have changed before they were read; undefined for new counters. */
+  /**
+   * The saved states of counters that changed before the reader reached them. Undefined marks a newly created counter.
+   */
   readonly #kept = new Map<string, Counter | undefined>();
   #readUpTo = '';
 
-  /** `position` is the one of the latest change. Calls `onEnd` when the reader has finished. */
+  /** `position` is the sequence number of the last change that the view includes. `end()` calls `onEnd`. */
   constructor(
     list: (prefix: string, after?: string) => Iterable<Counter>,
     prefix: string,
@@ -38,7 +40,7 @@ export class PastCounters {
     this.#onEnd = onEnd;
   }
 
-  /** Call this before a counter changes, with its present state, or undefined if it is new. */
+  /** Call this just before a counter changes. `before` is its current state, or undefined if it is being created. */
   willChange(key: string, before: Counter | undefined): void {
     if (key <= this.#readUpTo || this.#kept.has(key) || !key.startsWith(this.#prefix)) return;
     const { own, suffix, others, lowerBound, value } = before ?? zero;
@@ -48,7 +50,10 @@ export class PastCounters {
     );
   }
 
-  /** The counters, in chunks. Time can pass between chunks. Use each counter at once: it can be the live object. */
+  /**
+   * Yields the counters in chunks, in key order. The caller may await between chunks, but must finish with each chunk
+   * first, because a chunk can contain live counters that change later.
+   */
   *chunks(chunkCounters = CHUNK_COUNTERS): Generator<Counter[]> {
     for (;;) {
       const chunk: Counter[] = [];
@@ -72,7 +77,7 @@ export class PastCounters {
     return past;
   }
 
-  /** Call this after the last read. */
+  /** Call this after the last read, so that the store stops saving old states for this view. */
   end(): void {
     this.#onEnd(this);
   }

@@ -1,12 +1,12 @@
 /**
- * Keeps a growing set of items sorted by key.
+ * A set of items that is sorted by key, in the order of UTF-16 code units. Items can be added but not removed.
  *
- * The order is that of UTF-16 code units. The items are in runs of bounded length: adding one to a million moves a
- * few hundred, and iterating from any key copies nothing.
+ * The items are stored in a list of sorted arrays, called runs, of at most `MAX_RUN` items each. An insertion therefore
+ * moves only a few hundred items even in a set of a million, and iteration can start at any key without copying.
  */
 export class SortedByKey<Item extends { readonly key: string }> {
   readonly #runs: Item[][] = [];
-  /** The last run that was used: keys tend to arrive in order. */
+  /** The index of the most recently used run. It is tried first, because keys often arrive in sorted order. */
   #last = 0;
   #size = 0;
 
@@ -37,12 +37,13 @@ export class SortedByKey<Item extends { readonly key: string }> {
     if (isLast) run.push(item);
     else run.splice(place, 0, item);
     if (run.length <= MAX_RUN) return;
-    // Keys that arrive in order leave full runs behind.
+    // Split the run in half. But if the item was added at the end, keys are probably arriving in order, so keep the run
+    // full and start a new run with that item.
     const kept = place === MAX_RUN ? MAX_RUN : MAX_RUN / 2;
     this.#runs.splice(at + 1, 0, run.splice(kept));
   }
 
-  /** The items from `key` on, including that key. */
+  /** Yields the items whose keys are greater than or equal to `key`, in order. */
   *from(key: string): Generator<Item> {
     const first = this.#runFor(key);
     for (let at = first; at < this.#runs.length; at++) {
@@ -56,7 +57,7 @@ export class SortedByKey<Item extends { readonly key: string }> {
     }
   }
 
-  /** The index of the run that a key belongs to. */
+  /** Returns the index of the run that `key` belongs in, and remembers it for the next lookup. */
   #moveTo(key: string): number {
     if (!this.#isIn(this.#last, key)) this.#last = this.#runFor(key);
     return this.#last;
@@ -68,7 +69,7 @@ export class SortedByKey<Item extends { readonly key: string }> {
     return (at === 0 || !isAfter(this.#runs[at]?.[0], key)) && (next === undefined || isAfter(next, key));
   }
 
-  /** The last run that begins at or before `key`, or the first. */
+  /** Returns the index of the last run whose first key is at most `key`, or 0 if there is no such run. */
   #runFor(key: string): number {
     return Math.max(0, firstIndex(this.#runs.length, (index) => isAfter(this.#runs[index]?.[0], key)) - 1);
   }
@@ -80,8 +81,8 @@ const isAfter = (item: { readonly key: string } | undefined, key: string): boole
   item !== undefined && item.key > key;
 
 /**
- * The first index below `length` for which `holds` is true, or `length`. `holds` must stay true for all later
- * indexes.
+ * Binary search: returns the first index below `length` for which `holds` is true, or `length` if there is none. Once
+ * `holds` is true for an index, it must be true for all higher indexes.
  */
 export function firstIndex(length: number, holds: (index: number) => boolean): number {
   let low = 0;

@@ -1,61 +1,77 @@
 /**
- * Remembers which visitors have counted on which counter.
+ * Remembers which visitors have been counted on which counter, so that an increment with `once` counts only once.
  *
- * A visitor is kept as a hash of eight characters, together with the counter. Too many visitors must not keep anybody from
- * counting, and views must not push out likes. So the earliest views are forgotten first, then the earliest visitors of the
- * counter with the most.
+ * A visitor is the text that a client passes as `once`. Only a short hash of that text and the counter's key is stored.
+ * When the limit on visitors is reached, we forget old visitors instead of refusing new ones. Visitors of view counters
+ * (`--count-views`) are forgotten first, so that page views cannot push out likes. After those, we forget the oldest
+ * visitors of the counter that has the most.
  */
 import { createHash } from 'node:crypto';
 
 export interface VisitorLimits {
-  /** How long a visitor is remembered at least, and at most an hour longer. Without a limit if it is missing. */
+  /** How long a visitor is remembered. Times are kept in hours, so it can be up to an hour longer. Default: forever. */
   readonly onceWindowMs?: number;
-  /** How many visitors are remembered, over all counters. Without a limit if it is missing. */
+  /** The maximum number of visitors to remember, across all counters. Default: no limit. */
   readonly maxVisitors?: number;
-  /** Counters whose keys begin with one of these count views, which are forgotten first. */
+  /** The key prefixes of counters that count page views. Their visitors are forgotten first when memory is full. */
   readonly viewsPrefixes?: readonly string[];
 }
 
-/** 12 bits tell counters apart. Those that share them also share their part of the memory. */
+/**
+ * Visitors are grouped by a hash of the counter's key with this many Base64 characters (12 bits). Counters with the
+ * same hash are treated as one counter when we choose which visitors to forget.
+ */
 const COUNTER_CHARS = 2;
-/** Stands for the counters of entries that do not say theirs. */
+/** Takes the place of the counter's hash in visitor entries from older versions, which did not record the counter. */
 const UNKNOWN = '  ';
-/** Stands for all counters of views, so that their visitors are one group. Base64 has no such character. */
+/**
+ * Takes the place of the counter's hash for all view counters, so that their visitors form one group. It cannot collide
+ * with a real hash, because `-` is not a Base64 character.
+ */
 const VIEWS = '--';
-/** 48 bits: of a million visitors, one in 280 million newcomers is mistaken for one of them. */
+/**
+ * The length of a visitor's hash in Base64 characters (48 bits). With a million visitors remembered, at most one new
+ * visitor in 280 million collides with one of them and is not counted.
+ */
 const HASH_CHARS = 8;
-/** The hour of the visit in base 36, enough until the year 2161. */
+/** The time of a visit is stored as hours since 1970 in this many base-36 digits, which lasts until the year 2161. */
 const HOUR_CHARS = 4;
 const ENTRY_CHARS = COUNTER_CHARS + HASH_CHARS + HOUR_CHARS;
 const HOUR_MS = 3_600_000;
 
 const digest = (text: string): string => createHash('sha256').update(text).digest('base64');
 
-/** The hash of a visitor of a counter, with that of the counter before it. Keys have no zero characters. */
+/**
+ * Returns a short hash of the counter's key, followed by a hash of the key and the visitor together. A key cannot
+ * contain NUL, so NUL is an unambiguous separator.
+ */
 export const visitorHash = (key: string, visitor: string): string =>
   digest(key).slice(0, COUNTER_CHARS) + digest(`${key}\0${visitor}`).slice(0, HASH_CHARS);
 
 export const VISITOR_HASH = new RegExp(`^[A-Za-z0-9+/]{${COUNTER_CHARS + HASH_CHARS}}$`);
 
-/** A visit, as the log has it. Several are one text without separators. */
+/**
+ * Encodes a visit for the log as the visitor's hash followed by the hour. Entries have a fixed length, so they are
+ * concatenated without separators.
+ */
 const visitEntry = (hash: string, timeMs: number): string =>
   hash +
   Math.floor(timeMs / HOUR_MS)
     .toString(36)
     .padStart(HOUR_CHARS, '0');
 
-/** The entries of earlier versions, which do not have the counter, as entries of today. */
+/** Converts visitor entries from older versions, which lack the counter's hash, to the current format. */
 export const fromEarlier = (entries: string): string =>
   entries.replace(new RegExp(`.{${HASH_CHARS + HOUR_CHARS}}`, 'g'), `${UNKNOWN}$&`);
 
-/** The time of the latest of some entries. */
+/** Returns the time of the latest visit in a string of concatenated entries, rounded down to the hour. */
 export function latestVisitMs(entries: string): number {
   let hour = 0;
   for (let at = 0; at < entries.length; at += ENTRY_CHARS) hour = Math.max(hour, hourOf(entries, at));
   return HOUR_MS * hour;
 }
 
-/** The hour of the entry that begins at a position. */
+/** Returns the time, in hours since 1970, of the visitor entry that begins at offset `at`. */
 const hourOf = (entries: string, at: number): number =>
   Number.parseInt(entries.slice(at + ENTRY_CHARS - HOUR_CHARS, at + ENTRY_CHARS), 36);
 
@@ -70,7 +86,7 @@ export class Visitors {
   readonly #bySize = new SizeHeap();
   #limits = withDefaults({});
   #size = 0;
-  /** Visits before this hour are forgotten. */
+  /** The cutoff of the last expiry pass, in hours since 1970. Earlier visits have been forgotten. */
   #fromHour = -Infinity;
 
   constructor(limits: VisitorLimits) {
@@ -86,21 +102,26 @@ export class Visitors {
     return this.#size;
   }
 
-  /** Whether a visitor is remembered. Forgets first what `trim` does. */
+  /**
+   * Whether the visitor with this hash has already been counted. Calls `trim` first, so expired visitors are not found.
+   */
   has(hash: string, nowMs: number): boolean {
     this.trim(nowMs);
     const [counter, visitor] = [hash.slice(0, COUNTER_CHARS), hash.slice(COUNTER_CHARS)];
-    // A run with another prefix can have kept a view under its own counter, or a like under VIEWS.
+    // Look in every group that could hold the visitor. `--count-views` may have been different when the visit was
+    // recorded, so the current prefixes do not tell us the group.
     return [counter, VIEWS, UNKNOWN].some((each) => this.#byCounter.get(each)?.hours.has(visitor));
   }
 
-  /** The entry of a visitor of a counter. */
+  /** Returns the log entry that records a visit to the counter `key`. The visitor is not remembered until `add`. */
   entryOf(key: string, hash: string, timeMs: number): string {
     const isView = this.#limits.viewsPrefixes.some((prefix) => key.startsWith(prefix));
     return visitEntry(isView ? VIEWS + hash.slice(COUNTER_CHARS) : hash, timeMs);
   }
 
-  /** Adds entries that are on the disk. */
+  /**
+   * Remembers the visitors in a string of concatenated entries. Call this only after the entries are durably stored.
+   */
   add(entries: string): void {
     for (let at = 0; at < entries.length; at += ENTRY_CHARS) {
       const counter = entries.slice(at, at + COUNTER_CHARS);
@@ -113,7 +134,7 @@ export class Visitors {
     }
   }
 
-  /** Forgets the visitors whose window has passed, and some if there are too many. */
+  /** Forgets the visitors that are older than `onceWindowMs`, and then more until at most `maxVisitors` remain. */
   trim(nowMs: number): void {
     const { onceWindowMs, maxVisitors } = this.#limits;
     const fromHour = Math.floor((nowMs - onceWindowMs) / HOUR_MS);
@@ -130,13 +151,17 @@ export class Visitors {
     }
   }
 
-  /** Sorts the visitors, earliest first. Later visits than `nowMs` count as being from then. */
+  /**
+   * Sorts each counter's visitors by time, oldest first, after they were loaded. Times after `nowMs` become `nowMs`.
+   */
   sort(nowMs: number): void {
     for (const visitors of this.#byCounter.values()) visitors.sort(Math.floor(nowMs / HOUR_MS));
     this.trim(nowMs);
   }
 
-  /** All entries, the earliest of each counter first, in texts of at most `most` visitors. */
+  /**
+   * Yields all visitors as strings of at most `most` concatenated entries. Each counter's oldest visitors come first.
+   */
   *entries(most: number): Generator<string> {
     let text = '';
     for (const [counter, { hours }] of this.#byCounter) {
@@ -150,7 +175,9 @@ export class Visitors {
     if (text !== '') yield text;
   }
 
-  /** The views if there are any, otherwise the counter with the most visitors. */
+  /**
+   * Returns the group that loses a visitor when memory is full: the view counters if they have any, else the largest.
+   */
   #firstToForget(): VisitorsOfCounter | undefined {
     const views = this.#byCounter.get(VIEWS);
     return views !== undefined && views.hours.size > 0 ? views : this.#bySize.largest;
@@ -163,7 +190,10 @@ export class Visitors {
   }
 }
 
-/** A binary heap of the counters by their numbers of visitors: a full server needs the largest for each newcomer. */
+/**
+ * A max-heap of counters, ordered by their number of visitors. At the limit, each new visitor evicts a visitor of the
+ * largest counter, so finding that counter must be fast.
+ */
 class SizeHeap {
   readonly #heap: VisitorsOfCounter[] = [];
 
@@ -171,7 +201,7 @@ class SizeHeap {
     return this.#heap[0];
   }
 
-  /** Moves a counter that is new, or has another size, to its place. */
+  /** Inserts a counter into the heap, or restores the heap order after the counter's number of visitors has changed. */
   update(visitors: VisitorsOfCounter): void {
     const heap = this.#heap;
     heap[visitors.place] = visitors;
@@ -188,7 +218,10 @@ class SizeHeap {
   }
 }
 
-/** Names break ties, so the order does not depend on history: servers on etcd must all forget the same visitor. */
+/**
+ * Whether `a` has more visitors than `b`. Ties are broken by name, so that the result does not depend on the order of
+ * insertion. This matters on etcd, where all servers must forget the same visitor.
+ */
 const isLarger = (a: VisitorsOfCounter | undefined, b: VisitorsOfCounter | undefined): boolean =>
   a !== undefined &&
   b !== undefined &&
@@ -196,11 +229,14 @@ const isLarger = (a: VisitorsOfCounter | undefined, b: VisitorsOfCounter | undef
 
 class VisitorsOfCounter {
   readonly name: string;
-  /** Its index in the SizeHeap. */
+  /** The index of this group in the array of the `SizeHeap`. */
   place: number;
-  /** The hours of the visits by hash, earliest first. */
+  /** Maps each visitor's hash to the hour of the visit. The map's insertion order is oldest first. */
   hours = new Map<string, number>();
-  /** Goes on where it stopped: to begin anew would pass all deleted entries each time. */
+  /**
+   * A long-lived iterator that finds the oldest visitor. A new iterator for each lookup would be slow, because it would
+   * have to skip all deleted entries of the map again.
+   */
   #earliest = this.hours.entries();
   #next: [hash: string, hour: number] | undefined;
   #latestHour = 0;
@@ -211,15 +247,18 @@ class VisitorsOfCounter {
     this.place = place;
   }
 
-  /** Infinity if there are none. */
+  /** The hour of the oldest remembered visit, or Infinity if there are no visitors. */
   get earliestHour(): number {
     if (this.hours.size === 0) return Infinity;
-    // An iterator that has reached the end stays there.
+    // An exhausted iterator does not see entries that are added later, so replace it in that case.
     this.#next ??= this.#earliest.next().value ?? (this.#earliest = this.hours.entries()).next().value;
     return this.#next?.[1] ?? Infinity;
   }
 
-  /** Returns how many are added: none if the visitor is known. The log can still have a visit before the latest. */
+  /**
+   * Records a visit. Returns 1 for a new visitor, and 0 for a known one. The log can contain several visits by the same
+   * visitor, and the latest is kept.
+   */
   add(hash: string, hour: number): 0 | 1 {
     const known = this.hours.get(hash);
     if (known !== undefined && hour <= known) return 0;

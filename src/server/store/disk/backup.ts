@@ -1,9 +1,10 @@
 /**
- * Writes and restores backups: copies of a store at one moment.
+ * Writes and restores backups. A backup is a consistent copy of a running store at one moment.
  *
- * A backup is the first segment of a log that contains everything, and one more frame at the end with the length and
- * the checksum. So a cut, extended or changed backup is refused. Restoring one puts the segment into an empty
- * directory, which the store treats like any copied directory: it counts under a replica id of its own.
+ * A backup has the format of a log segment that contains the whole state. It ends with an extra frame that has the
+ * length and checksum of everything before it, so a truncated, extended or modified backup is detected. Restoring a
+ * backup writes it into an empty directory as segment 1. A server that starts there sees that the directory is a copy
+ * and takes a new replica id, so the original server can keep running.
  */
 import { Readable } from 'node:stream';
 import { crc32, createGunzip } from 'node:zlib';
@@ -25,23 +26,28 @@ interface Original {
   readonly counters: Counters;
   readonly idempotencyRecords: IdempotencyRecords;
   readonly visitors: Visitors;
-  /** The time by the log's clock. */
+  /** Returns the time in milliseconds on the log's clock, which only advances while the server is running. */
   readonly nowMs: () => number;
 }
 
-/** About a millisecond of work. */
+/** A backup is produced in pieces of about this size. Each takes about a millisecond to encode. */
 const PIECE_BYTES = 65_536;
-/** The pause between two pieces leaves most of the time to requests. */
+/** The pause between two pieces of a backup, which leaves most of the processor time for requests. */
 const PAUSE_MS = 2;
-/** The number of idempotency records in a frame. */
+/** The maximum number of idempotency records in one frame of a backup. */
 const RECORDS = 256;
-/** The number of visitors in a frame. */
+/** The maximum number of visitors in one frame of a backup. */
 const VISITORS = 4096;
 
-/** No file has this fingerprint, so the store recognizes a copy. */
+/**
+ * The file fingerprint in a backup's head. It matches no real file, so a restored directory is always seen as a copy.
+ */
 const NO_FILE = 'a backup';
 
-/** Yields the backup. It contains the state at the request for the first piece, despite later changes. */
+/**
+ * Yields a backup in pieces. It shows the state at the moment when the first piece is requested, even if counters
+ * change while the rest is read.
+ */
 export async function* backupOf(original: Original, clock: Clock): AsyncGenerator<Buffer, void, void> {
   let bytes = 0;
   let checksum = 0;
@@ -83,7 +89,7 @@ function* recordsOf({
     for (let at = 0; at < ids.length; at += RECORDS) {
       const some = ids.slice(at, at + RECORDS).flatMap((id): [string, IdempotencyRecord][] => {
         const record = idempotencyRecords.get(id, nowMs());
-        // If an id has expired since, another request can have used it.
+        // Skip a record that is newer than the backup. The original expired, and another request reused its key.
         return record === undefined || record.timeMs > beginMs ? [] : [[id, record]];
       });
       yield { idempotencyRecords: new Map(some) };
@@ -101,8 +107,8 @@ interface Restored {
 }
 
 /**
- * Writes a backup into an empty directory. Rejects with a RestoreError if it is not a complete backup; the caller
- * must then delete the directory's content.
+ * Verifies a backup and writes it into an empty directory. Rejects with a RestoreError if the input is not a complete
+ * backup. The caller must then delete the partly written file.
  */
 export async function restoreBackup(pieces: AsyncIterable<Buffer>, files: Files): Promise<Restored> {
   const file = await files.open(segmentName(1));
@@ -141,7 +147,7 @@ export async function restoreBackup(pieces: AsyncIterable<Buffer>, files: Files)
   return { nodeId, counters: counters.size };
 }
 
-/** A backup that cannot be restored. */
+/** The error for input that is not a complete, undamaged backup. */
 export class RestoreError extends Error {}
 
 function asRestoreError(error: unknown): unknown {
@@ -152,7 +158,10 @@ function asRestoreError(error: unknown): unknown {
   return isUnpacking ? new RestoreError(`the backup cannot be unpacked: ${error.message}`) : error;
 }
 
-/** The content of the last frame; undefined for other frames. Throws a DecodeError. */
+/**
+ * If `payload` is the final frame of a backup, returns the length and checksum in it. Returns undefined for any other
+ * frame, and throws a DecodeError if the final frame is malformed.
+ */
 function endFrom(payload: string): { bytes: number; crc32: number } | undefined {
   if (!payload.startsWith('{"backup":')) return undefined;
   const { backup } = fields(decodeJson(payload), 'the end', ['backup']);
@@ -161,9 +170,10 @@ function endFrom(payload: string): { bytes: number; crc32: number } | undefined 
 }
 
 /**
- * A backup as the server sent it, whatever was done to it on the way into a file: a byte-order mark, UTF-16 (PowerShell's `>`),
- * CRLF (a terminal), empty lines (`curl -w`), gzip. None of that loses anything, since a backup has neither carriage returns nor
- * empty lines. Throws a RestoreError for an answer that is no backup.
+ * Yields the bytes of a backup as the server sent them, by undoing what tools commonly do when they save it: gzip, a
+ * byte-order mark, UTF-16 (PowerShell's `>`), CRLF line endings (a terminal) and empty lines (`curl -w`). This is
+ * lossless, because a backup contains neither carriage returns nor empty lines. Throws a RestoreError if the input is
+ * empty or is obviously something else, such as an error page.
  */
 async function* asServed(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const iterator = pieces[Symbol.asyncIterator]();
@@ -182,7 +192,7 @@ async function* asServed(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
     const bytes = decoder === undefined ? piece : Buffer.from(decoder.decode(piece, { stream: true }));
     const isChanged: boolean =
       bytes.includes('\r') || bytes.includes('\n\n') || (isAtLineStart && bytes[0] === LINE_FEED);
-    // In Latin-1, each byte is a character.
+    // Latin-1 maps each byte to one character, so the replacements leave all other bytes unchanged.
     const clean: Buffer = isChanged
       ? Buffer.from(
           bytes
@@ -210,12 +220,12 @@ async function* followedBy(first: Buffer, rest: AsyncIterator<Buffer>): AsyncGen
   for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
 }
 
-/** Throws a RestoreError if a file begins like what a server or a proxy answers in place of a backup. */
+/** Throws a RestoreError with a specific message if the input begins like HTML, a JSON error response, or an export. */
 function checkAnswer(piece: Buffer): void {
   const text = piece.toString();
   if (/^\s*</.test(text)) throw new RestoreError('this is a web page, not a backup');
   const [, message] = /^\s*\{"error":.*"message":("(?:[^"\\]|\\.)*")/.exec(text) ?? [];
-  // A first line of CSV or JSON, without the checksums of a record.
+  // The first line looks like CSV or JSON, and lacks the hexadecimal header that every frame has.
   if (message === undefined && /^(?!.*[\da-f]{8} )[^\0\n]*[,;\t{]/.test(text)) {
     throw new RestoreError('this is not a backup; for counts in CSV or JSON, use g-counter-server import');
   }

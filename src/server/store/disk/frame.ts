@@ -1,16 +1,16 @@
 /**
- * Frames the records of the write-ahead log and detects corruption.
+ * Wraps each record of the write-ahead log in a frame with checksums, and detects corruption when frames are read.
  *
  *     0000001d cc98026f a1b4d355 {"totals":{"likes":{"n1":5}}}⏎
  *
- * A frame has the payload's length in bytes, its checksum, and a checksum of these two, as eight hexadecimal digits
- * each; the payload; a line feed. The head has its own checksum because a wrong length would look like an interrupted
- * append.
+ * A frame is one line. Its header has three numbers of eight hexadecimal digits: the length of the payload in bytes,
+ * the checksum of the payload, and a checksum of the first two numbers. The header needs its own checksum because a
+ * corrupt length could point past the end of the file, and would then be mistaken for an interrupted append.
  */
 import { crc32 } from 'node:zlib';
 import { LINE_FEED, PieceReader } from './piece-reader.ts';
 
-/** Encodes a payload, which must not contain zero bytes. */
+/** Wraps a payload in a frame. The payload must not contain zero bytes, which recovery takes for unwritten sectors. */
 export function encodeFrame(payload: string): Buffer {
   const length = Buffer.byteLength(payload);
   const frame = Buffer.allocUnsafe(HEAD_BYTES + length + 1);
@@ -22,23 +22,22 @@ export function encodeFrame(payload: string): Buffer {
 }
 
 interface Frame {
-  /** The position in the file. */
+  /** The byte offset of the frame in the file. */
   readonly start: number;
   readonly bytes: Buffer;
   readonly payload: Buffer;
 }
 
 interface Scanned {
-  /** The length of the complete frames in bytes. If the file is longer, an append was interrupted there. */
+  /** The byte offset at which the last complete frame ends. Anything after it is left from an interrupted append. */
   readonly end: number;
-  /** The length of the file. */
+  /** The length of the file in bytes. */
   readonly bytes: number;
 }
 
 /**
- * Calls `onFrame` for each frame of a file, in order, with at most one of them in memory. Each append is synced
- * before the next begins, so a crash leaves at most the last frame incomplete. Rejects with a CorruptFile for anything
- * else.
+ * Calls `onFrame` for each frame of a file, in order, without loading the whole file. An incomplete last frame is
+ * ignored, because a crash during an append can leave one. Any other damage rejects with a CorruptFile.
  */
 export async function scanFrames(
   pieces: AsyncIterable<Buffer>,
@@ -48,7 +47,7 @@ export async function scanFrames(
   const input = new PieceReader(pieces);
   for (;;) {
     const start = input.position;
-    // Awaiting each of many millions of frames would take most of the time.
+    // Try the synchronous read first. With millions of frames, an `await` for each would take most of the time.
     const head = input.peekHeld(HEAD_BYTES) ?? (await input.peek(HEAD_BYTES));
     const length = head && lengthFrom(head);
     const size = length === undefined ? Infinity : HEAD_BYTES + length + 1;
@@ -65,14 +64,17 @@ export async function scanFrames(
   }
 }
 
-/** Whether the rest of a frame fits its head. */
+/** Whether a frame ends with a line feed, and its payload matches the checksum in its header. */
 const isIntact = (bytes: Buffer): boolean =>
   bytes.at(-1) === LINE_FEED &&
   hex(crc32(bytes.subarray(HEAD_BYTES, -1))) === bytes.toString('latin1', 9, 17);
 
 /**
- * Whether a loss of power explains the last line of a file, a frame of at most `most` bytes from `start` on. Its sectors reach
- * the disk in any order, and zeros are in place of the others. A frame has no zeros.
+ * Whether a damaged frame is a torn write: an append that a power failure interrupted. The sectors of an append reach
+ * the disk in any order, and unwritten sectors read as zeros, which an intact frame never contains.
+ *
+ * `start` is the frame's offset in the file, and `most` is its length, or Infinity if its header is unreadable. `line`
+ * is the rest of the file, or undefined if more lines follow, in which case this was not the last append.
  */
 function isTorn(start: number, most: number, line: Buffer | undefined): boolean {
   if (line === undefined || line.subarray(most).some((byte) => byte !== 0)) return false;
@@ -84,7 +86,7 @@ function isTorn(start: number, most: number, line: Buffer | undefined): boolean 
   return false;
 }
 
-/** The payload's length according to a head; undefined if this is no head. */
+/** Returns the payload length from a frame's header, or undefined if the bytes are not a valid header. */
 function lengthFrom(bytes: Buffer): number | undefined {
   const head = bytes.toString('latin1', 0, HEAD_BYTES);
   const isHead = HEAD.test(head) && hex(crc32(bytes.subarray(0, 18))) === head.slice(18, 26);
@@ -98,14 +100,14 @@ const HEAD_BYTES = 27;
 const SECTOR_BYTES = 512;
 
 /**
- * Reports damage to a file of the data directory that no crash explains. The server then does not start, and changes
- * nothing.
+ * The error for damage to a file in the data directory that a crash cannot have caused. The server refuses to start,
+ * and leaves the files as they are.
  */
 export class CorruptFile extends Error {
-  /** The place and the fault, as the end of a sentence. */
+  /** The byte offset and the description of the damage, for use in another message: "at byte 27, …". */
   readonly where: string;
 
-  /** `byte` is where the corruption shows; `what` is the fault, as the end of a sentence. */
+  /** `byte` is the offset at which the damage was detected, and `what` describes the damage for the message. */
   constructor(file: string, byte: number, what: string) {
     super(`${file} is corrupt at byte ${byte}: ${what}. Nothing has been changed. ${ADVICE}`);
     this.where = `at byte ${byte}, ${what}`;

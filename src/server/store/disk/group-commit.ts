@@ -1,11 +1,13 @@
 /**
- * Commits concurrent operations in batches that share a sync.
+ * Group commit: writes concurrent operations to the log in batches, so that they share one disk sync.
  *
- * Operations collect in the open batch while the committing batch is written and synced. A synced batch is published
- * and acknowledged, and the next one follows. So a slow disk does one sync per batch, not per increment. Full batches
- * wait for their turn while new ones open behind them; only one batch is committing at a time.
+ * While one batch is being written and synced (the committing batch), new operations are added to the next one (the
+ * open batch). When the sync completes, the batch's changes become visible to readers, its requests are acknowledged,
+ * and the next batch is written. A slow disk therefore costs one sync per batch, not one per increment. If the open
+ * batch gets full, it waits in a queue and another batch is opened behind it.
  *
- * An operation builds on all before it, so each look-up here covers the pending batches and what is committed.
+ * Each operation must see the effects of all earlier operations, even if they are not on disk yet. So the lookups in
+ * this file search the pending (waiting or committing) batches first, and then the committed state.
  */
 import assert from 'node:assert';
 import { type CounterState, ownPartsOf, type Totals } from '../../../common/crdt/counter-state.ts';
@@ -20,29 +22,29 @@ import type { WriteAheadLog } from './write-ahead-log.ts';
 
 interface GroupCommitOptions extends Committed {
   readonly log: WriteAheadLog;
-  /** The time by the log's clock. */
+  /** Returns the time in milliseconds on the log's clock, which only advances while the server is running. */
   readonly nowMs: () => number;
   readonly clock: Clock;
-  /** Runs a task after all received requests have been handled. */
+  /** Runs a task after the requests that have already arrived are handled, like `setImmediate`. */
   readonly afterThisTurn: (task: () => void) => void;
   /** Called after a batch has been acknowledged, with the duration of the write and sync. */
   readonly onCommit: (batch: Batch, durationMs: number) => void;
-  /** Called when a write has failed. It must call `fail`. */
+  /** Called when a write to the log has failed. The callback must call `GroupCommit.fail`. */
   readonly onFailure: (error: unknown) => void;
-  /** Called when a write takes very long. It must call `fail`. */
+  /** Called when a write has been running for `DISK_TIMEOUT_MS`. The callback must call `GroupCommit.fail`. */
   readonly onStall: () => void;
-  /** Called when such a write has succeeded. It must call `resume`. */
+  /** Called when a write succeeds after `onStall` reported it. The callback must call `GroupCommit.resume`. */
   readonly onResponse: () => void;
 }
 
-/** How long a write can take before the disk counts as one that does not respond. */
+/** If a write takes longer than this, the disk is considered unresponsive, and increments are refused. */
 export const PATIENCE_MS = 5000;
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
-  /** The waiting batches, oldest first. The last is open unless it is full. */
+  /** The batches that wait to be written, oldest first. New operations join the last batch unless it is full. */
   #waiting: Batch[] = [];
-  /** After a failure, this is the batch that may or may not be on the disk. */
+  /** The batch that is being written. After a failure, it stays here, and may or may not be on disk. */
   #committing: Batch | undefined;
   #failure: ApiError | undefined;
 
@@ -50,12 +52,12 @@ export class GroupCommit {
     this.#options = options;
   }
 
-  /** The reason why commits have stopped. */
+  /** The error that new operations are refused with after a disk failure, or undefined if the disk works. */
   get failure(): ApiError | undefined {
     return this.#failure;
   }
 
-  /** The number of counters, with the new ones of pending batches. */
+  /** The number of counters, including those that uncommitted batches will create. */
   get counters(): number {
     return this.#options.counters.size + this.#sum(({ newCounters }) => newCounters);
   }
@@ -70,22 +72,22 @@ export class GroupCommit {
     return [this.#committing, ...this.#waiting].flatMap((batch) => [...(batch?.states.keys() ?? [])]);
   }
 
-  /** The newest state of a counter. */
+  /** Returns a counter's latest state, including uncommitted changes, or undefined if the counter does not exist. */
   stateOf(key: string): CounterState | undefined {
     return this.batchOf(key)?.states.get(key) ?? this.#options.counters.get(key);
   }
 
-  /** The pending batch with the latest change of a counter. */
+  /** Returns the newest uncommitted batch that changes this counter, or undefined if there is none. */
   batchOf(key: string): Batch | undefined {
     return this.#latest(({ states }) => states.has(key));
   }
 
-  /** The last pending batch. When it is on the disk, all others are too. */
+  /** The newest uncommitted batch, if any. Batches commit in order, so waiting for this batch waits for all of them. */
   get newestBatch(): Batch | undefined {
     return this.#waiting.at(-1) ?? this.#committing;
   }
 
-  /** The idempotency record with an id, and its batch while that is pending. */
+  /** Looks up an idempotency record. If the record is not on disk yet, `batch` is the batch that will store it. */
   idempotencyRecordOf(id: string): { record: IdempotencyRecord; batch: Batch | undefined } | undefined {
     const batch = this.#latest(({ idempotencyRecords }) => idempotencyRecords.has(id));
     const record =
@@ -93,7 +95,7 @@ export class GroupCommit {
     return record && { record, batch };
   }
 
-  /** Whether a visitor has counted. */
+  /** Whether the visitor with this hash has already been counted, either on disk or in an uncommitted batch. */
   hasVisitor(hash: string): boolean {
     const { visitors, nowMs } = this.#options;
     return (
@@ -102,7 +104,10 @@ export class GroupCommit {
     );
   }
 
-  /** The open batch. Add the operation to it in the same turn. Throws the failure if there is one. */
+  /**
+   * Returns the batch that new operations join, and creates it if necessary. The caller must add its operation before
+   * it awaits anything, because the write can start at that point. Throws `failure` if the disk has failed.
+   */
   openBatch(): Batch {
     if (this.#failure !== undefined) throw this.#failure;
     const newest = this.#waiting.at(-1);
@@ -124,7 +129,10 @@ export class GroupCommit {
     }
   }
 
-  /** Stops committing: rejects the pending batches and all later operations. */
+  /**
+   * Stops committing. The batch that is being written is rejected with `unknown_outcome`, because it may have reached
+   * the disk. Waiting batches and all later operations are rejected with `reason`.
+   */
   fail(reason: ApiError): void {
     this.#failure = reason;
     this.#committing?.reject(
@@ -136,7 +144,10 @@ export class GroupCommit {
     for (const batch of this.#waiting.splice(0)) batch.reject(reason);
   }
 
-  /** Accepts operations again. What was committing when it failed is on the disk and visible, or never will be. */
+  /**
+   * Accepts operations again after `fail`. By now, the batch that was being written at the time of the failure must
+   * either be on disk and visible to readers, or have been removed from the log for good.
+   */
   resume(): void {
     this.#committing = undefined;
     this.#failure = undefined;
@@ -163,7 +174,8 @@ export class GroupCommit {
       assert(this.#failure === undefined, 'no batch commits after a failure');
       this.#committing = batch;
       const startMs = clock.nowMs();
-      // If the whole process has been paused, the disk may have responded meanwhile.
+      // If the whole process was paused, the timer can fire although the write has finished. So let pending I/O
+      // callbacks run before reporting a stall.
       const stall = clock.after(PATIENCE_MS, () =>
         afterThisTurn(() => {
           if (this.#committing !== batch || this.#failure !== undefined) return;
@@ -171,7 +183,8 @@ export class GroupCommit {
           assert(this.#failure !== undefined, 'onStall calls fail');
         }),
       );
-      // The append can start a new segment; treating a record as older than it is does no harm.
+      // Note which segment will hold the batch's idempotency records. The append may start a newer segment, but a
+      // number that is too low only makes the snapshotter copy the records forward earlier than necessary.
       const segment = log.newest;
       try {
         await log.append(batch);
@@ -191,7 +204,7 @@ export class GroupCommit {
     }
   }
 
-  /** Makes a committed batch visible. */
+  /** Applies a batch that is now on disk to the in-memory state, which makes its changes visible to readers. */
   #publish(batch: Batch, segment: number): void {
     const { counters, idempotencyRecords, visitors, nowMs } = this.#options;
     for (const [key, state] of batch.states) counters.set(key, state);
@@ -203,24 +216,30 @@ export class GroupCommit {
   }
 }
 
-/** Operations that share a log record, take effect together and are acknowledged together. */
+/** A group of operations that are written as one log record. They take effect and are acknowledged together. */
 export class Batch implements LogRecord {
   readonly nodeId: string;
   /** The new states of the changed counters. */
   readonly states = new Map<string, CounterState>();
-  /** The changed parts of the counters that a merge or another replica id has changed. */
+  /**
+   * The changed parts (totals by replica id, and the lower bound) of each counter that was merged in this batch, or
+   * whose replica id changed during the batch. Counters that were only incremented are not in this map.
+   */
   readonly #merged = new Map<string, GCounter>();
   readonly idempotencyRecords = new Map<string, IdempotencyRecord>();
   idempotencyBytes = 0;
-  /** Entries of the visitors who count with this batch. */
+  /** The concatenated log entries of the visitors that this batch counts for the first time (see visitors.ts). */
   visitors?: string;
   readonly visitorHashes = new Set<string>();
-  /** Set if the disk changes to another replica id. */
+  /** The server's new identity, if the server switches to a new replica id in this batch. */
   identity?: Identity;
-  /** Totals under earlier replica ids that others outgrow with this batch. */
+  /**
+   * The pairs of an earlier replica id of this server and a counter key for which this batch merges a larger total from
+   * another server. This server's own share of such a total has moved to its current replica id.
+   */
   readonly outgrown: Outgrown[number][] = [];
   increments = 0;
-  /** How many of its counters no earlier batch has. */
+  /** The number of counters that this batch creates. */
   newCounters = 0;
   /** Resolves when the batch is on the disk. Rejects with an ApiError if it is not, or might not be. */
   readonly committed: Promise<void>;
@@ -234,7 +253,7 @@ export class Batch implements LogRecord {
       this.resolve = resolve;
       this.reject = reject;
     });
-    // Nobody may be waiting; avoid an unhandled rejection.
+    // It is possible that no caller awaits this promise, so prevent an unhandled rejection.
     this.committed.catch(() => {});
   }
 
@@ -243,8 +262,8 @@ export class Batch implements LogRecord {
   }
 
   /**
-   * Replaces the state of a counter. `merged` are its changed parts; without them, this is an increment. Its parts follow from the
-   * state, so the thousands of increments that wait for a sync need no map each.
+   * Records the new state of a counter. For a merge, `merged` holds the totals that changed. For an increment, omit it:
+   * the changed total is derived from `state` when the batch is written, which saves allocating a map per increment.
    */
   set(key: string, state: CounterState, merged?: GCounter): void {
     const before = this.states.get(key);
@@ -258,7 +277,7 @@ export class Batch implements LogRecord {
     this.#merged.set(key, new Map([...(earlier ?? own), ...(merged ?? ownPartsOf(this, state))]));
   }
 
-  /** The changed parts of the counters. */
+  /** The data for the log record: for each changed counter, the new values of the totals that changed. */
   get totals(): Totals {
     const totals = new Map<string, GCounter>();
     for (const [key, state] of this.states) totals.set(key, this.#merged.get(key) ?? ownPartsOf(this, state));
@@ -276,7 +295,7 @@ export class Batch implements LogRecord {
   }
 }
 
-/** A batch's record grows to about this length, and is one string in memory. */
+/** A batch is full at about this many bytes. The limit is needed because its log record is built as one string. */
 const FULL_BYTES = 4 * 2 ** 20;
-/** The size of a total in a record, without its name. */
+/** The estimated number of bytes that one total takes in a log record, not counting its key and replica id. */
 const TOTAL_BYTES = 20;

@@ -1,10 +1,10 @@
 /**
  * Locks a data directory against other processes on this machine.
  *
- * The lock is a Unix socket in the directory that its owner listens on, so it also works between containers. The
- * system closes the socket when the process ends, however it ends, so a socket without a listener is stale. (A
- * process id proves nothing: another process can have it since.) Each process first listens and then looks for
- * others: of two that start together, at least one sees the other.
+ * The lock is a Unix socket in the directory, on which the owner listens. The operating system closes the socket
+ * however the process ends, so a socket file that refuses connections is a stale lock. Unlike a file with a process id,
+ * this works between containers, and is not fooled when a process id is reused. Each process first creates its own
+ * socket and then looks for others, so if two start at the same time, at least one of them sees the other.
  */
 import { lstat, mkdtemp, open, readdir, realpath, rm, rmdir, symlink } from 'node:fs/promises';
 import { type Server, connect, createServer } from 'node:net';
@@ -14,14 +14,14 @@ interface DirectoryLock {
   release(): Promise<void>;
 }
 
-/** The names of this program's sockets: a process id, and a suffix of letters and digits. */
+/** Matches the file name of a lock socket, `lock-PID-SUFFIX`, and captures the process id. */
 const OF_OURS = /^lock-(\d+)-[\da-z]+$/;
 /** The longest address of a Unix socket that every system supports, in bytes. */
 const MAX_ADDRESS_BYTES = 103;
 
 /**
- * Locks a directory. `suffix`, of letters and digits, distinguishes processes with the same id in different
- * containers. Removes only stale locks. Rejects with an Error if another process holds the lock.
+ * Locks a directory, and deletes stale locks in it. Rejects if another process holds the lock. `suffix` consists of
+ * lowercase letters and digits, and distinguishes processes that have the same id in different containers.
  */
 export async function lockDirectory(directory: string, suffix: string): Promise<DirectoryLock> {
   const own = `lock-${process.pid}-${suffix}`;
@@ -32,7 +32,8 @@ export async function lockDirectory(directory: string, suffix: string): Promise<
   });
   const release = async (): Promise<void> => {
     await new Promise<void>((resolve) => server.close(() => resolve()));
-    // Closing removes the socket only if its address still leads there. One that stays is stale, and does no harm.
+    // Closing the server does not delete the socket file if it was opened through a temporary short path. If the file
+    // cannot be deleted here either, it is only a stale lock, which the next start removes.
     await rm(join(directory, own), { force: true }).catch(() => {});
   };
   for (const name of await readdir(directory)) {
@@ -49,7 +50,10 @@ export async function lockDirectory(directory: string, suffix: string): Promise<
   return { release };
 }
 
-/** Calls `use` with an address of a socket in a directory. The system would cut a long path without a word. */
+/**
+ * Calls `use` with a path to the socket `name` in `directory`. The operating system silently truncates long socket
+ * paths, so a path that is too long is replaced by a short, temporary alias.
+ */
 async function atAddress<T>(
   directory: string,
   name: string,
@@ -57,7 +61,7 @@ async function atAddress<T>(
 ): Promise<T> {
   const path = join(directory, name);
   if (Buffer.byteLength(path) <= MAX_ADDRESS_BYTES) return use(path);
-  // Containers may have no writable temporary folder, and only Linux has /proc.
+  // On Linux, reach the directory through /proc, because a container may have no writable temporary directory.
   if (process.platform === 'linux') {
     const handle = await open(directory, 'r');
     try {
@@ -66,7 +70,7 @@ async function atAddress<T>(
       await handle.close();
     }
   }
-  // Not TMPDIR, which can be long itself.
+  // Elsewhere, use a symbolic link in /tmp. The path in TMPDIR can itself be too long.
   const folder = await mkdtemp('/tmp/g-counter-');
   try {
     await symlink(await realpath(directory), join(folder, 'data'));
@@ -93,7 +97,7 @@ function listen(address: string): Promise<Server> {
   });
 }
 
-/** Whether a process listens on a socket. In doubt, it does. */
+/** Whether a process is listening on a lock socket. After an unexpected error, it is safer to assume that one is. */
 function isHeld(address: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(address);

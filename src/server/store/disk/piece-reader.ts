@@ -1,11 +1,10 @@
 /**
- * Reads a file's pieces in lengths that the reader chooses.
- *
- * Holds at most the requested bytes and one piece.
+ * A buffered reader for a file that arrives in pieces of arbitrary length. The caller looks at the next bytes with
+ * `peek`, and consumes them with `skip`. Only the requested bytes and one more piece are held in memory.
  */
 export class PieceReader {
   readonly #pieces: AsyncIterator<Buffer>;
-  /** The received bytes that were not skipped, concatenated on demand. */
+  /** The bytes that have been read from the file but not consumed yet. `peek` concatenates them when necessary. */
   #held: Buffer[] = [];
   #heldBytes = 0;
   #position = 0;
@@ -14,23 +13,23 @@ export class PieceReader {
     this.#pieces = pieces[Symbol.asyncIterator]();
   }
 
-  /** The number of skipped bytes. */
+  /** The current offset in the file, which is the number of bytes that `skip` has consumed. */
   get position(): number {
     return this.#position;
   }
 
-  /** The number of received bytes: the file's length, after a request beyond its end. */
+  /** The number of bytes read from the file so far. After a `peek` past the end, this is the length of the file. */
   get end(): number {
     return this.#position + this.#heldBytes;
   }
 
-  /** The next `length` bytes, if they have arrived in one piece. */
+  /** A synchronous `peek`: returns the next `length` bytes if they are already in one buffer, or else undefined. */
   peekHeld(length: number): Buffer | undefined {
     const [first] = this.#held;
     return first !== undefined && first.length >= length ? first.subarray(0, length) : undefined;
   }
 
-  /** Resolves with the next `length` bytes; undefined if the file ends first. */
+  /** Resolves with the next `length` bytes without consuming them, or with undefined if the file ends before that. */
   async peek(length: number): Promise<Buffer | undefined> {
     while (this.#heldBytes < length) {
       const piece = await this.#next();
@@ -47,7 +46,7 @@ export class PieceReader {
     return next;
   }
 
-  /** Skips bytes that `peek` has returned. */
+  /** Consumes `length` bytes, which `peek` or `peekHeld` must have returned. */
   skip(length: number): void {
     const [first = Buffer.alloc(0)] = this.#held;
     if (length < first.length) this.#held[0] = first.subarray(length);
@@ -56,7 +55,10 @@ export class PieceReader {
     this.#position += length;
   }
 
-  /** Resolves with the rest of the file; undefined if it is longer than a line. Call no other method afterwards. */
+  /**
+   * Resolves with the rest of the file if that is a single line, or with undefined if there is data after the next line
+   * feed. The reader cannot be used afterward, except to get `end`.
+   */
   async lastLine(): Promise<Buffer | undefined> {
     const pieces = this.#held.splice(0);
     let isEnded = false;

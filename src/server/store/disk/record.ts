@@ -1,4 +1,4 @@
-/** Encodes records of the write-ahead log, and decodes those of all versions. */
+/** Defines the records of the write-ahead log, and encodes and decodes them. Records of older versions can be read. */
 import { encodeTotals } from '../../../common/crdt/encode.ts';
 import type { Identity } from '../../../common/crdt/replica-id.ts';
 import type { Totals } from '../../../common/crdt/counter-state.ts';
@@ -9,8 +9,8 @@ import type { IdempotencyRecord } from '../idempotency.ts';
 import { packIntegers, unpackIntegers } from '../packed-integers.ts';
 
 /**
- * The format of new segments. A server refuses to start on a later format. It reads format 1, which has `counted` in identities,
- * and continues such a log in a new segment of format 2.
+ * The format version that this server writes. It refuses to start on a log with a higher version. It can read format 1,
+ * which differs in the `counted` field of `StoredIdentity`, and continues such a log in a new segment.
  */
 export const FORMAT = 2;
 
@@ -20,37 +20,48 @@ function format(json: unknown): number {
   throw new NewerVersionError(`it is of format ${number} and this version knows ${FORMAT}: use a newer one`);
 }
 
-/** Identifies the content of a segment without its last record, which says that the log continues. */
+/** The length and checksum of a log segment, not including the final record that marks it as continued. */
 const Content = object({ bytes: integer, crc32: integer });
 export type Content = ReturnType<typeof Content>;
 
-/** Identifies the content of `counters.json`. */
+/** The log's description of a snapshot. Recovery uses it to verify `counters.json`. */
 const Snapshot = object({
-  /** The number of the first segment with changes that are not in the snapshot. */
+  /** The first log segment that may have changes which the snapshot lacks. Older segments can be deleted. */
   logFrom: integer,
-  /** The length in bytes and the CRC-32 of each slice. */
+  /** The snapshot file is written in slices of about 64 KiB. This is the length and the CRC-32 of each slice. */
   slices: listOf(pairOf(integer, integer)),
 });
 export type Snapshot = ReturnType<typeof Snapshot>;
 
+/** The first record of every log segment. */
 const SegmentHead = object({
   format,
   number: integer,
-  /** The fingerprint of the file that the segment was written to. */
+  /**
+   * The fingerprint (inode and creation time) of the file that the segment was written to. If the file has another
+   * fingerprint at startup, the data directory is a copy.
+   */
   file: text,
-  /** The fingerprint of the directory's first file; a copied directory keeps the original's. Undefined in old segments. */
+  /**
+   * Identifies the data directory by the fingerprint of its very first log file. A copy of the directory keeps this
+   * value. It is undefined in segments that older versions wrote.
+   */
   directory: optional(text),
-  /** The content of the previous segment; undefined in the first and in old segments. */
+  /**
+   * The length and checksum of the previous segment. Undefined in the first segment, and if an older version wrote it.
+   */
   after: optional(Content),
-  /** The possible contents of `counters.json`: the latest snapshot, and one that was about to replace it. */
+  /**
+   * The last two snapshots, oldest first. `counters.json` matches the newer one, or the older if the rename is pending.
+   */
   snapshots: listOf(Snapshot),
 });
 export type SegmentHead = ReturnType<typeof SegmentHead>;
 
 export interface StoredIdentity extends Identity {
   /**
-   * Only in format 1: the totals that this disk has counted under earlier replica ids, by replica id and key. All its other
-   * totals under these ids have been outgrown by other servers.
+   * Only present in format 1: the totals that this server itself counted under its earlier replica ids, by replica id
+   * and then by counter key. Where a counter has a different total under such an id, it came from another server.
    */
   readonly counted?: Totals;
 }
@@ -88,7 +99,10 @@ const idempotencyRecord = codec(
   ({ fingerprint, timeMs, values }) => `[${JSON.stringify(fingerprint)},${timeMs},${encodeValues(values)}]`,
 );
 
-/** Encodes few values as an array, the only form in old logs, and many in packed form as Base64. */
+/**
+ * Encodes the counter values of an idempotency record. A short list is written as a JSON array, which is the only form
+ * in older logs. A long list stays packed (see packed-integers.ts), and is written as a Base64 string.
+ */
 const encodeValues = (values: string): string =>
   values.length > LISTED_BYTES
     ? `"${Buffer.from(values, 'latin1').toString('base64')}"`
@@ -98,33 +112,41 @@ const decodeValues = (values: string): string => Buffer.from(values, 'base64').t
 
 const LISTED_BYTES = 16;
 
-/** The content of one frame of the log. Applying a record twice does no harm. */
+/**
+ * One record of the log. All fields are optional, and applying a record twice has the same effect as applying it once.
+ */
 const LogRecord = object({
-  /** Only in the first frame of a segment. */
+  /** The segment's head. Only the first record of a segment has this field. */
   segment: optional(SegmentHead),
   identity: optional(identity),
-  /** The new parts of counters, by key and replica id. */
+  /** The new values of the totals and lower bounds that changed, by counter key and then by replica id. */
   totals: optional(codec(totalsFrom, encodeTotals)),
-  /** Pairs of earlier replica id and key whose totals other servers have outgrown with `totals`. */
+  /**
+   * The pairs of an earlier replica id of this server and a counter key for which `totals` has a larger total from
+   * another server. See `Identity.earlier`.
+   */
   outgrown: optional(listOf(pairOf(text, text))),
-  /** By idempotency key. */
+  /** The remembered results of requests, by idempotency key, so that retries are recognized after a restart. */
   idempotencyRecords: as('answers', optional(mapOf(text, idempotencyRecord))),
-  /** Entries of visitors. Earlier versions ignore them. */
+  /** The visitors that were counted, as concatenated entries (see visitors.ts). Older versions ignore this field. */
   visitors: as('visits', optional(text)),
-  /** The same as earlier versions write them; see `fromEarlier`. */
+  /** Visitor entries in the shorter format that older versions wrote. `fromEarlier` converts them. */
   earlierVisitors: as('visitors', optional(text)),
-  /** A snapshot that is complete on the disk, as `counters.json` or about to be renamed to it. */
+  /** Describes a snapshot that has been written and synced. It may not have been renamed to `counters.json` yet. */
   snapshot: optional(Snapshot),
-  /** Only in the last frame of a segment: the log continues in the next segment, which is on the disk. */
+  /** Set in the last record of a segment, to say that the next segment exists on disk. */
   isContinued: optional(boolean),
-  /** The time of the log's clock. Later times in earlier records count as this time. */
+  /**
+   * The time on the log's clock, from which the next start continues to age idempotency records and visitors. An
+   * idempotency record earlier in the log that has a later time is treated as if it had this time.
+   */
   timeMs: optional(integer),
 });
 export type LogRecord = ReturnType<typeof LogRecord>;
 
 export const encodeRecord = (record: LogRecord): string => encode(LogRecord, record);
 
-/** Throws a DecodeError for anything that no version has written. */
+/** Decodes the payload of a frame. Throws a DecodeError if it is not a valid record of this or an older version. */
 export function decodeRecord(record: Buffer): LogRecord {
   const hasTotals = record.toString('latin1', 0, TOTALS.length) === TOTALS;
   const { json, totals } = decodeWithTotals(record, hasTotals ? TOTALS : undefined);
@@ -132,5 +154,5 @@ export function decodeRecord(record: Buffer): LogRecord {
   return totals === undefined ? decoded : { ...decoded, totals };
 }
 
-/** The beginning of nearly every record. */
+/** Nearly every record begins with this text. The totals of such a record are decoded by a faster parser. */
 const TOTALS = '{"totals":';

@@ -1,7 +1,8 @@
 /**
- * Reads the log and the snapshot, and checks that they are complete.
+ * Rebuilds the server's state from the log and the snapshot, and checks that no file is damaged or missing.
  *
- * Merging is idempotent and commutative, so overlaps and the order of reading do not matter.
+ * Totals are merged by taking the larger value. So it does not matter that the log is read before the snapshot, or that
+ * both contain some of the same changes.
  */
 import { type Identity, noteOutgrown } from '../../../common/crdt/replica-id.ts';
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
@@ -22,26 +23,26 @@ import {
   segmentNumber,
 } from './write-ahead-log.ts';
 
-/** What the log contains. */
+/** The state that was rebuilt by reading the write-ahead log. */
 export interface Replayed {
   readonly counters: Counters;
   readonly idempotencyRecords: IdempotencyRecords;
   readonly visitors: Visitors;
-  /** The latest time by the clock of the log; undefined if it has none. */
+  /** The latest time recorded in the log, on the log's own clock. Undefined if no record has a time. */
   readonly latestMs: number | undefined;
-  /** Undefined if there is no log. */
+  /** The server's node id and replica ids as stored in the log, or undefined if there is no log yet. */
   readonly identity: StoredIdentity | undefined;
-  /** The snapshots that counters.json may be, oldest first. */
+  /** The last two snapshots that the log has recorded, oldest first. `counters.json` must match one of them. */
   readonly snapshots: readonly Snapshot[];
-  /** Oldest first. */
+  /** The segments of the log, oldest first. */
   readonly segments: readonly ReadSegment[];
   readonly hasTotals: boolean;
 }
 
 export interface ReadSegment extends Segment {
-  /** The length of the file. */
+  /** The length of the segment's file in bytes. */
   readonly bytes: number;
-  /** Where its last complete record ends. */
+  /** The byte offset at which the last complete record ends. It is less than `bytes` after an interrupted append. */
   readonly end: number;
 }
 
@@ -49,16 +50,17 @@ type Writable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
 
 interface OpenSegment extends Writable<ReadSegment> {
   records: number;
-  /** Whether its last record says that the log continues in the next segment. */
+  /** Whether the segment's last record says that the log continues in the next segment. */
   isContinued: boolean;
 }
 
-/** How much of a segment is read between two pauses: some milliseconds of work. */
+/** Replay yields to the event loop after this many bytes, which take a few milliseconds to process. */
 const PAUSE_BYTES = 2 ** 18;
 
 /**
- * Reads all segments among the files with these names. Drops idempotency records whose window has passed by the time of
- * the log, which is at most `wallClockMs`. Changes no file.
+ * Replays the log without changing any file. `names` lists the files in the data directory. Idempotency records that
+ * have expired are dropped. Their age is measured against the latest time in the log, or `wallClockMs` if that is
+ * earlier. Rejects if a segment is damaged, missing or in a newer format.
  */
 export async function replayLog(
   files: Files,
@@ -93,7 +95,8 @@ export async function replayLog(
     segment.bytes = bytes;
     segment.end = end;
     if (segment.records > 0) continue;
-    // An interrupted creation leaves this. If it is all there is, it must be the very first segment.
+    // The segment has no complete record. A crash while the newest segment was being created can explain that. But if
+    // it is the only segment, the directory must be new: this must be segment 1, and there must be no snapshot.
     const isUnborn = isLast && (index > 0 || (number === 1 && !names.includes(SNAPSHOT_FILE)));
     if (!isUnborn) throw new CorruptFile(name, 0, 'it has no head');
     replay.undoBegin();
@@ -102,15 +105,16 @@ export async function replayLog(
   return replay;
 }
 
-/** The snapshot that counters.json is. */
+/** The snapshot in the log that `counters.json` turned out to match, and the size of that file. */
 export interface Placed {
   readonly snapshot: Snapshot;
   readonly bytes: number;
 }
 
 /**
- * Merges the snapshot into what the log contains. Resolves with which one it is, or undefined if there is none. Rejects
- * with a CorruptFile if it is not one that the log knows.
+ * Merges `counters.json` into the counters that were replayed from the log. Resolves with the snapshot in the log that
+ * the file matches, or with undefined if there is no such file. Rejects with a CorruptFile if the file matches none,
+ * and with an Error if a required file is missing.
  */
 export async function replaySnapshot(
   files: Files,
@@ -121,7 +125,7 @@ export async function replaySnapshot(
 ): Promise<Placed | undefined> {
   const oldest = segments[0]?.head.number ?? 1;
   if (!names.includes(SNAPSHOT_FILE)) {
-    // A log that begins with the first segment contains everything.
+    // Without a snapshot, the log is only complete if it still begins with segment 1.
     if (oldest > 1) throw missing(SNAPSHOT_FILE);
     return undefined;
   }
@@ -134,7 +138,8 @@ export async function replaySnapshot(
       }
     } catch (error) {
       if (!(error instanceof CorruptFile)) throw error;
-      // The file may be the snapshot before. If it is, what has been merged is the beginning of that.
+      // The file may still be the previous snapshot, so try that next. The slices that were already merged passed their
+      // checksums, so they are valid data either way.
       corruption ??= error;
       continue;
     }
@@ -147,7 +152,7 @@ export async function replaySnapshot(
 const missing = (what: string): Error =>
   new Error(`${what} is missing from the data directory. Nothing has been changed. ${ADVICE}`);
 
-/** Two segments that were not written one after the other. */
+/** Returns the error for two segments that have consecutive numbers, but were not written one after the other. */
 const unrelated = ({ head: before }: Segment, { head: after }: Segment): Error =>
   new Error(
     `${segmentName(before.number)} and ${segmentName(after.number)} do not belong together: one of them is of ${
@@ -165,7 +170,7 @@ class Replay implements Replayed {
   hasTotals = false;
   latestMs: number | undefined;
   readonly #wallClockMs: number;
-  /** What the log contained before the newest segment. */
+  /** The identity and snapshots as they were before the newest segment, so that `undoBegin` can restore them. */
   #before: Pick<Replay, 'identity' | 'snapshots'> = { identity: undefined, snapshots: [] };
 
   constructor(limits: IdempotencyLimits & VisitorLimits, wallClockMs: number) {
@@ -192,7 +197,7 @@ class Replay implements Replayed {
     return segment;
   }
 
-  /** Forgets the newest segment, of which there is no more than the head. */
+  /** Discards the newest segment. Use this only if the segment is empty or has nothing but its head. */
   undoBegin(): void {
     this.segments.pop();
     this.identity = this.#before.identity;
@@ -229,7 +234,8 @@ class Replay implements Replayed {
       this.latestMs = Math.max(this.latestMs ?? 0, latestVisitMs(visitors));
     }
     for (const [id, record] of idempotencyRecords ?? []) {
-      // A record that was carried over may follow a later one under the same id, from after the first had expired.
+      // An idempotency key can be reused after it expires, and the snapshotter copies old records forward. So an older
+      // record can follow a newer one with the same id, and `restore` keeps the newer of the two.
       this.idempotencyRecords.restore(id, record, this.segments.at(-1)?.head.number ?? 0);
       this.latestMs = Math.max(this.latestMs ?? 0, record.timeMs);
     }
@@ -237,16 +243,16 @@ class Replay implements Replayed {
       this.idempotencyRecords.endAt(nowMs);
       this.latestMs = nowMs;
     }
-    // So that no more is in memory than will be needed.
+    // Drop expired records as we go, so that replaying a long log does not keep all of them in memory.
     if (this.latestMs !== undefined) {
       this.idempotencyRecords.dropExpired(Math.min(this.latestMs, this.#wallClockMs));
     }
   }
 
   /**
-   * Throws if records are missing, or if segments do not belong together. Only the newest segment may end in an incomplete
-   * record or without saying that it is continued. A segment counts from its second record on: before that, the record that
-   * says that the log continues there may not be on the disk.
+   * Throws if records or segments are missing, or if two segments do not belong together. Every segment but the newest
+   * must end with a complete record that marks it as continued. A newest segment that has only a head is discarded,
+   * because a crash may have happened before the previous segment was marked.
    */
   checkWhole(): void {
     const [newest, before] = [this.segments.at(-1), this.segments.at(-2)];
@@ -267,7 +273,10 @@ class Replay implements Replayed {
   }
 }
 
-/** Whether a segment was written after another. Those of earlier versions do not say. */
+/**
+ * Whether the second segment directly follows the first, according to the checksum in its head. Older versions did not
+ * write that checksum, so a segment without it is accepted if the first segment is also from such a version.
+ */
 function isFollowedBy({ head, content }: Segment, { head: { after } }: Segment): boolean {
   if (after === undefined) return head.directory === undefined;
   return after.bytes === content.bytes && after.crc32 === content.crc32;

@@ -1,8 +1,8 @@
 /**
- * Writes and reads the snapshot of all counters, `counters.json`.
+ * Writes and reads `counters.json`, the snapshot of all counters.
  *
- * It contains `{key: {replica id: total}}`, one counter a line, sorted by key; the lower bound has an empty replica id. It is
- * written in slices, and the log keeps a checksum of each.
+ * The file contains `{key: {replica id: total}}`, with one counter per line, sorted by key. A counter's lower bound is
+ * stored under the empty replica id. The file is written in slices, and the log records the checksum of each slice.
  */
 import { crc32 } from 'node:zlib';
 import { encodeParts } from '../../../common/crdt/encode.ts';
@@ -16,10 +16,10 @@ import { PieceReader } from './piece-reader.ts';
 import type { Snapshot } from './record.ts';
 
 export const SNAPSHOT_FILE = 'counters.json';
-/** The name of the next snapshot until it is complete. */
+/** A new snapshot is written under this name, and renamed to `counters.json` when it is complete. */
 export const SNAPSHOT_TEMPORARY = 'counters.json.tmp';
 
-/** The length of a slice: about a millisecond of work. */
+/** A snapshot is written in slices of about this many characters. Each takes about a millisecond to encode. */
 const SLICE_CHARS = 65_536;
 
 /** Yields the text of a snapshot in slices of whole lines. */
@@ -39,7 +39,10 @@ export function* snapshotSlices(
   yield `${slice}\n}\n`;
 }
 
-/** Yields the text of a snapshot from pages of counters. Without its end it is not valid JSON, so readers notice a cut. */
+/**
+ * Formats pages of counters like `counters.json`, for an export. The closing brace comes last, so truncated output is
+ * not valid JSON and cannot be mistaken for a complete export.
+ */
 export async function* snapshotText(
   pages: AsyncIterable<readonly Pick<NamedCounter, 'key' | 'nodes'>[]>,
 ): AsyncGenerator<string> {
@@ -56,8 +59,9 @@ const lineOf = (key: string, nodes: GCounter): string =>
   `  ${JSON.stringify(key)}: ${encodeParts(nodes, ' ')}`;
 
 /**
- * Writes a snapshot under its temporary name and syncs it; it takes effect when it is renamed. Awaits `pause` between slices.
- * The file must not exist, and does not if this fails. Resolves with the length and the checksum of each slice.
+ * Writes and syncs a snapshot under its temporary name, which must not exist yet. The caller renames it afterward.
+ * Awaits `pause` after each slice, and resolves with the length and checksum of each. On failure, tries to delete the
+ * file.
  */
 export async function writeTemporarySnapshot(
   files: Files,
@@ -75,7 +79,8 @@ export async function writeTemporarySnapshot(
     }
     await file.sync();
   } catch (error) {
-    // It may have filled the disk, which the log needs. If this fails too, the next attempt removes it.
+    // The file may have filled the disk, and the log needs the space. If deleting it fails, the next snapshot tries
+    // again.
     await files.remove(SNAPSHOT_TEMPORARY).catch(() => {});
     throw error;
   } finally {
@@ -86,7 +91,10 @@ export async function writeTemporarySnapshot(
 
 export const bytesOf = ({ slices }: Snapshot): number => slices.reduce((sum, [bytes]) => sum + bytes, 0);
 
-/** Yields the counters of a snapshot by slice. Rejects with a CorruptFile at the first slice that differs from its checksum. */
+/**
+ * Yields the counters in a snapshot file, one slice at a time. Rejects with a CorruptFile at the first slice that does
+ * not match its checksum, or if there is data after the last slice.
+ */
 export async function* readSnapshot(
   pieces: AsyncIterable<Buffer>,
   { slices }: Snapshot,
@@ -97,7 +105,8 @@ export async function* readSnapshot(
   for (const [index, [length, checksum]] of slices.entries()) {
     const slice = await input.peek(length);
     if (slice === undefined || crc32(slice) !== checksum) throw differs();
-    // Each slice begins with a brace or the comma before its first line, and only the last one ends with a brace.
+    // Turn the slice into a JSON object of its own. Its first byte, a brace or a comma, becomes an opening brace, and
+    // every slice except the last needs a closing brace.
     const end = index === slices.length - 1 ? [] : [CLOSE_BRACE];
     yield decodeTotals(Buffer.concat([OPEN_BRACE, slice.subarray(1), ...end]));
     input.skip(length);

@@ -1,9 +1,9 @@
 /**
- * Writes snapshots and cuts the log behind them.
+ * Writes snapshots of all counters, and deletes the log segments that a snapshot makes unnecessary.
  *
- * It writes a snapshot slice by slice, while requests continue, under a temporary name. One rename replaces the last
- * snapshot, and only then are the covered log segments removed. The log has everything, so a failed snapshot is
- * retried, and nothing else stops.
+ * A snapshot is written to a temporary file in small slices, so that the server can handle requests in between. The
+ * file is then renamed to `counters.json`, and only after that are old segments deleted. Until then the log still has
+ * every change, so a failed snapshot is simply retried, and increments continue.
  */
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { type Clock, type Timer, pause } from '../../../common/runtime/clock.ts';
@@ -28,54 +28,59 @@ interface SnapshotterOptions extends Committed {
   readonly files: Files;
   readonly log: WriteAheadLog;
   readonly clock: Clock;
-  /** The time by the log's clock. */
+  /** Returns the time in milliseconds on the log's clock, which only advances while the server is running. */
   readonly nowMs: () => number;
-  /** The length of the present snapshot in bytes; undefined if there is none. */
+  /** The size of the existing `counters.json` in bytes, or undefined if there is none. */
   readonly snapshotBytes: number | undefined;
-  /** The log is cut only from this length on. */
+  /** While the server runs, it does not truncate a log that is smaller than this many bytes. */
   readonly minLogBytes: number;
   /** Logs when snapshots fail, and when they succeed again. */
   readonly warn: Log;
-  /** Called when the log has failed. */
+  /** Called when a snapshot fails and the write-ahead log has become unwritable too. */
   readonly onFailure: (error: unknown) => void;
 }
 
-/** How long changes collect before the next snapshot, at least. */
+/** The minimum delay between a change and the snapshot that it triggers, so that one snapshot covers many changes. */
 const FOLLOW_MS = 500;
-/** After a snapshot, the time for each of its bytes until the next one: half an hour for a megabyte. */
+/** The interval between snapshots grows with their size: half an hour for each megabyte of the last snapshot. */
 const FOLLOW_MS_PER_BYTE = 1_800_000 / 2 ** 20;
-/** The longest such time: timers of the system end at 25 days. */
+/** The maximum interval between snapshots. `setTimeout` cannot wait longer than about 25 days. */
 const LAST_FOLLOW_MS = 20 * 86_400_000;
-/** The shortest log that a server cuts. */
+/** The default size that the log must reach before a running server truncates it. */
 export const MIN_LOG_BYTES = 16 * 2 ** 20;
-/** The size of a log record with carried-over idempotency records; one record can exceed it. */
+/**
+ * Before old segments are deleted, their idempotency records are copied to the end of the log in log records of about
+ * this many bytes.
+ */
 const CARRIED_BYTES = 65_536;
-/** The number of visitors in such a record. */
+/** Before old segments are deleted, visitors are copied to the end of the log in log records of this many visitors. */
 const CARRIED_VISITORS = 4096;
-/** The number of counters that are read at a time. */
+/** The number of counters that a snapshot fetches from memory at a time. */
 const CHUNK_COUNTERS = 256;
-/** The wait after a failure, doubled with each further one, and its limit. */
+/** The base and the maximum of the exponential backoff after a failed snapshot. */
 const FIRST_RETRY_MS = 1000;
 const LAST_RETRY_MS = 30_000;
-/** The pause between two slices leaves most of the time to requests. */
+/** The pause between two slices of a snapshot, which leaves most of the processor time for requests. */
 const PAUSE_MS = 2;
 
 export class Snapshotter {
   readonly #options: SnapshotterOptions;
-  /** Whether the snapshot lacks changes. */
+  /** Whether there are changes that `counters.json` may not include yet. */
   #behind: boolean;
-  /** Whether the newest segment contains changes. */
+  /**
+   * Whether counters have changed since the last log rotation. If so, `close` writes a snapshot and truncates the log.
+   */
   #hasLogged = false;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #snapshotBytes = 0;
-  /** The next snapshot comes at this time, or when the log has outgrown this one. */
+  /** The earliest time for the next snapshot. One starts sooner only if the log grows too large or the store closes. */
   #nextMs = 0;
-  /** The bytes of idempotency records that were carried over into the newest segment. */
+  /** The bytes of idempotency records and visitors that the last truncation copied to the end of the log. */
   #carriedBytes = 0;
-  /** The latest snapshot, while the log has it but its rename might have failed. */
+  /** A snapshot that the log has recorded, but whose rename to `counters.json` has not been confirmed yet. */
   #unplaced: Snapshot | undefined;
-  /** Failed attempts in a row. */
+  /** The number of consecutive failed snapshots, which determines the backoff. */
   #failures = 0;
   #hasWarned = false;
   #closing = false;
@@ -96,7 +101,7 @@ export class Snapshotter {
     this.#nextMs = this.#options.clock.nowMs() + Math.min(bytes * FOLLOW_MS_PER_BYTE, LAST_FOLLOW_MS);
   }
 
-  /** Call this when counters have changed. */
+  /** Call this after counters have changed. It schedules a snapshot, or starts one at once if the log is too large. */
   changed(): void {
     this.#behind = true;
     this.#hasLogged = true;
@@ -119,7 +124,11 @@ export class Snapshotter {
     await this.#running;
   }
 
-  /** Whether the log is long enough to cut. Carried-over records count as part of the snapshot. */
+  /**
+   * Whether the log is large enough to truncate: larger than `minLogBytes`, and more than twice the size of the
+   * snapshot. Records that were copied forward count as part of the snapshot, because truncating again would not remove
+   * them.
+   */
   #hasOutgrown(): boolean {
     const grown = this.#options.log.bytes - this.#carriedBytes;
     return grown > Math.max(this.#options.minLogBytes, 2 * (this.#snapshotBytes + this.#carriedBytes));
@@ -143,9 +152,10 @@ export class Snapshotter {
         this.#behind = true;
         this.#hasLogged = true;
         if (log.failure !== undefined) onFailure(log.failure);
-        // A snapshot that fills the disk can make the log fail too, and must not come back soon.
+        // Back off further, unless the log had already failed before this attempt. The snapshot itself may have filled
+        // the disk and made the log fail, and in that case it must not be retried soon.
         if (error !== earlier) this.#failures++;
-        // A failure of the log has a message of its own.
+        // The store reports a failure of the log itself, so only warn about other errors.
         if (error !== log.failure) this.#warnOf(error);
         if (!this.#closing) this.#startIn(Math.min(LAST_RETRY_MS, FIRST_RETRY_MS * 2 ** this.#failures));
       },
@@ -161,17 +171,19 @@ export class Snapshotter {
   }
 
   /**
-   * Writes a snapshot. The counters include all changes in older segments before it begins. The log records the
-   * snapshot before the rename, so counters.json can be checked at any moment.
+   * Writes a snapshot, and deletes the segments before the one that was newest when it began. The counters in memory
+   * already include every change in those segments. The snapshot's checksums are appended to the log before the rename,
+   * so recovery can verify `counters.json` whenever a crash happens.
    */
   async #write(): Promise<void> {
     const { files, log } = this.#options;
     if (this.#unplaced !== undefined) await this.#place(this.#unplaced);
-    // A failed attempt can have left one. If the disk is full, the log needs that room for its repair.
+    // Delete a temporary file that a failed attempt left. If the disk is full, the log needs the space to recover.
     if ((await files.list()).includes(SNAPSHOT_TEMPORARY)) await files.remove(SNAPSHOT_TEMPORARY);
     if (log.failure !== undefined) throw log.failure;
     this.#behind = false;
-    // A rotation before closing makes the next start fast, and reveals an older copy put over these files.
+    // Start a new segment, so that the older ones can be deleted. At shutdown, this makes the next start fast. It also
+    // lets recovery notice if someone later copies older files into this directory.
     if (this.#closing || this.#hasOutgrown()) {
       this.#hasLogged = false;
       await log.rotate();
@@ -185,8 +197,8 @@ export class Snapshotter {
   }
 
   /**
-   * Renames the temporary snapshot. The log knows two snapshots, the one in place and the next one, so this one must
-   * be in place before another is written.
+   * Renames the temporary file to `counters.json`. This must succeed before another snapshot is written, because the
+   * log only remembers the checksums of the last two snapshots.
    */
   async #place(snapshot: Snapshot): Promise<void> {
     const { files } = this.#options;
@@ -200,7 +212,10 @@ export class Snapshotter {
     this.#written++;
   }
 
-  /** All counters, read in chunks, since counters can be added between two slices. */
+  /**
+   * Yields all counters in key order. New counters can be added while the snapshot pauses, which would disturb an open
+   * iterator, so this fetches one chunk at a time and resumes after the last key.
+   */
   *#entries(): Generator<[string, GCounter]> {
     const { identity } = this.#options.log;
     for (let chunk = this.#next(); chunk.length > 0; chunk = this.#next(chunk.at(-1)?.key)) {
@@ -217,9 +232,9 @@ export class Snapshotter {
   }
 
   /**
-   * Removes the segments before `logFrom`. Snapshots contain neither visitors nor idempotency records, so those still
-   * needed first move to the remaining segments; the records from one segment after the other, so that a crash in
-   * between leaves less to do, however long the log was.
+   * Deletes the segments before `logFrom`. A snapshot contains neither visitors nor idempotency records, so those that
+   * have not expired are first copied to the end of the log. Each segment is deleted as soon as its idempotency records
+   * are copied, so that the progress survives a crash.
    */
   async #cut(logFrom: number): Promise<void> {
     const { idempotencyRecords, visitors, log } = this.#options;

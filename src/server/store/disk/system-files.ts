@@ -1,14 +1,14 @@
 /**
- * Implements the port `Files` on the real file system.
+ * Implements the `Files` interface on the real file system.
  *
- * Nothing else in the store touches it, except the lock.
+ * Apart from lock.ts, the disk store does all its I/O through this interface, so tests can substitute a simulated disk.
  */
 import { constants, createReadStream, fdatasync, write } from 'node:fs';
 import { mkdir, open, readFile, readdir, rename, rm, stat } from 'node:fs/promises';
 import * as paths from 'node:path';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
 
-/** Opens a directory. Creates it if it does not exist, and syncs its name. */
+/** Opens a directory. If it does not exist, creates it and syncs its parents, so that it survives a power failure. */
 export async function openDirectory(relative: string): Promise<Files> {
   const path = paths.resolve(relative);
   const made = await makeDirectory(path);
@@ -51,8 +51,9 @@ async function* piecesOf(path: string): AsyncGenerator<Buffer> {
 }
 
 /**
- * Makes a directory and its missing parents. Resolves with the topmost new one; undefined if all existed. (Node's
- * recursive `mkdir` loops for ever where the system denies that a parent exists, as below /proc.)
+ * Creates a directory and its missing parents. Resolves with the topmost directory that it created, or with undefined
+ * if the directory already existed. We avoid Node's recursive `mkdir`, because it loops forever where the system
+ * reports ENOENT although the parent exists, as it does below /proc.
  */
 async function makeDirectory(path: string): Promise<string | undefined> {
   try {
@@ -80,15 +81,15 @@ const codeOf = (error: unknown): unknown =>
   error instanceof Error && 'code' in error ? error.code : undefined;
 
 /**
- * With these flags, each write returns when it is on the disk, which saves a second call per commit. On systems other
- * than Linux, the write could end in the disk's cache.
+ * The flags that open a file for synchronous appends, which saves a separate `fdatasync` call per commit. Undefined on
+ * systems other than Linux, where O_DSYNC may leave the data in the drive's volatile cache.
  */
 const SYNCED =
   process.platform === 'linux'
     ? constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND | constants.O_DSYNC
     : undefined;
 
-/** Writes use the bare descriptor, which is faster than the handle. */
+/** Opens a file for appending. Writes go to the file descriptor directly, which is faster than using the FileHandle. */
 async function openFile(path: string): Promise<AppendFile> {
   const handle = await open(path, 'a');
   const { ino, birthtimeNs } = await orClose(handle, handle.stat({ bigint: true }));

@@ -1,8 +1,36 @@
 /**
- * Appends records to a log of numbered segments.
+ * The write-ahead log, which makes changes to the counters durable.
  *
- * A record that `append` has acknowledged survives a crash. Appending, rotating and removing run one at a time, in
- * the order of the calls.
+ * The server keeps all counters in memory. Before it acknowledges a change, it appends a record of the change to this
+ * log and syncs it, so a record survives any crash once `append` has resolved. At startup, recovery.ts rebuilds the
+ * counters from the log and the latest snapshot. A record holds the new totals of the counters, not the amounts that
+ * were added. Totals are merged by taking the larger value, so it does no harm to apply a record twice, or on top of a
+ * snapshot that already includes it.
+ *
+ * This file only writes the log. record.ts defines the records, frame.ts adds a length and checksums to each record,
+ * group-commit.ts combines concurrent requests into one record, and replay.ts reads the log back.
+ *
+ * The log is split into numbered files called segments, and only the newest segment is appended to. When a snapshot
+ * covers the older segments, snapshotter.ts has them deleted. The segments are linked in both directions:
+ *
+ *   counters-000007.log:   head   record   record   "continued"
+ *   counters-000008.log:   head   record
+ *
+ * The head, which is the first record of a segment, has the length and checksum of the previous segment. This reveals a
+ * file from another directory or from another point in time. The "continued" record says that a next segment exists.
+ * Without it, a log whose newest file was lost would look complete. To start a new segment (a rotation), we write its
+ * head under a temporary name, sync and rename the file, and only then append "continued" to the old segment. Recovery
+ * ignores a newest segment that has only a head, so a crash between any two steps is harmless.
+ *
+ * Operations run one at a time, in the order of the calls, and each append is synced before the next begins. A crash
+ * can therefore only damage the last record of the newest segment, and that record was never acknowledged. Recovery
+ * drops such a record. It treats any other damage as corruption, and refuses to start.
+ *
+ * A failed write needs more care than a crash. After a failed sync, the page cache can hold data that never reached the
+ * disk, and a second sync can succeed without writing that data. The file can also end in a record that was never
+ * acknowledged. So we never append to that file again. The log rejects every operation until `renew` has copied the
+ * acknowledged records into a new file and renamed it over the old one. The server also calls `renew` at every start,
+ * because it cannot know whether the last write of the previous process failed.
  */
 import { crc32 } from 'node:zlib';
 import { type Identity, noteOutgrown } from '../../../common/crdt/replica-id.ts';
@@ -18,35 +46,42 @@ import {
   type Snapshot,
 } from './record.ts';
 
-/** The file name of a segment of the log: counters-000001.log. */
+/** Returns the file name of the log segment with this number, for example `counters-000001.log`. */
 export const segmentName = (number: number): string => `counters-${String(number).padStart(6, '0')}.log`;
 
-/** The number in a segment's file name; undefined for other names. */
+/** Returns the number in a segment's file name, or undefined if the name is not that of a segment. */
 export function segmentNumber(name: string): number | undefined {
   const number = Number(/^counters-(\d{6,})\.log$/.exec(name)?.[1] ?? 0);
   return number > 0 && segmentName(number) === name ? number : undefined;
 }
 
+/** Describes one file of the log. */
 export interface Segment {
   readonly head: SegmentHead;
-  /** The length of the frame with the head; 0 if there is no file yet. */
+  /** The length in bytes of the segment's first frame, which holds `head`. It is 0 if the file does not exist yet. */
   readonly headBytes: number;
-  /** All that was appended. */
+  /** The length and checksum of the head and of all records that were successfully appended to the segment. */
   readonly content: Content;
 }
 
-/** All that the log is known to have. */
+/** What the server knows about the log on disk. Recovery builds this, and `WriteAheadLog` keeps it up to date. */
 export interface Log {
   readonly newest: Segment;
   /** The length in bytes of each segment except the newest, oldest first. */
   readonly older: readonly number[];
-  /** From the latest record that has one. */
+  /** The server's current and earlier replica ids, from the latest record that has an `identity`. */
   readonly identity: Identity;
-  /** From the latest two records that have one, oldest first. */
+  /** The last two snapshots that the log has recorded, oldest first. `counters.json` must match one of them. */
   readonly snapshots: readonly Snapshot[];
-  /** Records that are still to be appended. The rest includes them already. */
+  /**
+   * Records that recovery has created and that `renew` still has to append, such as a new replica id for a copied
+   * directory. The other fields already reflect these records.
+   */
   readonly missing: readonly LogRecord[];
-  /** Other files that may lack on the disk what was read from them. */
+  /**
+   * The names of older segments and of the snapshot if the directory is a copy. The program that copied them may not
+   * have synced them, so `renew` rewrites and syncs them.
+   */
   readonly unsynced: readonly string[];
 }
 
@@ -57,7 +92,7 @@ export const contentWith = (content: Content, bytes: Buffer): Content => ({
   crc32: crc32(bytes, content.crc32),
 });
 
-/** The log of an empty directory. */
+/** Returns the state of the log in an empty data directory, before the first segment has been written. */
 export const emptyLog = (identity: Identity): Log => ({
   newest: {
     head: { format: FORMAT, number: 1, file: '', snapshots: [] },
@@ -71,14 +106,18 @@ export const emptyLog = (identity: Identity): Log => ({
   unsynced: [],
 });
 
-/** The name of a file that is not complete yet. */
+/** A new file is written under this temporary name, and renamed when it is complete and synced. */
 const INCOMPLETE = 'counters.log.tmp';
 
-/** The disk stores so much of a long file while the next part is being written. */
+/** While a long file is written, a background sync starts after this many bytes, so that the final sync is short. */
 const SYNC_BYTES = 16 * 2 ** 20;
 
 type ContentOf = (fingerprint: string) => Iterable<Buffer> | AsyncIterable<Buffer>;
 
+/**
+ * Writes and syncs a new file under the temporary name, and resolves with the open file. `contentOf` receives the
+ * fingerprint that identifies the new file, and yields the bytes to write.
+ */
 async function writeIncomplete(files: Files, contentOf: ContentOf): Promise<AppendFile> {
   if ((await files.list()).includes(INCOMPLETE)) await files.remove(INCOMPLETE);
   const file = await files.open(INCOMPLETE);
@@ -94,7 +133,7 @@ async function writeIncomplete(files: Files, contentOf: ContentOf): Promise<Appe
       earlier = file.sync();
       earlier.catch(() => {});
     }
-    // A later sync can succeed although an earlier one has failed.
+    // Check the result of the background sync too, because a later sync can succeed although an earlier one failed.
     await earlier;
     await file.sync();
   };
@@ -107,7 +146,10 @@ interface OpenSegment {
   readonly file: AppendFile;
 }
 
-/** Writes a segment, with what follows its head, into a new file, which does not have its name yet. */
+/**
+ * Writes a segment to the temporary file: first its head, then the frames that `rest` yields. The caller must rename
+ * the file afterward.
+ */
 async function writeSegment(
   files: Files,
   { directory, ...others }: SegmentHead,
@@ -134,7 +176,10 @@ async function writeSegment(
 const giveName = (files: Files, { segment, file }: OpenSegment): Promise<void> =>
   orClose(file, files.rename(INCOMPLETE, segmentName(segment.head.number)));
 
-/** Yields what follows the head of a segment. With `isChecked`, rejects if the file is not what was written. */
+/**
+ * Reads a segment's file, and yields the frames after its head, up to the last record that was successfully appended.
+ * If `isChecked` is true, rejects when the file's checksum differs from the checksum of what was written.
+ */
 async function* restOf(
   files: Files,
   { head, headBytes, content }: Segment,
@@ -151,30 +196,39 @@ async function* restOf(
   if (isChecked && read.crc32 !== content.crc32) throw new Error(`${name} is not what was written`);
 }
 
-/** The disk must have room for this after a failure: enough for some batches and a snapshot of few counters. */
+/**
+ * After a failed write, `renew` writes this buffer to test for free space before the log accepts records again. The
+ * size is enough for a few batches and a small snapshot.
+ */
 const SPARE_ROOM = Buffer.alloc(2 ** 20);
 
-/** The last record of every segment except the newest. */
+/** The record that ends every segment except the newest. It lets recovery notice that the next segment is missing. */
 const CONTINUED = encodeFrame(encodeRecord({ isContinued: true }));
 
 export class WriteAheadLog {
   readonly #files: Files;
   readonly #segmentBytes: number;
   #log: Log;
-  /** What the log is if the last rename of `renew` has taken effect, although it got an error. */
+  /**
+   * The state that `renew` was about to switch to when its final rename failed. A rename can take effect although it
+   * reports an error, so the next call to `renew` checks whether it has to adopt this state.
+   */
   #renewed: Log | undefined;
-  /** The newest segment, once the log has been opened. */
+  /** The open file of the newest segment, or undefined until the first `renew` has succeeded. */
   #file: AppendFile | undefined;
   #last: Promise<unknown> = Promise.resolve();
   #failure: Error | undefined = new Error('the log is not open');
   #fullAtBytes: number;
 
-  /** Call `renew` first. A segment is full at `segmentBytes` bytes. */
+  /**
+   * The log rejects all operations until `renew` has succeeded. It starts a new segment when the newest one has reached
+   * `segmentBytes` bytes.
+   */
   constructor(files: Files, log: Log, segmentBytes: number) {
     this.#files = files;
     this.#log = log;
     this.#segmentBytes = segmentBytes;
-    // The next segment has the present format.
+    // Treat a segment in an older format as full, so that the first append starts a segment in the current format.
     this.#fullAtBytes = log.newest.head.format < FORMAT ? 0 : segmentBytes;
   }
 
@@ -182,7 +236,7 @@ export class WriteAheadLog {
     return this.#log.identity;
   }
 
-  /** The bytes of all segments. */
+  /** The total size of all segments, in bytes. */
   get bytes(): number {
     return this.#log.older.reduce((sum, bytes) => sum + bytes, this.#log.newest.content.bytes);
   }
@@ -197,24 +251,28 @@ export class WriteAheadLog {
     return this.newest - this.#log.older.length;
   }
 
-  /** Set at first, and when an append has failed. The log rejects everything until it has been renewed. */
+  /**
+   * The error that every operation currently rejects with, or undefined if the log is writable. It is set before the
+   * first `renew` and after a failed append, and a successful `renew` clears it.
+   */
   get failure(): Error | undefined {
     return this.#failure;
   }
 
   /**
-   * Puts a new file in place of the newest segment, with all that was appended to it. If this rejects, call it again.
+   * Makes the log writable, at startup or after a failed write. Copies the acknowledged records of the newest segment
+   * into a new file, and renames that file over the old one. If this rejects, it is safe to call it again.
    *
-   * After a failed write, the old file can lack on the disk what the system still has in its cache, and can have a record that
-   * was never acknowledged. Neither a later sync nor writing the same again in place is sure to mend it. The same is true after
-   * a start, since whoever wrote last may have failed.
+   * The old file cannot be trusted: the page cache may hold data that never reached the disk, and the file may end in a
+   * record that was never acknowledged. Neither another sync nor overwriting the data in place is sure to fix that.
+   * This also applies at startup, because the last write of the previous process may have failed.
    */
   async renew(): Promise<void> {
     const files = this.#files;
     await this.#last;
     if (this.#renewed !== undefined && !(await files.list()).includes(INCOMPLETE)) this.#log = this.#renewed;
     this.#renewed = undefined;
-    // At the start, recovery has just checked every record.
+    // Only a repair after a failed write has to verify the old file. At startup, recovery has just checked it.
     const isRepair = this.#file !== undefined;
     if (isRepair) await (await writeIncomplete(files, () => [SPARE_ROOM])).close();
     for (const name of this.#log.unsynced) {
@@ -236,8 +294,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Resolves with the record's length in bytes when it is on the disk. If the newest segment is full, tries to begin
-   * a new one first.
+   * Appends a record, and resolves with its length in bytes once it is synced. If the newest segment is full, this
+   * first tries to start a new segment. If the new file cannot be created, the record goes into the full segment.
    */
   append(record: LogRecord): Promise<number> {
     return this.#inTurn(async () => {
@@ -262,15 +320,15 @@ export class WriteAheadLog {
     });
   }
 
-  /**
-   * Starts a new segment after everything that was appended. If that is impossible, rejects and leaves the log as it
-   * was.
-   */
+  /** Starts a new segment once all earlier appends have finished. If that fails, rejects without losing any record. */
   rotate(): Promise<void> {
     return this.#inTurn(() => this.#rotate());
   }
 
-  /** Removes the segments before this number: oldest first, each synced before the next, so a crash leaves no gap. */
+  /**
+   * Deletes the segments whose numbers are lower than `number`, but never the newest. It deletes the oldest first, and
+   * syncs the directory after each, so that a crash cannot leave a gap in the numbers.
+   */
   removeBefore(number: number): Promise<void> {
     return this.#inTurn(async () => {
       while (this.oldest < Math.min(number, this.newest)) {
@@ -286,8 +344,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Continues in a new segment. The old one's last record says so, which reveals the loss of the new one. Until then the new one
-   * is ignored, so the remains of a failure do no harm.
+   * Creates the next segment, and then appends the `CONTINUED` record to the old one, so that recovery can notice if
+   * the new file is ever lost. Recovery ignores a segment that has only a head, so a failure halfway is harmless.
    */
   async #rotate(): Promise<void> {
     const { newest, older, identity, snapshots } = this.#log;
@@ -302,24 +360,25 @@ export class WriteAheadLog {
     const last = this.#file;
     this.#file = file;
     this.#log = { ...this.#log, newest: segment, older: [...older, newest.content.bytes + CONTINUED.length] };
-    // The head does not count: after a long one, each record would begin a segment.
+    // The head does not count toward the size limit. Otherwise a very long head would fill each segment at once.
     this.#fullAtBytes = segment.headBytes + this.#segmentBytes;
     await last?.close();
   }
 
-  /** After a rejection, the frame may or may not be on the disk. */
+  /** Appends and syncs a frame. If this rejects, the frame may or may not be on disk, and the log needs `renew`. */
   async #append(frame: Buffer): Promise<void> {
     try {
       await this.#file?.appendSynced(frame);
     } catch (error) {
       this.#failure = asError(error);
-      // The system can limit the length of files.
+      // The write may have hit a limit on the size of a file, so start a new segment after the repair.
       this.#fullAtBytes = 0;
       await this.#file?.close();
       throw error;
     }
   }
 
+  /** Runs `task` after all earlier operations have finished. Rejects without running it if the log has failed. */
   #inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
     const result = this.#last.then(() => {
       if (this.#failure !== undefined) throw this.#failure;
@@ -331,8 +390,8 @@ export class WriteAheadLog {
 }
 
 /**
- * The snapshots that counters.json can be after `record`, oldest first: the one in place, and one about to replace
- * it.
+ * Returns the snapshots that `counters.json` may match once `record` is in the log, oldest first. There can be two,
+ * because the log records a new snapshot before the file is renamed, and a crash can happen in between.
  */
 export function latestSnapshots(before: readonly Snapshot[], record: LogRecord): readonly Snapshot[] {
   if (record.segment !== undefined) return record.segment.snapshots;
