@@ -1,9 +1,10 @@
 /**
- * Checks who may use a route: tokens, hosts and origins.
+ * Access control: checks a request's token, `Host` header and origin.
  *
- * Writing needs a token, if one is set; without one, only this machine may change the cluster. On a loopback host,
- * the server refuses names that could belong to somebody else. Pages of other origins may use it only if an operator
- * has allowed them.
+ * If the server has a token, writing requires a token, and with `--private` so does reading. Without a token, only
+ * clients on this machine may change the cluster or download a backup. A server on a loopback address refuses unknown
+ * host names, to prevent DNS rebinding. Web pages of other origins may only use the server if `--allow-origin` lists
+ * them.
  */
 import type { IncomingMessage } from 'node:http';
 import { isLoopback } from '../cluster/address.ts';
@@ -18,31 +19,32 @@ import type { Increment } from '../store/store.ts';
 import { type Grant, incrementsOf, type Permission, type Tokens } from './tokens.ts';
 
 export interface Access {
-  /** Writers must present one of these; undefined if anybody may write. */
+  /** The tokens that the server accepts, or undefined if anybody may write. */
   readonly tokens: Tokens | undefined;
   /** Whether readers must present a token too. */
   readonly isPrivate?: boolean;
-  /** Whether anybody may register and remove peers without a token. */
+  /** Whether `--insecure` is set, so that other machines may use the `local` routes of a server without a token. */
   readonly isInsecure: boolean;
   /** The origins whose pages may use the server, or `*` for all. */
   readonly allowedOrigins: readonly string[];
   /**
-   * Names that requests may use for the server, in lower case, besides those of this machine and IP addresses. If
-   * there are none, a server that other machines reach accepts any name: it cannot know its own.
+   * The host names from `--allow-host`, in lowercase. Localhost and IP addresses are always accepted. If the list is
+   * empty and the server is reachable from other machines, every name is accepted, because the server cannot know its
+   * public names.
    */
   readonly allowedHosts: readonly string[];
-  /** Whoever loads the badge of a view may increment counters whose keys begin with one of these. */
+  /** The key prefixes from `--count-views`. Anybody may increment these counters by loading `/views/KEY.svg`. */
   readonly viewsPrefixes?: readonly string[];
-  /** How many counters there can be. Views add counters only until there are half as many. */
+  /** The value of `--max-counters`. Views stop creating new counters when half of this limit is used. */
   readonly maxCounters?: number;
-  /** The host that the server listens on, in lower case. Requests may use it if it is a name. */
+  /** The value of `--host`, in lowercase. If it is a name, it is also accepted in the `Host` header. */
   readonly host: string;
 }
 
 /**
- * Throws an ApiError if a request uses a name that is not known to be this server's. An attacker can make the name of
- * a page resolve to this server, and a browser then treats the page as one of the server's own. `isReachable` says
- * whether other machines reach the server.
+ * Throws an ApiError if the request's host name is not one of this server's. This prevents DNS rebinding, in which an
+ * attacker points their own domain at this server, so that browsers treat the attacker's page as same-origin.
+ * `isReachable` is true if the server listens on an address that other machines can reach.
  */
 export function checkHost(
   { allowedHosts, host: own }: Access,
@@ -56,15 +58,19 @@ export function checkHost(
 }
 
 /**
- * The permission that requests to a route need if the server has tokens. `read`: none, unless the server is private, and the
- * handler checks it; `increment`: a restricted token suffices, and the handler checks it; `token`: the server's token;
- * `local`: the same, and a server without tokens accepts only requests from this machine.
+ * The level of access that a route requires, if the server has a token:
+ *
+ * - `read`: no token, unless the server is private. The handler checks which counters the token may read.
+ * - `increment`: any token. The handler checks which counters a restricted token may increment.
+ * - `token`: an unrestricted token.
+ * - `local`: an unrestricted token. If the server has none, the request must come from this machine.
  */
 export type Needed = 'read' | 'increment' | 'token' | 'local';
 
 /**
- * Checks a request's origin, token and address, in this order, or throws an ApiError. A token can be revoked while a request
- * arrives or its response goes on, so this returns a function for its present permissions, which throws likewise.
+ * Checks a request's origin, token and address, in this order, and throws an ApiError if one is not permitted. Returns
+ * a function that gives the token's current permissions. A token can be revoked during a long request or response, so
+ * that function repeats the checks if the tokens have been reloaded, and can throw too.
  */
 export function admit(...request: Parameters<typeof check>): () => Grant {
   const [{ tokens }] = request;
@@ -95,8 +101,8 @@ function check(
 }
 
 /**
- * Returns the permissions of a request's token, which is in a header, or in the query if it is restricted: pictures and forms
- * have no headers. Throws an ApiError without a valid token.
+ * Returns the permissions of a request's token, or throws an ApiError if the token is missing or invalid. A restricted
+ * token may be in the query instead of the `Authorization` header, because images and forms cannot set headers.
  */
 function grantOf({ tokens }: Access, { headers }: IncomingMessage, query = ''): Grant {
   if (tokens === undefined) return 'everything';
@@ -119,7 +125,10 @@ const tokenIn = (query: string): string =>
 const tokenIsMissing = (): ApiError =>
   new ApiError('unauthorized', 'this needs the header Authorization: Bearer TOKEN');
 
-/** The permissions of a request to read. Without a token, a private server permits nothing but what views show. */
+/**
+ * Returns what a request may read. That is everything, unless the server is private. On a private server, a request
+ * without a token gets no permissions, but `checkRead` still lets it read the counters under `--count-views`.
+ */
 function readGrantOf(access: Access, request: IncomingMessage, query: string): Grant {
   if (!access.isPrivate) return 'everything';
   const isAnonymous = request.headers.authorization === undefined && tokenIn(query) === '';
@@ -128,19 +137,21 @@ function readGrantOf(access: Access, request: IncomingMessage, query: string): G
 
 const NOTHING: Grant = { owner: '', permissions: [] };
 
-/** Throws an ApiError if a request may not read a counter. Call this before you look for the counter. */
+/**
+ * Throws an ApiError if a request may not read the counter. Call this before the lookup, so that nothing is revealed.
+ */
 export function checkRead(access: Access, grant: Grant, key: string): void {
   if (isViewed(access, key)) return;
   checkReader(grant, (permission) => permits(permission, key), `reading ${JSON.stringify(key)}`);
 }
 
-/** Whether anybody may count views on a counter. */
+/** Whether the key has a `--count-views` prefix, so that anybody may read the counter and count views on it. */
 export const isViewed = ({ viewsPrefixes = [] }: Access, key: string): boolean =>
   viewsPrefixes.some((prefix) => key.startsWith(prefix));
 
 /**
- * Returns what the URL of a badge needs at its end to show it to a browser that has sent a form with this query. Undefined
- * if the browser may not see it.
+ * Returns the query string for redirecting a submitted form to the counter's badge: `''` if the badge is public, or
+ * `?token=…` if the token in the form's `query` may read the counter. Returns undefined if the browser may not see it.
  */
 export function badgeQuery(access: Access, grant: Grant, query: string, key: string): string | undefined {
   if (!access.isPrivate || isViewed(access, key)) return '';
@@ -164,8 +175,9 @@ function checkReader(grant: Grant, isFor: (permission: Permission) => boolean, w
 }
 
 /**
- * The most that a request can add to any counter that its token permits. Undefined without a valid token: clients of all
- * versions can ask for this.
+ * Returns the largest amount that the request's token may add to every counter that it can increment, which is the
+ * lowest of its limits. `/health` reports this, so that clients can size their batches. Returns undefined, instead of
+ * throwing, if there is no valid token, because `/health` does not require one.
  */
 export function maxAmountOf({ tokens }: Access, { headers }: IncomingMessage): number | undefined {
   const grant = tokens?.grantOf(bearerOf(headers));
@@ -178,8 +190,9 @@ const bearerOf = ({ authorization = '' }: IncomingMessage['headers']): string =>
   /^bearer +(.*)$/i.exec(authorization)?.[1] ?? '';
 
 /**
- * Returns the increments, each with the most that the token may add to its counter. Throws an ApiError for a counter that
- * it may not increment, even by a known visitor: the response shows a value also where nothing is added.
+ * Returns the increments with `maxAmount` set to the token's limit for each counter, which the store then enforces.
+ * Throws an ApiError if the token may not increment one of the counters. That includes an increment with `once` that
+ * would add nothing, because the response would still reveal the counter's value.
  */
 export function withMaxAmounts(grant: Grant, increments: readonly Increment[]): readonly Increment[] {
   if (grant === 'everything') return increments;
@@ -198,8 +211,8 @@ const permits = ({ keyOrPrefix, isPrefix }: Permission, key: string): boolean =>
   isPrefix ? key.startsWith(keyOrPrefix) : key === keyOrPrefix;
 
 /**
- * Without a token, throws an ApiError for a request that does not come from this machine, or that a page in a browser
- * on this machine may have sent.
+ * Protects the administrative routes of a server that has no token. Throws an ApiError unless the request comes from
+ * this machine and uses a known host name. The host check stops a web page that uses DNS rebinding.
  */
 function checkLocal(access: Access, { socket }: IncomingMessage, authority: Authority | undefined): void {
   if (access.tokens !== undefined || access.isInsecure) return;
@@ -215,9 +228,9 @@ const isAllowed = ({ allowedOrigins }: Access, origin: string): boolean =>
   allowedOrigins.includes('*') || allowedOrigins.includes(origin.toLowerCase());
 
 /**
- * Throws an ApiError if a request comes from a page of an origin that is not allowed. A browser sends a simple POST
- * for any page and only withholds the response, which is too late: the counter has been incremented. The browser's
- * own header about the site is the best evidence, because neither pages nor proxies change it.
+ * Throws an ApiError if a request comes from a web page whose origin is not allowed. CORS alone is not enough: a
+ * browser sends a simple POST from any page and only hides the response, so the counter would already be incremented.
+ * `Sec-Fetch-Site` is preferred to comparing `Origin` with `Host`, because neither pages nor proxies change it.
  */
 export function checkOrigin(
   access: Access,
@@ -236,8 +249,8 @@ export function checkOrigin(
 }
 
 /**
- * Resolves the page that a form redirects to. Only pages of this server and of allowed origins are permitted, or
- * anybody could misuse the server to redirect people anywhere. Throws an ApiError.
+ * Validates the `return_to` URL of a form, and returns the location to redirect to, or undefined if there is no URL. To
+ * prevent an open redirect, throws an ApiError unless the URL is on this server or on an allowed origin.
  */
 export function returnUrl(
   { allowedOrigins }: Access,
@@ -251,13 +264,13 @@ export function returnUrl(
   if (allowedOrigins.includes(origin) && /^https?:$/.test(protocol)) return url.href;
   const own = parseAuthority(host);
   if (own !== undefined && isOriginOf(origin, own)) {
-    // Two slashes would start the name of another server.
+    // Collapse leading slashes, because a browser reads `//name` as a URL on another host.
     return pathname.replace(/^\/+/, '/') + search + hash;
   }
   throw new ApiError('foreign_origin', `return_to may not lead to ${origin}; see --allow-origin`);
 }
 
-/** Headers that let pages of allowed origins read the response. */
+/** Returns the CORS headers that let a page read the response, or no headers if its origin is not allowed. */
 export function corsHeaders(access: Access, { headers }: IncomingMessage): Record<string, string> {
   const { origin } = headers;
   if (origin === undefined || !isAllowed(access, origin)) return {};

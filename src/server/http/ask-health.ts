@@ -12,9 +12,9 @@ interface Asked {
 
 const LIMITS = { timeoutMs: 3000, maxBytes: 2 ** 20 };
 
-/** Resolves with the response, and whether the server accepts increments. Rejects if it does not respond. */
+/** Requests `/health`. Resolves with the body and whether the status was 200, and rejects if there is no response. */
 export async function askHealth({ host, port, isTls }: Asked): Promise<{ isOk: boolean; body: string }> {
-  // The certificate is for the name that clients use.
+  // Do not verify the certificate. It is issued for the server's public name, not for the local address used here.
   const agent = isTls ? new TlsAgent({ rejectUnauthorized: false }) : new Agent();
   try {
     const { status, text } = await exchange({ host, port, path: '/health', agent }, '', LIMITS);

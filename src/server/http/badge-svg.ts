@@ -1,25 +1,27 @@
 /**
- * Draws a badge: a small SVG with a label and a value.
+ * Draws a badge: a small SVG image with a label and a value.
  *
- * It has its own background, so it is readable on light and dark pages, and a title for people who cannot see it.
+ * The badge has its own background, so it is readable on light and dark pages, and a `<title>` for screen readers.
  */
 
 const HEIGHT_PX = 20;
 const FONT_PX = 12;
 const PADDING_PX = 6;
 const RADIUS_PX = 3;
-/** Multiples of the font size. */
+/** The maximum widths of a badge's label and value, as multiples of the font size. */
 const MAX_LABEL_WIDTH = 20;
 const MAX_VALUE_WIDTH = 20;
 
-/** White text on these has a contrast of at least 7. */
+/** The background colors. White text has a contrast ratio of at least 7:1 on both. */
 const LABEL_COLOUR = '#4a4f57';
 const VALUE_COLOUR = '#0b5a9e';
 
-/** Returns the badge as SVG. Any text can be a label; long ones are cut, in the title too. */
+/**
+ * Returns the badge as SVG. The label can be any text. A long label is truncated, both in the image and in its title.
+ */
 export function badgeSvg(label: string, value: number): string {
-  // XML forbids control characters and noncharacters. Several blanks are shown as one, so they must also be measured
-  // as one.
+  // Replace the characters that XML forbids. Collapse runs of white space, because SVG displays them as one space, and
+  // the measured width must match.
   const clean = label.replaceAll(/[\p{Cc}\p{Cs}\ufffe\uffff]/gu, '\ufffd').replaceAll(/\s+/g, ' ');
   const left = fitted(clean.trim(), MAX_LABEL_WIDTH);
   const right = fitted(value.toLocaleString('en'), MAX_VALUE_WIDTH);
@@ -52,7 +54,7 @@ ${textOf(value, label.widthPx)}
 `;
 }
 
-/** Stretches the text to the measured width, whatever the font. */
+/** Returns a `<text>` element. `textLength` scales it to the width that we computed, so it fits in any font. */
 function textOf({ text, widthPx }: Part, fromPx: number): string {
   const lengthPx = widthPx - 2 * PADDING_PX;
   return `<text x="${fromPx + PADDING_PX}" y="14" textLength="${lengthPx}" lengthAdjust="spacingAndGlyphs">${text}</text>`;
@@ -101,7 +103,7 @@ const WITHOUT_WIDTH = /^[\p{M}\p{Cf}]$/u;
 const OTHER = 600;
 const ELLIPSIS = '…';
 
-/** The width in thousandths of the font size. Accents add nothing to a letter. */
+/** Estimates the width of one displayed character, in thousandths of the font size. Combining accents have no width. */
 function widthOf(grapheme: string): number {
   if (WIDE.test(grapheme)) return 1100;
   let width = 0;
@@ -113,14 +115,17 @@ function widthOf(grapheme: string): number {
 
 const segmenter = new Intl.Segmenter('en');
 
-/** Returns a text and its width, as a multiple of the font size. Cuts text wider than `maxWidth`, with an ellipsis. */
+/**
+ * Truncates text with an ellipsis if it is wider than `maxWidth`, and returns it with its width. Widths are multiples
+ * of the font size.
+ */
 export function fitted(text: string, maxWidth: number): { readonly text: string; readonly width: number } {
   const room = maxWidth * 1000;
   let [width, end, endWidth] = [0, 0, 0];
   for (const { segment, index } of segmenter.segment(text)) {
     width += widthOf(segment);
     if (width > room) return { text: text.slice(0, end) + ELLIPSIS, width: (endWidth + 1000) / 1000 };
-    // An ellipsis is as wide as the font is high.
+    // Remember the last place to cut that leaves room for an ellipsis, whose width equals the font size.
     if (width <= room - 1000) [end, endWidth] = [index + segment.length, width];
   }
   return { text, width: width / 1000 };

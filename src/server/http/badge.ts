@@ -1,7 +1,7 @@
 /**
- * Declares the routes of badges: one that shows a counter, and one that also counts.
+ * Declares the two routes that return badges: `/badge/` shows a counter, and `/views/` increments it first.
  *
- * Badges are made to be shown anywhere, so pages of any origin can show one; they can read only its size.
+ * Any site may embed a badge as an image. Scripts on that site cannot read the image's content, only its size.
  */
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
@@ -26,15 +26,15 @@ const etagHeader: HeaderWords = {
   ETag: { description: 'Of this picture, for `If-None-Match`.', schema: { type: 'string' } },
 };
 
-/** 132 bits. */
+/** The length of a badge's ETag in Base64 characters, which gives 132 bits of its SHA-256 hash. */
 const ETAG_CHARS = 22;
 
 const BADGE_HEADERS = {
-  // Caches must revalidate each time. The image proxies of code hosts obey this.
+  // Caches must revalidate the badge each time. Image proxies such as GitHub's obey this.
   'cache-control': 'no-cache',
   // Allows the badge on pages that otherwise refuse content from other origins.
   'cross-origin-resource-policy': 'cross-origin',
-  // If a mistake lets a script into the picture, it cannot run.
+  // If a bug ever lets a script into the SVG, this policy keeps it from running.
   'content-security-policy': "default-src 'none'",
 };
 
@@ -102,7 +102,7 @@ export const badge = route('GET /badge/{key}.svg', {
   },
 });
 
-/** Some image proxies of code hosts keep a picture unless all of these forbid it. */
+/** The headers of a badge that counts views. Some image proxies cache an image unless all three directives are set. */
 const NOT_KEPT = { ...BADGE_HEADERS, 'cache-control': 'no-store, no-cache, max-age=0' };
 
 export const countView = route('GET /views/{key}.svg', {
@@ -116,7 +116,7 @@ export const countView = route('GET /views/{key}.svg', {
       isOptional: true,
       example: 'visitor-1',
       description: 'A text that stands for a visitor, whose further views do not count.',
-      // A page cannot show why its picture was refused, so any text will do, and similar names are ignored.
+      // An <img> cannot show an error message, so accept any value, and do not refuse misspellings of the name.
       errors: [],
       spellings: /^once$/,
       isList: true,
@@ -141,10 +141,11 @@ export const countView = route('GET /views/{key}.svg', {
         `views of ${JSON.stringify(key)} are not counted here; see --count-views`,
       );
     }
-    // An idempotency key counts as a visitor. Anybody can make up both, and too many keys would lock others out.
+    // Treat an idempotency key like a visitor id. This route needs no token, so anybody could otherwise fill the table
+    // of idempotency keys, and other clients would be refused. Excess visitors are simply forgotten.
     const once = asked.once ?? givenKeyOf(request, asked.idempotency_key);
     const isView = request.method === 'GET' && !isPrefetch(request);
-    // Anybody can make up keys, and must leave room for the counters of others.
+    // Anybody can create counters through this route, so it stops creating them at half of --max-counters.
     const isNearlyFull = isView && (await store.health()).counters >= maxCounters / 2;
     if (isNearlyFull && (await store.read(key)).value === 0) {
       throw new ApiError('too_many_counters', 'there are too many counters for views to add one');
@@ -156,13 +157,15 @@ export const countView = route('GET /views/{key}.svg', {
   },
 });
 
-/** Whether a browser loads a page that nobody may ever see. */
+/** Whether the request is a browser's prefetch or preview, which nobody may ever look at and which is not a view. */
 const isPrefetch = ({ headers }: IncomingMessage): boolean =>
   ['sec-purpose', 'purpose', 'x-purpose', 'x-moz'].some((name) =>
     /prefetch|preview/.test(String(headers[name])),
   );
 
-/** Whether the client already has this picture (RFC 9110, 13.1.2). */
+/**
+ * Whether the `If-None-Match` header matches the ETag, so that the client's cached copy is current (RFC 9110, 13.1.2).
+ */
 const hasCopy = (ifNoneMatch: string | undefined, etag: string): boolean =>
   ifNoneMatch !== undefined &&
   (ifNoneMatch.trim() === '*' ||

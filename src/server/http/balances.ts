@@ -1,18 +1,22 @@
-/** Finds the counters with the largest balances, such as likes without those taken back. */
+/**
+ * Finds the counters with the largest balances. The balance of `KEY` is its value minus the value of `KEY/undone`, for
+ * example the number of likes minus the likes that were taken back.
+ */
 import { UNDONE } from '../../common/crdt/undone.ts';
 import type { NamedCounter, Store } from '../store/store.ts';
 
 export interface Balance extends NamedCounter {
-  /** The value without that of the counter UNDONE. It can be negative. */
+  /** The counter's value minus the value of the counter `KEY/undone`. It can be negative. */
   readonly balance: number;
 }
 
-/** How many counters are compared at most. */
+/** The search for the largest balances examines at most this many counters, starting with the largest values. */
 const MAX_COMPARED = 4096;
 
 /**
- * Resolves with the `limit` largest balances, largest first; equal ones in the order of their keys. Resolves with fewer if
- * it would have to compare more than MAX_COMPARED counters. Rejects like `Store.largest`.
+ * Resolves with the `limit` largest balances, largest first, with ties sorted by key. The list is shorter if the rest
+ * cannot be determined from the `MAX_COMPARED` largest counters. Rejects with an ApiError if the store is overloaded or
+ * unavailable.
  */
 export async function largestBalances(
   store: Store,
@@ -23,7 +27,8 @@ export async function largestBalances(
     const found = await store.largest(prefix, compared);
     const keys = found.map(({ key }) => key).filter((key) => !key.endsWith(UNDONE));
     const all = await Promise.all(keys.map((key) => balanceOf(store, key)));
-    // No balance is larger than its counter, so those that were not found come after the last one.
+    // A balance never exceeds its counter's value. So no counter that we have not fetched can have a balance above the
+    // value of the last one fetched, and the balances that rank before that value are in their final places.
     const last = found[compared - 1];
     const certain = all.filter(
       (each) => last === undefined || inOrder(each, { key: last.key, balance: last.value }) <= 0,
@@ -34,7 +39,10 @@ export async function largestBalances(
   }
 }
 
-/** Reads both together: a like that is taken back meanwhile must not be subtracted without having been added. */
+/**
+ * Reads a counter and its `/undone` counter at the same time. If they were read one after the other, a like that is
+ * added and taken back in between would be subtracted without having been added.
+ */
 async function balanceOf(store: Store, key: string): Promise<Balance> {
   const [{ value, nodes, lowerBound }, undone] = await Promise.all([
     store.read(key),

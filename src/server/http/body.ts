@@ -1,8 +1,9 @@
 /**
- * Reads the bodies of requests, up to a limit.
+ * Reads and decodes request bodies, up to a size limit.
  *
- * The first byte shows whether there is a body, whatever the head says; only then does its content type matter.
- * Reading also rejects, with the connection's error, if the client leaves before the end.
+ * The content type is only checked when the first byte of a body arrives, so a request with an empty body is accepted
+ * with any content type. If the client disconnects before the body is complete, reading rejects with the socket's
+ * error.
  */
 import type { IncomingMessage } from 'node:http';
 import { MAX_MESSAGE_BYTES } from '../cluster/net/http-transport.ts';
@@ -13,17 +14,22 @@ import { ApiError } from '../store/api-error.ts';
 import type { Schema } from './shape.ts';
 
 export const MAX_BODY_BYTES = 65_536;
-/** An escaped name of 256 bytes takes up to 768, and its total 16 digits, with quotes, a colon and a comma. */
+/**
+ * The maximum size of one entry of `nodes` in JSON: 768 bytes for an escaped replica id, 16 digits, and punctuation.
+ */
 const MAX_TOTAL_BYTES = 800;
-/** How much of a body beyond the limit is read and dropped, which gives the client a chance to read the error. */
+/**
+ * If a body is too long, up to this many more bytes are read and discarded before the error is sent. A client that is
+ * still sending might otherwise never see the error.
+ */
 const MAX_DROPPED_BYTES = 2 ** 20;
 
-/** The longest body of a merge: room for a counter with `maxNodes` totals. */
+/** Returns the size limit for the body of a merge, which must have room for a counter with `maxNodes` totals. */
 export const maxMergeBytesOf = (maxNodes: number): number => MAX_BODY_BYTES + maxNodes * MAX_TOTAL_BYTES;
 
 /**
- * Resolves with a body that is JSON or, if `canBeForm`, an HTML form: pages can send one without a script, or while being
- * left. Rejects with an ApiError, for example if it is longer than `maxBytes`.
+ * Resolves with the raw body of a request. Its content type must be JSON or, if `canBeForm` is true, a URL-encoded
+ * form. Rejects with an ApiError if it has another type or is longer than `maxBytes`.
  */
 export const readBody = (
   request: IncomingMessage,
@@ -31,7 +37,9 @@ export const readBody = (
   maxBytes = MAX_BODY_BYTES,
 ): Promise<Buffer> => readBytes(request, maxBytes, canBeForm ? checkFields : checkJson);
 
-/** Decodes what `readBody` has read. The fields of a form become members, and no body is `{}`. Throws an ApiError. */
+/**
+ * Parses a body from `readBody` as JSON or as a form. An empty body gives `{}`. Throws an ApiError if it is malformed.
+ */
 export const decodeBody = (request: IncomingMessage, bytes: Buffer, schema: Schema): unknown =>
   isOfType(FORM_TYPE, request) ? fieldsOfForm(bytes.toString(), schema) : jsonFrom(bytes);
 
@@ -64,12 +72,12 @@ const isOfType = (type: RegExp, { headers }: IncomingMessage): boolean =>
 const JSON_TYPE = /^application\/json\s*(?:;|$)/i;
 const FORM_TYPE = /^application\/x-www-form-urlencoded\s*(?:;|$)/i;
 
-/** Resolves with the body of a peer's request. Rejects with an ApiError. */
+/** Resolves with the body of a peer's request. Rejects with an ApiError if it is too long or compressed. */
 export async function readMessage(request: IncomingMessage): Promise<string> {
   return (await readBytes(request, MAX_MESSAGE_BYTES, () => {})).toString();
 }
 
-/** Throws an ApiError if the body is encoded. */
+/** Throws an ApiError if the body has a content encoding such as gzip, or a transfer encoding other than chunked. */
 function checkCodings({ headers }: IncomingMessage): void {
   const { 'content-encoding': encoding = '', 'transfer-encoding': transfer = 'chunked' } = headers;
   if (encoding !== '' && encoding.toLowerCase() !== 'identity') {
@@ -84,8 +92,8 @@ function checkCodings({ headers }: IncomingMessage): void {
 }
 
 /**
- * Calls `check` with the request as soon as a body arrives. Rejects with an ApiError, or with the error that `check`
- * throws.
+ * Resolves with the body of a request. Calls `check` when the first bytes arrive, and rejects with any error that it
+ * throws. Rejects with an ApiError if the body is compressed or longer than `maxBytes`.
  */
 function readBytes(
   request: IncomingMessage,
@@ -122,7 +130,10 @@ function readBytes(
 
 const NOTHING = Buffer.alloc(0);
 
-/** Decodes the fields of a form as if they were JSON. Throws an ApiError if a field occurs twice. */
+/**
+ * Converts a URL-encoded form to the object that the equivalent JSON body would give. Throws an ApiError if a field
+ * occurs twice, or if the text is actually JSON.
+ */
 function fieldsOfForm(text: string, { properties }: Schema): Readonly<Record<string, unknown>> {
   if (/^\s*[[{]/.test(text)) {
     throw new ApiError('invalid_body', 'the body is JSON, not a form: send Content-Type: application/json');
@@ -134,7 +145,9 @@ function fieldsOfForm(text: string, { properties }: Schema): Readonly<Record<str
   return Object.fromEntries(fields.map(([name, value]) => [name, fieldFrom(value, schemas.get(name))]));
 }
 
-/** Decodes a field of a form or a query as if it were JSON: its schema says whether a whole number is one. */
+/**
+ * Converts a form or query value to a number if its schema is `integer` and it consists of digits. Otherwise keeps it.
+ */
 export const fieldFrom = (text: string, { type }: Schema = {}): string | number =>
   type === 'integer' && WHOLE.test(text) ? Number(text) : text;
 

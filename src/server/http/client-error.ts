@@ -10,9 +10,12 @@ import { ApiError } from '../store/api-error.ts';
 import type { Connections } from './connections.ts';
 import { errorReply } from './reply.ts';
 
-/** Sends an error after any pending response on the connection, then closes it. An ApiError is sent as it is. */
+/**
+ * Sends an error response on a connection, after any response that is already being written, and closes the connection.
+ * An ApiError is sent unchanged, and an error from Node's parser is converted to an ApiError.
+ */
 export function answerClientError(error: Error, socket: Duplex, connections: Connections): void {
-  // Without a TLS handshake, no response is possible.
+  // If the TLS handshake did not complete, we cannot send a response.
   if (!(socket instanceof Socket && connections.has(socket))) return void socket.destroy();
   const code = 'code' in error ? error.code : undefined;
   const { status, type, body, headers } = errorReply(error instanceof ApiError ? error : errorOf(code));
@@ -33,7 +36,7 @@ export function answerClientError(error: Error, socket: Duplex, connections: Con
   } else if (pending.headersSent) {
     pending.once('close', () => answerClientError(error, socket, connections));
   } else {
-    // The parser has failed on this request's body.
+    // The parser failed in the body of the pending request, so the error becomes that request's response.
     pending.writeHead(status, all);
     pending.end(body);
   }

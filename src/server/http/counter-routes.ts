@@ -13,7 +13,7 @@ import { json, key, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, TOTAL, wholeNumber } from './shape.ts';
 import { noPeriod } from './wishes.ts';
 
-/** An example for the documentation. */
+/** An example counter for the OpenAPI document. */
 export const counter = { key: 'likes', value: 8, nodes: { 'node-1': 5, 'node-2': 3 } };
 
 export const read = route('GET /counter/{key}', {
@@ -35,7 +35,10 @@ export const read = route('GET /counter/{key}', {
   },
 });
 
-/** With keys of 16 bytes, the head of a request has room for 700. */
+/**
+ * The maximum number of keys in one read. The 16 KiB limit on headers usually applies first: it fits 700 keys of 16
+ * bytes.
+ */
 const MAX_KEYS = 1000;
 
 const keys: Parameter<readonly string[]> = {
@@ -141,7 +144,7 @@ export const merge = route('POST /counter/merge/{key}', {
   },
 });
 
-/** Bounds the work of a request. */
+/** The maximum number of counters in one request to `/counters/merge`. */
 export const MAX_MERGES = 1000;
 
 const oneMerge = objectOf('a counter', { key, nodes });
@@ -180,7 +183,7 @@ export const mergeMany = route('POST /counters/merge', {
   },
   async handle({ store }, { body }) {
     const merged = body.counters.map((each) => store.merge(each.key, each.nodes));
-    // An early refusal would let a client send the batch again while the store still works on it.
+    // Wait for all merges even if one fails. Otherwise the client could retry while the store is still working on them.
     await Promise.allSettled(merged);
     return valuesReply(await Promise.all(merged));
   },
@@ -205,14 +208,13 @@ export const sync = route('GET /counter/sync/{key}', {
   },
 });
 
-// The shared counter
 
-/** The key of the shared counter, which has short paths. */
+/** The key of the shared counter, which is the one that `/count`, `/increment` and `/sync` use without naming a key. */
 export const SHARED_KEY = 'default';
 
 export const shared = json('The shared counter.', 'Count', { count: 8, node_id: 'node-1' });
 
-/** `more` are further members, each with a comma before it. */
+/** Encodes the response for the shared counter. `more` is JSON text with extra members, such as `,"counted":true`. */
 export const countJson = (nodeId: string, value: number, more = ''): string =>
   `{"count":${value},"node_id":${JSON.stringify(nodeId)}${more}}`;
 

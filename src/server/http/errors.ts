@@ -1,7 +1,7 @@
 /**
- * Maps each error code to its status, description and headers.
+ * Maps each error code to its HTTP status, its description and its response headers.
  *
- * The descriptions are Markdown for the OpenAPI document; a test compares them with docs/http-api.md.
+ * The descriptions are Markdown for the OpenAPI document. A test checks that docs/http-api.md has the same ones.
  */
 import type { ApiError, ErrorCode, StoreErrorCode } from '../store/api-error.ts';
 
@@ -9,7 +9,7 @@ type Headers = Readonly<Record<string, string>>;
 
 export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: string, headers?: Headers]>> =
   {
-    // The rest of the input is probably not HTTP either.
+    // Close the connection, because whatever follows an invalid request is probably not valid HTTP either.
     bad_request: [
       400,
       'the request is not valid HTTP, or does not have exactly one `Host`',
@@ -49,7 +49,7 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     not_json: [415, 'the content type is not `application/json`, nor a form where forms are accepted'],
     not_local: [403, 'without a token, this is accepted from the same machine only'],
     not_supported: [501, 'the store of this server cannot do this'],
-    // The next connection may lead to the other server.
+    // Close the connection, because a load balancer may send the client's next connection to the right server.
     other_server: [
       421,
       'the idempotency key names another server behind this address',
@@ -92,7 +92,7 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     unsupported_version: [505, 'the version of HTTP is neither 1.1 nor 1.0'],
   };
 
-/** The status and headers of the response to an error. */
+/** Returns the HTTP status and headers of the response for an error. */
 export function errorStatusOf({ code, details }: ApiError): { status: number; headers: Headers } {
   const [status, , headers = {}] = errors[code];
   const { allow, hasHungUp = false } = details;
@@ -102,11 +102,14 @@ export function errorStatusOf({ code, details }: ApiError): { status: number; he
   };
 }
 
-/** Any engine can be unavailable or overloaded. */
+/** The error codes for a store that is overloaded or temporarily unavailable. */
 const busy = ['too_many_requests', 'unavailable'] as const;
 const write = ['too_many_counters', 'removed', 'read_only', 'unknown_outcome', 'no_space', ...busy] as const;
 
-/** The error codes of each store method, without those about the request itself. */
+/**
+ * The error codes that each `Store` method can reject with, for the OpenAPI document. Codes for invalid input are
+ * declared with the route's parameters instead.
+ */
 export const storeErrors = {
   increment: ['overflow', 'too_many_at_once', ...write],
   merge: ['overflow', 'too_many_nodes', ...write],

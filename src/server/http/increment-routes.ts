@@ -69,7 +69,10 @@ const onceInQuery: Parameter<string | undefined> = {
   example: 'visitor-1',
 };
 
-/** Refuses what a batch can have in its body only. */
+/**
+ * Returns a variant of a query parameter that is always refused with `message`. The batch route uses this for `amount`
+ * and `once`, which belong in its body and must not be silently ignored in the query.
+ */
 const notInQuery = <T>(parameter: Parameter<T>, message: string): Parameter<undefined> => ({
   ...parameter,
   isUnlisted: true,
@@ -79,7 +82,7 @@ const notInQuery = <T>(parameter: Parameter<T>, message: string): Parameter<unde
   },
 });
 
-/** A URL. Whether it is allowed depends on the request. */
+/** The `return_to` field of a form: the URL to redirect to. `returnUrl` checks later whether that URL is allowed. */
 const returnTo: Shape<string | undefined> = optional({
   schema: {
     type: 'string',
@@ -110,7 +113,9 @@ const incrementBody: RequestBody<IncrementRequest> = {
 
 type Asked = Pick<IncrementRequest, 'amount' | 'once'>;
 
-/** An increment as the query or the body says, by 1 if neither has an amount. */
+/**
+ * Combines the query and the body into one increment. The amount defaults to 1. Throws an ApiError if they conflict.
+ */
 function incrementOf(name: string, body: Asked, inQuery: Partial<Asked> = {}): Increment {
   const { amount: by = body.amount, once: visitor = body.once } = inQuery;
   if (by !== (body.amount ?? by)) {
@@ -125,7 +130,7 @@ function incrementOf(name: string, body: Asked, inQuery: Partial<Asked> = {}): I
 
 const retryKey = { 'Idempotency-Key': idempotencyKeyHeader };
 
-/** The query of a route that increments one counter. */
+/** The query parameters of the routes that increment a single counter. */
 const queryOfOne = {
   amount: amountInQuery,
   once: onceInQuery,
@@ -133,7 +138,7 @@ const queryOfOne = {
   ...noReset,
 };
 
-/** A request to increment. */
+/** An increment request, with its token's permissions and the idempotency key from its query, if any. */
 interface Asking extends Exchange {
   readonly grant: Grant;
   readonly query: { readonly idempotency_key: string | undefined };
@@ -147,7 +152,7 @@ const scope: HeaderWords = {
   },
 };
 
-/** Tells clients which servers know the idempotency key. */
+/** Returns the header that tells a client whether a retry must go to this server or can go to any server. */
 const scopeHeader = ({ memory }: Store): Record<string, string> => ({ 'idempotency-scope': memory.scope });
 
 const location: HeaderWords = {
@@ -161,9 +166,9 @@ const FORMS =
   ' Pages can also send it as a form or as a beacon. A browser that submits a form is led to the badge of the counter.';
 
 /**
- * Increments counters for a request with `one` or `many` results. All increments count or none does. Throws an
- * ApiError if the token does not permit it or the idempotency key is invalid; rejects
- * like `Store.increment`.
+ * Checks the token's permissions, and applies the increments atomically. `kind` says whether the route takes one
+ * increment or a batch. Throws an ApiError if the token does not permit an increment or the idempotency key is invalid,
+ * and rejects with an ApiError if the store refuses.
  */
 function countIncrements(
   context: Context,
@@ -177,7 +182,7 @@ function countIncrements(
   return context.store.increment(permitted, idempotency);
 }
 
-/** The responses of a route that increments one counter. */
+/** Returns the OpenAPI descriptions of the successful responses of a route that increments a single counter. */
 const responsesOf = (answer: typeof counted) => ({
   200: { ...answer, canBeText: true, headers: scope },
   204: {
@@ -188,8 +193,9 @@ const responsesOf = (answer: typeof counted) => ({
 });
 
 /**
- * Increments one counter, and answers with the JSON for the result. Leads a form to the page that it names, or to the
- * badge, whose path is relative to that of the request. A browser that may not see the badge stays on its page.
+ * Increments the counter `name`, and responds with the JSON from `jsonOf`. A browser that submitted a form is
+ * redirected to the form's `return_to` page, or else to the relative URL `badge`. If the browser is not permitted to
+ * see the badge, it gets a 204 and stays on its page.
  */
 async function countOne(
   context: Context,
@@ -211,7 +217,7 @@ async function countOne(
   return countedReply(request, result.values[0] ?? 0, jsonOf(result, one), page, scopeHeader(store));
 }
 
-/** Clients without `once` need not be told that an increment has counted. */
+/** Returns the JSON member `counted` for an increment with `once`. Other increments always count, so they get `''`. */
 const countedJson = ({ hasCounted }: Counted, { once: visitor }: Increment, index = 0): string =>
   visitor === undefined || hasCounted === undefined ? '' : `,"counted":${hasCounted[index]}`;
 

@@ -14,7 +14,7 @@ import { noPeriod } from './wishes.ts';
 
 const somePrefix = nameOf('the prefix', 'invalid_prefix', 'What keys begin with.');
 
-/** An empty or missing prefix selects all keys. */
+/** The `prefix` query parameter. If it is empty or missing, all counters are selected. */
 export const prefix: Parameter<string> = {
   schema: { ...NAME, default: '' },
   errors: somePrefix.errors,
@@ -55,7 +55,7 @@ const limit: Parameter<number> = {
   },
 };
 
-/** The last key of the page before. */
+/** The `cursor` query parameter, which is the last key of the previous page in Base64url. */
 const cursor: Parameter<string | undefined> = {
   schema: { type: 'string', pattern: '^[A-Za-z0-9_-]+$' },
   errors: ['invalid_cursor'],
@@ -89,7 +89,7 @@ export const list = route('GET /counters', {
   async handle({ store }, { query, grant }) {
     checkReadAll(grant, query.prefix);
     if (query.order === 'key') {
-      // An extra counter shows whether there is another page.
+      // Fetch one more counter than the limit, to find out whether there is another page.
       return pageReply(await store.list(query.prefix, query.cursor, query.limit + 1), query.limit, true);
     }
     if (query.cursor !== undefined) {
@@ -103,12 +103,12 @@ export const list = route('GET /counters', {
   },
 });
 
-/** Counters with many nodes make a page end early. */
+/** A page ends early once its JSON is longer than this, which can happen if counters have many totals. */
 const MAX_PAGE_CHARS = 2 ** 20;
 
 /**
- * Builds a page of at most `most` counters, or fewer if they are long. It has a cursor if counters are left and
- * `canFollow` is true.
+ * Builds the response with at most `most` counters, or fewer if it would exceed `MAX_PAGE_CHARS`. `next_cursor` is set
+ * if counters were left out and `canFollow` is true, which means that the sort order supports paging.
  */
 function pageReply(
   found: readonly (NamedCounter & Partial<Balance>)[],
@@ -135,7 +135,7 @@ function pageReply(
 const EVENT_STREAM = {
   'content-type': 'text/event-stream',
   'cache-control': 'no-store',
-  // Otherwise Nginx buffers events.
+  // Without this header, nginx buffers the stream and delays the events.
   'x-accel-buffering': 'no',
 };
 
@@ -192,7 +192,8 @@ export const watch = route('GET /counters/watch', {
     } catch (error) {
       const retryAfter = error instanceof ApiError ? errorStatusOf(error).headers['retry-after'] : undefined;
       if (retryAfter === undefined || !request.headers.accept?.includes('text/event-stream')) throw error;
-      // The standard makes EventSource reconnect after the end of a stream, but not after an error.
+      // A browser's EventSource gives up after an error status, but reconnects when a stream ends. So report a
+      // temporary error as an empty stream that says when to retry.
       const body = `retry: ${1000 * Number(retryAfter)}\n\n`;
       return { status: 200, type: 'text/event-stream', body, headers };
     }

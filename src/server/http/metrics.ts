@@ -1,18 +1,19 @@
 /**
- * Measures the server's work, and writes Prometheus' text format.
+ * Collects the server's metrics, and formats them in the Prometheus text format.
  *
- * The names of metrics are an API. Only this file, server-routes.ts and src/server/commands contain them.
+ * Dashboards and alerts depend on the names of metrics, so they must not change. Other metrics are declared in
+ * server-routes.ts and in src/server/commands.
  */
 import type { Socket } from 'node:net';
 import type { Clock } from '../../common/runtime/clock.ts';
 
-/** Counts observations up to each bound. */
+/** A Prometheus histogram: counts observed values in buckets with fixed upper bounds. */
 class Histogram {
   readonly #bounds: readonly number[];
   readonly #counts: number[];
   #sum = 0;
 
-  /** `bounds` in ascending order. */
+  /** `bounds` are the upper bounds of the buckets, in ascending order. */
   constructor(bounds: readonly number[]) {
     this.#bounds = bounds;
     this.#counts = Array.from({ length: bounds.length + 1 }, () => 0);
@@ -25,7 +26,9 @@ class Histogram {
     this.#counts[index] = (this.#counts[index] ?? 0) + 1;
   }
 
-  /** The lines of a histogram; `labels` is empty or `a="b",`. */
+  /**
+   * Formats the histogram's samples. `labels` is empty, or extra labels with a trailing comma, such as `route="read",`.
+   */
   lines(name: string, labels = ''): string[] {
     const lines: string[] = [];
     let count = 0;
@@ -41,16 +44,16 @@ class Histogram {
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
 const COMMIT_SIZES = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 5000];
 
-/** A metric with one sample, or one for each text of labels. */
+/** A gauge or counter metric. `value` is a single number, or a map from label strings (see `labelsText`) to numbers. */
 export interface Figure {
-  /** Without the prefix `g_counter_`. Metrics of the process (`process_...`) have none. */
+  /** The metric's name. The prefix `g_counter_` is added on output, unless the name begins with `process_`. */
   readonly name: string;
   readonly type?: 'gauge' | 'counter';
   readonly help: string;
   readonly value: number | ReadonlyMap<string, number>;
 }
 
-/** Formats and escapes labels. */
+/** Formats Prometheus labels as `a="1",b="2"`, and escapes their values. */
 export const labelsText = (labels: Readonly<Record<string, string>>): string =>
   Object.entries(labels)
     .map(
@@ -62,7 +65,7 @@ export const labelsText = (labels: Readonly<Record<string, string>>): string =>
 const samplesOf = (value: Figure['value']): string[] =>
   typeof value === 'number' ? [` ${value}`] : [...value].map(([labels, each]) => `{${labels}} ${each}`);
 
-/** The most that there can be of something, by flag. */
+/** The server's configured limits, keyed by the name of their flag, such as `--max-counters`. */
 export type Limits = Readonly<Record<string, number>>;
 
 export class Metrics {
@@ -76,19 +79,21 @@ export class Metrics {
   #increments = 0;
   #connections = 0;
 
-  /** `processFigures` returns the present figures of the whole process. */
+  /**
+   * `processFigures` is called at each scrape, and returns the current values of metrics that are collected elsewhere.
+   */
   constructor(processFigures: () => readonly Figure[] = () => [], limits: Limits = {}) {
     this.#processFigures = processFigures;
     this.#limits = limits;
   }
 
-  /** Counts a connection until it closes. */
+  /** Includes a new connection in the gauge of open connections until it closes. */
   connection(socket: Socket): void {
     this.#connections++;
     socket.once('close', () => this.#connections--);
   }
 
-  /** Records an answered request. */
+  /** Adds a completed request to the request count and to the latency histogram of its route. */
   request(route: string, method: string, status: number, durationMs: number): void {
     let entry = this.#routes.get(route);
     if (entry === undefined) {
@@ -100,14 +105,14 @@ export class Metrics {
     entry.counts.set(labels, (entry.counts.get(labels) ?? 0) + 1);
   }
 
-  /** Records a committed batch. */
+  /** Records the number of increments in a batch that was written to the store, and how long the write took. */
   commit(increments: number, durationMs: number): void {
     this.#increments += increments;
     this.#commitSizes.observe(increments);
     this.#commitSeconds.observe(durationMs / 1000);
   }
 
-  /** Records reads that shared a request to the engine. */
+  /** Records the duration of one read from etcd, which may have served several HTTP requests. */
   read(durationMs: number): void {
     this.#readSeconds.observe(durationMs / 1000);
   }
@@ -116,7 +121,7 @@ export class Metrics {
     this.#loopLagSeconds.observe(lagMs / 1000);
   }
 
-  /** Returns all metrics in Prometheus' text format, followed by `figures`. */
+  /** Returns all metrics in the Prometheus text format, including the additional ones in `figures`. */
   text(figures: readonly Figure[]): string {
     const routes = [...this.#routes];
     const all: readonly Figure[] = [
@@ -165,7 +170,10 @@ export class Metrics {
   }
 }
 
-/** How much of each limit is used. `--max-counters` limits the figure `counters`. */
+/**
+ * Returns the metric with the fraction of each limit that is in use. A limit is matched to a metric by its name: for
+ * example, `--max-counters` is compared with the metric `counters`.
+ */
 function limitFigures(limits: Limits, figures: readonly Figure[]): Figure[] {
   const used = figures.flatMap(({ name, value }): [string, number][] => {
     const flag = `--max-${name.replaceAll('_', '-')}`;
@@ -189,10 +197,12 @@ const histogramFamily = (name: string, help: string, lines: (name: string) => st
   ...lines(fullName(name)),
 ];
 
-/** The time between two measurements. */
+/** The interval at which the lag of the event loop is measured. */
 export const LAG_EVERY_MS = 100;
 
-/** Measures how late timers are, in milliseconds. Requests wait just as long for their turn. */
+/**
+ * Repeatedly measures the lag of the event loop, as the time by which a timer fires late, and passes it to `observe`.
+ */
 export function measureLag(clock: Clock, observe: (lagMs: number) => void): void {
   const dueMs = clock.nowMs() + LAG_EVERY_MS;
   clock.after(LAG_EVERY_MS, () => {

@@ -1,7 +1,6 @@
 /**
- * Chooses JSON, plain text or a redirect for each client.
- *
- * It follows the header Accept (RFC 9110, 12.5.1). Without a preference, the response is JSON.
+ * Content negotiation: chooses between JSON, plain text and a redirect, based on the `Accept` header (RFC 9110,
+ * 12.5.1). The default is JSON.
  */
 import type { IncomingMessage } from 'node:http';
 import { type Reply, jsonReply } from './reply.ts';
@@ -14,8 +13,9 @@ export function valueReply(request: IncomingMessage, value: number, json: string
 }
 
 /**
- * The reply to an increment. A browser that submits a form is redirected to a page, such as the badge, which is safe
- * to reload; without one, it keeps showing the form.
+ * Builds the reply to an increment: JSON, or the bare value for clients that prefer plain text. A browser that
+ * submitted a form is redirected to `page`, so that reloading does not count again. If `page` is undefined, the browser
+ * gets a 204 and stays on the form.
  */
 export function countedReply(
   request: IncomingMessage,
@@ -38,9 +38,9 @@ export function countedReply(
 }
 
 /**
- * Whether a POST comes from a browser that will show the response. A preference for HTML proves nothing: Java's
- * HttpURLConnection has one, and labels its bodies as forms. Old browsers, and all browsers over plain HTTP, send no
- * Sec-Fetch-Mode.
+ * Whether a POST is a form submission, whose response the browser will display. It is not enough that `Accept` prefers
+ * HTML, because Java's HttpURLConnection does that too, and labels its bodies as forms. `Sec-Fetch-Mode` is reliable,
+ * but browsers omit it over plain HTTP, so we fall back on other headers that only browsers send.
  */
 function submitsForm({ headers }: IncomingMessage): boolean {
   const { 'sec-fetch-mode': mode, origin, accept = '' } = headers;
@@ -56,8 +56,8 @@ const textReply = (value: number, headers: Reply['headers']): Reply => ({
 });
 
 /**
- * The type that the header Accept prefers; the first of several with equal quality. If it accepts none, also the
- * first, which is more useful than status 406.
+ * Returns the content type in the list that the `Accept` header prefers. Ties go to the earlier type. If the header
+ * accepts none of them, returns the first, which is more useful to the client than a 406.
  */
 export function preferred<Type extends string>(
   accept: string | undefined,
@@ -73,19 +73,21 @@ export function preferred<Type extends string>(
   return best;
 }
 
-/** A media range with its quality, from 0 (not acceptable) to 1. */
+/** One entry of an `Accept` header, such as `text/*`, with its quality from 0 (not acceptable) to 1. */
 interface Range {
   readonly range: string;
   readonly quality: number;
 }
 
-/** Match the text between separators, but ignore separators in quoted strings. */
+/** These match the items of a list separated by commas or semicolons. A separator in a quoted string does not count. */
 const COMMA = /(?:[^,"]|"(?:\\.|[^"\\])*"?)+/g;
 const SEMICOLON = /(?:[^;"]|"(?:\\.|[^"\\])*"?)+/g;
 const splitAt = (text: string, between: RegExp): string[] =>
   (text.match(between) ?? []).map((part) => part.trim().toLowerCase());
 
-/** Returns nothing for invalid ranges, and for ranges with parameters that no type here has. */
+/**
+ * Parses one entry of an `Accept` header. Returns `[]` if it has a parameter other than a valid `q` or `charset=utf-8`.
+ */
 function rangeFrom(text: string): Range[] {
   const [range = '', ...parameters] = splitAt(text, SEMICOLON);
   let quality = 1;
@@ -97,7 +99,7 @@ function rangeFrom(text: string): Range[] {
   return [{ range, quality }];
 }
 
-/** The quality of a type: that of the most specific range that includes it. */
+/** Returns the quality that the most specific matching `Accept` entry gives to a content type, or 0 if none matches. */
 function qualityOf(type: string, ranges: readonly Range[]): number {
   for (const wanted of [type, type.replace(/\/.*/, '/*'), '*/*']) {
     const found = ranges.filter(({ range }) => range === wanted);

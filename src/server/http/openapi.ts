@@ -1,8 +1,4 @@
-/**
- * Builds the OpenAPI document from the declarations of the routes.
- *
- * Routes for servers only are not in it.
- */
+/** Builds the OpenAPI document from the declarations of the routes. The internal route that peers use is left out. */
 import { ApiError, type ErrorCode } from '../store/api-error.ts';
 import { errors, errorStatusOf } from './errors.ts';
 import { schemas } from './response-schemas.ts';
@@ -11,7 +7,7 @@ import { key, type RequestBody, type ResponseWords, type Route, type Words } fro
 import { routes } from './routes.ts';
 import type { Described, Schema } from './shape.ts';
 
-/** Returns the OpenAPI document as JSON. `version` is the program's. */
+/** Returns the OpenAPI document as JSON text. `version` is the version of g-counter. */
 export const openApiText = (version: string): string => JSON.stringify(openApiDocument(version));
 
 export function openApiDocument(version: string): Schema {
@@ -32,7 +28,7 @@ export function openApiDocument(version: string): Schema {
       description: DESCRIPTION,
       license: { name: 'MIT', identifier: 'MIT' },
     },
-    // Relative to this document, because a proxy can serve the API below a prefix.
+    // Use a relative URL, because a proxy may serve the API under a path prefix.
     servers: [{ url: '.', description: 'The server that this document is from.' }],
     tags: Object.entries(tags).map(([name, description]) => ({ name, description })),
     paths,
@@ -87,7 +83,7 @@ const operationObject = (route: Route, words: Words): Schema => {
     tags: [words.tag],
     summary: words.summary,
     description: words.description,
-    // A server without a token needs none.
+    // The list includes an empty requirement, because a server that has no token needs no authentication.
     security: securityOf(route),
     ...(parameters.length === 0 ? {} : { parameters: parameters.map(parameterObject) }),
     ...(route.body === undefined ? {} : { requestBody: bodyObject(route.body) }),
@@ -100,7 +96,7 @@ const operationObject = (route: Route, words: Words): Schema => {
   };
 };
 
-/** A parameter with its name and its place in the request. */
+/** A parameter together with its name and its location: the path, the query or a header. */
 type PlacedParameter = Described &
   Pick<Parameter, 'description' | 'example'> & {
     readonly name: string;
@@ -177,7 +173,7 @@ const responseObject = ({
       }),
 });
 
-/** Any request can get these: it is not proper HTTP, or the server has a bug. */
+/** The error codes that any request can get, for example because it is not valid HTTP or the server has a bug. */
 const generalErrors: readonly ErrorCode[] = [
   'bad_request',
   'timeout',
@@ -188,7 +184,7 @@ const generalErrors: readonly ErrorCode[] = [
   'unsupported_version',
 ];
 
-/** Requests that match no operation get these. */
+/** The error codes for requests whose path or method matches no route. */
 export const otherErrors: readonly ErrorCode[] = ['not_found', 'method_not_allowed'];
 
 const bodyErrors: readonly ErrorCode[] = [
@@ -199,7 +195,7 @@ const bodyErrors: readonly ErrorCode[] = [
   'unsupported_transfer',
 ];
 
-/** The error codes of a route, which follow from its declaration, without the general ones. */
+/** Derives the error codes that a route can return from its declaration. `generalErrors` are not included. */
 function codesOf(route: Route, words: Words): Set<ErrorCode> {
   const { access, method, needs, body, query = {} } = route;
   const parameters = [...parametersOf(route, words), ...Object.values(query)];
@@ -213,14 +209,16 @@ function codesOf(route: Route, words: Words): Set<ErrorCode> {
   return new Set(codes);
 }
 
-/** The error responses of an operation by status; `default` has the general ones. */
+/**
+ * Returns a route's OpenAPI error responses by status. The `default` response covers errors that any route can return.
+ */
 function errorResponsesOf(route: Route, words: Words): Record<string, Schema> {
   const byStatus = new Map<number, ErrorCode[]>();
   for (const code of codesOf(route, words)) {
     const { status } = answerTo(code);
     byStatus.set(status, [...(byStatus.get(status) ?? []), code]);
   }
-  // The default response does not apply to a status that is listed.
+  // OpenAPI's `default` does not apply to a status that is listed, so add the general errors to those statuses too.
   for (const code of generalErrors) byStatus.get(answerTo(code).status)?.push(code);
   return {
     ...Object.fromEntries([...byStatus].map(([status, codes]) => [status, errorResponse(codes)])),
@@ -246,7 +244,7 @@ const errorWith = (codes: readonly ErrorCode[]): Schema => ({
   ],
 });
 
-/** The headers of responses with these codes. A header is required if all codes have it. */
+/** Describes the headers of the error responses with these codes. A header is required only if every code sends it. */
 function headersOf(codes: readonly ErrorCode[]): Readonly<Record<string, Schema>> {
   const sent = codes.map((code) => Object.keys(answerTo(code).headers));
   return Object.fromEntries(

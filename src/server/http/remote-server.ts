@@ -1,7 +1,7 @@
 /**
- * Lists and merges the counters of a running server, for commands.
+ * The HTTP client with which `import` and `export` list and merge the counters of a running server.
  *
- * Both are safe to repeat, so it retries while the server is busy or out of reach.
+ * Listing and merging are idempotent, so requests are retried while the server is busy or temporarily unreachable.
  */
 import { Agent } from 'node:http';
 import { Agent as TlsAgent } from 'node:https';
@@ -20,7 +20,7 @@ import { MAX_BODY_BYTES } from './body.ts';
 import { MAX_MERGES } from './counter-routes.ts';
 
 interface RemoteOptions {
-  /** Can have a path, if a proxy serves the server below one. */
+  /** The server's base URL. It can include a path if the server is behind a proxy that adds a path prefix. */
   readonly url: URL;
   readonly token: string | undefined;
   readonly clock: Clock;
@@ -29,10 +29,13 @@ interface RemoteOptions {
 
 const LIMITS = { timeoutMs: 30_000, maxBytes: 2 ** 27 };
 const BACKOFF = { firstMs: 100, longestMs: 2000 };
-/** How long a request is repeated if the server fails, and if it asks to wait. */
+/** How long to keep retrying a request: `busy` if the server answers 429, and `failing` for other temporary errors. */
 const PATIENCE_MS = { failing: 60_000, busy: 600_000 };
 
-/** Batches start small and double while they take less than this, so a slow server is not overrun. */
+/**
+ * The size of merge batches adapts to the server's speed. It starts at `FIRST_BATCH` counters, doubles after a request
+ * that took less than `QUICK_MS`, and halves after a slower one.
+ */
 const QUICK_MS = 1000;
 const FIRST_BATCH = 50;
 
@@ -50,9 +53,11 @@ const CounterPage = object({
 const Merged = object({ counters: listOf(object({ value: integer })) });
 const Refusal = object({ error: object({ message: text }) });
 
-/** Every method rejects with an Error that says what to do. */
+/**
+ * A client for one server. If a request fails for good, the method rejects with a message that is meant for the user.
+ */
 export class RemoteServer {
-  /** Why the present request is being repeated; empty if it is not. */
+  /** The reason why the current request is being retried, for progress output. Empty if it is not being retried. */
   waitsFor = '';
   readonly #options: RemoteOptions;
   readonly #agent: Agent;
@@ -74,7 +79,10 @@ export class RemoteServer {
     }
   }
 
-  /** Merges totals in batches, and yields the size of each. Without totals, it checks that merging is permitted. */
+  /**
+   * Merges the totals into the server in batches, and yields the number of counters in each finished batch. If `totals`
+   * is empty, it sends one empty batch, which checks that the token permits merging.
+   */
   async *merge(
     totals: Iterable<readonly [key: string, nodes: GCounter]>,
   ): AsyncGenerator<number, void, void> {
@@ -104,7 +112,10 @@ export class RemoteServer {
     yield await send();
   }
 
-  /** Sends a GET, or a POST if there is a body, until the answer is final. */
+  /**
+   * Sends a POST, or a GET if `body` is empty, and decodes the response. Retries temporary failures with backoff, but
+   * fails at once if the server has never responded, because the URL is then probably wrong.
+   */
   async #ask<T>(path: string, body: string, decode: (json: unknown) => T): Promise<T> {
     const { url, clock, random } = this.#options;
     const startMs = clock.nowMs();
@@ -112,7 +123,8 @@ export class RemoteServer {
       const response = await this.#send(path, body).catch(asError);
       let [patienceMs, waitMs] = [PATIENCE_MS.failing, backoffMs(random, failures, BACKOFF)];
       if (response instanceof Error) {
-        // Node leaves the message empty if a name has several addresses, as localhost has.
+        // The error has no message if the host name has several addresses, as localhost does. Use its code in that
+        // case.
         const reason = response.message || ('code' in response ? String(response.code) : '');
         this.waitsFor = `${url.host} does not respond (${reason.trim()})`;
         if (!this.#hasResponded) throw new Error(`${this.waitsFor}: check --url, and that the server runs`);
@@ -148,7 +160,7 @@ export class RemoteServer {
   }
 }
 
-/** Undefined for a body in another form, such as the page of a proxy. */
+/** Decodes a JSON response. Returns undefined if the body has an unexpected form, such as a proxy's error page. */
 function decoded<T>(response: HttpResponse, decode: (json: unknown) => T): T | undefined {
   try {
     return decode(decodeJson(response.text));
@@ -158,7 +170,7 @@ function decoded<T>(response: HttpResponse, decode: (json: unknown) => T): T | u
   }
 }
 
-/** Says what an unwanted response means, as the end of a sentence. */
+/** Describes an unexpected response and what to do about it. The caller puts the server's host name before the text. */
 function explained(response: HttpResponse): string {
   const { status, headers } = response;
   const message = decoded(response, Refusal)?.error.message;

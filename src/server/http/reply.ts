@@ -1,4 +1,4 @@
-/** Defines replies, and builds them from counters and errors. */
+/** Defines `Reply`, the HTTP response that a handler returns, and encodes counters and errors as JSON. */
 import { encodeParts } from '../../common/crdt/encode.ts';
 import type { ApiError } from '../store/api-error.ts';
 import type { NamedCounter } from '../store/store.ts';
@@ -11,7 +11,7 @@ export interface Reply {
   readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Has all members in one literal: copying a reply to add headers would cost microseconds. */
+/** Creates a JSON reply. Pass any headers here, because copying the reply to add them later is measurably slower. */
 export const jsonReply = (body: string, status = 200, headers?: Reply['headers']): Reply => ({
   status,
   type: 'application/json',
@@ -26,12 +26,12 @@ export function errorReply(error: ApiError): Reply {
 }
 
 /**
- * Encodes a counter with everything that merges. Written by hand, because every read, list and change uses it. `more` are
- * further members, each with a comma before it.
+ * Encodes a counter as JSON, with its key, value, totals and lower bound. The text is concatenated directly for speed,
+ * because every read, list and event uses it. `more` is JSON text with extra members, such as `,"balance":3`.
  */
 export const counterJson = (counter: NamedCounter, more = ''): string =>
   `{"key":${JSON.stringify(counter.key)},"value":${counter.value},${partsJson(counter)}${more}}`;
 
-/** The parts of a counter that merge, as members of an object. Few counters have a lower bound. */
+/** Encodes the JSON members `nodes` and `floor` of a counter, without braces. `floor` is omitted if it is 0. */
 export const partsJson = ({ nodes, lowerBound }: NamedCounter): string =>
   `"nodes":${encodeParts(nodes)}${lowerBound === 0 ? '' : `,"floor":${lowerBound}`}`;

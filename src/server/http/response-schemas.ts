@@ -11,7 +11,7 @@ const text = (description: string): Schema => ({ type: 'string', description });
 const orNull = (description: string, type: string): Schema => ({ type: [type, 'null'], description });
 const listOf = (items: Schema): Schema => ({ type: 'array', items });
 
-/** An object whose `required` members are always there. */
+/** Returns the schema of an object with these required and optional properties. */
 const object = (
   required: Readonly<Record<string, Schema>>,
   optional: Readonly<Record<string, Schema>> = {},

@@ -1,7 +1,7 @@
 /**
- * Declares routes: their requests, handlers and OpenAPI descriptions.
+ * Provides `route()`, which declares a route in one place: its parameters, its handler and its OpenAPI description.
  *
- * Requests are decoded as declared, so handlers receive valid values.
+ * The query and the body are validated against the declaration before the handler runs, so handlers get valid values.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -20,11 +20,11 @@ import type { Grant } from './tokens.ts';
 import type { Turns } from './turns.ts';
 import type { Watchers } from './watchers.ts';
 
-/** The server's state and settings for all handlers. */
+/** The server's state and settings, which every handler receives. */
 export interface Context {
-  /** Reading this throws an ApiError while the server is starting. */
+  /** The counters. Reading this property throws the ApiError `starting` until the store is open. */
   readonly store: Store;
-  /** Reading this also throws an ApiError on etcd, where servers have no peers. */
+  /** Reading this property throws an ApiError while the server is starting, and on etcd, where there are no peers. */
   readonly cluster: Cluster;
   readonly state: LifeState | 'starting';
   readonly hasPeers: boolean;
@@ -33,81 +33,87 @@ export interface Context {
   readonly metrics: Metrics;
   readonly watchers: Watchers;
   readonly turns: Turns;
-  /** The longest body of a merge. */
+  /** The maximum size of the body of a request to `/counter/merge/{key}`. */
   readonly maxMergeBytes: number;
-  /** The document at `/`. */
+  /** The HTML of the web page that is served at `/`. */
   readonly page: string;
   /** Returns the document at `/openapi.json`. */
   readonly openApi: () => string;
 }
 
-/** A request that has passed its route's checks, with its response. */
+/** A request that has been matched to a route and has passed the access checks, together with its response object. */
 export interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** The key in the path, still encoded; empty if the route has none. */
+  /** The counter's key from the path, still percent-encoded. Empty if the route has no key. */
   readonly segment: string;
-  /** What follows the question mark. */
+  /** The query string, without the question mark. */
   readonly search: string;
-  /** Returns the present permissions of its token. Throws an ApiError if that has been revoked. */
+  /** Returns the current permissions of the request's token. Throws an ApiError if the token has since been revoked. */
   readonly grantNow: () => Grant;
 }
 
-/** The same with decoded values, for handlers. */
+/** What a handler receives: the request and response, plus the validated key, query and body. */
 interface Decoded<Query, Body> extends Exchange {
-  /** The permissions of its token when the handler is called. */
+  /** The permissions that the request's token has at the moment when the handler is called. */
   readonly grant: Grant;
   readonly key: string;
   readonly query: ValuesOf<Query>;
   readonly body: Body;
 }
 
-/** The reply, or undefined after taking over the response. */
+/** The result of a handler: a reply to send, or undefined if the handler writes the response itself, as streams do. */
 type Answer = Reply | undefined;
 
 interface Declaration<Query, Body> {
-  /** Its name in the metrics and in the OpenAPI document. */
+  /** The route's name: the `route` label in the metrics, and the `operationId` in the OpenAPI document. */
   readonly name: string;
-  /** The part of the server that must have started. */
+  /** The component that the route requires. Until it has started, requests are refused with `starting`. */
   readonly needs?: 'store' | 'cluster';
   readonly access?: Needed;
-  /** Whether a request can take milliseconds. Such requests take turns. */
+  /**
+   * Whether a request can take milliseconds of processor time. Such requests are queued so that they do not starve
+   * others.
+   */
   readonly isCostly?: boolean;
-  /** Whether it waits for the store to write. An overloaded server refuses such requests. */
+  /** Whether the route writes to the store. An overloaded server refuses writes with `too_many_requests`. */
   readonly isWrite?: boolean;
   readonly query?: Query;
   readonly body?: RequestBody<Body>;
-  /** Undefined for routes between servers. */
+  /** The route's description in the OpenAPI document. Undefined for the internal route that peers use. */
   readonly words?: Words;
-  /** Throws an ApiError, or rejects with one. */
+  /** Handles a validated request. To refuse the request, it throws or rejects with an ApiError. */
   readonly handle: (context: Context, exchange: Decoded<Query, Body>) => Answer | Promise<Answer>;
 }
 
 export interface Route extends Omit<Declaration<Parameters, unknown>, 'handle'> {
   readonly method: 'GET' | 'POST';
-  /** Contains `{key}` in place of the key, if there is one. */
+  /** The route's path, with `{key}` as the placeholder for a counter's key, for example `/counter/{key}`. */
   readonly path: string;
   /** Decodes a request and handles it. */
   readonly answer: (context: Context, exchange: Exchange) => Promise<Answer>;
 }
 
 export interface RequestBody<T> {
-  /** The schema's name in the document. */
+  /** The name of the body's schema in the OpenAPI document. */
   readonly name: string;
   readonly shape: Shape<T>;
   readonly example: unknown;
-  /** Whether an HTML form can also be the body. */
+  /** Whether the route accepts a URL-encoded HTML form as well as JSON. */
   readonly canBeForm?: boolean;
-  /** Replaces the usual limit. */
+  /** Returns the maximum size of this route's body in bytes, if that differs from `MAX_BODY_BYTES`. */
   readonly maxBytes?: (context: Context) => number;
 }
 
-/** The texts of the OpenAPI document. `errors` omits those that follow from the declaration. */
+/**
+ * The description of a route in the OpenAPI document. `errors` only has to list the error codes that cannot be derived
+ * from the route's parameters, body and access rule.
+ */
 export interface Words {
   readonly tag: 'Counters' | 'Shared counter' | 'Cluster' | 'Server';
-  /** A line of a table of contents. */
+  /** A one-line title for the route. */
   readonly summary: string;
-  /** Markdown. */
+  /** The longer explanation of the route, in Markdown. */
   readonly description: string;
   readonly headers?: Readonly<Record<string, Described & Pick<Parameter, 'description' | 'example'>>>;
   /** The successful responses, by status. */
@@ -117,20 +123,20 @@ export interface Words {
 
 export interface ResponseWords {
   readonly description: string;
-  /** The content type; undefined without content. */
+  /** The content type, or undefined if the response has no body. */
   readonly type?: string;
   /** Whether clients that prefer plain text get the bare number. */
   readonly canBeText?: boolean;
-  /** Undefined for binary content. */
+  /** The JSON Schema of the response body, or undefined if the body is binary. */
   readonly schema?: Schema;
   readonly example?: unknown;
-  /** The headers that are specific to this API. All of them are always present. */
+  /** The response headers to document. The OpenAPI document marks all of them as required. */
   readonly headers?: HeaderWords;
 }
 
 export type HeaderWords = Readonly<Record<string, { readonly description: string; readonly schema: Schema }>>;
 
-/** Declares a JSON response with a named schema. */
+/** Describes a JSON response for the OpenAPI document. `name` refers to a schema in response-schemas.ts. */
 export const json = (description: string, name: SchemaName, example: unknown): ResponseWords => ({
   description,
   type: 'application/json',
@@ -138,7 +144,7 @@ export const json = (description: string, name: SchemaName, example: unknown): R
   example,
 });
 
-/** Declares a route: `GET /counter/{key}`. */
+/** Declares a route. `target` is its method and path, for example `GET /counter/{key}`. */
 export function route<Query extends Parameters = Parameters, Body = undefined>(
   target: `${Route['method']} /${string}`,
   declaration: Declaration<Query, Body>,
@@ -148,7 +154,7 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
     ? (['GET', target.slice(4)] as const)
     : (['POST', target.slice(5)] as const);
   const hasKey = path.includes('{key}');
-  /** What nearly all requests have: no query. */
+  /** Most requests have no query string, so the result of decoding an empty one is cached. */
   let withoutQuery: ValuesOf<Query> | undefined;
   return {
     ...rest,
@@ -163,7 +169,7 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
       const work = (): Answer | Promise<Answer> => {
         const grant = grantNow();
         const sent = bodyFrom(request, bytes, body);
-        // With all members in one literal: to copy the exchange would take V8 microseconds.
+        // List the properties explicitly. Copying them with the spread operator would cost microseconds per request.
         return handle(context, {
           request,
           response,
@@ -176,7 +182,8 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
           body: sent,
         });
       };
-      // Liveness and peers never wait for a turn.
+      // Routes that do not use the store, such as health checks and messages from peers, are never queued. Costly
+      // routes have already waited in server.ts.
       if (!rest.isWrite && (rest.needs !== 'store' || rest.isCostly)) return work();
       const isNew = request.socket.bytesWritten === 0;
       return rest.isWrite

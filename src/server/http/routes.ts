@@ -40,19 +40,24 @@ const fixed: ReadonlyMap<string, Route> = new Map(
   routes.filter(({ path }) => !path.includes('{key}')).map((route) => [route.path, route]),
 );
 
-/** The routes with a key, and the texts around it. */
+/** The routes whose path has a key, each with the text before and after `{key}`. The longest prefix comes first. */
 const withKey = routes
   .filter(({ path }) => path.includes('{key}'))
   .map((route) => ({ route, around: route.path.split('{key}') }))
   .toSorted((a, b) => (b.around[0]?.length ?? 0) - (a.around[0]?.length ?? 0));
 
-/** What a client or a proxy may have made of a path that has more or fewer segments than the key. */
+/**
+ * Matches a key with an empty, `.` or `..` path segment. Clients and proxies normalize such paths, so we cannot be sure
+ * which key was meant.
+ */
 const UNCERTAIN = /^\/|\/\/|\/$|(?:^|\/)\.\.?(?:\/|$)/;
 
 /**
- * Finds the route of a path, and the key in it, still encoded. A key is one segment, because slashes in it are
- * encoded. So `/counter/incr` is the counter `incr`. Some proxies decode slashes: then the longest route counts, and
- * `/counter/incr/a/b` increments `a/b`.
+ * Finds the route for a path, and the counter's key in it, still percent-encoded. Returns undefined if there is none.
+ *
+ * Slashes in a key are normally sent as `%2F`, so the key is one path segment, and `/counter/incr` reads the counter
+ * `incr`. Some proxies decode those slashes, however. The route with the longest matching prefix then wins, so
+ * `/counter/incr/a/b` increments the counter `a/b`.
  */
 export function routeOf(path: string): { route: Route; segment: string } | undefined {
   const route = fixed.get(path);

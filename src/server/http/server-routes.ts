@@ -1,7 +1,6 @@
 /**
- * Declares the routes about the server itself.
- *
- * They are the page, robots.txt, the OpenAPI document, health, metrics, slots and backups.
+ * Declares the routes that concern the server itself: the web page, robots.txt, the OpenAPI document, health, metrics,
+ * the slots on etcd, and backups.
  */
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -17,7 +16,9 @@ import { type Figure, labelsText } from './metrics.ts';
 import { jsonReply } from './reply.ts';
 import { json, route } from './route.ts';
 
-/** If the page has a bug, this policy still keeps it from loading anything from elsewhere. */
+/**
+ * Security headers for the web page. Even if the page has a bug, they keep it from loading anything from other sites.
+ */
 const PAGE_HEADERS = {
   'content-security-policy':
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
@@ -95,7 +96,7 @@ const memory = {
   once_days: 30,
 };
 
-/** Responds with 200 if the server accepts increments, and else with 503. */
+/** The health check. It responds with 200 if the server accepts increments, and with 503 otherwise. */
 export const health = route('GET /health', {
   name: 'health',
   words: {
@@ -208,7 +209,8 @@ export const backup = route('GET /backup', {
         yield piece;
       }
     };
-    // If the client has gone or its token is revoked, nobody is left to tell: an incomplete backup lacks its end.
+    // If the client disconnects or its token is revoked, it is too late to send an error. The response just ends, and
+    // `restore` rejects the partial backup because the final frame is missing.
     await pipeline(Readable.from(whilePermitted(store.backup())), response).catch(() => {});
     return undefined;
   },
@@ -242,7 +244,7 @@ export const metrics = route('GET /metrics', {
     errors: storeErrors.list,
   },
   async handle(context, { query, grant }) {
-    // Sums of increments tell values too.
+    // Metrics such as the number of increments reveal counter values, so they require permission to read everything.
     checkReadAll(grant, '');
     const { store, watchers, state } = context;
     const { isWritable, counters, idempotencyRecords, visitors, logBytes, snapshots } = await store.health();
@@ -281,13 +283,16 @@ export const metrics = route('GET /metrics', {
   },
 });
 
-/** Each value is a time series, which scrapers keep for long. */
+/**
+ * The maximum number of counter values in `/metrics`. Each becomes a time series that Prometheus stores for a long
+ * time.
+ */
 const MAX_VALUES = 1000;
 
-/** The values of the counters with the requested prefix; none without one. */
+/** Returns metrics with the values of the counters that have this key prefix, or no metrics if it is undefined. */
 async function valueFigures(store: Store, keyPrefix: string | undefined): Promise<Figure[]> {
   if (keyPrefix === undefined) return [];
-  // An extra counter shows whether any are left off.
+  // Fetch one more counter than the limit, to find out whether the list is truncated.
   const found = await store.list(keyPrefix, undefined, MAX_VALUES + 1);
   return [
     {
@@ -306,7 +311,7 @@ async function valueFigures(store: Store, keyPrefix: string | undefined): Promis
 
 export function clusterFigures(cluster: Pick<Cluster, 'members' | 'expected' | 'bytes' | 'lagMs'>): Figure[] {
   const { expected } = cluster;
-  // An address that a server has left stands for nobody.
+  // Do not count an unreachable address that no server is expected at, for example because its server has moved.
   const isLeft = (member: Member): boolean =>
     isAway(member) && member.process !== undefined && !expected.includes(member);
   const members = [...cluster.members].filter(
@@ -318,7 +323,7 @@ export function clusterFigures(cluster: Pick<Cluster, 'members' | 'expected' | '
     ['state="unreachable"', 0],
     ['state="removed"', 0],
   ]);
-  // A stopped server can be known by several addresses.
+  // One server can be known under several addresses, so count each process only once.
   const servers = new Map(
     members.map(({ state, process, address }) => [`${state} ${process?.id ?? address}`, state]),
   );

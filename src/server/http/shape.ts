@@ -1,8 +1,8 @@
 /**
- * Declares the parts of requests: each with its check and schema.
+ * Declares the values that a request can contain, such as a key or an amount.
  *
- * The check and the schema in the OpenAPI document use the same limits, and the document lists the error codes that
- * the check throws.
+ * Each declaration, called a shape, has a function that validates the value, the JSON Schema for the OpenAPI document,
+ * and the error codes that validation can throw. Keeping them together keeps the document in step with the code.
  */
 import { isTotal } from '../../common/crdt/g-counter.ts';
 import { CONTROL_CHARACTERS, MAX_NAME_BYTES, nameFault } from '../../common/crdt/names.ts';
@@ -13,31 +13,31 @@ import { ApiError, type ErrorCode } from '../store/api-error.ts';
 /** A JSON Schema (2020-12), the dialect of OpenAPI 3.1. */
 export type Schema = Readonly<Record<string, unknown>>;
 
-/** The description of a part of a request, for the document. */
+/** What the OpenAPI document needs to know about a value in a request. */
 export interface Described {
   readonly schema: Schema;
   /** The error codes for a value that does not match the schema. */
   readonly errors: readonly ErrorCode[];
-  /** Whether the part can be missing. */
+  /** Whether the request may omit the value. */
   readonly isOptional?: boolean;
 }
 
 export interface Shape<T> extends Described {
-  /** Returns the value; `json` is undefined if it is missing. Throws an ApiError if it does not match. */
+  /** Validates and returns the value, or throws an ApiError. `json` is undefined if the request omitted the value. */
   readonly decode: (json: unknown) => T;
 }
 
 type Shapes = Readonly<Record<string, Shape<unknown>>>;
 
-/** The decoded values of shapes, by the same names. */
+/** Maps an object of shapes to the type of an object with their decoded values. */
 export type ValuesOf<All> = {
   readonly [Name in keyof All]: All[Name] extends Shape<infer Value> ? Value : never;
 };
 
-/** The schema of totals and values. */
+/** The JSON Schema of a counter's value or total: an integer from 0 to 2^53 − 1. */
 export const TOTAL: Schema = { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER };
 
-/** A whole number from `minimum` to 2^53 − 1. `what` is its name in messages. */
+/** Declares an integer from `minimum` to 2^53 − 1. `what` names the value in error messages. */
 export const wholeNumber = (
   what: string,
   minimum: 0 | 1,
@@ -52,14 +52,17 @@ export const wholeNumber = (
   },
 });
 
-/** The schema of a name, which can still be empty. `maxLength` counts characters, each of at least one byte. */
+/**
+ * The JSON Schema of a key, prefix or node id. It allows the empty string. The real limit is in bytes, but `maxLength`
+ * can only count characters, so the schema is slightly more permissive than the server.
+ */
 export const NAME: Schema = {
   type: 'string',
   maxLength: MAX_NAME_BYTES,
   pattern: `^[^${CONTROL_CHARACTERS}]*$`,
 };
 
-/** The key of a counter or the id of a node. `what` is its name in messages. */
+/** Declares a non-empty name, such as a counter's key or a node id. `what` names the value in error messages. */
 export const nameOf = (what: string, code: ErrorCode, description: string): Shape<string> => ({
   schema: { ...NAME, minLength: 1, description },
   errors: [code],
@@ -77,7 +80,10 @@ export const optional = <T>(shape: Shape<T>): Shape<T | undefined> => ({
   decode: (json) => (json === undefined ? undefined : shape.decode(json)),
 });
 
-/** An object with only these members: a misspelt "amount" must not count as 1. `what` is its name in messages. */
+/**
+ * Declares an object with these members. Unknown members are refused, because a misspelled `amount` would otherwise
+ * increment by 1. `what` names the object in error messages.
+ */
 export function objectOf<Members extends Shapes>(what: string, members: Members): Shape<ValuesOf<Members>>;
 export function objectOf(what: string, members: Shapes): Shape<object> {
   const all = Object.entries(members);
@@ -102,7 +108,7 @@ export function objectOf(what: string, members: Shapes): Shape<object> {
 
 function fieldsOf(json: unknown, what: string, names: readonly string[]): Readonly<Record<string, unknown>> {
   try {
-    // The shape of a missing member refuses it, with its own code.
+    // Treat every member as optional here. If a required one is missing, its own shape refuses it with a specific code.
     return fields(json, what, [], names);
   } catch (error) {
     throw new ApiError('invalid_body', asError(error).message);

@@ -1,10 +1,13 @@
 /**
- * Streams changes to clients as server-sent events.
+ * Streams changes of counters to clients as server-sent events.
  *
- * Each event is a counter with its present value, so repeating or skipping one does no harm. Its id is the boot id
- * and the position of the change, which lets a client that was briefly away continue. After a long absence or stall,
- * it gets a `reset`: it must list the counters, and then gets later changes. Both the data waiting for a slow client
- * and the work per tick are bounded. Clients that miss out come first in the next tick.
+ * Each event has a counter's current value, so a repeated event is harmless, and intermediate values can be skipped.
+ * The event's id consists of the server's boot id and the sequence number of the change, which is called its position.
+ * A client that reconnects sends its last id, and resumes from there. If it has missed too much, it gets a `reset`
+ * event instead, and must list the counters again.
+ *
+ * Changes are sent in rounds, called ticks. The work per tick and the data buffered for a slow client are both limited.
+ * Clients that were not served in one tick go first in the next.
  */
 import type { ServerResponse } from 'node:http';
 import { type Clock, type Timer, pause } from '../../common/runtime/clock.ts';
@@ -15,40 +18,52 @@ import { counterJson } from './reply.ts';
 interface WatchersOptions {
   readonly clock: Clock;
   readonly maxWatchers: number;
-  /** The boot id of this process: positions are valid only within one. Contains no `-`. */
+  /**
+   * The random id of this run of the server. Event ids include it, because positions start over after a restart. It
+   * must not contain `-`.
+   */
   readonly bootId: string;
 }
 
-/** The time between two rounds of changes. A counter that changes more often is sent once a round. */
+/** Changes are sent to watchers at this interval. A counter that changes more often is sent once per interval. */
 const TICK_MS = 100;
-/** Proxies drop silent connections, so each gets a comment from time to time. */
+/** Proxies close idle connections, so a stream without events gets an empty comment at this interval. */
 const HEARTBEAT_MS = 15_000;
 /** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 60_000;
-/** The most text per client and tick. The rest waits until the client has read it. */
+/**
+ * The maximum amount of text to send to one client in one round. The rest waits until the client has read this much.
+ */
 const MAX_CHUNK_CHARS = 262_144;
-/** The most text that is encoded, and the most that is written to all clients, per tick. */
+/** The limits per round on the bytes of events that are encoded, and on the bytes written to all clients together. */
 const MAX_MADE_BYTES = 1_048_576;
 const MAX_WRITTEN_BYTES = 8_388_608;
-/** The most time per tick: finding a client's changes takes some even if there are none. */
+/**
+ * The limit on processor time per round. Looking for a client's changes takes time even if there is nothing to send.
+ */
 const MAX_WORK_MS = 25;
-/** The most bytes and time before waiting requests get a turn. */
+/** After writing this many bytes, or working for this long, a round pauses so that waiting requests can be handled. */
 const MAX_STRETCH_BYTES = 524_288;
 const MAX_STRETCH_MS = 2;
-/** A client that was not served for this long must list the counters: its missed changes would cost more. */
+/**
+ * A client that has not been served for this long gets a `reset` event. Listing the counters again is cheaper than
+ * sending all the changes that it missed.
+ */
 const LATE_MS = 5000;
-/** The most events that fit into a chunk. */
+/** The maximum number of changes to fetch for one client in one round. No more than this fit in `MAX_CHUNK_CHARS`. */
 const MAX_CHUNK_EVENTS = 5000;
 
-/** A client's request. */
+/** A client's request to watch counters. */
 interface Watch {
-  /** The prefix of the keys. */
+  /** Only counters whose keys begin with this prefix are watched. */
   readonly prefix: string;
-  /** The id of the last event that the client received, on another connection. */
+  /** The `Last-Event-ID` header of a client that is reconnecting, or undefined for a new client. */
   readonly lastEventId: string | undefined;
-  /** The headers of the response. */
+  /** The HTTP headers to send at the start of the stream. */
   readonly headers: Readonly<Record<string, string>>;
-  /** Throws if the client may not watch any more. */
+  /**
+   * Throws if the client's token has lost its permission. It is called before each write, and an error ends the stream.
+   */
   readonly checkPermission?: () => void;
 }
 
@@ -57,24 +72,24 @@ type WatchedStore = Pick<Store, 'changesAfter'>;
 interface Events {
   /** Server-sent events, ready to be written. */
   readonly bytes: Buffer;
-  /** After reading them, a client knows everything up to this position. */
+  /** The sequence number of the last change that these events cover. The client's next events start after it. */
   readonly position: number;
 }
 
-/** The encoded events, by position. */
+/** A cache of encoded events by the sequence number of their change, so that each is encoded only once per round. */
 type Texts = Map<number, string>;
 
 interface Watcher {
   readonly response: ServerResponse;
   readonly prefix: string;
   readonly checkPermission: (() => void) | undefined;
-  /** The position up to which the client knows everything; undefined if it must list the counters first. */
+  /** The sequence number up to which the client has been sent all changes, or undefined if it needs a `reset` event. */
   position: number | undefined;
-  /** Whether the response has begun. */
+  /** Whether the response's headers have been written. */
   hasBegun: boolean;
-  /** When the client had last read everything. */
+  /** The last time at which the connection's send buffer had room. Used to detect a client that has stopped reading. */
   drainedMs: number;
-  /** When the client was last up to date, even if there was nothing to send. */
+  /** The last time at which a round served this client, even if there was nothing to send. */
   servedMs: number;
   sentMs: number;
 }
@@ -95,8 +110,8 @@ export class Watchers {
   }
 
   /**
-   * Resolves when the response has begun; it continues until the client leaves. Rejects with an ApiError if there are
-   * too many watchers or the store cannot report changes.
+   * Starts an event stream, and resolves once its headers are written. The stream continues until the client
+   * disconnects. Rejects with an ApiError if there are too many watchers, or if the store cannot report changes.
    */
   async add(response: ServerResponse, store: WatchedStore, watch: Watch): Promise<void> {
     const { clock, maxWatchers } = this.#options;
@@ -133,7 +148,7 @@ export class Watchers {
     else this.#timer ??= clock.after(TICK_MS, this.#tick);
   }
 
-  /** Ends all responses. */
+  /** Ends all event streams. */
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
@@ -147,7 +162,7 @@ export class Watchers {
     const store = this.#store;
     this.#timer = undefined;
     if (store === undefined || this.#watchers.size === 0) return;
-    // If the store cannot report changes, the next tick asks again.
+    // Ignore an error from the store, because the next round asks again.
     void this.#sendChanges(store).then(this.#scheduleTick, this.#scheduleTick);
   };
 
@@ -156,8 +171,8 @@ export class Watchers {
   };
 
   /**
-   * Sends changes to clients, within the limits of a tick. Clients with the same position and prefix share their
-   * events.
+   * Runs one round: sends new changes to each client until the limits on time or bytes are reached. Clients that have
+   * the same position and prefix share one encoded buffer.
    */
   async #sendChanges(store: WatchedStore): Promise<void> {
     const { clock } = this.#options;
@@ -196,7 +211,7 @@ export class Watchers {
     }
   }
 
-  /** Whether a client has read everything. Disconnects it if it has not for a long time. */
+  /** Whether the client's connection has room for more data. Disconnects a client that has had none for `STALL_MS`. */
   #canTakeMore(watcher: Watcher): boolean {
     const { response, drainedMs } = watcher;
     const nowMs = this.#options.clock.nowMs();
@@ -212,7 +227,7 @@ export class Watchers {
     try {
       watcher.checkPermission?.();
     } catch {
-      // The client learns why when it connects again.
+      // The token has lost its permission. End the stream; the client gets the error when it reconnects.
       this.#watchers.delete(watcher);
       return endStream(watcher.response);
     }
@@ -224,7 +239,10 @@ export class Watchers {
     watcher.response.write(bytes.length === 0 ? ':\n\n' : bytes);
   }
 
-  /** The events after `position`. Reuses those in `texts`. */
+  /**
+   * Encodes the changes after the sequence number `position`, or a `reset` event if the store does not have them.
+   * `texts` caches the encoded events between clients.
+   */
   async #eventsAfter(
     store: WatchedStore,
     position: number | undefined,
@@ -252,14 +270,16 @@ export class Watchers {
     return { bytes: Buffer.from(text), position: changes.position };
   }
 
-  /** The position in an event id of this process; undefined for any other text. */
+  /**
+   * Extracts the sequence number from an event id. Returns undefined if the id is malformed or from before a restart.
+   */
   #positionFrom(eventId: string | undefined): number | undefined {
     const [bootId, position = ''] = eventId?.split('-') ?? [];
     return bootId === this.#options.bootId && /^\d{1,16}$/.test(position) ? Number(position) : undefined;
   }
 }
 
-/** JSON leaves Unicode's line and paragraph separators as they are, but some clients end a line there. */
+/** Escapes U+2028 and U+2029. JSON allows them unescaped, but some event stream clients treat them as line breaks. */
 const oneLine = (json: string): string =>
   json.replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
 
