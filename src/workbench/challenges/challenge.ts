@@ -8,6 +8,7 @@ import type { Message } from '../../common/message.ts';
 import { below } from '../../common/sim/random.ts';
 import type { Ranges } from '../../common/sim/ranges.ts';
 import type { Found } from '../causes/causes.ts';
+import type { Anomaly } from '../causes/general-advice.ts';
 import type { Page } from '../causes/remedies.ts';
 import type { CreateNode } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
@@ -44,7 +45,7 @@ export interface Violation {
   /** The few other operations that contradict it, each once: the send that got the same offset, the writer of a dirty read. */
   readonly others?: readonly Operation[];
   /** What Maelstrom's results call it, where they have a name: `lost`, `poll-skip`, `G1a`. */
-  readonly anomaly: string;
+  readonly anomaly: Anomaly;
   /** One sentence. */
   readonly problem: string;
   /** Looks for the cause. Only small runs ask: in a long one, that can take very long. */

@@ -176,6 +176,8 @@ export interface SmallestRun {
   readonly story: readonly string[];
   /** The cause that it shows, among `diagnoses`, if it is a known one. */
   readonly diagnosis: string | undefined;
+  /** General advice for this kind of problem. It is only present if the run proves no cause. */
+  readonly advice?: string | undefined;
   /** The command that repeats it. */
   readonly command: string;
 }

@@ -2,16 +2,15 @@
 import { COLUMNS, fold, wrap } from '../../common/runtime/fold.ts';
 import { formatRanges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
+import { adviceOnAnomalies } from '../causes/general-advice.ts';
 import type { Problem, Sums, Table } from '../challenges/challenge.ts';
 import { type Checked, type FunctionStats, kindsIn, paceNotes, type Results } from '../challenges/results.ts';
 import { eventualNote, type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { commandToExplain, moreLines, type Reach, reached, smallestLines } from '../explain/smallest-run.ts';
-import { counted, cut } from '../run/words.ts';
+import { counted, cut, shownInFull } from '../run/words.ts';
 
 const LABEL = 12;
 const NAME_WIDTH = 19;
-/** Problems are truncated to this many characters, because a problem can quote a reply with thousands of values. */
-const PROBLEM_LENGTH = 150;
 const PROBLEMS_SHOWN = 10;
 
 /**
@@ -38,6 +37,9 @@ export function formatResults(
     ...(smallest ? ['', heading, '', ...smallestLines(smallest, causes.find(isShown), reach)] : []),
     ...(smallest === null && valid !== true && others.length === 0
       ? ['', NOT_FOUND, `  ${reached(commandToExplain(program, { challenge }), reach)}`]
+      : []),
+    ...(!smallest && valid === false && causes.length === 0
+      ? ['', ...wrap(`Try: ${adviceOnAnomalies(results.anomalies)}`)]
       : []),
     '',
     ...verdicts,
@@ -133,7 +135,7 @@ const ACCEPTED = 'Maelstrom accepts this run. With --check maelstrom, its check 
  */
 function itemLines(item: string): string[] {
   const [sentence = '', ...trace] = item.split('\n');
-  return [...wrap(`- ${cut(sentence, PROBLEM_LENGTH)}`), ...trace];
+  return [...wrap(`- ${shownInFull(sentence)}`), ...trace];
 }
 
 function linesOf(verdict: Verdict): string[] {

@@ -2,6 +2,7 @@
 import type { Message } from '../../common/message.ts';
 import { type Cause, causesFrom, type Found } from '../causes/causes.ts';
 import { whyEndless } from '../causes/endless.ts';
+import { ADVICE_BY_ANOMALY, ADVICE_BY_FAILURE } from '../causes/general-advice.ts';
 import { whyRefusalIgnored } from '../causes/missing.ts';
 import { protocolCauses } from '../causes/protocol.ts';
 import type { CauseId } from '../causes/remedies.ts';
@@ -91,4 +92,17 @@ function candidatesFor(found: Counterexample): Found[] {
     ...whyEndless(trace),
     ...plainCause(trace, operation),
   ];
+}
+
+/** Returns what to try for this kind of problem. It is printed when the run proves no cause. */
+export function generalAdviceFor(found: Counterexample): string {
+  if (found.kind === 'violation') return ADVICE_BY_ANOMALY[found.anomaly];
+  const { stopped, isEndless, protocolProblems } = found.trace;
+  if (stopped?.kind === 'exit') return ADVICE_BY_FAILURE.exit;
+  if (stopped?.kind === 'refusal') return ADVICE_BY_FAILURE.setUp;
+  const failure = found.operation?.failure;
+  if (failure !== undefined) return ADVICE_BY_FAILURE[failure.kind];
+  // A run that stops after the start, although no message broke the protocol, was flooded with messages.
+  const isFlooded = stopped !== undefined && found.trace.hasStarted && protocolProblems.length === 0;
+  return isEndless || isFlooded ? ADVICE_BY_FAILURE.tooManyMessages : ADVICE_BY_FAILURE.protocol;
 }

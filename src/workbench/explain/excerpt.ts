@@ -1,14 +1,23 @@
 /** Tells the few operations of a long run that make up its problem, and how often such a problem came up. */
 import { isService } from '../hosts/addresses.ts';
+import { isLong } from '../run/plan.ts';
 import type { Event, Moment, Operation } from '../run/trace.ts';
 import { counted } from '../run/words.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
+import type { Diagnosed } from './diagnose.ts';
 import { type Line, sentence, storyOf } from './story.ts';
 
 /** A store has answered after so many further events. */
 const ANSWERS_WITHIN = 1000;
 
-export function excerptOf(found: Counterexample): Line[] {
+/** Returns the story of a counterexample: all of a small run, or the relevant requests of a long run. */
+export function linesOf(found: Diagnosed): Line[] {
+  // If a run only broke the protocol, all of its requests succeeded, so there is no story to tell.
+  if (found.level === 'protocol') return [];
+  return isLong(found.trace.plan) ? excerptOf(found) : storyOf(found.trace, found.operation, found.cited);
+}
+
+function excerptOf(found: Counterexample): Line[] {
   const { trace, challenge, kind, level, operation } = found;
   const involved = involvedIn(found);
   const first = Math.min(...involved.map(({ invoked }) => invoked.index));

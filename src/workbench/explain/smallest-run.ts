@@ -4,11 +4,9 @@ import type { Cause } from '../causes/causes.ts';
 import { TEXT_LENGTH } from '../causes/protocol.ts';
 import { challengesOf } from '../challenges/course.ts';
 import type { Row, SmallestRun } from '../challenges/results.ts';
-import { isLong } from '../run/plan.ts';
 import { commandLine } from '../run/words.ts';
-import type { Diagnosed } from './diagnose.ts';
-import { excerptOf } from './excerpt.ts';
-import { type Line, storyOf } from './story.ts';
+import { type Diagnosed, generalAdviceFor } from './diagnose.ts';
+import { linesOf } from './excerpt.ts';
 
 export const NAME = 'g-counter-workbench';
 
@@ -29,13 +27,9 @@ export function smallestRun(found: Diagnosed, program: readonly string[]): Small
   // Without a name, `explain` takes the first stage in which the plan means something.
   const isImplied = challengesOf(plan)[0]?.name === challenge.name;
   const command = commandToExplain(program, { plan, challenge: isImplied ? undefined : challenge.name });
-  return { plan, problem, story: linesOf(found).map(({ text }) => text), diagnosis: cause?.id, command };
-}
-
-function linesOf(found: Diagnosed): Line[] {
-  // All went well in a run that only broke the protocol.
-  if (found.level === 'protocol') return [];
-  return isLong(found.trace.plan) ? excerptOf(found) : storyOf(found.trace, found.operation, found.cited);
+  const story = linesOf(found).map(({ text }) => text);
+  const advice = cause === undefined ? generalAdviceFor(found) : undefined;
+  return { plan, problem, story, diagnosis: cause?.id, advice, command };
 }
 
 export const diagramOf = (found: Diagnosed): Row[] => linesOf(found).flatMap(({ rows }) => rows);
@@ -57,7 +51,7 @@ export function commandToExplain(
 
 /** What happened in a small run, why, and what to change. */
 export const smallestLines = (
-  { story, problem, command }: SmallestRun,
+  { story, problem, advice, command }: SmallestRun,
   cause: Cause | undefined,
   reach: Reach,
 ): string[] => [
@@ -67,6 +61,7 @@ export const smallestLines = (
   ...(cause === undefined
     ? []
     : [...wrap(`Why: ${cause.evidence}`), ...wrap(`Try: ${cause.remedy}`), ...moreLines(cause, reach)]),
+  ...(advice === undefined ? [] : wrap(`Try: ${advice}`)),
   // Whole, since people paste it.
   `Again: ${reached(command, reach)}`,
 ];

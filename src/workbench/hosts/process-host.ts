@@ -280,5 +280,5 @@ function lastWords(logFile: string): string[] {
 
 const quoted = (stderr: readonly string[]): string =>
   stderr.join('') === ''
-    ? ', having written nothing to stderr'
-    : `; its stderr ended with\n  ${stderr.join('\n  ')}`;
+    ? ', and wrote nothing to stderr'
+    : `\nThe end of its stderr:\n  ${stderr.join('\n  ')}`;

@@ -168,13 +168,13 @@ const spaced = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => `
  */
 export function smallestHtml({ results: { smallest } }: View): string {
   if (!smallest) return '';
-  const { story, problem, command, diagram } = smallest;
+  const { story, problem, advice, command, diagram } = smallest;
   const picture = smallestPicture(diagram);
   return `<section id="smallest"><h2>The smallest run that fails</h2>
 <div class="told">${diagram.length === 0 ? '' : `<figure>${inline(picture)}<figcaption>${picture.note}</figcaption></figure>`}
 <div><pre class="story">${story.map(storyLine).join('')}</pre>
 <p>${escape(problem)}. To repeat it:</p>
-<pre class="command">${escape(command)}</pre></div></div></section>`;
+<pre class="command">${escape(command)}</pre>${advice === undefined ? '' : `<p>Try: ${escape(advice)}</p>`}</div></div></section>`;
 }
 
 /** Renders a line of the story with a hanging indent, so that the line keeps its indentation when it wraps. */

@@ -277,21 +277,21 @@ export class Nodes implements NodeControl {
         network.detach(initialiser);
         resolve();
       };
-      const fail = (answer: string, reply?: Body): void => {
+      const fail = (problem: string, reply?: Body): void => {
         end();
-        onStop({ kind: 'refusal', node: nodeId, reply, text: `${nodeId} did not answer init ${answer}` });
+        onStop({ kind: 'refusal', node: nodeId, reply, text: `${nodeId} ${problem}` });
       };
       // A node may need others or the store for its answer, so time with faults does not count.
       const check = (): void => {
         const leftMs = Math.max(sentMs, lastFaultMs?.() ?? sentMs) + INIT_TIMEOUT_MS - clock.nowMs();
-        if (leftMs <= 0) fail(`within ${INIT_TIMEOUT_MS / 1000} s`);
+        if (leftMs <= 0) fail(`did not answer init within ${INIT_TIMEOUT_MS / 1000} s`);
         else timer = clock.after(Math.min(leftMs, INIT_TIMEOUT_MS), check);
       };
       incarnation.abandonInit = end;
       network.attach(initialiser, ({ body }) => {
         if (body['in_reply_to'] !== INIT_ID) return;
         if (body['type'] !== 'init_ok') {
-          fail(`but with ${toJson(body)}`, body);
+          fail(`answered init with ${toJson(body)} instead of init_ok`, body);
           return;
         }
         incarnation.hasAnsweredInit = true;

@@ -32,15 +32,25 @@ export const listed = (names: readonly string[], last = 'and'): string =>
 export const cut = (text: string, length: number): string =>
   text.length <= length ? text : `${text.slice(0, Math.max(0, length - 1))}…`;
 
-/** The rest of a longer value tells nothing more. */
+/** The maximum length of a value that is only mentioned in passing. */
 const VALUE_LENGTH = 60;
+/** The maximum length of the value that a failure is about: five lines of a terminal. */
+export const FULL_LENGTH = 400;
 
-/** A string as it is, any other value as JSON; long ones are cut. */
-export function shown(value: unknown): string {
+/**
+ * Formats a value for a message: a string as it is, and anything else as JSON. If the result is longer than `length`,
+ * its middle is replaced by an ellipsis. The end is kept because that is where two versions of a list usually differ.
+ */
+export function shown(value: unknown, length = VALUE_LENGTH): string {
   const text = typeof value === 'string' ? value : value === undefined ? 'nothing' : toJson(value);
-  // A terminal would obey control characters.
-  return cut(text, VALUE_LENGTH).replaceAll(/(?![\t\n])\p{Cc}/gu, '\uFFFD');
+  const half = Math.floor((length - 1) / 2);
+  const shortened = text.length <= length ? text : `${text.slice(0, half)}…${text.slice(-half)}`;
+  // A terminal would interpret control characters.
+  return shortened.replaceAll(/(?![\t\n])\p{Cc}/gu, '\uFFFD');
 }
+
+/** Formats the value that a failure is about. Only values of more than `FULL_LENGTH` characters are shortened. */
+export const shownInFull = (value: unknown): string => shown(value, FULL_LENGTH);
 
 /** A program and its arguments as one would type them. */
 export const commandLine = (program: readonly string[]): string =>

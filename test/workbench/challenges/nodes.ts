@@ -66,7 +66,7 @@ export const hosted =
           void answered().then(
             (answer) => answer && tell(src, { ...answer, in_reply_to: id }),
             (error) =>
-              onEnd(`exited with status 1; its stderr ended with\n  ${error}`, {
+              onEnd(`exited with status 1\nThe end of its stderr:\n  ${error}`, {
                 status: 1,
                 stderr: [String(error)],
               }),

@@ -17,17 +17,17 @@ test.each([
   [
     'dies at start',
     'echo "no such luck" >&2; exit 3',
-    'n0 exited with status 3; its stderr ended with\n  no such luck',
+    'n0 exited with status 3\nThe end of its stderr:\n  no such luck',
   ],
   [
     'answers init wrongly',
     `read line; echo '{"src":"n0","dest":"c0","body":{"type":"no","in_reply_to":1}}'; exec sleep 60`,
-    'n0 did not answer init but with {"type":"no","in_reply_to":1}',
+    'n0 answered init with {"type":"no","in_reply_to":1} instead of init_ok',
   ],
   [
     'dies half-way',
     `read line; echo '{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'; read line; echo alas >&2; exit 9`,
-    'n0 exited with status 9; its stderr ended with\n  alas',
+    'n0 exited with status 9\nThe end of its stderr:\n  alas',
   ],
   [
     'floods stdout',

@@ -50,7 +50,7 @@ test('a node that ends at once is found out, also by a fixture that has nothing 
     broken,
   ]);
   expect(status).toBe(1);
-  expect(stdout).toContain('received the node exited with status 3; its stderr ended with\n  why\n');
+  expect(stdout).toContain('received the node exited with status 3\nThe end of its stderr:\n  why\n');
 });
 
 test('a fixture may begin with a byte-order mark', async () => {

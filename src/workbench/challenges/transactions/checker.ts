@@ -94,7 +94,7 @@ function* dirtyReads(
     const isAborted = write.operation.outcome === 'fail';
     if (write.isLast && !isAborted) continue;
     const returned = `${node} returned ${shown(value)} for key ${shown(key)}`;
-    const found = isAborted
+    const found: Omit<Violation, 'operation'> = isAborted
       ? {
           anomaly: 'G1a',
           problem: `${returned}, from a transaction that ${write.operation.node} had refused`,
@@ -108,7 +108,7 @@ function* dirtyReads(
   }
 }
 
-function* violationOf(circle: readonly Operation[], anomaly: string): Iterable<Violation> {
+function* violationOf(circle: readonly Operation[], anomaly: 'G0' | 'G1c'): Iterable<Violation> {
   const inOrder = circle.toSorted((a, b) => a.completed.index - b.completed.index);
   const operation = inOrder.at(-1);
   if (operation === undefined) return;
