@@ -51,7 +51,7 @@ const QUICK_REAL = [
 
 /** What the API promises with every store. */
 const API =
-  /^server\/http\/(?:access|api|batch|errors|fuzz|idempotency|limits|merge-laws|merge-sync|paging|restricted|tokens|watch)\.test/;
+  /^server\/http\/(?:access|api|batch|errors|fuzz|idempotency|limits|merge-laws|merge-sync|paging|restricted|retries|tokens|watch)\.test/;
 
 const matches = (file: string, patterns: readonly RegExp[]): boolean =>
   patterns.some((each) => each.test(file));

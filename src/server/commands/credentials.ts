@@ -1,5 +1,6 @@
 /** Holds a server's certificates, tokens and keys, and reads their files again on SIGHUP. */
 import { asError } from '../../common/runtime/error.ts';
+import { systemClock } from '../../common/runtime/system.ts';
 import type { TlsMaterial } from '../../common/runtime/tls-material.ts';
 import type { Figure } from '../http/metrics.ts';
 import type { HttpServer } from '../http/server.ts';
@@ -41,7 +42,7 @@ export class Credentials {
       this.#useTls(latest);
     });
     this.#reloadFrom(options.readSecrets, 'the list of tokens and keys', (latest) => {
-      if (latest.tokens !== undefined) this.tokens?.use(latest.tokens);
+      if (latest.tokens !== undefined) this.tokens?.use(latest.tokens, systemClock.nowMs());
       if (options.engine.store === 'disk') options.engine.cluster.keyring.keys = latest.keys;
     });
     if (options.engine.store === 'disk' || options.engine.readGateway === undefined) return;

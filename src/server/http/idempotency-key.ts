@@ -1,19 +1,16 @@
-/**
- * Reads the idempotency key of a request, and fingerprints the request.
- *
- * The fingerprint tells a retry from another request that reuses the key.
- */
+/** Reads the idempotency key from a request. store/retries.ts decides whether the request is a retry. */
 import { hash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { ApiError } from '../store/api-error.ts';
-import { idOf, SHARED_OWNER } from '../store/key-owners.ts';
+import { SHARED_OWNER } from '../store/key-owners.ts';
+import { idempotencyFor } from '../store/retries.ts';
 import type { Idempotency, Increment } from '../store/store.ts';
 import { firstText, type Parameter } from './query.ts';
 import type { Context } from './route.ts';
 import { countOf } from './target.ts';
-import type { Grant } from './tokens.ts';
+import { type Grant, NO_OWNERS } from './tokens.ts';
 
-/** Of headers and parameters: `Idempotency-Key`, `X-Idempotency-Key`, `idempotencyKey`, `Idempotence-Key` and the like. */
+/** The names of headers and parameters that carry an idempotency key, such as `X-Idempotency-Key` and `idempotencyKey`. */
 const SPELLINGS = /^(?:x[-_]?)?idempoten(?:cy|ce|t)[-_]?(?:key|token|id)$/i;
 const IDEMPOTENCY_KEY = /^[\x20-\x7e]{1,255}$/;
 
@@ -44,8 +41,8 @@ export const idempotencyKeyHeader: Omit<Parameter, 'decode'> = {
 };
 
 /**
- * The first text that is meant as an idempotency key: in the standard header, the query, or another header. Gateways add
- * headers of their own, and forms send empty fields.
+ * Returns the first non-empty idempotency key in the standard header, the query or another header, in that order. A request
+ * may have several keys because gateways add headers of their own, and empty keys because forms send empty fields.
  */
 export function givenKeyOf(request: IncomingMessage, inQuery: string | undefined): string | undefined {
   const { headers, rawHeaders } = request;
@@ -57,55 +54,41 @@ export function givenKeyOf(request: IncomingMessage, inQuery: string | undefined
   return undefined;
 }
 
-/** The idempotency key of a request; undefined without one. Throws an ApiError if the standard header is invalid. */
+/** Returns the idempotency key of a request, or undefined if it has none. Throws an ApiError if the standard header is invalid. */
 export function idempotencyKeyOf(request: IncomingMessage, inQuery: string | undefined): string | undefined {
   const standard = request.headers['idempotency-key'];
   // Node joins several lines into one value with commas, which a retry with a single line would not match.
   if (standard?.includes(',') && countOf(request, 'idempotency-key') > 1)
-    throw invalid('there is more than one header Idempotency-Key');
+    throw invalid('the request has more than one Idempotency-Key header; send only one');
   if (standard !== undefined && !IDEMPOTENCY_KEY.test(String(standard)))
     throw invalid('the idempotency key must be 1 to 255 printable ASCII characters');
   const given = givenKeyOf(request, inQuery);
-  // The other places have no rules, so any text there is a key.
+  // Outside the standard header, any text is accepted. A text that cannot be stored as it is gets hashed.
   return given === undefined || IDEMPOTENCY_KEY.test(given) ? given : hash('sha256', given, 'base64');
 }
 
 /**
- * Returns what the store needs to recognize a retry. `kind` separates routes with the same increments but different responses.
- * Throws an ApiError if the key names the disk of another server.
+ * Returns what the store needs to recognize a retry of a request. Throws an ApiError if the key says that the request is meant
+ * for the disk of another server.
  */
 export function idempotencyOf(
-  given: string,
+  key: string,
   grant: Grant,
-  kind: 'one' | 'many',
+  route: 'one' | 'many',
   increments: readonly Increment[],
   { store, access }: Pick<Context, 'store' | 'access'>,
 ): Idempotency {
-  const isOfOurClient = OF_OUR_CLIENT.test(given);
-  const id = idOf(grant === 'everything' || isOfOurClient ? SHARED_OWNER : grant.owner, given);
-  const [, disk] = NAMED_DISK.exec(given) ?? [];
-  if (disk !== undefined && store.isFor?.(disk, id) !== true) {
+  const owner = grant === 'everything' ? SHARED_OWNER : grant.owner;
+  const idempotency = idempotencyFor(
+    { key, owner, route, increments },
+    access.tokens?.validOwners ?? NO_OWNERS,
+  );
+  const [, disk] = NAMED_DISK.exec(key) ?? [];
+  if (disk !== undefined && store.isFor?.(disk, idempotency.id) !== true) {
     throw new ApiError('other_server', 'this idempotency key is for another server behind this address');
   }
-  const parts = increments.flatMap(({ key, amount, once }) =>
-    once === undefined ? [key, amount] : [key, amount, once],
-  );
-  const content = JSON.stringify([kind, ...parts]);
-  return {
-    id,
-    isRival: isOfOurClient ? undefined : access.tokens?.rivalsOf(grant),
-    // Takes half as long as createHash.
-    fingerprint: hash('sha256', content, 'base64').slice(0, FINGERPRINT_CHARS),
-  };
+  return idempotency;
 }
 
-/** The disk that a client has named: no other may count the request. */
+/** Matches a key with `;at=DISK`. Only the server with that disk may count the request, since only it would know a retry. */
 const NAMED_DISK = /;at=([\w-]{12});n=\d+;done=\d+$/;
-/**
- * The keys of this project's client begin with 128 random bits, which nobody can guess. They need no owner, so servers of all
- * versions recognize each other's records of them.
- */
-const OF_OUR_CLIENT = /^(?=[\d-]{30,43};)\d+-\d+-\d+-\d+;(?:at|n)=/;
-
-/** 132 bits. */
-const FINGERPRINT_CHARS = 22;

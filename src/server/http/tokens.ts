@@ -1,12 +1,13 @@
 /**
  * Looks up the permissions of tokens, which can be replaced while the server runs.
  *
- * The server's own tokens permit everything. Restricted tokens permit incrementing some counters, by some amount, or reading
- * some.
+ * The server's own tokens permit everything. A restricted token permits reading certain counters, or incrementing them by at
+ * most a certain amount.
  */
 import { createHmac, hash } from 'node:crypto';
+import type { ValidOwners } from '../store/store.ts';
 
-/** Permits incrementing or reading a counter, or those whose keys begin with a prefix. */
+/** Permits incrementing or reading one counter, or all counters whose keys begin with a prefix. */
 export interface Permission {
   readonly action: 'increment' | 'read';
   readonly keyOrPrefix: string;
@@ -23,9 +24,12 @@ export interface RestrictedToken extends Permission {
 export type Grant = 'everything' | RestrictedGrant;
 
 export interface RestrictedGrant {
-  /** Stands for the token in what is stored: the same on every server, and after its permissions change. */
+  /**
+   * A hash of the token, which stands for the token in stored idempotency records. It is the same on every server, and does
+   * not change with the token's permissions.
+   */
   readonly owner: string;
-  /** It permits what any of these does. */
+  /** The token may do whatever one of these permissions allows. */
   readonly permissions: readonly Permission[];
 }
 
@@ -33,26 +37,29 @@ export interface RestrictedGrant {
 const OWNER_CHARS = 16;
 
 export interface TokenList {
-  /** These permit everything. */
+  /** The server's own tokens, which permit everything. */
   readonly full: readonly string[];
-  /** A token that occurs several times has all these permissions. */
+  /** A token that occurs several times has all of those permissions. */
   readonly restricted?: readonly RestrictedToken[];
 }
+
+/** The valid owners of a server that has never had a restricted token. */
+export const NO_OWNERS: ValidOwners = { owners: new Set(), lastRemovalMs: -Infinity };
 
 export class Tokens {
   /** Grows whenever the tokens are replaced. */
   version = 0;
+  /** The owners of the current restricted tokens. A store needs them to recognize a retry after a token was removed. */
+  validOwners = NO_OWNERS;
   #secret = '';
   #grants: ReadonlyMap<string, Grant> = new Map();
-  /** What each owner may increment, or might when its token was revoked. */
-  readonly #scopes = new Map<string, string>();
 
   constructor(list: TokenList) {
-    this.use(list);
+    this.use(list, -Infinity);
   }
 
-  /** Replaces all tokens. */
-  use({ full, restricted = [] }: TokenList): void {
+  /** Replaces all tokens. `nowMs` must come from the same clock as the store's. */
+  use({ full, restricted = [] }: TokenList, nowMs: number): void {
     this.#secret = full.join();
     const grants = new Map<string, RestrictedGrant>();
     for (const { token, ...permission } of restricted) {
@@ -60,31 +67,25 @@ export class Tokens {
       const owner = hash('sha256', token, 'base64url').slice(0, OWNER_CHARS);
       grants.set(digest, { owner, permissions: [...(grants.get(digest)?.permissions ?? []), permission] });
     }
-    for (const grant of grants.values()) this.#scopes.set(grant.owner, scopeOf(grant));
     this.#grants = new Map<string, Grant>([
       ...grants,
       ...full.map((token) => [this.#digest(token), 'everything'] as const),
     ]);
+    const before = this.validOwners;
+    const owners = new Set(Array.from(grants.values(), ({ owner }) => owner));
+    const isAnyRemoved = [...before.owners].some((owner) => !owners.has(owner));
+    this.validOwners = { owners, lastRemovalMs: isAnyRemoved ? nowMs : before.lastRemovalMs };
     this.version++;
   }
 
-  /** The permissions of a token; undefined if it is unknown. */
+  /** Returns the permissions of a token, or undefined if the token is unknown. */
   grantOf(token: string): Grant | undefined {
     return this.#grants.get(this.#digest(token));
   }
 
   /**
-   * Returns a function that says whether an owner is known to be another caller than the one with this grant. A token that
-   * replaces another is for the same counters. Undefined if the server has never had a restricted token.
-   */
-  rivalsOf(grant: Grant): ((owner: string) => boolean) | undefined {
-    if (this.#scopes.size === 0) return undefined;
-    const own = grant === 'everything' ? undefined : this.#scopes.get(grant.owner);
-    return (owner) => this.#scopes.has(owner) && this.#scopes.get(owner) !== own;
-  }
-
-  /**
-   * Only this server can compute these digests, so the time of a look-up does not reveal how close a wrong token is.
+   * Hashes a token with a secret. Only this server can compute the result, so the duration of a lookup does not reveal how
+   * close a wrong token is to a valid one.
    */
   #digest(token: string): string {
     return createHmac('sha256', this.#secret).update(token).digest('base64');
@@ -93,10 +94,3 @@ export class Tokens {
 
 export const incrementsOf = ({ permissions }: RestrictedGrant): readonly Permission[] =>
   permissions.filter(({ action }) => action === 'increment');
-
-/** The counters that a token may increment, as a text. */
-const scopeOf = (grant: RestrictedGrant): string =>
-  incrementsOf(grant)
-    .map(({ keyOrPrefix, isPrefix }) => `${isPrefix ? 'prefix' : 'key'} ${keyOrPrefix}`)
-    .toSorted()
-    .join('\n');

@@ -7,7 +7,7 @@
  */
 import { KeyOwners } from './key-owners.ts';
 import { packIntegers, unpackIntegers } from './packed-integers.ts';
-import type { IdempotencyLimits, Increment } from './store.ts';
+import type { IdempotencyLimits, Increment, ValidOwners } from './store.ts';
 
 export interface IdempotencyRecord {
   /** Of the request's content. The same key with other content is another request, and an error. */
@@ -136,18 +136,21 @@ export class IdempotencyRecords {
     return record !== undefined && this.#isFresh(record, nowMs) ? record : undefined;
   }
 
-  /** The owners that can have a record whose window has not passed. */
-  owners(nowMs: number): readonly string[] {
-    return this.#owners.since(nowMs - this.#limits.windowMs);
+  /** The owners whose tokens are not valid, and that can have a record whose window has not passed. */
+  removedOwners(valid: ValidOwners, nowMs: number): readonly string[] {
+    return this.#owners.removedSince(nowMs - this.#limits.windowMs, valid);
   }
 
-  /** Counts the owner of a record among `owners` before the record is committed. */
+  /** Announces a record that is not committed yet, so that `removedOwners` finds its owner if the token is removed first. */
   expect(id: string, nowMs: number): void {
     this.#owners.note(id, nowMs);
   }
 
-  /** Whether the client of a request has said that it knows the outcome. */
-  isDone(id: string): boolean {
+  /**
+   * Whether the client of a numbered request has said that it knows the outcome. Undefined if the key is not numbered, or if
+   * there is no record of that client.
+   */
+  isDone(id: string): boolean | undefined {
     return this.#isDone(numberedFrom(id));
   }
 
@@ -177,7 +180,7 @@ export class IdempotencyRecords {
    */
   set(id: string, record: IdempotencyRecord, segment = 0): void {
     const numbered = numberedFrom(id);
-    if (this.#isDone(numbered)) return;
+    if (this.#isDone(numbered) === true) return;
     const before = this.#byId.get(id);
     if (before !== undefined) this.#delete(before);
     this.#append({ id, record, segment, older: undefined, newer: undefined });
@@ -248,8 +251,9 @@ export class IdempotencyRecords {
     if (client !== undefined) client.done = done;
   }
 
-  #isDone(numbered: Numbered | undefined): boolean {
-    return numbered !== undefined && numbered.number <= (this.#clients.get(numbered.client)?.done ?? -1);
+  #isDone(numbered: Numbered | undefined): boolean | undefined {
+    const client = numbered && this.#clients.get(numbered.client);
+    return client && numbered.number <= client.done;
   }
 
   /** Adds a record to the queue of its client. */

@@ -99,17 +99,22 @@ export interface Counted {
   readonly hasCounted?: readonly boolean[] | undefined;
 }
 
-/** Tells a retry from a new request. */
+/** What a store needs to distinguish a retry from a new request. retries.ts has the rule. */
 export interface Idempotency {
-  /** The idempotency key with its owner (key-owners.ts). */
+  /** The id of the request's record: the idempotency key with its owner. */
   readonly id: string;
-  /** Of the request's content, which a retry repeats. */
+  /** A hash of the request's content. A retry has the same fingerprint. */
   readonly fingerprint: string;
-  /**
-   * Whether an owner is known to be another caller, whose word that a numbered request is done does not count. Undefined
-   * if nobody can send this key under another owner.
-   */
-  readonly isRival?: ((owner: string) => boolean) | undefined;
+  /** Set if the first attempt can have come with another token. Without it, only the record with `id` is looked up. */
+  readonly validOwners?: ValidOwners;
+}
+
+/** The restricted tokens that a server accepts, as the owners of idempotency keys. */
+export interface ValidOwners {
+  /** The set never changes. A server that reloads its tokens creates a new set. */
+  readonly owners: ReadonlySet<string>;
+  /** When a reload last removed a token, on the server's clock; -Infinity if none has since the server started. */
+  readonly lastRemovalMs: number;
 }
 
 /** Which servers remember idempotency keys, and for how long. */

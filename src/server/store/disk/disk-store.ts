@@ -29,7 +29,8 @@ import { type IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
 import { decideReplicaId } from '../new-replica-id.ts';
-import { asFirstSent, increment, type Known, merge, retryOf, withHashes } from '../state-machine.ts';
+import { type OwnerView, retryOf, withFirstId } from '../retries.ts';
+import { increment, merge, type StoreView, withHashes } from '../state-machine.ts';
 import type {
   Changes,
   Counted,
@@ -91,7 +92,7 @@ export class DiskStore implements Store {
   readonly #log: WriteAheadLog;
   readonly #snapshotter: Snapshotter;
   readonly #groupCommit: GroupCommit;
-  readonly #known: Known;
+  readonly #view: StoreView & OwnerView;
   #identity: Identity;
   /** The suffix of the replica id that an earlier run has left. */
   readonly #inheritedSuffix: number | undefined;
@@ -164,14 +165,15 @@ export class DiskStore implements Store {
       onResponse: () => this.#resume('the disk responds again'),
     });
     const pending = this.#groupCommit;
-    this.#known = {
+    this.#view = {
       identity: () => this.#identity,
       counters: () => pending.counters,
       stateOf: (key) => pending.stateOf(key),
       hasVisitor: (hash) => pending.hasVisitor(hash),
       visitOf: (key, hash) => visitors.entryOf(key, hash, this.#nowMs()),
       recordOf: (id) => pending.idempotencyRecordOf(id)?.record,
-      owners: () => idempotencyRecords.owners(this.#nowMs()),
+      fingerprintOf: (id) => pending.idempotencyRecordOf(id)?.record.fingerprint,
+      removedOwners: (valid) => idempotencyRecords.removedOwners(valid, this.#nowMs()),
       isDone: (id) => idempotencyRecords.isDone(id),
       hasRoomForRecord: () => pending.hasRoomForIdempotencyRecord(),
     };
@@ -230,15 +232,15 @@ export class DiskStore implements Store {
 
   async increment(increments: readonly Increment[], sent?: Idempotency): Promise<Counted> {
     const { nodeId } = this;
-    const idempotency = sent && asFirstSent(this.#known, sent);
-    const retry = idempotency && retryOf(this.#known, increments, idempotency);
+    const idempotency = sent && withFirstId(this.#view, sent);
+    const retry = idempotency && retryOf(this.#view, increments, idempotency);
     if (idempotency !== undefined && retry !== undefined) {
       await this.#groupCommit.idempotencyRecordOf(idempotency.id)?.batch?.committed;
       return { nodeId, values: retry.values, hasCounted: retry.hasCounted };
     }
     if (this.refusal !== undefined) throw this.refusal;
     const { states, added, visits, values, hasCounted } = increment(
-      this.#known,
+      this.#view,
       withHashes(increments),
       this.#options.limits,
     );
@@ -371,7 +373,7 @@ export class DiskStore implements Store {
   /** Adds the merged counter to the open batch if it changes. Throws an ApiError. */
   #merge(key: string, parts: GCounter, maxNodes: number): CounterState {
     const limits = { maxCounters: this.#options.limits.maxCounters, maxNodes };
-    const { state, changes, isNew, identity } = merge(this.#known, key, parts, limits, () =>
+    const { state, changes, isNew, identity } = merge(this.#view, key, parts, limits, () =>
       this.#nextIdentity(),
     );
     if (changes.size === 0) return state;

@@ -106,6 +106,11 @@ export class Appender {
     return this.#unanswered.size;
   }
 
+  /** This server's estimate of the log's time. The time of the state only advances with entries, so it lags in an idle log. */
+  get logTimeMs(): number {
+    return Math.max(this.#log.state.nowMs, Math.floor(this.#options.clock.nowMs() + this.#aheadMs));
+  }
+
   /** `arrivedMs` is for a request that has waited elsewhere. */
   add(request: Request, arrivedMs?: number): Promise<Answer> {
     if (this.#unanswered.size >= MAX_REQUESTS) {
@@ -154,7 +159,7 @@ export class Appender {
       writer: this.#writer,
       serial: ++this.#serial,
       slot: slot?.() ?? '',
-      timeMs: Math.max(state.nowMs, Math.floor(nowMs + this.#aheadMs)),
+      timeMs: this.logTimeMs,
       position: state.place.position,
       checksum: state.checksum,
     };

@@ -12,9 +12,9 @@ import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
-import { keyIn } from '../key-owners.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
+import { type OwnerView, withFirstId } from '../retries.ts';
 import { withHashes } from '../state-machine.ts';
 import type {
   Changes,
@@ -28,6 +28,7 @@ import type {
   Slot,
   Store,
   StoreLimits,
+  ValidOwners,
 } from '../store.ts';
 import { type Connection, Endpoints } from './endpoints.ts';
 import type { EntryHead, IncrementRequest } from './entry.ts';
@@ -99,8 +100,15 @@ export class EtcdStore implements Store {
   readonly #merges: Merges;
   readonly #health: EtcdHealth;
   readonly #largest: Store['largest'];
-  /** The unanswered increments whose keys can come with several tokens, by fingerprint and key. */
-  readonly #underWay = new Map<string, Idempotency>();
+  /** The increments that wait for the log and can be retried with another token, by the ids of their future records. */
+  readonly #unanswered = new Map<string, Idempotency>();
+  /** The records in the log, and those that the unanswered increments will have. */
+  readonly #owners: OwnerView = {
+    fingerprintOf: (id) =>
+      (this.#log.state.records.get(id, this.#log.timeMs) ?? this.#unanswered.get(id))?.fingerprint,
+    removedOwners: (valid) => this.#log.state.records.removedOwners(valid, this.#log.timeMs),
+    isDone: (id) => this.#log.state.records.isDone(id),
+  };
   #onServed: () => void = () => {};
   #onFailure: (error: unknown) => void = () => {};
 
@@ -167,26 +175,25 @@ export class EtcdStore implements Store {
   async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
     this.#checkUpgraded();
     const request = { type: 'increment', increments: withHashes(increments) } as const;
-    if (idempotency === undefined) return this.#append({ ...request, idempotency });
-    if (idempotency.isRival === undefined)
-      return this.#append({ ...request, idempotency: this.#log.state.asFirstSent(idempotency) });
+    if (idempotency?.validOwners === undefined) return this.#append({ ...request, idempotency });
     const arrivedMs = this.#options.clock.nowMs();
-    // The log knows a retry only under the id of its first attempt, which another server can have just appended.
-    try {
-      await this.#log.catchUp();
-    } catch (error) {
-      const { state } = this.#log;
-      return (
-        state.answerTo({ ...request, idempotency: state.asFirstSent(idempotency) }) ?? Promise.reject(error)
-      );
+    if (this.#wasTokenRemoved(idempotency.validOwners)) {
+      // The log only recognizes a retry under the id of its first attempt. Another server may have appended that attempt a
+      // moment ago, with the removed token, so this server reads the log before it chooses the id.
+      try {
+        await this.#log.catchUp();
+      } catch (error) {
+        const retry = { ...request, idempotency: withFirstId(this.#owners, idempotency) };
+        return this.#log.state.answerTo(retry) ?? Promise.reject(error);
+      }
     }
-    const content = idempotency.fingerprint + keyIn(idempotency.id);
-    const first = this.#underWay.get(content) ?? this.#log.state.asFirstSent(idempotency);
-    this.#underWay.set(content, first);
+    const first = withFirstId(this.#owners, idempotency);
+    this.#unanswered.set(first.id, first);
+    this.#log.state.records.expect(first.id, this.#log.timeMs);
     try {
       return await this.#append({ ...request, idempotency: first }, arrivedMs);
     } finally {
-      this.#underWay.delete(content);
+      if (this.#unanswered.get(first.id) === first) this.#unanswered.delete(first.id);
     }
   }
 
@@ -271,6 +278,13 @@ export class EtcdStore implements Store {
     if (isComplete) return undefined;
     const isKnown = obstacle !== undefined && obstacle.code !== 'unknown_outcome';
     return isKnown ? obstacle : new ApiError('starting', 'the server is starting');
+  }
+
+  /** Whether a token was removed so recently that requests which came with it can still be retried. */
+  #wasTokenRemoved(valid: ValidOwners): boolean {
+    const sinceMs = this.#options.clock.nowMs() - valid.lastRemovalMs;
+    // If the token was removed by a restart, only its records in the log show the removal.
+    return sinceMs < this.memory.windowMs || this.#owners.removedOwners(valid).length > 0;
   }
 
   #append(request: IncrementRequest, arrivedMs?: number): Promise<Counted> {

@@ -17,8 +17,9 @@ import { type Counter, Counters } from '../counters.ts';
 import { IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { namedCounter } from '../named-counter.ts';
 import { decideReplicaId } from '../new-replica-id.ts';
-import { asFirstSent, increment, type Known, merge, retryOf } from '../state-machine.ts';
-import type { Counted, Idempotency, NamedCounter } from '../store.ts';
+import { retryOf } from '../retries.ts';
+import { increment, merge, type StoreView } from '../state-machine.ts';
+import type { Counted, NamedCounter } from '../store.ts';
 import { Visitors } from '../visitors.ts';
 import {
   type Entry,
@@ -95,14 +96,13 @@ export class LogState {
   #writers = new Map<string, number>();
   readonly #checksums = new Map<number, number>();
 
-  readonly #known: Known = {
+  readonly #view: StoreView = {
     identity: () => this.#identity,
     counters: () => this.counters.size,
     stateOf: (key) => this.counters.get(key),
     hasVisitor: (hash) => this.visitors.has(hash, this.nowMs),
     visitOf: (key, hash) => this.visitors.entryOf(key, hash, this.nowMs),
     recordOf: (id) => this.records.get(id, this.nowMs),
-    owners: () => this.records.owners(this.nowMs),
     isDone: (id) => this.records.isDone(id),
     hasRoomForRecord: () => this.records.hasRoomFor(1, this.nowMs),
   };
@@ -144,11 +144,6 @@ export class LogState {
     return outcomes;
   }
 
-  /** Like `asFirstSent` of the state machine. Changes nothing. */
-  asFirstSent(idempotency: Idempotency): Idempotency {
-    return asFirstSent(this.#known, idempotency);
-  }
-
   /** The answer that a request has had, if it is a retry. Changes nothing. */
   answerTo(request: Request): Counted | undefined {
     if (request.type !== 'increment') return undefined;
@@ -158,7 +153,7 @@ export class LogState {
 
   /** Throws the ApiError that a merge would get as the next request. Changes nothing. */
   checkMerge(key: string, parts: GCounter): void {
-    merge(this.#known, key, parts, this.limits, () => this.#nextIdentity(''));
+    merge(this.#view, key, parts, this.limits, () => this.#nextIdentity(''));
   }
 
   /** Merges totals without limits. Only the log and an export, which has a state of its own, may call this. */
@@ -204,7 +199,7 @@ export class LogState {
         return this.addTotals(request.totals, writer);
       case 'records':
         for (const { id, ...record } of request.records) {
-          if (this.#known.recordOf(id) !== undefined) continue;
+          if (this.#view.recordOf(id) !== undefined) continue;
           this.records.set(id, { ...record, timeMs: this.nowMs, isEarlier: true });
         }
         break;
@@ -223,14 +218,14 @@ export class LogState {
     if (idempotency === undefined) return undefined;
     const { id, formerId = id, fingerprint } = idempotency;
     // Under the former id, only a record that was taken over answers.
-    const former = formerId === id || this.#known.recordOf(id) ? undefined : this.#known.recordOf(formerId);
+    const former = formerId === id || this.#view.recordOf(id) ? undefined : this.#view.recordOf(formerId);
     const isTakenOver = former?.isEarlier === true && former.fingerprint === fingerprint;
-    const retry = retryOf(this.#known, increments, { id: isTakenOver ? formerId : id, fingerprint });
+    const retry = retryOf(this.#view, increments, { id: isTakenOver ? formerId : id, fingerprint });
     return retry && { nodeId: retry.record.nodeId ?? '', values: retry.values, hasCounted: retry.hasCounted };
   }
 
   #increment({ increments, idempotency }: IncrementRequest, nodeId: string): Counted {
-    const { states, visits, values, hasCounted } = increment(this.#known, increments, this.limits);
+    const { states, visits, values, hasCounted } = increment(this.#view, increments, this.limits);
     for (const [key, state] of states) this.counters.set(key, state);
     if (visits.size > 0) {
       this.visitors.add([...visits.values()].join(''));
@@ -245,7 +240,7 @@ export class LogState {
   }
 
   #merge(key: string, parts: GCounter, limits: Limits, writer: string): NamedCounter {
-    const { state, changes, identity } = merge(this.#known, key, parts, limits, () =>
+    const { state, changes, identity } = merge(this.#view, key, parts, limits, () =>
       this.#nextIdentity(writer),
     );
     this.#identity = identity ?? this.#identity;

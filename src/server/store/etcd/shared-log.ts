@@ -109,6 +109,11 @@ export class SharedLog {
     return Math.max(0, this.state.place.bytes - (this.#follower.head?.place.bytes ?? 0));
   }
 
+  /** The time that an entry would have if this server appended it now. */
+  get timeMs(): number {
+    return this.#appender.logTimeMs;
+  }
+
   get statistics(): { snapshots: number; answersRecovered: number; waiting: number } {
     const { answersRecovered, size: waiting } = this.#appender;
     return { snapshots: this.#snapshotter.written, answersRecovered, waiting };
