@@ -11,7 +11,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: A server does not answer the scraper.
+          summary: Prometheus cannot scrape a g-counter server.
       - alert: GCounterReadOnly
         expr: g_counter_writable == 0
         for: 1m
@@ -23,7 +23,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} was removed from its cluster, and still runs.'
+          summary: '{{ $labels.instance }} was removed from its cluster, but is still running.'
       - alert: GCounterNotServing
         expr: g_counter_state{state=~"joining|draining"} == 1
         for: 10m
@@ -35,13 +35,13 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not reach {{ $value }} of its peers.'
+          summary: '{{ $labels.instance }} cannot reach {{ $value }} of its peers.'
       - alert: GCounterReplicationLag
         expr: g_counter_replication_lag_seconds > 60
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'A peer has lacked changes of {{ $labels.instance }} for {{ $value }} s.'
+          summary: 'A peer has been missing changes from {{ $labels.instance }} for {{ $value }} s.'
       - alert: GCounterErrors
         expr: >-
           sum by (instance) (rate(g_counter_http_requests_total{status=~"5.."}[5m]))
@@ -49,7 +49,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} answers more than one request in a hundred with an error of its own.'
+          summary: '{{ $labels.instance }} answers more than 1% of requests with a 5xx error.'
       - alert: GCounterOverloaded
         expr: >-
           sum by (instance) (rate(g_counter_http_requests_total{status="429"}[5m]))
@@ -57,27 +57,27 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} refuses more than one request in a thousand with 429.'
+          summary: '{{ $labels.instance }} refuses more than 0.1% of requests with 429.'
       - alert: GCounterSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (instance, le) (rate(g_counter_flush_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'A commit of {{ $labels.instance }} takes {{ $value }} s, one time in a hundred.'
+          summary: 'The p99 commit time of {{ $labels.instance }} is {{ $value }} s.'
       - alert: GCounterBusy
         expr: >-
           histogram_quantile(0.99, sum by (instance, le) (rate(g_counter_event_loop_lag_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'What arrives at {{ $labels.instance }} waits {{ $value }} s for its turn, one time in a hundred.'
+          summary: 'The p99 event loop lag of {{ $labels.instance }} is {{ $value }} s.'
       - alert: GCounterFileDescriptors
         expr: process_open_fds / process_max_fds > 0.9 and on (instance, job) g_counter_build_info
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has used up nine tenths of its file descriptors.'
+          summary: '{{ $labels.instance }} is using more than 90% of its file descriptors.'
       - alert: GCounterLimit
         expr: g_counter_limit_used_ratio > 0.9
         for: 5m
@@ -89,7 +89,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The certificate of {{ $labels.instance }} in {{ $labels.flag }} ends in {{ $value | humanizeDuration }}.'
+          summary: 'The certificate of {{ $labels.instance }} in {{ $labels.flag }} expires in {{ $value | humanizeDuration }}.'
       - alert: GCounterEtcdClaims
         expr: increase(g_counter_etcd_claims_lost_total[30m]) > 2
         labels: { severity: warning }

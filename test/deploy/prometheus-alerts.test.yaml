@@ -45,34 +45,34 @@ tests:
         alertname: GCounterRemoved
         exp_alerts:
           - exp_labels: { severity: critical, instance: a, state: out }
-            exp_annotations: { summary: 'a was removed from its cluster, and still runs.' }
+            exp_annotations: { summary: 'a was removed from its cluster, but is still running.' }
       - eval_time: 25m
         alertname: GCounterPeerUnreachable
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, state: unreachable }
-            exp_annotations: { summary: a does not reach 1 of its peers. }
+            exp_annotations: { summary: a cannot reach 1 of its peers. }
       - eval_time: 25m
         alertname: GCounterReplicationLag
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
-            exp_annotations: { summary: A peer has lacked changes of a for 90 s. }
+            exp_annotations: { summary: A peer has been missing changes from a for 90 s. }
       - eval_time: 25m
         alertname: GCounterErrors
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
-              summary: a answers more than one request in a hundred with an error of its own.
+              summary: a answers more than 1% of requests with a 5xx error.
       - { eval_time: 9m, alertname: GCounterOverloaded, exp_alerts: [] }
       - eval_time: 25m
         alertname: GCounterOverloaded
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
-            exp_annotations: { summary: a refuses more than one request in a thousand with 429. }
+            exp_annotations: { summary: a refuses more than 0.1% of requests with 429. }
       - eval_time: 25m
         alertname: GCounterFileDescriptors
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: g-counter }
-            exp_annotations: { summary: a has used up nine tenths of its file descriptors. }
+            exp_annotations: { summary: a is using more than 90% of its file descriptors. }
       - eval_time: 25m
         alertname: GCounterLimit
         exp_alerts:
@@ -83,7 +83,7 @@ tests:
         alertname: GCounterCertificate
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, flag: --tls-cert }
-            exp_annotations: { summary: The certificate of a in --tls-cert ends in 13d 23h 45m 0s. }
+            exp_annotations: { summary: The certificate of a in --tls-cert expires in 13d 23h 45m 0s. }
       - { eval_time: 9m, alertname: GCounterEtcdClaims, exp_alerts: [] }
       - eval_time: 25m
         alertname: GCounterEtcdClaims
@@ -103,12 +103,12 @@ tests:
         alertname: GCounterDown
         exp_alerts:
           - exp_labels: { severity: critical }
-            exp_annotations: { summary: A server does not answer the scraper. }
+            exp_annotations: { summary: Prometheus cannot scrape a g-counter server. }
           - exp_labels: { severity: critical, instance: a, job: g-counter }
-            exp_annotations: { summary: A server does not answer the scraper. }
+            exp_annotations: { summary: Prometheus cannot scrape a g-counter server. }
       - { <<: *down, eval_time: 30h }
       - eval_time: 2025m
         alertname: GCounterDown
         exp_alerts:
           - exp_labels: { severity: critical }
-            exp_annotations: { summary: A server does not answer the scraper. }
+            exp_annotations: { summary: Prometheus cannot scrape a g-counter server. }

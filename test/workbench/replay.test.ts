@@ -25,13 +25,17 @@ test('comments and empty lines are skipped, and lines keep the numbers that an e
 });
 
 test.each([
-  ['a # after a message is not a comment', `${init} # why`, 'line 1 is not a message'],
+  [
+    'a # after a message is not a comment',
+    `${init} # why`,
+    'line 1 is not a JSON message with src, dest and body',
+  ],
   [
     'a line that is neither a message nor a comment is named',
     `# so\n${init}\nwhy`,
-    'line 3 is not a message',
+    'line 3 is not a JSON message with src, dest and body',
   ],
-  ['comments alone are not a conversation', '# so', 'the first message is not an init that names the node'],
+  ['comments alone are not a conversation', '# so', 'the first message must be an init with a node_id'],
 ])('%s', (_, text, complaint) => {
   expect(() => parseFixture(text)).toThrow(new FixtureError(complaint));
 });

@@ -25,8 +25,8 @@ async function main({ nodes, portsFor, dataDir }: ValuesOf<typeof clusterFlags>)
 
 function introduce(ports: readonly number[], cluster: string): void {
   const urls = ports.map((port) => `http://${HOST}:${port}/`);
-  say(`The cluster ${cluster}, which ends with Ctrl-C: ${urls.join(' ')}`);
-  say('Count on one, and read from another:');
+  say(`Starting the cluster ${cluster} (Ctrl-C stops it): ${urls.join(' ')}`);
+  say('Increment on one server, and read from another:');
   say(`  curl -X POST http://${HOST}:${ports[0]}/increment; curl http://${HOST}:${ports.at(-1)}/count`);
 }
 

@@ -34,26 +34,28 @@ export const clusterFlags = {
 
 export const clusterHelp = `Usage: npm run cluster -- [options]
 
-Starts servers on this machine that count together, and stops them on Ctrl-C. A server that is killed can be started
-again with Enter.
+Starts a cluster of servers on this machine. Ctrl-C stops them. If you kill a server, press Enter to start it again.
 
 ${helpOf(clusterFlags, HELP_COLUMN)}
 
-Exit status: 0 all servers stopped when told to, 1 a server failed, or ended early and was not started again, 2 a bad
+Exit status: 0 if all servers stopped cleanly, 1 if a server failed or exited early and was not restarted, 2 for a bad
 command line.`;
 
 export const etcdFlags = {
-  portsFor: portsFlag('the port of the first server; the other and etcd take the seven after it', 8091),
+  portsFor: portsFlag(
+    'the port of the first server; the second server and etcd use the next seven ports',
+    8091,
+  ),
   dataDir: flag.dataDir('where etcd keeps its data, in a directory for each base port', 'data/etcd'),
   help: helpFlag,
 };
 
 export const etcdHelp = `Usage: npm run etcd -- [options]
 
-Starts an etcd of three members on this machine, and two servers that keep their counters in it, and stops them on Ctrl-C.
-One that is killed can be started again with Enter.
+Starts a three-member etcd cluster on this machine, and two servers that store their counters in it. Ctrl-C stops them.
+If you kill one of the processes, press Enter to start it again.
 
 ${helpOf(etcdFlags, HELP_COLUMN)}
 
-Exit status: 0 all stopped when told to, 1 one failed, or ended early and was not started again, or there is no etcd,
-2 a bad command line.`;
+Exit status: 0 if all processes stopped cleanly, 1 if etcd is not installed or a process failed or exited early and was
+not restarted, 2 for a bad command line.`;

@@ -24,7 +24,10 @@ export async function add(
     return await increment(key, Number(amount.value || 1));
   } catch (error) {
     const message = messageOf(error);
-    setLine(line, error instanceof ApiError ? message : `${message}, it may or may not have been counted`);
+    setLine(
+      line,
+      error instanceof ApiError ? message : `${message}; the increment may or may not have been counted`,
+    );
     if (isUnauthorized(error)) askForToken();
     return undefined;
   } finally {

@@ -22,6 +22,9 @@ const END_WIDTH = 12;
 export function splitKey(key: string): [start: string, end: string] {
   const letters = key.match(/\P{M}\p{M}*(?:\u200d\P{M}\p{M}*)*|\p{M}+/gu) ?? [];
   let width = 0;
-  const last = letters.findLastIndex((letter) => (width += letter < '\u1100' ? 1 : 2) > END_WIDTH);
+  const last = letters.findLastIndex((letter) => {
+    width += letter < '\u1100' ? 1 : 2;
+    return width > END_WIDTH;
+  });
   return [letters.slice(0, last + 1).join(''), letters.slice(last + 1).join('')];
 }

@@ -85,14 +85,15 @@ export class CounterList {
   /** Loads the list from the server. Never rejects: an error is shown on the page instead. */
   async load(): Promise<void> {
     this.#request?.abort();
-    const { signal } = (this.#request = new AbortController());
+    this.#request = new AbortController();
+    const { signal } = this.#request;
     this.#held ??= new Map();
     try {
       this.#replace(await this.#fetch(signal));
       setLine(problem, '');
     } catch (error) {
       if (signal.aborted) return; // A newer request has replaced this one, and will apply the held changes.
-      setLine(problem, `The list is missing or out of date: ${messageOf(error)}`);
+      setLine(problem, `Could not update the list: ${messageOf(error)}`);
       if (isUnauthorized(error)) askForToken();
     }
     const held = this.#held;
@@ -220,7 +221,7 @@ export class CounterList {
     const isFiltered = this.#prefix !== '';
     table.hidden = size === 0;
     emptyHint.hidden = size > 0 || isFiltered || this.#end === undefined;
-    extent.textContent = size > 0 ? `${size} shown` : isFiltered ? 'No key begins with this.' : '';
+    extent.textContent = size > 0 ? `${size} shown` : isFiltered ? 'No key begins with this prefix.' : '';
     more.hidden = !this.#end || (this.#order === 'value' && this.#wanted >= MAX_LARGEST);
   }
 }

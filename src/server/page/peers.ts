@@ -27,7 +27,7 @@ export async function refreshPeers(): Promise<void> {
   } catch (error) {
     hasSlots = isNotSupported(error);
     if (hasSlots) return refreshSlots();
-    setLine(summary, `The peers are missing or out of date: ${messageOf(error)}`);
+    setLine(summary, `Could not update the peers: ${messageOf(error)}`);
   }
 }
 

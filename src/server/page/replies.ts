@@ -15,7 +15,7 @@ export const Counter = object({
   parts: as('nodes', (json): readonly Part[] =>
     entries(json).map(([replicaId, total]) => [replicaId, integer(total)]),
   ),
-  /** The minimum value that `POST /sync` has set, or 0. The value is at least this, even if the parts sum to less. */
+  /** The lower bound from `POST /sync`, or 0. The value is at least this, even if the parts sum to less. */
   lowerBound: as('floor', (json) => (json === undefined ? 0 : integer(json))),
 });
 export type Counter = ReturnType<typeof Counter>;

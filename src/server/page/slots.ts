@@ -19,7 +19,7 @@ export async function refreshSlots(): Promise<void> {
   try {
     showSlots(await describeSlots());
   } catch (error) {
-    setLine(summary, `The slots are missing or out of date: ${messageOf(error)}`);
+    setLine(summary, `Could not update the slots: ${messageOf(error)}`);
   }
 }
 

@@ -25,18 +25,18 @@ export class CounterWatch {
   #stream: AbortController | undefined;
   #isOpen = false;
   /** When data last arrived. This is wall-clock time, because that keeps advancing while the machine sleeps. */
-  #heardMs = 0;
+  #lastDataMs = 0;
 
   constructor(events: WatchEvents) {
     this.#events = events;
   }
 
   get isOpen(): boolean {
-    return this.#isOpen && Date.now() - this.#heardMs < SILENCE_MS;
+    return this.#isOpen && Date.now() - this.#lastDataMs < SILENCE_MS;
   }
 
   get isClosed(): boolean {
-    return this.#stream === undefined || Date.now() - this.#heardMs >= SILENCE_MS;
+    return this.#stream === undefined || Date.now() - this.#lastDataMs >= SILENCE_MS;
   }
 
   close(): void {
@@ -50,7 +50,7 @@ export class CounterWatch {
     this.close();
     const stream = new AbortController();
     this.#stream = stream;
-    this.#heardMs = Date.now();
+    this.#lastDataMs = Date.now();
     void this.#read(prefix, stream.signal)
       .catch(() => {})
       .then(() => {
@@ -73,7 +73,7 @@ export class CounterWatch {
     for (;;) {
       const { done, value } = await reader.read();
       if (done || signal.aborted) return;
-      this.#heardMs = Date.now();
+      this.#lastDataMs = Date.now();
       const events = (text + decoder.decode(value, { stream: true })).split('\n\n');
       text = events.pop() ?? '';
       for (const event of events) {

@@ -23,15 +23,16 @@ const compareFlags = {
 
 export const compareHelp = `Usage: g-counter-workbench compare A B [options]
 
-Runs two programs one after the other, as test does, on the same seed, and shows
-the results side by side. A program may have arguments:
-'test/mutants/mutant no-barrier'.
+Tests two programs, one after the other, with the same seed, and shows their
+results side by side. To pass arguments to a program, quote them together with
+it: './my-node --verbose'.
 
 ${flagsHelp({ ...maelstromFlags, ...compareFlags })}
 
 ${meaninglessHelp}
 
-Exit status: that of the worse program, or 2 after a bad command line.`;
+Exit status: 0 both valid, 1 invalid, 2 unknown or a bad command line, 255 the
+workbench failed. If the programs differ, the higher status applies.`;
 
 /** Runs `compare` with the given command-line arguments, and resolves with the exit status. */
 export async function compareCommand(args: string[], stop: AbortSignal): Promise<number> {

@@ -36,7 +36,7 @@ const nodesFlags = {
   },
   nodesFile: flag.custom(
     '--nodes-file FILE',
-    'a file with names of nodes, one a line (all of these add up; --node-count replaces --nodes)',
+    'a file with one node name per line. Names from this file, --nodes and --node are combined; --node-count replaces --nodes',
     (path, name) => split(namesIn(new NamedFile(path, name)), /\s*\n\s*/),
   ),
 };
@@ -48,7 +48,7 @@ const positive = (text: string, name: string): number =>
 const workloadFlags = {
   topology: flag.custom(
     '--topology NAME',
-    `broadcast: the neighbours that nodes are offered: ${topologies.join(', ')} (default grid)`,
+    `broadcast: the topology that is suggested to the nodes: ${topologies.join(', ')} (default grid)`,
     (text, name) => choiceFrom(text, name, topologies),
   ),
   keyCount: flag.custom(
@@ -58,17 +58,17 @@ const workloadFlags = {
   ),
   maxWritesPerKey: flag.custom(
     '--max-writes-per-key N',
-    'kafka and transactions: the writes after which a key is replaced (default 16)',
+    'kafka and transactions: how many writes a key gets before a new key replaces it (default 16)',
     positive,
   ),
   maxTxnLength: flag.custom(
     '--max-txn-length N',
-    'transactions: the most reads and writes in one (default 4)',
+    'transactions: the maximum number of reads and writes per transaction (default 4)',
     positive,
   ),
   consistencyModels: flag.custom(
     '--consistency-models M',
-    'transactions: read-uncommitted or read-committed; Maelstrom has more',
+    'transactions: the model to check, read-uncommitted or read-committed. Other models require Maelstrom',
     (models) => split(models, /\s*,\s*/),
   ),
 };
@@ -83,7 +83,7 @@ export const challengeFlag = (help: string): flag.Flag<string | undefined> =>
 /** The flags that configure a run of `test` or `compare`. This excludes the Maelstrom flags that are always ignored. */
 export const maelstromFlags = {
   challenge: challengeFlag(
-    `take the course's flags for ${stageNames.join(', ')}; 5 or kafka means 5b. Other flags override them`,
+    `use the course's flags for a stage: ${stageNames.join(', ')}. 5 or kafka means 5b. Flags that you give take precedence`,
   ),
   ...runFlags('maelstrom'),
   ...workloadFlags,
@@ -91,7 +91,7 @@ export const maelstromFlags = {
   ...nodesFlags,
   availability: flag.custom(
     '--availability SHARE',
-    'fail unless this share of operations succeeds: from 0 to 1, such as 0.9 or 9/10, or total',
+    'fail unless this fraction of operations succeeds, such as 0.9 or 9/10; total means all of them',
     (text, name) => (text === 'total' ? 1 : numberFrom(text, name, { min: 0, max: 1, fraction: true })),
   ),
 };
@@ -111,7 +111,7 @@ export function withCourseFlags(
   const { workloads } = challenge;
   const { workload = workloads.includes(name) ? name : workloads[0] } = given;
   if (!workloads.includes(String(workload)))
-    throw new UsageError(`challenge ${stage} has -w ${workloads[0]}: leave -w out`);
+    throw new UsageError(`challenge ${stage} uses the workload ${workloads[0]}; omit -w`);
   const { values } = parseOptions(courseFlags(challenge), flags);
   const isNamed = Object.values(nodesFlags).some((each) => flag.nameOf(each).slice('--'.length) in given);
   return { values: { ...values, ...(isNamed && { 'node-count': undefined }), ...given, workload }, stage };
@@ -129,10 +129,13 @@ function nodeIdsFrom(values: Given): readonly string[] {
   const { nodesFile, counted, nodes, node } = new Settings(values).given({ ...nodesFlags, counted: nodeIds });
   const named = [nodesFile, counted ?? nodes, node].flatMap((names) => names ?? []);
   const names = named.length === 0 ? maelstromDefaults(0).nodeIds : named;
-  if (names.length > MAX_NODES) throw new UsageError(`${names.length} nodes are more than ${MAX_NODES}`);
+  if (names.length > MAX_NODES)
+    throw new UsageError(`too many nodes: ${names.length}, but the limit is ${MAX_NODES}`);
   const seen = new Set<string>();
   for (const name of names) {
-    const fault = nameFault(name) ?? (seen.has(name) ? 'is the name of two nodes' : undefined);
+    const fault =
+      nameFault(name) ??
+      (seen.has(name) ? 'is the name of two nodes; each node needs a different name' : undefined);
     if (fault !== undefined) throw new UsageError(`'${name}' ${fault}`);
     seen.add(name);
   }
@@ -144,9 +147,10 @@ function nodeIdsFrom(values: Given): readonly string[] {
  * the name of a log file, and must not be reserved for a client or a service.
  */
 function nameFault(name: string): string | undefined {
-  if (!/^[\w.:-]{1,100}$/.test(name) || /^\.+$/.test(name)) return 'cannot be the name of a node';
-  if (isClient(name)) return 'is the name of a client, not of a node';
-  if (isService(name)) return 'is the name of a service, not of a node';
+  if (!/^[\w.:-]{1,100}$/.test(name) || /^\.+$/.test(name))
+    return 'cannot be the name of a node: use up to 100 letters, digits and _ . : -';
+  if (isClient(name)) return 'is reserved for a client; give the node another name';
+  if (isService(name)) return 'is reserved for a service; give the node another name';
   return undefined;
 }
 
@@ -165,7 +169,7 @@ export const meaninglessFlags = Object.fromEntries(
   Object.entries(MEANINGLESS).map(([usage, read]) => [flag.nameOf({ usage }), flag.custom(usage, '', read)]),
 );
 
-export const meaninglessHelp = `Flags of Maelstrom's that are accepted and have no meaning here:
+export const meaninglessHelp = `These Maelstrom flags are accepted but ignored:
 ${wrap(`  ${Object.keys(meaninglessFlags).join(', ')}`).join('\n')}`;
 
 /**

@@ -69,7 +69,8 @@ async function main([name, ...args]: string[], stop: AbortSignal): Promise<numbe
   if (command !== undefined) return command(args, stop);
   if (name === '--version') return printHelp(version);
   if (name === '-h' || name === '--help') return printHelp(help);
-  if (name === undefined) throw new UsageError(`which command? ${listed([...commands.keys()], 'or')}`);
+  if (name === undefined)
+    throw new UsageError(`a command is required: ${listed([...commands.keys()], 'or')}`);
   throw new UsageError(`unknown command '${name}'${didYouMean(name, commands.keys())}`);
 }
 

@@ -88,7 +88,7 @@ export async function runProcesses(run: ProcessRunOptions): Promise<ProcessRunRe
       if (reported.has(`${node} ${kind}`) && !silenced) return;
       reported.add(`${node} ${kind}`);
       progress.log(
-        `${node} ${cut(text, TEXT_LENGTH)}${silenced ? `; nothing from ${node} is read any more` : ''}`,
+        `${node} ${cut(text, TEXT_LENGTH)}${silenced ? `; all further output of ${node} is ignored` : ''}`,
       );
     },
   });

@@ -43,11 +43,11 @@ const RUNNERS: Readonly<Record<string, string>> = {
 function howToRun(file: string): string {
   const runner = RUNNERS[extname(file)];
   if (file.endsWith('.go'))
-    return `is source code: run ${commandLine(['go', 'build', '-o', 'my-node', file])}, and give ./my-node`;
-  if (SOURCE.test(file)) return 'is source code: compile it, and give the executable';
+    return `is source code: run ${commandLine(['go', 'build', '-o', 'my-node', file])}, and then test ./my-node`;
+  if (SOURCE.test(file)) return 'is source code: compile it, and then test the executable';
   if (runner === undefined || hasShebang(file))
-    return `is not executable: ${commandLine(['chmod', '+x', file])}`;
-  return `cannot be started by itself: give a command in its place, such as ${runner} ${commandLine([file])}`;
+    return `is not executable: run ${commandLine(['chmod', '+x', file])}`;
+  return `is not executable: pass the command that runs it instead, such as ${runner} ${commandLine([file])}`;
 }
 
 /**
@@ -57,7 +57,7 @@ function howToRun(file: string): string {
 export function howToBuild(folder: string): string | undefined {
   if (!readdirSync(folder).some((name) => name === 'go.mod' || name.endsWith('.go'))) return undefined;
   const build = commandLine(['go', 'build', '-C', folder, '-o', 'my-node']);
-  return `has source code: run ${build}, and give ${commandLine([`${folder.replace(/\/$/, '')}/my-node`])}`;
+  return `contains source code: run ${build}, and then test ${commandLine([`${folder.replace(/\/$/, '')}/my-node`])}`;
 }
 
 /** A program with its arguments. */
@@ -75,15 +75,18 @@ export function commandWith(text: string, more: readonly string[]): Command {
     !isFile(text) && /\s/.test(text.trim()) && search(text.trim().split(/\s/)[0] ?? '') !== undefined;
   const [name = '', ...words] = isCommand ? text.trim().split(/\s+/) : [text];
   const args = [...words, ...more];
-  return { bin: programFrom(name), nodeArguments: isFile(name) ? args : args.map(anchored) };
+  return { bin: programFrom(name), nodeArguments: isFile(name) ? args : args.map(absoluteIfPath) };
 }
 
 /**
  * Makes an argument absolute if it is the path of an existing file or directory. Nodes run in another working
  * directory, where an interpreter would not find its script by a relative path.
  */
-const anchored = (word: string, at: number): string =>
-  (/[./]/.test(word) ? isFile(word) || isDirectory(word) : at === 0 && isFile(word)) ? resolve(word) : word;
+function absoluteIfPath(word: string, at: number): string {
+  // A word without a dot or a slash only counts as a path if it is the first argument, as in `python3 node`.
+  const isPath = /[./]/.test(word) ? isFile(word) || isDirectory(word) : at === 0 && isFile(word);
+  return isPath ? resolve(word) : word;
+}
 
 /**
  * Separates the arguments of the program under test from the workbench's flags, by moving them after `--`. For example,
@@ -100,9 +103,15 @@ export function withCommandApart(args: readonly string[], groups: readonly Flags
   for (let at = 0; at < words.length; at++) {
     const word = words[at] ?? '';
     const usage = usages.find((parts) => word.startsWith('-') && parts.includes(word));
-    if (usage?.at(-1)?.startsWith('-') === false) own.push(...words.slice(at, ++at + 1));
-    else if (usage !== undefined || word.startsWith('--') || !hasProgram) own.push(word);
-    else moved.push(word);
+    const takesValue = usage?.at(-1)?.startsWith('-') === false;
+    if (takesValue) {
+      own.push(...words.slice(at, at + 2));
+      at++;
+    } else if (usage !== undefined || word.startsWith('--') || !hasProgram) {
+      own.push(word);
+    } else {
+      moved.push(word);
+    }
     hasProgram ||= !word.startsWith('-');
   }
   return [...own, ...(moved.length + forNode.length === 0 ? [] : ['--', ...moved, ...forNode])];

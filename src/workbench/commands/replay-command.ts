@@ -33,7 +33,7 @@ const MESSAGE_TIMEOUT_MS = 6000;
 const replayFlags = {
   bin: flag.custom(
     '--bin FILE',
-    'the node to talk to (default: the g-counter beside this program)',
+    'the node to test (default: the g-counter in the same directory as this program)',
     programFrom,
   ),
 };
@@ -42,15 +42,15 @@ export const replayHelp = `Usage: g-counter-workbench replay FILE... [--bin FILE
 
 ${helpOf(replayFlags, 16, COLUMNS)}
 
-Each FILE is a recorded conversation with a node, one message per line: what it
-receives, beginning with init, and what it must send. Lines that begin with #
-are comments. Prints the first difference in each FILE. Exit status: 0 no
-difference, 1 a difference, 2 a bad command line or FILE. ARGUMENTS go to the
-node.
+Replays each FILE to a fresh node, and prints the first difference. A FILE is a
+fixture: a recorded conversation with one JSON message per line, beginning with
+init. It contains the messages that the node receives and those that it must
+send. Lines that begin with # are comments. ARGUMENTS are passed to the node.
 
-A FILE that has only what the node receives leaves nothing to compare. Replayed
-alone, it is printed with what the node sends: replay FILE > NEW makes a fixture
-that has both.`;
+If you give a single FILE that contains only the node's input, replay prints it
+with the node's messages added. So replay FILE > NEW records a complete fixture.
+
+Exit status: 0 no difference, 1 a difference, 2 a bad command line or FILE.`;
 
 /** Replays each fixture on a fresh node and resolves with the exit status. */
 export async function replayCommand(args: string[], stop: AbortSignal): Promise<number> {
@@ -75,10 +75,10 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
   const replayAll = async (): Promise<number> => {
     let status = 0;
     for (const { file, fixture } of fixtures) {
-      const isRight = expectsNothing(fixture)
+      const hasPassed = expectsNothing(fixture)
         ? await recordOne(file, fixture, options, fixtures.length === 1)
         : await replayOne(file, fixture, options);
-      if (!isRight) status = 1;
+      if (!hasPassed) status = 1;
     }
     return status;
   };
@@ -117,12 +117,12 @@ async function recordOne(
     return false;
   }
   complain(
-    `${file} does not say what the node must send, so there is nothing to compare; replay ${file} > NEW adds what it sends`,
+    `${file} does not say what the node must send, so there is nothing to compare; to record its messages, run replay ${file} > NEW`,
   );
   if (isAlone) {
     process.stdout.write(recorded);
     if ((await replay(parseFixture(recorded), options)) !== undefined)
-      complain('the node does not send the same each time, so NEW may not pass');
+      complain('the node sends different messages in each run, so replaying the new fixture may fail');
   }
   return true;
 }

@@ -34,11 +34,11 @@ export const flagsHelp = (flags: Flags): string => helpOf(flags, HELP_COLUMN, CO
  * The kind of run that the flags configure, which determines the allowed ranges of numbers. `test` and `compare` accept
  * the same values as Maelstrom. `simulate` also accepts fractions, which it needs for shrunk runs.
  */
-type Taker = 'maelstrom' | 'simulate' | 'servers';
+type RunKind = 'maelstrom' | 'simulate' | 'servers';
 
-export const runFlags = (taker: Taker) => {
-  const isMaelstrom = taker === 'maelstrom';
-  const isServers = taker === 'servers';
+export const runFlags = (kind: RunKind) => {
+  const isMaelstrom = kind === 'maelstrom';
+  const isServers = kind === 'servers';
   return {
     workload: workloadFlag<string>(isMaelstrom ? workloadNames : workloads),
     nodeIds: nodeIdsFlag(isServers ? 200 : 1000),
@@ -47,7 +47,7 @@ export const runFlags = (taker: Taker) => {
       default: 5,
       min: isServers ? 0.001 : 0,
     }),
-    timeLimitMs: flag.number('--time-limit SECONDS', 'how long clients work', {
+    timeLimitMs: flag.number('--time-limit SECONDS', 'how long clients send requests', {
       default: 60,
       unit: 1000,
       min: isMaelstrom ? 1 : 0,
@@ -55,17 +55,17 @@ export const runFlags = (taker: Taker) => {
     }),
     recoveryTimeMs: flag.number(
       '--recovery-time SECONDS',
-      'how long the cluster settles between healing and the final reads',
+      'how long to wait after all faults have healed, before the final reads',
       { default: 10, unit: 1000, min: 0 },
     ),
-    latencyMs: flag.number('--latency MS', 'mean latency between nodes and services, one way', {
+    latencyMs: flag.number('--latency MS', 'mean one-way latency of messages between nodes and services', {
       default: 0,
       min: 0,
       integer: isMaelstrom,
     }),
     latencyDistribution: flag.choice(
       '--latency-dist NAME',
-      'constant, uniform or exponential',
+      'the distribution of latencies: constant, uniform or exponential',
       latencyDistributions,
       'constant',
     ),
@@ -78,13 +78,13 @@ export const runFlags = (taker: Taker) => {
     ),
     storeModel: flag.choice(
       '--store-model NAME',
-      "the state that seq-kv reads from: random, as Maelstrom's (default), stalest or latest",
+      'which of the allowed states a read from seq-kv sees: random (default, as in Maelstrom), stalest or latest',
       storeModels,
       'random',
     ),
     network: flag.choice(
       '--network NAME',
-      "maelstrom, as Maelstrom's (default), or ideal, where messages do not wait for each other",
+      'the network model: maelstrom (default), or ideal, in which a message never delays another',
       networkModels,
       'maelstrom',
     ),
@@ -122,7 +122,9 @@ export const workloadFlag = <Choice extends string>(
     `what clients do: ${listed(choices, 'or')}. g-counter adds 0 to 4, pn-counter −5 to 4`,
     (text, name) => {
       if (otherWorkloads.some((other) => other.name === text))
-        throw new UsageError(`the workload ${text} is Maelstrom's; the workbench has ${choices.join(', ')}`);
+        throw new UsageError(
+          `the workload ${text} requires Maelstrom; the workbench supports ${choices.join(', ')}`,
+        );
       if (workloadNames.includes(text) && !choices.some((choice) => choice === text))
         throw new UsageError(`simulate runs only ${choices.join(', ')}; for ${text}, use test`);
       return choiceFrom(text, name, choices);
@@ -145,7 +147,7 @@ const nodeIdsFlag = (max: number): flag.Flag<string[] | undefined> => ({
 const concurrencyFlag = (min: number): flag.Flag<(nodes: number) => number> => ({
   ...flag.custom(
     '--concurrency N',
-    'clients at work at once; 10n means ten per node',
+    'the number of concurrent clients; 10n means ten per node',
     (text, name) => (nodes: number) => {
       const [, digits, perNode] = /^(\d+)(n?)$/.exec(text) ?? [];
       const clients = Number(digits) * (perNode === 'n' ? nodes : 1);
@@ -175,7 +177,9 @@ const nemesisFlag = (isMaelstrom: boolean): flag.Flag<Nemesis | undefined> => ({
   }),
   words: {
     ...nodesFaults,
-    all: { help: `all of these, chosen by an adversary; without other flags at ${WITH_ALL_FAULTS}` },
+    all: {
+      help: `all of these faults, chosen by an adversary. It also changes the defaults to ${WITH_ALL_FAULTS}`,
+    },
   },
   write: (nemesis) => (nemesis?.adversary ? 'all' : [...(nemesis?.faults ?? [])].join(',')),
 });
@@ -195,8 +199,8 @@ export function maelstromDefaults(seed: number): RunOptions {
 }
 
 /** Returns a copy of `base` with the given flags applied. Throws a UsageError if a value is invalid. */
-export function applyFlags(base: RunOptions, values: Given, taker: Taker = 'simulate'): RunOptions {
-  const { concurrency, nemesis, ...given } = new Settings(values).given(runFlags(taker));
+export function applyFlags(base: RunOptions, values: Given, kind: RunKind = 'simulate'): RunOptions {
+  const { concurrency, nemesis, ...given } = new Settings(values).given(runFlags(kind));
   const options = { ...base, ...given, ...nemesis };
   const { length } = options.nodeIds;
   return {
@@ -215,13 +219,13 @@ const CHANGES = 20;
  * Applies the given flags to `base` for a single run. Unlike `applyFlags`, it also applies the defaults of `--nemesis
  * all` if that flag is given. `base` must contain Maelstrom's defaults.
  */
-export function optionsOfOneRun(base: RunOptions, values: Given, taker: Taker = 'simulate'): RunOptions {
-  const options = applyFlags(base, values, taker);
+export function optionsOfOneRun(base: RunOptions, values: Given, kind: RunKind = 'simulate'): RunOptions {
+  const options = applyFlags(base, values, kind);
   if (!options.adversary) return options;
-  const { values: usual } = parseOptions(WITH_ALL_FAULTS.split(' '), [runFlags(taker)]);
-  const { timeLimitMs } = applyFlags(base, { ...usual, ...values }, taker);
+  const { values: usual } = parseOptions(WITH_ALL_FAULTS.split(' '), [runFlags(kind)]);
+  const { timeLimitMs } = applyFlags(base, { ...usual, ...values }, kind);
   const nemesisIntervalMs = Math.min(1000, timeLimitMs / CHANGES);
-  return applyFlags({ ...base, nemesisIntervalMs }, { ...usual, ...values }, taker);
+  return applyFlags({ ...base, nemesisIntervalMs }, { ...usual, ...values }, kind);
 }
 
 /**

@@ -46,8 +46,8 @@ export function formatResults(
   ].join('\n');
 }
 
-const NOT_FOUND = 'No small run has shown the cause in a few seconds. To try all of them:';
-const LUCKY = 'This run passed by luck. The smallest one that fails:';
+const NOT_FOUND = 'A quick search found no small run that fails. For a full search, run:';
+const LUCKY = 'This run passed by luck. The smallest run that fails:';
 
 /** Returns the lines that list each recognised cause, with its evidence and its remedy. */
 export function causeLines(causes: readonly Cause[], reach: Reach): string[] {
@@ -110,10 +110,11 @@ function verdictLines({ check, verdicts, smallest }: Results, problems: readonly
     return { details: [], verdicts: [...linesOf(maelstrom), '', ...wrap(eventual, '')] };
   // If a smallest failing run is shown, do not list the incorrect answers of the long run. The small run explains the
   // bug better than a sample of ten out of hundreds.
-  const told = new Set(
+  const omitted = new Set(
     smallest ? problems.flatMap(({ operation, text }) => (operation.failure ? [] : [text])) : [],
   );
-  const all = strict.reason === strict.problems[0] ? [] : strict.problems.filter((text) => !told.has(text));
+  const all =
+    strict.reason === strict.problems[0] ? [] : strict.problems.filter((text) => !omitted.has(text));
   const shown = all.slice(0, PROBLEMS_SHOWN);
   const isOnlyStrict = check === 'strict' && maelstrom.valid === true && strict.valid === false;
   const more = all.length > shown.length ? [`- and ${all.length - shown.length} more, in results.json`] : [];
@@ -127,7 +128,7 @@ function verdictLines({ check, verdicts, smallest }: Results, problems: readonly
   };
 }
 
-const ACCEPTED = 'Maelstrom accepts this run. With --check maelstrom, its check decides the exit status.';
+const ACCEPTED = 'Maelstrom accepts this run. To base the exit status on its check, use --check maelstrom.';
 
 /**
  * Formats a problem as a list item. If a stack trace follows the first line, the trace is neither wrapped nor

@@ -88,16 +88,20 @@ export async function shrink<Options extends { readonly seed: number }>(
     return undefined;
   };
 
-  let smallest = failing;
-  for (let found: Options | undefined = failing; found !== undefined;) {
-    smallest = found;
-    found = undefined;
-    for (const candidate of smaller(smallest)) {
-      found = await failingSeed(candidate);
-      if (found !== undefined) break;
+  const shrinkOnce = async (options: Options): Promise<Options | undefined> => {
+    for (const candidate of smaller(options)) {
+      const found = await failingSeed(candidate);
+      if (found !== undefined) return found;
     }
+    return undefined;
+  };
+
+  let smallest = failing;
+  for (;;) {
+    const simpler = await shrinkOnce(smallest);
+    if (simpler === undefined) return smallest;
+    smallest = simpler;
   }
-  return smallest;
 }
 
 /** The range of seeds to simulate, and the settings of the search. */

@@ -15,7 +15,7 @@ export const serveFlags = {
     'the port to listen on, on this machine only (default {default}; 0 takes any free port)',
     { default: 8080, min: 0, max: 65_535 },
   ),
-  store: flag.custom('--store DIR', 'the run directory', String, 'store'),
+  store: flag.custom('--store DIR', 'the directory that contains the recorded runs', String, 'store'),
   hostNames: flag.custom(
     '--allow-host NAME',
     'accept requests for this name too, not only for localhost and IP addresses; separate several with commas',
@@ -29,9 +29,10 @@ export const serveHelp = `Usage: g-counter-workbench serve [--port N] [--store D
 
 ${helpOf(serveFlags, 17, COLUMNS)}
 
-Lists past runs in a browser, newest first, with their verdicts, figures and
-reports, until Ctrl-C. Exit status: 0 stopped, 1 the port cannot be used, 2 a
-bad command line.`;
+Serves a web page that lists past runs, newest first, with their verdicts,
+statistics and reports. It runs until you press Ctrl-C.
+
+Exit status: 0 stopped, 1 the port cannot be used, 2 a bad command line.`;
 
 /** Serves past runs until `stop` is aborted. Resolves with the exit status. */
 export async function serveCommand(args: string[], stop: AbortSignal): Promise<number> {

@@ -19,12 +19,12 @@ const { workload: _, nemesis: __, concurrency, storeModel, network, ...common } 
 export const nodesOnlyFlags = { concurrency, storeModel, network, check: checkFlag };
 
 export const peersOnlyFlags = {
-  clockSkew: flag.number('--clock-skew SHARE', 'how much clocks may run fast or slow, at most', {
+  clockSkew: flag.number('--clock-skew SHARE', 'the largest fraction by which a clock may run fast or slow', {
     default: 0,
     min: 0,
     max: 0.5,
   }),
-  hasLowerBounds: flag.toggle('--floors', 'clients also raise counters to lower bounds of their own'),
+  hasLowerBounds: flag.toggle('--floors', 'clients also set lower bounds on counters, as POST /sync does'),
 };
 
 export const etcdOnlyFlags = {
@@ -119,7 +119,7 @@ export const etcd: Servers<onEtcd.EtcdOptions> = {
   draw: onEtcd.drawEtcdOptions,
   smaller: onEtcd.smallerEtcdOptions,
   describe: (options) =>
-    `servers on etcd of ${options.members}, ${describeServerRun(options)}, seed ${options.seed}`,
+    `servers on a ${options.members}-member etcd, ${describeServerRun(options)}, seed ${options.seed}`,
   run: (options) => simulateEtcd(options, shippedFrontEnd),
   parties: 'servers and etcd',
   claimOfOne: 'every operation fits one order, and nothing acknowledged is lost or counted twice',

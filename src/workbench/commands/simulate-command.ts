@@ -50,33 +50,32 @@ const binFlags = {
 };
 
 export const searchFlags = {
-  seed: seedFlag('; with --seeds, the first of them: 1'),
+  seed: seedFlag('; with --seeds, this is the first seed and defaults to 1'),
   seeds: flag.number(
     '--seeds N',
-    'the number of seeds to simulate. Each draws its own options, except for those given here. Stops at the first ' +
+    'the number of seeds to simulate. Each seed chooses random values for the options that you do not set. Stops at the first ' +
       'failure and shrinks it',
     { min: 1, integer: true },
   ),
-  keepGoing: flag.toggle('--keep-going', 'with --seeds: go on after a failure, and list all failures'),
+  keepGoing: flag.toggle('--keep-going', 'with --seeds: continue after a failure, and list all failures'),
 };
 
 export const simulateHelp = `Usage: g-counter-workbench simulate [--seeds N] [options] [-- FLAGS]
 
-Runs the code of g-counter itself, with FLAGS, in virtual time: a minute takes a
-fraction of a second, and one seed determines everything, down to the last
-message.
+Runs g-counter's own code in virtual time, so a simulated minute takes a
+fraction of a second. The seed determines the whole run, including every
+message. FLAGS are passed to each node.
 
 ${flagsHelp({ ...searchFlags, ...binFlags, ...runFlags('simulate'), check: checkFlag })}
 
-With -w peers, it runs a cluster of g-counter-server instead: servers that find
-each other and replicate each other's counters, with the shipped store on
-simulated disks. There is no key-value store: --store-model, --concurrency and
-arguments after -- do not apply.
+With -w peers, it simulates a cluster of g-counter-server instead. The servers
+find each other, replicate their counters, and store them on simulated disks.
+--store-model, --concurrency, --network, --check and FLAGS do not apply.
 
 ${flagsHelp({ faults: servers.peers.flags.faults, ...servers.peersOnlyFlags })}
 
-With -w etcd, it runs servers on etcd, with the shipped engine, over a model of
-etcd. Clients ask any server, and repeat idempotent requests at others.
+With -w etcd, it simulates servers that store their counters in a model of etcd.
+Clients send requests to any server, and retry idempotent requests on another.
 
 ${flagsHelp({ ...servers.etcdOnlyFlags, faults: servers.etcd.flags.faults })}
 
@@ -104,22 +103,22 @@ export async function simulateCommand(args: string[], stop: AbortSignal): Promis
   const kind = workload === 'peers' || workload === 'etcd' ? workload : 'nodes';
   const ofServers = kind !== 'nodes';
   if (ofServers && forNode.length > 0) throw new UsageError(`-w ${workload} takes no arguments after --`);
-  if (ofServers) settings.refuse([servers.nodesOnlyFlags], `does not go with -w ${workload}`);
-  if (workload !== 'peers') settings.refuse([servers.peersOnlyFlags], 'goes with -w peers');
-  if (workload !== 'etcd') settings.refuse([servers.etcdOnlyFlags], 'goes with -w etcd');
+  if (ofServers) settings.refuse([servers.nodesOnlyFlags], `cannot be used with -w ${workload}`);
+  if (workload !== 'peers') settings.refuse([servers.peersOnlyFlags], 'requires -w peers');
+  if (workload !== 'etcd') settings.refuse([servers.etcdOnlyFlags], 'requires -w etcd');
   const { check = 'strict' } = settings.given({ check: checkFlag });
   const { bin } = settings.valuesOf(binFlags);
   if (bin !== undefined && (ofServers || seeds !== undefined))
-    throw new UsageError('--bin goes with one run of nodes: give each run a --seed');
+    throw new UsageError('--bin cannot be used with --seeds, -w peers or -w etcd');
   const program = bin === undefined ? undefined : [programFrom(bin), ...forNode];
   const simulation = simulationOf({ kind, flags: values, check, nodeArguments: forNode }, program);
   if (seeds === undefined) {
-    if (keepGoing) throw new UsageError('--keep-going goes with --seeds');
+    if (keepGoing) throw new UsageError('--keep-going requires --seeds');
     return EXIT_STATUS[`${await simulation.once(seed ?? newSeed(), stop)}`];
   }
   const first = seed ?? 1;
   if (!Number.isSafeInteger(first + seeds))
-    throw new UsageError(`--seed ${first} leaves no room for ${seeds} seeds`);
+    throw new UsageError(`--seed ${first} is too large for ${seeds} seeds; use a smaller seed`);
   return EXIT_STATUS[`${await simulation.search({ first, count: seeds, keepGoing, stop })}`];
 }
 

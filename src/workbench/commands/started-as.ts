@@ -48,8 +48,8 @@ function pageOf(docs: string): string | undefined {
 
 /** Returns `path` relative to the current directory if that is shorter, and otherwise unchanged. */
 function fromHere(path: string): string {
-  const way = relative(process.cwd(), path);
-  return way.length < path.length ? way : path;
+  const relativePath = relative(process.cwd(), path);
+  return relativePath.length < path.length ? relativePath : path;
 }
 
 export const reach: Reach = { command: command(), pageOf };

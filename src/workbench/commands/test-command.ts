@@ -25,7 +25,7 @@ import * as flag from '../../common/cli/flags.ts';
 const testFlags = {
   bin: flag.custom(
     '--bin FILE',
-    'the program to run as a node, once per node, or a command such as "python3 x.py"; the flag can be left out',
+    'the program to test, or a command such as "python3 x.py". It is started once per node. You can also give FILE without --bin',
     String,
   ),
   check: checkFlag,
@@ -33,7 +33,7 @@ const testFlags = {
   seed: seedFlag(', shown at the start'),
   count: flag.count(
     '--test-count N',
-    'how often to run the test, each time with the next seed, until a run is not valid',
+    'how many times to run the test, with consecutive seeds. Stops at the first run that is not valid',
     { default: 1 },
   ),
   logStderr: flag.toggle('--log-stderr', 'show what nodes write to stderr'),
@@ -49,18 +49,18 @@ export const testHelp = `Usage: g-counter-workbench test -w WORKLOAD --bin FILE 
        g-counter-workbench test --challenge NAME FILE [options] [ARGUMENTS]
 
 Runs a cluster of processes in real time and checks the history, for every
-challenge of Gossip Glomers. ARGUMENTS go to the program; those that begin with
-a dash come last, after --.
+challenge of Gossip Glomers. ARGUMENTS are passed to the program. If any of them
+begin with a dash, put them last, after --.
 
 ${flagsHelp(allTestFlags)}
 
 ${meaninglessHelp}
 
-The workload pn-counter needs a node that can count down; ours does with
--- --workload pn-counter.
+The workload pn-counter needs a node that accepts negative deltas. To run
+g-counter itself that way, add -- --workload pn-counter.
 
 Results go to store/<workload>/<time>/; store/latest is a link to the latest.
-Exit status, as Maelstrom's: 0 valid, 1 invalid, 2 unknown, 130 interrupted,
+Exit status, as in Maelstrom: 0 valid, 1 invalid, 2 unknown, 130 interrupted,
 254 a bad command line, 255 the workbench failed.`;
 
 /** The exit status for each verdict. */
@@ -97,12 +97,12 @@ export function testPlan(args: string[]): TestPlan | undefined {
   if (given['help']) return undefined;
   const { values, stage } = withCourseFlags(given, flags);
   if (values['workload'] === undefined)
-    throw new UsageError('-w is missing, such as -w broadcast; or name a stage, such as --challenge 3b');
+    throw new UsageError('-w is missing: name a workload (-w broadcast) or a stage (--challenge 3b)');
   const { bin: named, seed = newSeed(), count, ...checked } = new Settings(values).valuesOf(testFlags);
   const [program, ...nodeArguments] = [named ?? [], positionals].flat();
-  if (program === undefined) throw new UsageError('--bin is missing: the program to test');
+  if (program === undefined) throw new UsageError('--bin is missing: name the program to test');
   if (!Number.isSafeInteger(seed + count)) {
-    throw new UsageError(`--seed ${seed} leaves no room for ${count} runs`);
+    throw new UsageError(`--seed ${seed} is too large for ${count} runs; use a smaller seed`);
   }
   const options = checkableOptions(seed, values);
   const { latencyMs, latencyDistribution } = options;
@@ -154,7 +154,8 @@ export async function runAndPrint(run: Omit<ProcessRunOptions, 'environment' | '
 
 /** Prints a note on stderr that lists the ignored flags, if there are any. */
 export function noteMeaningless(flags: readonly string[]): void {
-  if (flags.length > 0) stderrLog(`g-counter-workbench: no meaning here: ${flags.join(', ')}`);
+  if (flags.length > 0)
+    stderrLog(`g-counter-workbench: ignoring flags that do not apply to this run: ${flags.join(', ')}`);
 }
 
 /** Resolves when `stop` is aborted. */

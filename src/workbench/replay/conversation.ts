@@ -175,7 +175,8 @@ export class Conversation {
 
   #put(event: Message | string): void {
     if (this.#left === 0) return;
-    this.#waiting.push(--this.#left === 0 ? 'the node floods the network' : event);
+    this.#left--;
+    this.#waiting.push(this.#left === 0 ? 'the node floods the network' : event);
     this.#wake?.();
   }
 }

@@ -39,12 +39,13 @@ export function parseFixture(text: string): Fixture {
   for (const [index, line] of text.split('\n').entries()) {
     if (/^\s*(?:#|$)/.test(line)) continue;
     const message = decodeMessage(line);
-    if (message === undefined) throw new FixtureError(`line ${index + 1} is not a message`);
+    if (message === undefined)
+      throw new FixtureError(`line ${index + 1} is not a JSON message with src, dest and body`);
     lines.push({ number: index + 1, message });
   }
   const init = lines[0]?.message.body;
   if (init?.['type'] !== 'init' || typeof init['node_id'] !== 'string') {
-    throw new FixtureError('the first message is not an init that names the node');
+    throw new FixtureError('the first message must be an init with a node_id');
   }
   return { text, nodeId: init['node_id'], lines };
 }

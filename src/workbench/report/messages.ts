@@ -50,18 +50,23 @@ export function messagesPicture(view: View): Picture {
       const { message, sentMs, receivedMs } = delivery;
       const { src, dest, body } = message;
       const [from, to] = [laneOf(lanes, src), laneOf(lanes, dest)];
-      const isLoud = marked.has(delivery);
+      const isHighlighted = marked.has(delivery);
       const fate = receivedMs === undefined ? 'lost' : `received ${seconds(receivedMs)}`;
       const room = Math.floor((Math.abs(to - from) - 16) / textWidth(' ', 10.5));
       const text = room < MIN_LABEL ? '' : cut(messageLabel(body), room);
       return element(
         'g',
-        { class: isLoud ? 'bad' : colourOf(messageKind(body)) },
+        { class: isHighlighted ? 'bad' : colourOf(messageKind(body)) },
         tooltip(`${src} → ${dest}, sent ${seconds(sentMs)}, ${fate}\n${JSON.stringify(body)}`),
-        arrow(body, isLoud, [from, TOP + sentY], [to, receivedY === undefined ? undefined : TOP + receivedY]),
+        arrow(
+          body,
+          isHighlighted,
+          [from, TOP + sentY],
+          [to, receivedY === undefined ? undefined : TOP + receivedY],
+        ),
         isClient(src) ? label(from - 7, TOP + sentY + 3.5, cut(src, 6), { class: 'fill small end' }) : '',
         label(from + (to < from ? -7 : 7), TOP + sentY - 3, text, {
-          class: `halo ${isLoud ? 'bad' : 'fill small'} ${to < from ? 'end' : ''}`,
+          class: `halo ${isHighlighted ? 'bad' : 'fill small'} ${to < from ? 'end' : ''}`,
         }),
       );
     }),
@@ -118,7 +123,7 @@ export function smallestPicture(rows: readonly Row[]): Picture {
   return {
     name: 'smallest',
     title: 'The smallest run that fails',
-    note: 'Time runs downwards. Red: the wrong answer, and the messages that caused it.',
+    note: 'Time runs downwards. The wrong answer and the messages that caused it are red.',
     width,
     height: rows.length === 0 ? 0 : bottom + 22,
     drawing: rows.length === 0 ? '' : drawLanes(lanes, bottom) + rows.map(drawRow).join(''),
@@ -139,7 +144,8 @@ const drawLanes = (lanes: Lanes, bottom: number): string =>
     .join('');
 
 function noteOf({ deliveries, window }: View, { shown, only }: Choice, focus: Operation | undefined): string {
-  const part = focus === undefined ? 'The first moments of the run' : 'Around what went wrong first (red)';
+  const part =
+    focus === undefined ? 'The start of the run' : 'The messages around the first problem (in red)';
   const span = `${seconds(window.fromMs)} to ${seconds(window.toMs)}`;
   const whose = only.length === 0 ? '' : ` from and to ${listed(only)}`;
   const some =
@@ -147,8 +153,8 @@ function noteOf({ deliveries, window }: View, { shown, only }: Choice, focus: Op
       ? `, ${shown.length} of ${grouped(deliveries.length)} messages${whose}`
       : '';
   return (
-    `${part}, ${span}${some}. Time runs downwards, in order but not to scale: idle stretches are shortened (⋮). ` +
-    `Arrows are messages, dashed ones answers; a lost one ends in a cross.`
+    `${part}, ${span}${some}. Time runs downwards, but not to scale: idle periods are shortened (⋮). ` +
+    `Each arrow is a message. Replies are dashed, and a lost message ends in a cross.`
   );
 }
 
@@ -209,13 +215,13 @@ const LOST_DROP = 8;
  */
 function arrow(
   body: Body,
-  isLoud: boolean,
+  isHighlighted: boolean,
   [x1, y1]: readonly [number, number],
   [end, arrivalY]: readonly [number, number | undefined],
 ): string {
   const [x2, y2] = arrivalY === undefined ? [x1 + (end - x1) * LOST_AFTER, y1 + LOST_DROP] : [end, arrivalY];
   const line = element('path', {
-    class: `stroke ${isLoud ? 'thick' : ''} ${'in_reply_to' in body ? 'dashed' : ''}`,
+    class: `stroke ${isHighlighted ? 'thick' : ''} ${'in_reply_to' in body ? 'dashed' : ''}`,
     d: `M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}`,
   });
   return line + (arrivalY === undefined ? cross(x2, y2) : head(x1, y1, x2, y2));

@@ -64,8 +64,8 @@ const outcomeLines: readonly (readonly [Outcome, string, string])[] = [
 /** The latency quantiles to plot, each with the CSS class of its line and its legend text. */
 const curves: readonly (readonly [keyof Quantiles, string, string])[] = [
   ['p50', 'thick', 'median'],
-  ['p95', '', '95 % took no longer'],
-  ['p99', 'dashed', '99 % took no longer'],
+  ['p95', '', '95th percentile'],
+  ['p99', 'dashed', '99th percentile'],
   ['max', 'dotted', 'slowest'],
 ];
 
@@ -90,7 +90,7 @@ export function latencyRawPicture({ operations, faults, whole, kinds }: View): P
   return {
     name: 'latency-raw',
     title: 'Latency of each operation',
-    note: 'From request to reply, or to the timeout; each operation is drawn where it began.',
+    note: 'The time from each request to its reply or timeout. Each operation is drawn at the time when it began.',
     height: key.height,
     drawing: plot(frame, faults, y, 'latency, ms') + marks.join('') + key.drawing,
   };
@@ -128,7 +128,7 @@ export function latencyQuantilesPicture({ operations, faults, whole, kinds }: Vi
   return {
     name: 'latency-quantiles',
     title: 'Latency quantiles',
-    note: `Of the operations answered with ok, in stretches of ${duration(widthMs)}.`,
+    note: `The latency of successful operations, in intervals of ${duration(widthMs)}.`,
     height: key.height,
     drawing: kinds.map((f, at) => panel(f, at === 0 ? left : frameOf(at))).join('') + key.drawing,
   };
@@ -167,7 +167,7 @@ export function ratePicture({ operations, faults, whole, kinds }: View): Picture
   return {
     name: 'rate',
     title: 'Rate',
-    note: `Operations completed a second, in stretches of ${duration(widthMs)}.`,
+    note: `Operations completed per second, in intervals of ${duration(widthMs)}.`,
     height: key.height,
     drawing: plot(frame, faults, y, 'operations per second') + lines.join('') + key.drawing,
   };

@@ -43,7 +43,7 @@ export function detailsOf(problem: ReadProblem, operations: readonly Operation[]
     .filter((other) => other.f === 'add')
     .filter((add) => add.outcome !== 'fail' && add !== operation);
   const isBefore = (add: Operation): boolean => add.outcome === 'ok' && add.completed.index < invoked.index;
-  const before = running(possible.filter(isBefore));
+  const before = withRunningTotals(possible.filter(isBefore));
   const around = possible.filter((add) => !isBefore(add) && add.invoked.index < completed.index);
   const acknowledged = before.at(-1)?.total ?? 0;
   const known = { ...problem, value: sumOf(operation), acknowledged, before, around };
@@ -53,11 +53,14 @@ export function detailsOf(problem: ReadProblem, operations: readonly Operation[]
 const lowest = (allowed: Ranges): number => allowed[0]?.[0] ?? 0;
 const greatest = (allowed: Ranges): number => allowed.at(-1)?.[1] ?? 0;
 
-function running(adds: readonly Operation[]): Entry[] {
+function withRunningTotals(adds: readonly Operation[]): Entry[] {
+  const entries: Entry[] = [];
   let total = 0;
-  return adds
-    .toSorted((a, b) => a.completed.index - b.completed.index)
-    .map((add) => ({ add, total: (total += deltaOf(add)) }));
+  for (const add of adds.toSorted((a, b) => a.completed.index - b.completed.index)) {
+    total += deltaOf(add);
+    entries.push({ add, total });
+  }
+  return entries;
 }
 
 function suspectsOf(details: Omit<ProblemDetails, 'suspects'>): Set<Operation> {
@@ -95,10 +98,10 @@ export function inWords(details: ProblemDetails): { headline: string; sentences:
   const { operation, kind, acknowledged, earlier } = details;
   const { node, process, invoked, completed, final } = operation;
   const value = grouped(details.value ?? 0);
-  const purpose = final ? 'for the last time, after all faults had healed' : 'for the count';
+  const purpose = final ? 'for the final count' : 'for the count';
   const tookMs = completed.timeMs - invoked.timeMs;
   const asked =
-    `Client process ${process} asked ${node} ${purpose} at ${seconds(invoked.timeMs)} and was told ` +
+    `Client process ${process} asked ${node} ${purpose} at ${seconds(invoked.timeMs)} and got ` +
     `${value}${tookMs < 0.05 ? ' at once' : `, ${duration(tookMs)} later`}.`;
   switch (kind) {
     case 'misses':
@@ -111,7 +114,7 @@ export function inWords(details: ProblemDetails): { headline: string; sentences:
         headline: `${node} answered ${value}; no more than ${grouped(greatest(details.allowed))} had ever been added`,
         sentences: [
           asked,
-          `All adds that clients had asked for by then, without those that were refused, come to ${grouped(greatest(details.allowed))}: ` +
+          `The adds that clients had sent by then, excluding those that failed, sum to at most ${grouped(greatest(details.allowed))}: ` +
             `the answer is ${grouped((details.value ?? 0) - greatest(details.allowed))} too high, so something was counted twice or never added.`,
           ...suspicion(details),
         ],
@@ -123,16 +126,16 @@ export function inWords(details: ProblemDetails): { headline: string; sentences:
       };
     case 'unanswered':
       return {
-        headline: `${node} left ${final ? 'its final' : 'a'} ${operation.f} without an answer`,
+        headline: `${node} left ${final ? 'its final' : 'a'} ${operation.f} without a successful answer`,
         sentences: [
           `Client process ${process} asked ${node} ${operation.f === 'add' ? `to add ${deltaOf(operation)}` : purpose} at ` +
-            `${seconds(invoked.timeMs)} and had no good answer by ${seconds(completed.timeMs)}: ${operation.error ?? 'no reply'}.`,
-          ...(final ? ['By then all faults had healed, so nothing excuses it.'] : []),
+            `${seconds(invoked.timeMs)} and had no successful answer by ${seconds(completed.timeMs)}: ${operation.error ?? 'no reply'}.`,
+          ...(final ? ['All faults had healed by then, so the node should have answered.'] : []),
         ],
       };
     case 'no sum':
       return {
-        headline: `${node} answered ${value}, which no set of adds comes to`,
+        headline: `${node} answered ${value}, but no combination of the adds has that sum`,
         sentences: [
           asked,
           `Adds of ${grouped(acknowledged)} had been acknowledged, and ${counted(details.around.length, 'other add')} may have ` +
@@ -140,7 +143,7 @@ export function inWords(details: ProblemDetails): { headline: string; sentences:
               .map((add) => signed(deltaOf(add)))
               .slice(0, 12)
               .join(', ')}). ` +
-            `With any of them it could have answered ${formatRanges(details.allowed)}.`,
+            `The possible answers were ${formatRanges(details.allowed)}.`,
         ],
       };
   }
@@ -152,16 +155,18 @@ function seenBefore({ read, atLeast }: NonNullable<ReadProblem['earlier']>): str
   const more =
     since === 0
       ? ''
-      : ` After that, adds of ${grouped(since)} were asked for and acknowledged, also before it began.`;
+      : ` Between the two reads, further adds of ${grouped(since)} were sent and acknowledged.`;
   return [
-    `But ${read.node} had told process ${read.process} that it was ${grouped(value)} at ${seconds(read.completed.timeMs)}, before ` +
-      `this read began, and a counter that only grows does not go back.${more}`,
+    `But ${read.node} had returned ${grouped(value)} to process ${read.process} at ${seconds(read.completed.timeMs)}, before ` +
+      `this read began, and a grow-only counter must never decrease.${more}`,
   ];
 }
 
 function due({ allowed }: ProblemDetails): string {
   const [low, high] = [lowest(allowed), greatest(allowed)];
-  return low === high ? `the only right answer was ${grouped(low)}` : `at least ${grouped(low)} was due`;
+  return low === high
+    ? `the only correct answer was ${grouped(low)}`
+    : `it should have been at least ${grouped(low)}`;
 }
 
 function certain({ value = 0, acknowledged, allowed, before, around }: ProblemDetails): string {
@@ -169,10 +174,10 @@ function certain({ value = 0, acknowledged, allowed, before, around }: ProblemDe
   const under = around.filter((add) => deltaOf(add) !== 0);
   const others =
     under.length === 0
-      ? 'Nothing else was under way, so no other answer was right'
-      : `${counted(under.length, 'other add')} might have been counted or not, so ${grouped(low)} to ${grouped(high)} would have been right`;
+      ? 'No other add was in progress, so no other answer was correct'
+      : `${counted(under.length, 'other add')} may or may not have been counted, so ${grouped(low)} to ${grouped(high)} would have been correct`;
   return (
-    `Before it asked, ${counted(before.length, 'add')} had been acknowledged, ${grouped(acknowledged)} in all. ` +
+    `Before the read began, ${counted(before.length, 'add')} had been acknowledged, ${grouped(acknowledged)} in all. ` +
     `${others}: ${grouped(low - value)} ${low - value === 1 ? 'is' : 'are'} missing.`
   );
 }
@@ -188,7 +193,7 @@ function outdated({ operation, value = 0, before, around }: ProblemDetails): str
   const { add } = passed;
   const age = operation.invoked.timeMs - add.completed.timeMs;
   return [
-    `The answer was ${age < 0.05 ? 'only just' : duration(age)} out of date: it was right until ${seconds(add.completed.timeMs)}, ` +
+    `The answer was ${age < 0.05 ? 'only just' : duration(age)} out of date: it was correct until ${seconds(add.completed.timeMs)}, ` +
       `when ${add.node} acknowledged an add of ${deltaOf(add)}.`,
   ];
 }
@@ -204,10 +209,10 @@ function suspicion({ kind, suspects }: ProblemDetails): string[] {
   const sum = adds.reduce((total, add) => total + deltaOf(add), 0);
   return [
     adds.length === 1
-      ? `The last add of ${nodes[0]} (${signed(sum)}) is just what is missing.`
+      ? `The last add of ${nodes[0]} (${signed(sum)}) is exactly the missing amount.`
       : `The last ${adds.length} adds of ${nodes[0]} (${adds
           .map((add) => signed(deltaOf(add)))
           .toReversed()
-          .join(', ')}) come to just what is missing.`,
+          .join(', ')}) sum to exactly the missing amount.`,
   ];
 }

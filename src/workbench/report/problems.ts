@@ -55,7 +55,7 @@ export function problemsHtml(view: View): string {
 function headingHtml({ results: { stats, verdicts } }: View): string {
   const { name, valid, problems } = verdicts.strict;
   if (valid !== false || stats.all.count === 0) return '';
-  return `<p class="note">What “${name}” found: ${counted(problems.length, 'problem')}</p>`;
+  return `<p class="note">The check “${name}” found ${counted(problems.length, 'problem')}</p>`;
 }
 
 const wordsFor = (problem: Problem, { operations }: View): ReturnType<typeof inWords> =>
@@ -93,7 +93,7 @@ function entriesHtml({ value, before, suspects, kind }: ProblemDetails): string 
     return `<tr class="${suspects.has(add) || (suspects.size === 0 && isMissed) ? 'hot' : ''}"><td>${seconds(add.completed.timeMs)}</td><td>${escape(add.node)}</td><td>${signed(deltaOf(add))}</td><td>${grouped(total)}${entry === answer ? ' ← the answer' : ''}</td></tr>`;
   });
   return `<table class="entries"><caption>The last adds acknowledged before the read began${hidden > 0 ? `, after ${counted(hidden, 'other')}` : ''}</caption>
-<thead><tr><th>acknowledged</th><th>by</th><th>add</th><th>total then</th></tr></thead><tbody>${rows.join('')}</tbody></table>`;
+<thead><tr><th>acknowledged</th><th>by</th><th>add</th><th>running total</th></tr></thead><tbody>${rows.join('')}</tbody></table>`;
 }
 
 function restHtml(texts: readonly string[], start: number): string {

@@ -81,6 +81,6 @@ function messageTypesHtml(types: View['messageTypes']): string {
     ([type, count]) =>
       `<tr><th>${escape(cut(type, 40))}</th><td>${grouped(count)}</td><td>${percent(count / all)}</td><td><i style="width:${((100 * count) / most).toFixed(1)}%"></i></td></tr>`,
   );
-  return `<section id="message-types"><h2>Messages by type</h2><p class="note">${grouped(all)} in all, between clients, nodes and services.</p>
+  return `<section id="message-types"><h2>Messages by type</h2><p class="note">${grouped(all)} in total, between clients, nodes and services.</p>
 <table class="types"><tbody>${rows.join('')}</tbody></table></section>`;
 }

@@ -9,7 +9,7 @@ import { type Check, checks } from '../challenges/challenge.ts';
 import { type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { commandLine, counted, cut, duration, grouped } from '../run/words.ts';
 import { sentence } from './format.ts';
-import { doubtsInShort, type Judged, lookOf } from './summary.ts';
+import { warningsInShort, type VerdictOutcome, lookOf } from './summary.ts';
 import { escape, fillIn } from './svg.ts';
 import template from './run-list.html';
 
@@ -30,7 +30,7 @@ export interface StoredRun {
 
 /** Command lines and error texts in the list are truncated to this length. The run's report has the full text. */
 const TEXT_LENGTH = 140;
-const DOUBT_LENGTH = 70;
+const WARNING_LENGTH = 70;
 
 /** The numeric columns of the list. Each has a heading, a number of decimal places, and a path into results.json. */
 const NUMBERS = [
@@ -50,8 +50,8 @@ const HEADINGS =
   `${NUMBERS.map(([heading]) => `<th class="n">${heading}</th>`).join('')}<th>program and options</th><th class="files">files</th>`;
 
 const NOTE =
-  'Each run is judged twice: as Maelstrom does, and by the strict check, which for a counter is every read. The verdict that ' +
-  'is marked “decides” gives the exit status.';
+  'Each run gets two verdicts. The first applies the same check as Maelstrom. The second is stricter: for a counter, it ' +
+  'checks every read. The verdict marked “decides” determines the exit status.';
 
 export function runListPage(runs: readonly StoredRun[]): string {
   const newestFirst = runs.toSorted((a, b) => compare(b.timestamp, a.timestamp) || compare(a.test, b.test));
@@ -86,7 +86,7 @@ function verdictCells(results: unknown): string {
       const verdict = verdicts[name];
       if (verdict === undefined)
         return `<td class="verdict muted" data-name="${escape(checkNames[name])}">–</td>`;
-      const notes = [doubtsInShort(verdict, 1, DOUBT_LENGTH), check === name ? 'decides' : ''];
+      const notes = [warningsInShort(verdict, 1, WARNING_LENGTH), check === name ? 'decides' : ''];
       return (
         `<td class="verdict ${lookOf(verdict)}" data-name="${escape(checkNames[name])}">${wordFor(verdict)}` +
         `${notes.map((note) => (note === '' ? '' : `<small>${escape(note)}</small>`)).join('')}</td>`
@@ -95,7 +95,7 @@ function verdictCells(results: unknown): string {
     .join('');
 }
 
-type StoredVerdict = Judged & Pick<Verdict, 'problems'>;
+type StoredVerdict = VerdictOutcome & Pick<Verdict, 'problems'>;
 
 interface Verdicts {
   /** The name of the check that decided the exit status. Undefined in results that have only one verdict. */

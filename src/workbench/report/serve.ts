@@ -36,7 +36,7 @@ export async function serveRuns(
   const server = createServer((request, response) => {
     try {
       if (!isFor(request, hostNames))
-        return plain(response, 421, 'this server does not answer to this host name');
+        return plain(response, 421, 'this host name is not allowed; restart serve with --allow-host NAME');
       respond(realpathSync(directory), request, response);
     } catch (error) {
       // This can happen if a run is deleted while it is being read.

@@ -24,48 +24,48 @@ export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
   const draw = (hop: Hop): string => {
     const { from, to, waitedMs, sentMs, receivedMs } = hop;
     const [had, sent, arrived] = [sentMs - waitedMs, sentMs, receivedMs].map((ms) => px(frame.x.at(ms)));
-    const isOnWay = way.includes(hop);
-    const look = isOnWay ? 'thick' : 'thin';
+    const isOnPath = way.includes(hop);
+    const look = isOnPath ? 'thick' : 'thin';
     const end = { x: frame.x.at(receivedMs), y: rowOf(to) };
     return element(
       'g',
       {},
       tooltip(
-        `${from} → ${to}: waited ${duration(waitedMs)}, then ${duration(receivedMs - sentMs)} on the wire`,
+        `${from} → ${to}: waited ${duration(waitedMs)}, then ${duration(receivedMs - sentMs)} in transit`,
       ),
       element('path', {
-        class: `stroke dashed ${look} ${isOnWay ? 'c1' : 'muted-line'}`,
+        class: `stroke dashed ${look} ${isOnPath ? 'c1' : 'muted-line'}`,
         d: `M${had} ${px(rowOf(from))}H${sent}`,
       }),
       element('path', {
-        class: `stroke ${look} ${isOnWay ? 'c0' : 'muted-line'}`,
+        class: `stroke ${look} ${isOnPath ? 'c0' : 'muted-line'}`,
         d: `M${sent} ${px(rowOf(from))}L${arrived} ${px(end.y)}`,
       }),
-      drawMarks([end], 'dot', isOnWay ? 'c0' : 'muted-line'),
-      isOnWay
+      drawMarks([end], 'dot', isOnPath ? 'c0' : 'muted-line'),
+      isOnPath
         ? label(end.x + 7, end.y + (hop === way.at(-1) ? 4 : -5), duration(receivedMs), {
             class: 'halo small strong',
           })
         : '',
     );
   };
-  const onWay = new Set([origin, ...way.map(({ to }) => to)]);
+  const nodesOnPath = new Set([origin, ...way.map(({ to }) => to)]);
   const reached = hops.filter(({ to }) => nodes.includes(to));
   const key = legend(frame, [
-    { text: 'the longest way: on the wire', colour: 'c0', look: 'line', className: 'thick' },
+    { text: 'slowest path: in transit', colour: 'c0', look: 'line', className: 'thick' },
     { text: 'waiting at a node', colour: 'c1', look: 'line', className: 'thick dashed' },
-    { text: 'other ways', colour: 'muted-line', look: 'line', className: 'thin' },
+    { text: 'other paths', colour: 'muted-line', look: 'line', className: 'thin' },
   ]);
   return {
     name: 'spread',
     title: 'How the slowest value spread',
-    note: `Value ${value}, from its request to ${origin} until the last node had it: ${counted(way.length, 'hop')} in ${duration(way.at(-1)?.receivedMs ?? 0)}. Only its first arrival at each node is drawn.`,
+    note: `Value ${value} was sent to ${origin} and reached the last node after ${counted(way.length, 'hop')} in ${duration(way.at(-1)?.receivedMs ?? 0)}. Only its first arrival at each node is drawn.`,
     height: key.height,
     drawing: [
       timeAxis(frame, 'ms since the request'),
       ...nodes.map((node) =>
         label(frame.left - 8, rowOf(node) + 4, cut(node, 12), {
-          class: `end ${onWay.has(node) ? 'strong' : 'muted'}`,
+          class: `end ${nodesOnPath.has(node) ? 'strong' : 'muted'}`,
         }),
       ),
       ...reached.filter((hop) => !way.includes(hop)).map(draw),

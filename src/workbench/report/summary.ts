@@ -13,11 +13,11 @@ import { escape, inline } from './svg.ts';
 import type { View } from './view.ts';
 
 /** The maximum number of warnings in the box of a verdict. Each is truncated to the length below. */
-const DOUBTS = 3;
-const DOUBT_LENGTH = 120;
+const MAX_WARNINGS = 3;
+const WARNING_LENGTH = 120;
 
 const LUCKY =
-  'Maelstrom accepts this run by luck. The smallest run that fails, below, shows what can happen in another.';
+  'Maelstrom accepts this run by luck. The smallest run that fails is shown below, and the same can happen in any other run.';
 
 export function verdictsHtml(view: View): string {
   const { verdicts, smallest } = view.results;
@@ -28,17 +28,17 @@ export function verdictsHtml(view: View): string {
 
 function verdictHtml(check: Check, { results, nodeIds }: View): string {
   const verdict = results.verdicts[check];
-  const text = doubtsInShort(verdict, DOUBTS, DOUBT_LENGTH) || sentence(verdict.reason, nodeIds);
+  const text = warningsInShort(verdict, MAX_WARNINGS, WARNING_LENGTH) || sentence(verdict.reason, nodeIds);
   const decides = results.check === check ? ' <span>decides the exit status</span>' : '';
   return `<div class="verdict ${lookOf(verdict)}"><h2>${verdict.name}${decides}</h2>
 <p><strong>${wordFor(verdict)}</strong> <span>${escape(text.replace(/(?<!…)$/, '.'))}</span></p></div>`;
 }
 
-export type Judged = Pick<Verdict, 'valid' | 'remarks'>;
+export type VerdictOutcome = Pick<Verdict, 'valid' | 'remarks'>;
 
 /** Returns the CSS class that colours a verdict. A pass with warnings has a different class from a clean pass. */
-export const lookOf = ({ valid, remarks }: Judged): string =>
-  ({ true: remarks.length > 0 ? 'doubtful' : 'good', false: 'bad', unknown: 'unsure', crashed: 'bad' })[
+export const lookOf = ({ valid, remarks }: VerdictOutcome): string =>
+  ({ true: remarks.length > 0 ? 'warned' : 'good', false: 'bad', unknown: 'unsure', crashed: 'bad' })[
     `${valid}`
   ];
 
@@ -46,10 +46,10 @@ export const lookOf = ({ valid, remarks }: Judged): string =>
  * Joins the first `shown` warnings of a passing verdict into one line, each truncated to `length` characters. Returns
  * an empty string if the verdict is not a pass or has no warnings.
  */
-export function doubtsInShort({ valid, remarks }: Judged, shown: number, length: number): string {
+export function warningsInShort({ valid, remarks }: VerdictOutcome, shown: number, length: number): string {
   if (valid !== true) return '';
   const more = remarks.length - shown;
-  const parts = remarks.slice(0, shown).map((doubt) => cut(doubt, length));
+  const parts = remarks.slice(0, shown).map((warning) => cut(warning, length));
   return parts.join('; ') + (more > 0 ? `, and ${more} more` : '');
 }
 
@@ -101,7 +101,7 @@ function latencyRow(name: string, { latencyMs }: FunctionStats): string {
 
 function figurePairs(view: View): [name: string, value: string][] {
   const { messages, availability, acceptable } = view.results;
-  const demanded = availability.valid ? '' : ', less than demanded';
+  const demanded = availability.valid ? '' : ', less than --availability requires';
   return [
     [
       'messages',
@@ -171,7 +171,7 @@ export function smallestHtml({ results: { smallest } }: View): string {
   const { story, problem, advice, command, diagram } = smallest;
   const picture = smallestPicture(diagram);
   return `<section id="smallest"><h2>The smallest run that fails</h2>
-<div class="told">${diagram.length === 0 ? '' : `<figure>${inline(picture)}<figcaption>${picture.note}</figcaption></figure>`}
+<div class="smallest-run">${diagram.length === 0 ? '' : `<figure>${inline(picture)}<figcaption>${picture.note}</figcaption></figure>`}
 <div><pre class="story">${story.map(storyLine).join('')}</pre>
 <p>${escape(problem)}. To repeat it:</p>
 <pre class="command">${escape(command)}</pre>${advice === undefined ? '' : `<p>Try: ${escape(advice)}</p>`}</div></div></section>`;

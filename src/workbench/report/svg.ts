@@ -128,7 +128,7 @@ export function thinned(marks: readonly Mark[], cell: number): Mark[] {
  * Draws marks as prominent red crosses, with rings if there are few. A mark is only omitted if another mark is on the
  * same pixel.
  */
-export function drawLoudMarks(marks: readonly Mark[]): string {
+export function drawHighlightedMarks(marks: readonly Mark[]): string {
   const distinct = thinned(marks, 1);
   const crosses = drawMarks(distinct, 'cross', 'bad');
   if (distinct.length > MAX_RINGS) return crosses;

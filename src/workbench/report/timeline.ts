@@ -43,15 +43,15 @@ export function timelinePicture(view: View): Picture {
   const funnel = `M${px(x1)} ${px(frame.bottom)}L${px(left)} ${funnelEnd}M${px(x2)} ${px(frame.bottom)}L${px(right)} ${funnelEnd}`;
   const shown =
     window.toMs - window.fromMs >= whole.toMs * 0.98
-      ? 'below, client by client'
-      : `below, client by client, only from ${seconds(window.fromMs)} to ${seconds(window.toMs)}, ` +
-        (view.problems.length > 0 ? 'around what went wrong first' : 'as an example');
+      ? 'the lower part shows it by client'
+      : `the lower part shows ${seconds(window.fromMs)} to ${seconds(window.toMs)} by client, ` +
+        (view.problems.length > 0 ? 'around the first problem' : 'as an example');
   const key = legend(detail.frame, legendOf(view));
   const omitted = detail.hiddenClients > 0 ? ` (${counted(detail.hiddenClients, 'client')} left out)` : '';
   return {
     name: 'timeline',
     title: 'Operations',
-    note: `Bars from request to reply. Above, the whole run node by node; ${shown}${omitted}.`,
+    note: `Each bar runs from a request to its reply. The upper part shows the whole run by node; ${shown}${omitted}.`,
     height: key.height,
     drawing: [
       faultStrips(frame, faults, stripsTop, frame.bottom),

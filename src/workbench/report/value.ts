@@ -20,7 +20,7 @@ import {
 } from './axes.ts';
 import { signed } from './format.ts';
 import {
-  drawLoudMarks,
+  drawHighlightedMarks,
   drawMarks,
   element,
   HUES,
@@ -63,7 +63,7 @@ export function valuePicture(view: View): Picture {
 
   const drawing = [
     faultStrips(upper, faults, stripsTop, lower.bottom),
-    label(upper.left, stripsTop - 10, 'answered value', { class: 'muted' }),
+    label(upper.left, stripsTop - 10, 'value returned', { class: 'muted' }),
     valueAxis({ ...upper, top: -100 }, value, ''),
     element('path', { class: 'grid', d: verticals(upper) }),
     band(upper, value, bounds.steps),
@@ -71,7 +71,7 @@ export function valuePicture(view: View): Picture {
     valueAxis(
       lower,
       distance,
-      'the same reads: answered value minus what had been acknowledged when the read was asked; below 0, acknowledged adds are missing',
+      'value returned minus the adds acknowledged before the read began; below 0, acknowledged adds are missing',
     ),
     timeAxis(lower),
     whiskers(lower, distance, readings),
@@ -89,8 +89,8 @@ export function valuePicture(view: View): Picture {
     name: 'value',
     title: 'Value over time',
     note:
-      'Each mark is a read, where it ended. It is allowed to lie in the band: no lower than the adds acknowledged ' +
-      'before it began, no higher than all that had been asked for when it ended.',
+      'Each mark is a read, drawn at the time when it ended. The band shows the allowed values: a read must include ' +
+      'every add that was acknowledged before it began, and may include any add that was sent before it ended.',
     height: key.height,
     drawing,
   };
@@ -169,12 +169,15 @@ function placed(frame: Frame, scale: Scale, { read, value, bounds }: Reading, sh
 
 /** Draws the correct reads in the colours of their nodes, and then highlights the incorrect reads on top of them. */
 function readingMarks(view: View, readings: readonly Reading[], mark: (reading: Reading) => Mark): string[] {
-  const right = view.nodeIds.map((node) => {
+  const correct = view.nodeIds.map((node) => {
     const own = readings.filter(({ read }) => read.node === node && !view.offenders.has(read));
     const { colour, shape } = nodeLook(view, node);
     return drawMarks(thinned(own.map(mark), 3), shape, colour);
   });
-  return [...right, drawLoudMarks(readings.filter(({ read }) => view.offenders.has(read)).map(mark))];
+  return [
+    ...correct,
+    drawHighlightedMarks(readings.filter(({ read }) => view.offenders.has(read)).map(mark)),
+  ];
 }
 
 /**

@@ -29,7 +29,7 @@ test('a fixture with only what the node receives is printed with what it sends, 
   const received = fixture('maelstrom-run.jsonl');
   const remark =
     `g-counter-workbench: ${received} does not say what the node must send, so there is nothing to compare; ` +
-    `replay ${received} > NEW adds what it sends\n`;
+    `to record its messages, run replay ${received} > NEW\n`;
   const { status, stdout, stderr } = await workbenches.run(['replay', received]);
   expect([status, stderr]).toEqual([0, remark]);
   const full = join(workbenches.path, 'full.jsonl');
@@ -85,8 +85,8 @@ test('a node that does something else is found out', async () => {
 });
 
 test.each([
-  ['', 'the first message is not an init that names the node'],
-  ['{"src":"c1"}', 'line 1 is not a message'],
+  ['', 'the first message must be an init with a node_id'],
+  ['{"src":"c1"}', 'line 1 is not a JSON message with src, dest and body'],
 ])('%j is not a fixture', async (text, complaint) => {
   const file = join(workbenches.path, 'bad.jsonl');
   writeFileSync(file, text);

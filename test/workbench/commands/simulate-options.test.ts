@@ -98,12 +98,12 @@ describe('the network', () => {
 });
 
 test.each([
-  ['peers', '--check', 'does not go with -w peers'],
-  ['etcd', '--network', 'does not go with -w etcd'],
-  ['peers', '--store-model', 'does not go with -w peers'],
-  ['etcd', '--concurrency', 'does not go with -w etcd'],
-  ['g-counter', '--clock-skew', 'goes with -w peers'],
-  ['peers', '--members', 'goes with -w etcd'],
+  ['peers', '--check', 'cannot be used with -w peers'],
+  ['etcd', '--network', 'cannot be used with -w etcd'],
+  ['peers', '--store-model', 'cannot be used with -w peers'],
+  ['etcd', '--concurrency', 'cannot be used with -w etcd'],
+  ['g-counter', '--clock-skew', 'requires -w peers'],
+  ['peers', '--members', 'requires -w etcd'],
 ])('with -w %s, %s is refused', async (workload, flag, why) => {
   const args = ['-w', workload, flag, '1'];
   await expect(simulateCommand(args, AbortSignal.abort())).rejects.toThrow(new UsageError(`${flag} ${why}`));

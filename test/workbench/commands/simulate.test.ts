@@ -64,7 +64,7 @@ test('a failing seed is shrunk, and the printed command fails again', () => {
 
 test.each([
   [['--nemesis', 'flood'], `--nemesis takes all, ${namesOf(nodesFaults).join(', ')}, not 'flood'`],
-  [['--bin', 'bin/g-counter', '--seeds', '3'], '--bin goes with one run of nodes: give each run a --seed'],
+  [['--bin', 'bin/g-counter', '--seeds', '3'], '--bin cannot be used with --seeds, -w peers or -w etcd'],
   [['--seds', '3'], "Unknown option '--seds' (did you mean --seeds?)"],
   [['-w', 'echo'], 'simulate runs only g-counter, pn-counter, peers, etcd; for echo, use test'],
 ])('%j fails with one line and status 2', (args, complaint) => {

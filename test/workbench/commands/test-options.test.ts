@@ -67,15 +67,18 @@ describe('nodes are put together as Jepsen does it', () => {
   });
 
   test.each([
-    [['--nodes', ''], "'' cannot be the name of a node"],
-    [['--nodes', 'a,,b'], "'' cannot be the name of a node"],
-    [['-n', 'a/b'], "'a/b' cannot be the name of a node"],
-    [['-n', '..'], "'..' cannot be the name of a node"],
-    [['-n', 'c1'], "'c1' is the name of a client, not of a node"],
-    [['-n', 'seq-kv'], "'seq-kv' is the name of a service, not of a node"],
-    [['--nodes', 'a,b,a'], "'a' is the name of two nodes"],
-    [['--node-count', '1', '-n', 'n0'], "'n0' is the name of two nodes"],
-    [['--nodes', Array.from({ length: 1001 }, (_, i) => `a${i}`).join(',')], '1001 nodes are more than 1000'],
+    [['--nodes', ''], "'' cannot be the name of a node: use up to 100 letters, digits and _ . : -"],
+    [['--nodes', 'a,,b'], "'' cannot be the name of a node: use up to 100 letters, digits and _ . : -"],
+    [['-n', 'a/b'], "'a/b' cannot be the name of a node: use up to 100 letters, digits and _ . : -"],
+    [['-n', '..'], "'..' cannot be the name of a node: use up to 100 letters, digits and _ . : -"],
+    [['-n', 'c1'], "'c1' is reserved for a client; give the node another name"],
+    [['-n', 'seq-kv'], "'seq-kv' is reserved for a service; give the node another name"],
+    [['--nodes', 'a,b,a'], "'a' is the name of two nodes; each node needs a different name"],
+    [['--node-count', '1', '-n', 'n0'], "'n0' is the name of two nodes; each node needs a different name"],
+    [
+      ['--nodes', Array.from({ length: 1001 }, (_, i) => `a${i}`).join(',')],
+      'too many nodes: 1001, but the limit is 1000',
+    ],
   ])('%j is refused', (args, complaint) => {
     expect(() => planOf(...args)).toThrow(new UsageError(complaint));
   });
@@ -217,7 +220,7 @@ describe('a near miss is told what was meant', () => {
       `--nemesis takes all, ${faultNames.join(', ')}, not 'partitions' (did you mean partition?)`,
     ],
     [['-w', 'gcounter'], `--workload takes ${WORKLOADS}, not 'gcounter' (did you mean g-counter?)`],
-    [['-w', 'lin-kv'], `the workload lin-kv is Maelstrom's; the workbench has ${WORKLOADS}`],
+    [['-w', 'lin-kv'], `the workload lin-kv requires Maelstrom; the workbench supports ${WORKLOADS}`],
     [['-w', 'flood'], `--workload takes ${WORKLOADS}, not 'flood'`],
   ])('%j', (args, complaint) => {
     expect(() => planOf(...args)).toThrow(new UsageError(complaint));
@@ -331,13 +334,13 @@ describe('the program', () => {
     expect(plan('bin/g-counter')?.bin).toBe('bin/g-counter');
     // package.json is in the current directory: it is this file that is meant, and no other on the PATH.
     expect(() => plan('package.json')).toThrow(
-      new StartError('package.json is not executable: chmod +x package.json'),
+      new StartError('package.json is not executable: run chmod +x package.json'),
     );
   });
 
   test('not found, not executable and a directory are told apart', () => {
     const script = file('script', '#!/bin/sh\n');
-    expect(() => plan(script)).toThrow(new StartError(`${script} is not executable: chmod +x ${script}`));
+    expect(() => plan(script)).toThrow(new StartError(`${script} is not executable: run chmod +x ${script}`));
     chmodSync(script, 0o755);
     expect(plan(script)?.bin).toBe(script);
     expect(() => plan('nope')).toThrow(
@@ -364,10 +367,10 @@ describe('the program', () => {
   });
 
   test.each([
-    ['main.go', 'is source code: run go build -o my-node FILE, and give ./my-node'],
-    ['main.rs', 'is source code: compile it, and give the executable'],
-    ['node.jar', 'cannot be started by itself: give a command in its place, such as java -jar FILE'],
-    ['node.py', 'cannot be started by itself: give a command in its place, such as python3 FILE'],
+    ['main.go', 'is source code: run go build -o my-node FILE, and then test ./my-node'],
+    ['main.rs', 'is source code: compile it, and then test the executable'],
+    ['node.jar', 'is not executable: pass the command that runs it instead, such as java -jar FILE'],
+    ['node.py', 'is not executable: pass the command that runs it instead, such as python3 FILE'],
   ])('%s is told how it becomes a program', (name, advice) => {
     const source = file(name, 'text\n');
     expect(() => plan(source)).toThrow(new StartError(`${source} ${advice.replace('FILE', source)}`));
@@ -377,7 +380,9 @@ describe('the program', () => {
     const folder = join(directory, 'go');
     mkdirSync(folder);
     writeFileSync(join(folder, 'go.mod'), '');
-    expect(() => plan(folder)).toThrow(`run go build -C ${folder} -o my-node, and give ${folder}/my-node`);
+    expect(() => plan(folder)).toThrow(
+      `run go build -C ${folder} -o my-node, and then test ${folder}/my-node`,
+    );
   });
 });
 
@@ -416,7 +421,7 @@ describe('the course', () => {
   test.each([
     ['-w txn-rw-register', 'the workbench cannot check strict-serializable: give --consistency-models'],
     ['--challenge 6c --consistency-models read-committed,serializable', 'cannot check serializable'],
-    ['--challenge 3d -w echo', 'challenge 3d has -w broadcast: leave -w out'],
+    ['--challenge 3d -w echo', 'challenge 3d uses the workload broadcast; omit -w'],
     ['--challenge 7', '--challenge takes 1, 2, 3a, 3b, 3c, 3d, 3e, 4, 5a, 5b, 5c, 6a, 6b, 6c, or a workload'],
     ['--challenge constructor', '--challenge takes 1,'],
   ])('%s is refused', (args, complaint) => {
@@ -425,8 +430,8 @@ describe('the course', () => {
 });
 
 test.each([
-  [['--bin', node], '-w is missing, such as -w broadcast; or name a stage, such as --challenge 3b'],
-  [['-w', 'g-counter'], '--bin is missing: the program to test'],
+  [['--bin', node], '-w is missing: name a workload (-w broadcast) or a stage (--challenge 3b)'],
+  [['-w', 'g-counter'], '--bin is missing: name the program to test'],
 ])('%j is not enough', (args, complaint) => {
   expect(() => testPlan(args)).toThrow(new UsageError(complaint));
 });

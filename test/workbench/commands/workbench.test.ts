@@ -130,7 +130,9 @@ describe('test', () => {
     });
 
     test('flags without meaning here are named in one line', () => {
-      expect(finished.stderr).toMatch(/^g-counter-workbench: no meaning here: --topology, --username$/m);
+      expect(finished.stderr).toMatch(
+        /^g-counter-workbench: ignoring flags that do not apply to this run: --topology, --username$/m,
+      );
     });
   });
 
@@ -152,13 +154,9 @@ describe('test', () => {
   });
 
   test.each([
-    [[], 2, 'which command? test, explain, simulate, compare, serve or replay; see --help'],
+    [[], 2, 'a command is required: test, explain, simulate, compare, serve or replay; see --help'],
     [['tets'], 2, "unknown command 'tets' (did you mean test?); see --help"],
-    [
-      ['test'],
-      254,
-      '-w is missing, such as -w broadcast; or name a stage, such as --challenge 3b; see --help',
-    ],
+    [['test'], 254, '-w is missing: name a workload (-w broadcast) or a stage (--challenge 3b); see --help'],
     [[...short, '--bin', 'nope'], 255, 'nope is not found: looked in the current directory and on the PATH'],
     [['compare', node, 'nope'], 2, 'nope is not found: looked in the current directory and on the PATH'],
   ])('%j fails with one line and status %i', async (args, status, complaint) => {

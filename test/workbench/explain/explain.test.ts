@@ -899,7 +899,7 @@ test('a wrong run whose mistake no small run shows ends with the command that lo
   expect(looked.smallest).toBeNull();
   expect(
     formatResults({ results: looked, problems: [] }, { command: './workbench', pageOf: () => undefined }),
-  ).toMatch(/To try all of them:\n {2}\.\/workbench explain --challenge 4 --bin \S+$/m);
+  ).toMatch(/For a full search, run:\n {2}\.\/workbench explain --challenge 4 --bin \S+$/m);
 });
 
 test('a wrong run is not explained by what a second opinion does not find', async () => {

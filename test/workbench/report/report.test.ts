@@ -57,7 +57,7 @@ describe('the first screen', () => {
     const text = before(report(inputOf(missing)).html);
     for (const part of [
       'INVALID',
-      'n1 answered 3; the only right answer was 7',
+      'n1 answered 3; the only correct answer was 7',
       '1 of 1 read',
       '0.004 s',
       'the last add of n2',
@@ -72,7 +72,7 @@ describe('the first screen', () => {
     [
       'returns what no set of adds comes to',
       [add(0, 1, 1), add(2, 9, 5, { outcome: 'info' }), read(4, 5, 3)],
-      'n1 answered 3, which no set of adds comes to',
+      'n1 answered 3, but no combination of the adds has that sum',
     ],
     [
       'returns less than another read',
@@ -82,14 +82,18 @@ describe('the first screen', () => {
     [
       'fails at the end, although it is an add',
       [add(0, 1, 1, { outcome: 'info', final: true })],
-      'n0 left its final add without an answer',
+      'n0 left its final add without a successful answer',
     ],
     [
       'returns less than another read and the adds after it',
       [maybe(3), add(1, 98, 5, { outcome: 'info' }), read(2, 3, 5), add(4, 5, 2), read(6, 7, 5)],
       'n1 answered 5 after 7 had already been reached',
     ],
-    ['fails at the end', [unanswered(0, 1, { final: true })], 'n1 left its final read without an answer'],
+    [
+      'fails at the end',
+      [unanswered(0, 1, { final: true })],
+      'n1 left its final read without a successful answer',
+    ],
     [
       'returns a sum that is right only later',
       [read(0, 1, 3), add(2, 3, 3)],
@@ -108,7 +112,7 @@ describe('the first screen', () => {
 
   test('names the problems of a run that was interrupted', () => {
     const { html } = report(inputOf(missing, {}, {}, { stopped: INTERRUPTED }));
-    for (const part of ['interrupted', 'n1 answered 3; the only right answer was 7']) {
+    for (const part of ['interrupted', 'n1 answered 3; the only correct answer was 7']) {
       expect(before(html)).toContain(part);
     }
   });
@@ -175,20 +179,20 @@ describe('the verdicts', () => {
     [
       'a final read without an answer',
       inputOf([...right, unanswered(8, 9, { final: true })]),
-      'doubtful VALID, though no final read was answered.',
+      'warned VALID, though no final read was answered.',
       'bad INVALID 1 problem, in 1 of',
     ],
     [
       'a silenced node',
       inputOf([...right, final(3)], {}, {}, { protocolProblems: [silencing(0)] }),
-      'doubtful VALID, though nothing from n0 was read after 0.002 s: it wrote line 0.',
+      'warned VALID, though nothing from n0 was read after 0.002 s: it wrote line 0.',
       'bad INVALID 1 problem.',
     ],
     [
       'no reads at all',
       inputOf([add(0, 1, 3)]),
-      'doubtful VALID, though there was no final read.',
-      'doubtful VALID, though no read was answered.',
+      'warned VALID, though there was no final read.',
+      'warned VALID, though no read was answered.',
     ],
     [
       'a node that crashed at once',

@@ -20,13 +20,13 @@ const idsOf = (servers: readonly Server[]): string => servers.map(({ id }) => id
 export async function allHealthy(cluster: Cluster): Promise<void> {
   const { deployment, narrator, servers } = cluster;
   for (const server of servers) {
-    await until(`${server.id} is healthy`, async (instead) => {
+    await until(`${server.id} is healthy`, async (reportState) => {
       const answer = await cluster.look(server, '/health');
       if (answer === undefined && !deployment.isStarted) {
-        for (const line of deployment.lastWords()) narrator.step(line);
-        throw new Failure('the servers have ended');
+        for (const line of deployment.errorLines()) narrator.step(line);
+        throw new Failure('the servers have exited');
       }
-      instead(answer?.text ?? `no answer at ${server.url}; \`make logs\` may say why`);
+      reportState(answer?.text ?? `no answer at ${server.url}; \`make logs\` may say why`);
       return answer?.isOk || undefined;
     });
   }
@@ -42,7 +42,7 @@ export async function knowEachOther(
     const others = servers.filter((other) => other !== server);
     const without = missing.length === 0 ? '' : ` and not ${idsOf(missing)}`;
     await cluster.waitFor(server, '/peers', `lists ${idsOf(others) || 'nobody'}${without}`, (peers) => {
-      if (!Array.isArray(peers)) throw new Failure(`the answer is no list: ${JSON.stringify(peers)}`);
+      if (!Array.isArray(peers)) throw new Failure(`the response is not a list: ${JSON.stringify(peers)}`);
       const isListed = ({ address }: Server): boolean => peers.includes(address);
       return others.every(isListed) && !missing.some(isListed);
     });
@@ -57,7 +57,7 @@ const showPeers = async (cluster: Cluster, servers: readonly Server[] = cluster.
 function valueIn(json: unknown): number {
   const value = memberOf(json, 'count') ?? memberOf(json, 'value');
   if (typeof value === 'number') return value;
-  throw new Failure(`the answer has no value: ${JSON.stringify(json)}`);
+  throw new Failure(`the response has no value: ${JSON.stringify(json)}`);
 }
 
 const COUNT = '/count';
@@ -84,14 +84,15 @@ async function allHave(
 
 /** Waits until a counter has the same value on all servers, and resolves with that value. */
 async function commonValue(cluster: Cluster, path = COUNT): Promise<number> {
-  return until(`all servers have the same ${path}`, async (instead) => {
+  return until(`all servers have the same ${path}`, async (reportState) => {
     const values: number[] = [];
     for (const server of cluster.servers) {
       const answer = await cluster.look(server, path);
-      if (!answer?.isOk) throw new Failure(`${server.id} says ${answer?.text ?? 'nothing'} to GET ${path}`);
+      if (!answer?.isOk)
+        throw new Failure(`GET ${path} failed on ${server.id}: ${answer?.text ?? 'no answer'}`);
       values.push(valueIn(answer.json));
     }
-    instead(`they have ${values.join(', ')}`);
+    reportState(`they have ${values.join(', ')}`);
     return values.every((value) => value === values[0]) ? values[0] : undefined;
   });
 }
@@ -105,20 +106,20 @@ const health: Check = {
 };
 
 const allPeers: Check = {
-  summary: 'every server lists the two others as its peers',
+  summary: 'every server lists the other two as its peers',
   async run(cluster) {
     await knowEachOther(cluster, cluster.servers);
     await showPeers(cluster);
-    return 'each lists the two others';
+    return 'each server lists the other two';
   },
 };
 
 const increment: Check = {
-  summary: 'an increment on one server shows on all',
+  summary: 'an increment on one server reaches all servers',
   async run(cluster) {
     const [first] = cluster.servers;
     const before = await commonValue(cluster);
-    cluster.narrator.step(`all have ${before}; counting on ${first.id} alone:`);
+    cluster.narrator.step(`all servers have ${before}; incrementing only on ${first.id}:`);
     for (const amount of [1, 1, 40]) await cluster.post(first, '/increment', { amount });
     await allHave(cluster, before + 42);
     return `${before} + 1 + 1 + 40 = ${before + 42}, on all three`;
@@ -135,13 +136,13 @@ const count: Check = {
 };
 
 const discovery: Check = {
-  summary: 'a new server is found by all, without configuration',
+  summary: 'a new server is discovered without configuration',
   async run(cluster) {
     const { servers, narrator } = cluster;
     const [first] = servers;
     const common = await commonValue(cluster);
     narrator.step('starting node-4, which has no counters and knows no address:');
-    const running = await cluster.deployment.startFurther(3, true);
+    const running = await cluster.deployment.startExtra(3, true);
     await stoppedAfter(running, async ({ server }) => {
       await knowEachOther(cluster, [...servers, server]);
       await showPeers(cluster, [server, first]);
@@ -151,7 +152,7 @@ const discovery: Check = {
     });
     await knowEachOther(cluster, servers, [running.server]);
     await showPeers(cluster, [first]);
-    return 'all found node-4, it has their count, and all noticed that it had gone';
+    return 'all servers found node-4, it received their count, and they noticed when it stopped';
   },
 };
 
@@ -183,10 +184,11 @@ const removeExistingPeer: Check = {
       await knowEachOther(cluster, [first, second], [third]);
       await knowEachOther(cluster, [third], [first, second]);
       await showPeers(cluster);
-      narrator.step(`${third.id} refuses to count, and the others go on:`);
+      narrator.step(`${third.id} now refuses increments, and the other servers still accept them:`);
       await cluster.post(first, add, { amount: 1 });
       const refused = await cluster.ask(third, 'POST', add, { amount: 10 });
-      if (codeOf(refused) !== 'removed') throw new Failure(`${third.id} still counts`);
+      if (codeOf(refused) !== 'removed')
+        throw new Failure(`${third.id} was removed, but did not refuse the increment`);
       await allHave(cluster, before + 1, [first, second], path);
       await allHave(cluster, before, [third], path);
     } finally {
@@ -194,21 +196,21 @@ const removeExistingPeer: Check = {
       await cluster.ask(second, 'POST', '/register', { id: third.address });
     }
     await knowEachOther(cluster, servers);
-    await cluster.waitFor(third, '/health', 'serves');
+    await cluster.waitFor(third, '/health', 'is healthy');
     await cluster.post(third, add, { amount: 10 });
     await allHave(cluster, before + 11, servers, path);
-    return `${third.id} was out and is back, and ${before} + 1 + 10 = ${before + 11} on all three`;
+    return `${third.id} was removed and rejoined, and ${before} + 1 + 10 = ${before + 11} on all three`;
   },
 };
 
 const peers: Check = {
-  summary: 'registering makes a peer of a server nobody knows',
+  summary: 'registering an unknown server makes it a peer',
   async run(cluster) {
     const { servers, narrator } = cluster;
     const [first] = servers;
     const common = await commonValue(cluster);
     narrator.step('starting node-5, which sends no beacons and knows no address:');
-    const running = await cluster.deployment.startFurther(4, false);
+    const running = await cluster.deployment.startExtra(4, false);
     await stoppedAfter(running, async ({ server }) => {
       // If the servers know node-5 from an earlier test, they are still trying to reach it. Remove it so that they
       // stop.
@@ -221,7 +223,7 @@ const peers: Check = {
       narrator.step(`registering it at ${first.id}, which tells the others:`);
       const registered = await cluster.post(first, '/register', { id: server.address });
       if (memberOf(registered, 'id') !== server.address)
-        throw new Failure('the answer is about another server');
+        throw new Failure('the response to POST /register names another server');
       await knowEachOther(cluster, [...servers, server]);
       await showPeers(cluster, [...servers, server]);
       await allHave(cluster, common, [server]);
@@ -233,19 +235,19 @@ const peers: Check = {
 };
 
 const sync: Check = {
-  summary: 'a count is raised where it is lower, never lowered',
+  summary: 'POST /sync raises a count but never lowers it',
   async run(cluster) {
     const [first, second, third] = cluster.servers;
     const before = await commonValue(cluster);
-    cluster.narrator.step(`all have ${before}; a higher count is taken over by all:`);
+    cluster.narrator.step(`all servers have ${before}; syncing a higher count raises it on all of them:`);
     await cluster.post(second, '/sync', { count: before + 10 });
     await allHave(cluster, before + 10);
-    cluster.narrator.step('a lower one changes nothing:');
+    cluster.narrator.step('syncing a lower count changes nothing:');
     const answer = await cluster.post(third, '/sync', { count: before });
-    if (valueIn(answer) !== before + 10) throw new Failure('the lower count was taken over');
+    if (valueIn(answer) !== before + 10) throw new Failure('syncing a lower count changed the value');
     await cluster.post(first, '/increment', { amount: 1 });
     await allHave(cluster, before + 11);
-    return `${before} was raised to ${before + 10}, and counting went on from there`;
+    return `${before} was raised to ${before + 10}, and the next increment added to that`;
   },
 };
 

@@ -22,7 +22,7 @@ interface Answer {
 
 const REQUEST_MS = 10_000;
 /** How long to wait for an expected state. After a partition, servers can take half a minute to retry each other. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const INTERVAL_MS = 50;
 
 /**
@@ -32,15 +32,17 @@ const INTERVAL_MS = 50;
  */
 export async function until<T>(
   what: string,
-  probe: (instead: (text: string) => void) => Promise<T | undefined>,
+  probe: (reportState: (text: string) => void) => Promise<T | undefined>,
 ): Promise<T> {
-  const giveUpMs = systemClock.nowMs() + PATIENCE_MS;
+  const giveUpMs = systemClock.nowMs() + TIMEOUT_MS;
   let last = '';
   for (;;) {
     const found = await probe((text) => (last = text));
     if (found !== undefined) return found;
     if (systemClock.nowMs() > giveUpMs) {
-      throw new Failure(`not within ${PATIENCE_MS / 1000} s: ${what}${last === '' ? '' : ` (${last})`}`);
+      throw new Failure(
+        `timed out after ${TIMEOUT_MS / 1000} s while waiting until ${what}${last === '' ? '' : ` (${last})`}`,
+      );
     }
     await pause(systemClock, INTERVAL_MS);
   }
@@ -97,9 +99,9 @@ export class Cluster {
     what: string,
     fits: (json: unknown) => boolean = () => true,
   ): Promise<void> {
-    await until(`${server.id} ${what}`, async (instead) => {
+    await until(`${server.id} ${what}`, async (reportState) => {
       const answer = await this.look(server, path);
-      instead(answer?.text ?? 'no answer');
+      reportState(answer?.text ?? 'no answer');
       return (answer?.isOk && fits(answer.json)) || undefined;
     });
   }

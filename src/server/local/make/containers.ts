@@ -66,12 +66,14 @@ export class Containers implements Deployment {
     try {
       return linesOf(readFileSync(join(this.#secrets, TOKEN), 'utf8'))[0] ?? '';
     } catch {
-      throw new Failure('deploy/secrets/token, which the servers ask for, cannot be read; `make` makes one');
+      throw new Failure(
+        'cannot read deploy/secrets/token, which the servers require; run `make` to create it',
+      );
     }
   };
 
   /** Always returns an empty list. Docker restarts a container that fails, and `make logs` shows its errors. */
-  lastWords(): string[] {
+  errorLines(): string[] {
     return [];
   }
 
@@ -86,12 +88,12 @@ export class Containers implements Deployment {
     // All three services use the same image, so it is enough to build the first.
     if ((await this.#compose('build', nodeId(0))) !== 0) {
       throw new Failure(
-        'the image cannot be built; ON=processes does without, NODE_IMAGE=NAME takes another base image',
+        'the image cannot be built; set ON=processes to run without Docker, or NODE_IMAGE=NAME to use another base image',
       );
     }
     if ((await this.#compose('up', '-d', '--remove-orphans')) !== 0) {
       throw new Failure(
-        'the containers cannot be started; if their ports are taken, choose others by BASE_PORT=N',
+        'the containers cannot be started; if their ports are taken, choose others with BASE_PORT=N',
       );
     }
   }
@@ -108,7 +110,7 @@ export class Containers implements Deployment {
     return 'the containers have stopped';
   }
 
-  async startFurther(offset: number, isFinding: boolean): Promise<Running> {
+  async startExtra(offset: number, usesDiscovery: boolean): Promise<Running> {
     const { project, basePort } = this.#options;
     const server = this.#serverOf(offset);
     const { id } = server;
@@ -126,7 +128,7 @@ export class Containers implements Deployment {
       args.push('--env', `${variable}=/run/secrets/${file}`);
     }
     args.push(IMAGE, '--node-id', id, '--advertise', server.address);
-    if (!isFinding) args.push('--disable-discovery');
+    if (!usesDiscovery) args.push('--disable-discovery');
     const { status, stderr } = docker(...args);
     if (status !== 0) throw new Failure(`${id} cannot be started: ${lastLineOf(stderr)}`);
     return {

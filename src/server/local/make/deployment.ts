@@ -22,7 +22,7 @@ export interface Deployment {
   /** Whether `start` has started the servers and `stop` has not stopped them. */
   readonly isStarted: boolean;
   /** Returns the error lines from the servers' log, to show why the servers have exited. */
-  lastWords(): string[];
+  errorLines(): string[];
   /** Returns the token for writes, if the servers need one. */
   readonly token: () => string | undefined;
   /**
@@ -37,7 +37,7 @@ export interface Deployment {
    * Starts an extra server with no counters, on the base port plus `offset`. The second parameter says whether the
    * server uses discovery, which finds peers by sending and receiving UDP beacons.
    */
-  startFurther(offset: number, isFinding: boolean): Promise<Running>;
+  startExtra(offset: number, usesDiscovery: boolean): Promise<Running>;
 }
 
 /** The number of consecutive ports needed: three for the servers, and two for the extra servers that tests start. */

@@ -25,7 +25,7 @@ const variables = {
   /** Where the servers run. If the variable is not set, `choose` decides. */
   on: flag.custom(
     'ON',
-    'where they run: in containers, which is the default where there is Docker with Compose, or as local processes',
+    'where the servers run: containers or processes (default: containers, if Docker and Compose are available)',
     (place, name) => {
       if (place === 'containers' || place === 'processes') return place;
       throw notOf('containers or processes', place, name);
@@ -33,31 +33,26 @@ const variables = {
   ),
   basePort: flag.count(
     'BASE_PORT',
-    'the port of the first server (default {default}); the next four ports are for the others and for those that ' +
-      'tests start',
+    'the port of the first server (default {default}); the other servers, including those that tests start, ' +
+      'use the next four ports',
     { default: 8081, max: MAX_PORT - PORTS + 1 },
   ),
-  image: flag.custom('NODE_IMAGE', "the image that the containers' image is made from", String),
-  project: flag.custom(
-    'COMPOSE_PROJECT_NAME',
-    'what the names of the containers begin with',
-    String,
-    'g-counter',
-  ),
+  image: flag.custom('NODE_IMAGE', 'the base image for the containers', String),
+  project: flag.custom('COMPOSE_PROJECT_NAME', 'the prefix of the container names', String, 'g-counter'),
 };
 
 const help = `Usage: make [TARGET] [ON=containers|processes] [BASE_PORT=N]
 
-Starts three servers that count together, and shows what they do.
+Starts a cluster of three servers, and shows how it behaves.
 
-  start                      build and start them; this is what make alone does
+  start                      build and start the servers (the default target)
   test-full                  all of the tests below
 ${tests.join('\n')}
   logs                       show the logs of the servers as they are written
-  stop                       stop the servers; what they have counted stays
+  stop                       stop the servers, but keep their counters
   help                       print this text
 
-A test starts the servers if they do not run, and leaves them running.
+A test starts the servers if necessary, and leaves them running.
 
 ${helpOf(variables, 14, 80)}
 
@@ -94,7 +89,7 @@ async function choose(settings: MakeSettings, narrator: Narrator): Promise<Deplo
   if (on === 'processes' || (on === undefined && processes.isStarted)) return processes;
   const containers = containersOf(settings, narrator);
   if (typeof containers === 'string') {
-    narrator.step(`no containers here: ${containers}`);
+    narrator.step(`not using containers: ${containers}`);
     return processes;
   }
   if (on === 'containers' || containers.isStarted) return containers;
@@ -134,11 +129,11 @@ async function begin(cluster: Cluster): Promise<void> {
 async function start(cluster: Cluster): Promise<string> {
   const { deployment, narrator, servers } = cluster;
   await begin(cluster);
-  narrator.step('count on the first, and read from the last; each has a page in a browser, too:');
+  narrator.step('increment on one server and read from another, or open their URLs in a browser:');
   const token = deployment.token() === undefined ? '' : WITH_TOKEN;
   narrator.command(`curl -X POST ${servers[0].url}/increment${token}`);
   narrator.command(`curl ${servers[2].url}/count`);
-  return 'they serve, and know each other';
+  return 'the servers are healthy and have found each other';
 }
 
 async function runAll(cluster: Cluster): Promise<string> {
@@ -151,7 +146,7 @@ async function runAll(cluster: Cluster): Promise<string> {
   }
   narrator.blank();
   const passed = `${checks.size - failed.length} of ${checks.size} tests passed on ${deployment.what}`;
-  if (failed.length > 0) throw new Failure(`${passed}; not ${failed.join(', ')}`);
+  if (failed.length > 0) throw new Failure(`${passed}; failed: ${failed.join(', ')}`);
   return passed;
 }
 
@@ -177,7 +172,7 @@ const testing = (check: (cluster: Cluster) => Promise<string>): Target['run'] =>
   });
 
 const targets: ReadonlyMap<string, Target> = new Map<string, Target>([
-  ['start', { summary: 'starts three servers that count together', run: onDeployment(start) }],
+  ['start', { summary: 'starts a cluster of three servers', run: onDeployment(start) }],
   ['test-full', { summary: 'all tests, one after the other', run: testing(runAll) }],
   ...[...checks].map(([name, { summary, run }]): [string, Target] => [name, { summary, run: testing(run) }]),
   [

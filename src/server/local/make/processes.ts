@@ -56,9 +56,12 @@ export class Processes implements Deployment {
     const inUse = await portsInUse(this.servers.map((_, i) => basePort + i));
     if (this.isStarted) {
       if (inUse.length === this.servers.length) return;
-      throw new Failure('a cluster of `make` runs already, on other ports or in part; `make stop` ends it');
+      throw new Failure(
+        '`make` has already started a cluster, but it uses other ports or a server is down; run `make stop` first',
+      );
     }
-    if (inUse.length > 0) throw new Failure(`port ${inUse.join(', ')} in use; choose others by BASE_PORT=N`);
+    if (inUse.length > 0)
+      throw new Failure(`port ${inUse.join(', ')} in use; choose others with BASE_PORT=N`);
     mkdirSync('data', { recursive: true });
     const log = openSync(LOG, 'w');
     const args = [join(dist, PROGRAM), '--base-port', `${basePort}`];
@@ -73,7 +76,7 @@ export class Processes implements Deployment {
     narrator.step(`started \`npm run cluster\` in the background, with its output in ${LOG}`);
   }
 
-  lastWords(): string[] {
+  errorLines(): string[] {
     if (!existsSync(LOG)) return [];
     return readFileSync(LOG, 'utf8')
       .split('\n')
@@ -91,23 +94,23 @@ export class Processes implements Deployment {
     const inUse = await portsInUse(this.servers.map((_, i) => this.#options.basePort + i));
     return inUse.length === 0
       ? 'nothing was running'
-      : `\`make\` did not start what listens on port ${inUse.join(', ')}: end it where it was started`;
+      : `\`make\` did not start what listens on port ${inUse.join(', ')}, so you have to stop it yourself`;
   }
 
   async followLogs(): Promise<string> {
-    if (!this.isStarted) throw new Failure('no processes run that `make` has started; `make` starts them');
+    if (!this.isStarted) throw new Failure('no servers started by `make` are running; run `make` first');
     await endOf(spawn('tail', ['-n', '100', '-f', LOG], { stdio: ['ignore', 'inherit', 'inherit'] }));
-    return 'ended';
+    return 'stopped following the log';
   }
 
-  async startFurther(offset: number, isFinding: boolean): Promise<Running> {
+  async startExtra(offset: number, usesDiscovery: boolean): Promise<Running> {
     const { basePort } = this.#options;
     const [port, id] = [basePort + offset, nodeId(offset)];
     if ((await portsInUse([port])).length > 0) throw new Failure(`port ${port} for ${id} is in use`);
     const dataDir = mkdtempSync(join(tmpdir(), 'g-counter-make-'));
     const options = ['--node-id', id, '--data-dir', dataDir, '--cluster', `local-${basePort}`];
     // Only Linux delivers discovery beacons over the loopback device, so on other systems the server is given a peer.
-    if (!isFinding) options.push('--disable-discovery');
+    if (!usesDiscovery) options.push('--disable-discovery');
     else if (process.platform !== 'linux') options.push('--peers', `127.0.0.1:${basePort}`);
     const { command, args, env } = serverProcess(id, port, options);
     const child = spawn(command, args, { env, stdio: 'ignore' });

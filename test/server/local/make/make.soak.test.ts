@@ -137,7 +137,7 @@ test('processes that cannot run fail at once, with what they have said', async (
   mkdirSync(join(cwd, 'data'));
   writeFileSync(join(cwd, 'data/cluster'), 'no directory');
   const { status, stdout } = await make('start');
-  expect([status, lastLine(stdout)]).toEqual([1, 'FAIL  start: the servers have ended']);
+  expect([status, lastLine(stdout)]).toEqual([1, 'FAIL  start: the servers have exited']);
   expect(stdout).toMatch(/^ {2}node-1 \| error: .*data\/cluster/m);
 });
 
@@ -156,7 +156,7 @@ test('make stop says that nothing runs', async () => {
 test('make logs needs servers that make has started', async () => {
   const { make } = await place();
   const { status, stdout } = await make('logs');
-  expect([status, lastLine(stdout)]).toEqual([1, expect.stringMatching(/^FAIL {2}logs: no processes run/)]);
+  expect([status, lastLine(stdout)]).toEqual([1, expect.stringMatching(/^FAIL {2}logs: no servers started/)]);
 });
 
 test('where there is no Docker, containers are refused, and processes are chosen with a reason', async () => {
@@ -171,7 +171,7 @@ test('where there is no Docker, containers are refused, and processes are chosen
   const chosen = await runTarget(['logs'], cwd, settings);
   expect(chosen).toMatchObject({
     status: 1,
-    stdout: expect.stringContaining(`\n  no containers here: ${why}\n  on three local processes\n`),
+    stdout: expect.stringContaining(`\n  not using containers: ${why}\n  on three local processes\n`),
   });
 });
 
