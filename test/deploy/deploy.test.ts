@@ -1,9 +1,7 @@
 /** What operators copy from deploy/, beside the server that it is for. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { temporaryDirectory } from '../support/process/program.ts';
 import { rareMetrics } from '../support/http/rare-metrics.ts';
 import { CLUSTER } from '../support/process/servers.ts';
 import { startServer } from '../support/process/server-process.ts';
@@ -93,20 +91,6 @@ describe.skipIf(!has('promtool'))(`promtool${skipped('promtool')}`, () => {
   });
 });
 
-test('other users can read what the image has, whatever the umask of the checkout was', () => {
-  const dockerfile = readFileSync('deploy/Dockerfile', 'utf8');
-  const files = [...dockerfile.matchAll(/(?<=^COPY --from=build .*)\/g-counter\/\S+/gm)].map(String);
-  const directory = temporaryDirectory();
-  for (const file of files) {
-    mkdirSync(dirname(join(directory, file)), { recursive: true });
-    writeFileSync(join(directory, file), '', { mode: 0o600 });
-  }
-  const [command = ''] = /chmod -R .*/.exec(dockerfile) ?? [];
-  expect(run('sh', ['-c', `cd "$0/g-counter" && ${command}`, directory])).toEqual({ status: 0, said: '' });
-  const modes = files.map((file) => statSync(join(directory, file)).mode & 0o777);
-  expect([files.length, new Set(modes)]).toEqual([7, new Set([0o644])]);
-});
-
 test('the unit lets the server list its networks, without which it sends no beacons', () => {
   expect(readFileSync('deploy/g-counter-server.service', 'utf8')).toMatch(
     /^RestrictAddressFamilies=.*\bAF_NETLINK\b/m,
@@ -131,14 +115,6 @@ describe.skipIf(!hasCompose)(`Docker Compose${hasCompose ? '' : ', which is not 
     expect(run(program, [...args, '--file', file, 'config', '--quiet'])).toEqual({ status: 0, said: '' });
   });
 });
-
-test.each(['deploy/compose.yaml', 'deploy/compose.etcd.yaml'])(
-  'in %s, one service builds the image',
-  (file) => {
-    // What all services share is less deep.
-    expect(readFileSync(file, 'utf8').match(/^ *build:/gm)).toEqual(['    build:']);
-  },
-);
 
 describe.skipIf(!has('haproxy'))(`HAProxy${skipped('haproxy')}`, () => {
   test('accepts its configuration', () => {

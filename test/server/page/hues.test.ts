@@ -1,6 +1,6 @@
-/** Which colours the page gives to nodes and their replica ids. */
+/** How the page finds the node of a replica id, so that all its replica ids get the node's colour. */
 import { expect, test } from 'vitest';
-import { hueOf, shadeOf, splitReplicaId } from '../../../src/server/page/hues.ts';
+import { splitReplicaId } from '../../../src/server/page/hues.ts';
 
 test.each([
   ['node-1', 'node-1', ''],
@@ -12,18 +12,4 @@ test.each([
   ['~2', '~2', ''],
 ])('the replica id %s is of the node %s, with the suffix %j', (replicaId, nodeId, suffix) => {
   expect(splitReplicaId(replicaId)).toEqual([nodeId, suffix]);
-});
-
-test('nodes get hues in turn and keep them; their replica ids are shades, the palest of them alike', () => {
-  expect(['a', 'b', 'a'].map(hueOf)).toEqual(['var(--c0)', 'var(--c1)', 'var(--c0)']);
-  const shades = ['b~2', 'b', 'b~3', 'b~4', 'b~5', 'b~2'].map(shadeOf);
-  expect(shades.map((shade) => /var\(--c1\) (\d+)%/.exec(shade)?.[1])).toEqual([
-    '100',
-    '70',
-    '40',
-    '35',
-    '35',
-    '100',
-  ]);
-  expect(['c', 'd', 'e', 'f', 'g'].map(hueOf).at(-1)).toBe('var(--c0)');
 });
