@@ -315,7 +315,7 @@ test('--test-count makes that many runs, each with the next seed', () => {
   expect(seeds('--test-count', '3', '--seed', '7')).toEqual([7, 8, 9]);
   expect(seeds('--seed', '7')).toEqual([7]);
   expect(() => planOf('--test-count', '2', '--seed', String(Number.MAX_SAFE_INTEGER))).toThrow(
-    /leaves no room/,
+    /is too large for 2 runs/,
   );
 });
 

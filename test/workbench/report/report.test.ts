@@ -139,7 +139,7 @@ describe('the first screen', () => {
   test('lists the broken rules that it does not show at length', () => {
     const protocolProblems = Array.from({ length: 9 }, (_, i) => silencing(i));
     const { html } = report(inputOf(missing, {}, {}, { protocolProblems }));
-    expect(before(html)).toContain('What “every read” found: 10 problems');
+    expect(before(html)).toContain('The check “every read” found 10 problems');
     expect(html.match(/broken-rule/g)?.length).toBeLessThan(9);
     for (const { text } of protocolProblems) expect(before(html)).toContain(text);
   });
