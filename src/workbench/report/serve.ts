@@ -83,8 +83,10 @@ function respond(root: string, request: IncomingMessage, response: ServerRespons
   }
   const path = pathOf(request.url ?? '/');
   if (path === '/') {
+    // Build the page first: if that throws, the status must still be free for the error response.
+    const page = runListPage(storedRuns(root));
     response.writeHead(200, { 'Content-Type': 'text/html; charset=utf-8' });
-    response.end(runListPage(storedRuns(root)));
+    response.end(page);
     return;
   }
   const file = path === undefined ? undefined : fileBelow(root, path);

@@ -1,5 +1,5 @@
 /** The server as the program starts it, with requests of browsers and of attackers. */
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -166,6 +166,18 @@ describe('serve', () => {
     ['--colour', 'red'],
   ])('%s %s is a usage error', async (...args) => {
     await expect(serveCommand(args, stop.signal)).rejects.toThrow(UsageError);
+  });
+
+  test('it answers 500 while the runs cannot be listed, and keeps running', async () => {
+    renameSync(store, `${store}-away`);
+    writeFileSync(store, 'not a directory');
+    try {
+      expect(await ask('/')).toMatchObject({ status: 500, body: expect.stringContaining('ENOTDIR') });
+    } finally {
+      rmSync(store);
+      renameSync(`${store}-away`, store);
+    }
+    expect((await ask('/')).status).toBe(200);
   });
 
   test('it ends when it is to stop, even with a connection open', async () => {
