@@ -60,8 +60,7 @@ export class Processes implements Deployment {
         '`make` has already started a cluster, but it uses other ports or a server is down; run `make stop` first',
       );
     }
-    if (inUse.length > 0)
-      throw new Failure(`port ${inUse.join(', ')} in use; choose others with BASE_PORT=N`);
+    if (inUse.length > 0) throw new Failure(`port ${inUse.join(', ')} in use; set BASE_PORT to use others`);
     mkdirSync('data', { recursive: true });
     const log = openSync(LOG, 'w');
     const args = [join(dist, PROGRAM), '--base-port', `${basePort}`];
