@@ -1,149 +1,175 @@
-/** Plays one plan, and the second runs that second-runs.ts asks for. */
-import type { Challenge, Check, Level } from '../challenges/challenge.ts';
+/** Runs one plan, and repeats it in the ways that policy.ts asks for until there is a result. */
+import type { Level } from '../challenges/challenge.ts';
+import { hasLoweredOthersTotal } from '../facts/facts.ts';
 import { contentOf, isPeerMessage } from '../facts/peer-messages.ts';
-import { FULL_SETTLE_MS, type Hosts, type OnWait } from '../hosts/host.ts';
-import { isFaultFree, isLong, type Plan } from '../run/plan.ts';
+import { FULL_SETTLE_MS } from '../hosts/host.ts';
+import { isFaultFree, isLong } from '../run/plan.ts';
 import { type PlanTrace, play } from '../run/planned-run.ts';
 import type { StoreModel } from '../run/services.ts';
 import type { Operation } from '../run/trace.ts';
-import { atLevel, type Counterexample, counterexampleIn } from './counterexample.ts';
-import * as policy from './second-runs.ts';
+import { type Context, decides, SETTLE_MS } from './context.ts';
+import {
+  anomalyOf,
+  atLevel,
+  type Counterexample,
+  counterexampleIn,
+  levelOfProblem,
+} from './counterexample.ts';
+import * as policy from './policy.ts';
 import type { TestCase } from './select-plans.ts';
 import { playStepped } from './stepped.ts';
 
-/** How long a cluster settles at first. */
-export const SETTLE_MS = 1000;
-/** Programs may gossip at intervals. These times may be enough to settle, and end sooner than Maelstrom's. */
-const LADDER_MS = [1300, 2800, 5300];
-/** The time for messages after a timer. */
+/** Times to settle that are tried in parallel with Maelstrom's 10 s, so that most programs that gossip pass sooner. */
+const SHORTER_SETTLE_MS = [2800, 5300];
+/** The time allowed for the messages that a timer sends when it fires. */
 const MARGIN_MS = 200;
-/** How long clients wait in lockstep. If they do so in vain, the program gets as long as in Maelstrom. */
-const LOCKSTEP_TIMEOUT_MS = 1500;
-/** How long clients wait in real time for a program without timers, which nothing wakes. */
+/** The clients' timeout in the first run of a plan without faults. If it expires, the next run allows Maelstrom's 5 s. */
+const FIRST_TIMEOUT_MS = 1500;
+/** The clients' timeout when lockstep has seen that the node is asleep, with no timer that could wake it up. */
 const TIMERLESS_TIMEOUT_MS = 1000;
+/** The order in which runs start their processes. A rerun is likely to end the search, so it goes first. */
+const PRIORITY = { rerun: 1, long: -1 };
 
-/** A program, and how to play a plan with it. */
-export interface Setting extends Hosts, policy.Circumstances {
-  readonly challenge: Challenge;
-  /** With `strict`, plans of all levels decide. */
-  readonly check?: Check;
-  /** Ends the attempt early: it rejects with Interrupted. */
-  readonly stop?: AbortSignal | undefined;
-  /** Called when all nodes wait for their timers, and when they go on. */
-  readonly onWait?: OnWait;
-  /** Called with a problem that has to be confirmed. */
-  readonly onDoubt?: (found: Counterexample) => void;
-  /** Whether an earlier plan had messages without end. */
-  readonly wasEndless?: boolean;
-}
-
-type Aim = Setting & { readonly level: Level };
-
+/** The result of a plan. `trace` is that of its first run. */
 export type Attempt = { readonly trace: PlanTrace } & (
   | { readonly kind: 'failed'; readonly counterexample: Counterexample }
   | {
       readonly kind: 'passed' | 'inconclusive';
-      /** The time to settle after which the answers were right. */
+      /** The time to settle after which the answers were correct. */
       readonly settleMs: number;
-      /** A proven problem of the first run, which more time mended; or one that only the level `strict` sees in a long run. */
+      /** A mistake whose effect a timer fixed later, or a problem in a long run that only the level `strict` reports. */
       readonly warning?: Counterexample | undefined;
     }
 );
 
-export async function attempt({ level, plan }: TestCase, given: Setting): Promise<Attempt> {
-  const setting = { ...given, level };
-  if (isLong(plan)) return longRun(plan, setting);
-  const first = await firstRun(plan, setting);
-  if (first.kind !== 'failed') return first;
-  const { counterexample, trace } = first;
-  setting.onDoubt?.(counterexample);
-  const quick = await quickRun(counterexample, setting);
-  const isCleared = quick !== undefined && quick.kind !== 'failed';
-  const second = isCleared ? quick : await confirmed(counterexample, quick, setting);
-  if (second.kind === 'failed') return { ...second, trace };
-  // After a shorter time to settle, --plan might not show it again.
-  const isWorthTelling = policy.isProven(counterexample) && setting.settleMs >= SETTLE_MS;
-  const warning = isWorthTelling ? atLevel(counterexample, 'strict') : undefined;
-  if (isCleared) return { ...second, trace, warning, settleMs: Math.max(second.settleMs, setting.settleMs) };
-  const isExplained =
-    policy.mayDifferInRealTime(trace) || setting.wasEndless || second.settleMs > setting.settleMs;
-  return { ...second, trace, warning, kind: isExplained ? second.kind : 'inconclusive' };
+export async function attempt(testCase: TestCase, context: Context): Promise<Attempt> {
+  const { check, shrinksFor, wasEndless = false, settleMs = SETTLE_MS } = context;
+  const isLongPlan = isLong(testCase.plan);
+  const firstRun = await shared(context, (own) => (isLongPlan ? longRun : firstSmallRun)(testCase, own));
+  if (firstRun.kind !== 'failed') return firstRun;
+  const { counterexample: first, trace } = firstRun;
+  context.onSuspected?.(first);
+  const reruns: policy.Rerun[] = [];
+  let run: Attempt = firstRun;
+  for (;;) {
+    const latest: Counterexample | undefined = run.kind === 'failed' ? run.counterexample : undefined;
+    const { level }: Counterexample = latest ?? first;
+    const facts = policy.factsOf({
+      first,
+      latest,
+      reruns,
+      // Nodes may fall behind in a long run that is heavier than the course's, even with --check strict.
+      isDecisive: decides(level, isLongPlan ? undefined : check),
+      isShrinking: shrinksFor === 'example',
+      wasEndless,
+    });
+    const step = policy.nextStep(facts);
+    if (step === 'fail') return { kind: 'failed', trace, counterexample: clearerOf(first, latest ?? first) };
+    if (step === 'pass' || step === 'no verdict') {
+      const kind = step === 'pass' ? 'passed' : 'inconclusive';
+      const result = run.kind === 'failed' ? { settleMs } : run;
+      if (isLongPlan) return { ...result, kind, trace: run.trace };
+      // With a shorter time to settle than --plan uses, the warning's command might not show the problem.
+      const isWarning = policy.showsMistake(first) && settleMs >= SETTLE_MS;
+      return { ...result, kind, trace, warning: isWarning ? atLevel(first, 'strict') : undefined };
+    }
+    reruns.push(step);
+    const affectsVerdict: boolean =
+      shrinksFor === undefined ? decides(level, check) : shrinksFor === 'verdict';
+    const again = (own: Context): Promise<Attempt> =>
+      isLongPlan
+        ? longRun(testCase, own)
+        : inRealTime(testCase, own, first, settleTimeFor(first, reruns, settleMs));
+    if (step === 'full settle') run = await withFullSettle(testCase, context, first);
+    else run = await (step === 'confirm' && affectsVerdict ? alone : shared)(context, again);
+  }
 }
 
-async function longRun(plan: Plan, setting: Aim, isSecond = false): Promise<Attempt> {
-  const { challenge, settleMs, level } = setting;
+type StartRun = (context: Context) => Promise<Attempt>;
+
+/** Starts a run that shares the machine with others. The scheduler may interrupt it and start it again. */
+function shared(context: Context, start: StartRun): Promise<Attempt> {
+  const { scheduler, stop } = context;
+  if (scheduler === undefined) return start(context);
+  return scheduler.shared((preempted) =>
+    start({ ...context, stop: AbortSignal.any([preempted, stop ?? []].flat()) }),
+  );
+}
+
+function alone(context: Context, start: StartRun): Promise<Attempt> {
+  return context.scheduler?.alone(() => start(context)) ?? start(context);
+}
+
+/** Returns the time to settle for the last of `reruns`. `neededMs` is the time that earlier plans needed. */
+function settleTimeFor(first: Counterexample, reruns: readonly policy.Rerun[], neededMs: number): number {
+  if (reruns.includes('full settle')) return FULL_SETTLE_MS;
+  const timerMs = policy.maySettle(first) ? first.trace.pendingMs + MARGIN_MS : 0;
+  return Math.max(SETTLE_MS, neededMs, timerMs);
+}
+
+/**
+ * Chooses which of two failed runs the user sees. A run in lockstep gives the same story every time, so it is preferred
+ * if it shows the same thing. It does not if the nodes needed more time to settle, or if they only talk to each other
+ * in real time, as nodes that check the time of day do.
+ */
+function clearerOf(first: Counterexample, last: Counterexample): Counterexample {
+  const summaryOf = (found: Counterexample): string =>
+    [anomalyOf(found), policy.isTimeout(found), found.trace.events.some(isPeerMessage)].join();
+  const isLockstep = !first.trace.isRealTime && !isLong(first.trace.plan);
+  const neededTime = policy.maySettle(first) || policy.maySettle(last);
+  return isLockstep && !neededTime && summaryOf(first) === summaryOf(last) ? first : last;
+}
+
+async function longRun({ plan, level }: TestCase, context: Context): Promise<Attempt> {
+  const { challenge, settleMs = SETTLE_MS } = context;
   const trace = await play(plan, {
-    ...setting,
+    ...context,
+    settleMs,
     cluster: challenge,
-    hostsOn: setting.inRealTime ?? setting.hostsOn,
+    hostsOn: context.inRealTime ?? context.hostsOn,
+    priority: PRIORITY.long,
     storeModel: 'stalest',
     isWrong(soFar) {
       const found = counterexampleIn(soFar, challenge, 'required');
-      if (found !== undefined) setting.onDoubt?.(found);
+      if (found !== undefined) context.onSuspected?.(found);
       return found !== undefined;
     },
   });
-  const run = checked(trace, setting, settleMs);
-  if (run.kind !== 'failed') {
-    // Small plans show better that a read lags behind.
-    const isAsked = level === 'required' && !challenge.strict.isEveryRead;
-    return { ...run, warning: isAsked ? counterexampleIn(trace, challenge, 'strict') : undefined };
-  }
-  const found = run.counterexample;
-  const isHeldUp = policy.wasHeldUp(found);
-  // That would only be a warning, and is not worth another run.
-  if (isHeldUp && found.level !== 'required') return { kind: 'passed', trace, settleMs };
-  if (policy.secondRunsFor(found, setting).confirm && !isSecond) return longRun(plan, setting, true);
-  return isHeldUp ? { kind: 'inconclusive', trace, settleMs } : run;
+  const run = checked(trace, level, context, settleMs);
+  // A read that lags behind is easier to understand in a small plan, so long runs do not look for one.
+  if (run.kind === 'failed' || level !== 'required' || challenge.strict.isEveryRead) return run;
+  return { ...run, warning: counterexampleIn(trace, challenge, 'strict') };
 }
 
-async function firstRun(plan: Plan, setting: Aim): Promise<Attempt> {
-  const stale = await inLockstep(plan, setting, 'stalest');
-  for (let left = policy.runsWithFreshStore(stale.trace); left > 0; left--) {
-    const fresh = await inLockstep(plan, setting, 'latest');
+/** How often a plan with a delay is repeated to show a lost update, because a timer can happen to repair the loss. */
+const TRIES_FOR_LOST_UPDATE = 5;
+
+/**
+ * Runs a small plan with a store that is as stale as possible. A stale store can hide a lost update, because nodes still
+ * read the total that was overwritten. So if a node overwrote another's total, the plan also runs with a fresh store.
+ */
+async function firstSmallRun(testCase: TestCase, context: Context): Promise<Attempt> {
+  const stale = await inLockstep(testCase, context, 'stalest');
+  const { trace } = stale;
+  if (trace.hasLasted || !hasLoweredOthersTotal(trace)) return stale;
+  const hasDelay = trace.plan.steps.flat().some(({ f }) => f === 'delay' || f === 'delay-told');
+  for (let left = hasDelay && trace.hasTimers ? TRIES_FOR_LOST_UPDATE : 1; left > 0; left--) {
+    const fresh = await inLockstep(testCase, context, 'latest');
     if (fresh.kind === 'failed' && (left === 1 || policy.isCertain(fresh.counterexample))) return fresh;
   }
   return stale;
 }
 
-/** Resolves with undefined if there is no such run, or it shows nothing. */
-async function quickRun(found: Counterexample, setting: Aim): Promise<Attempt | undefined> {
-  const { trace } = found;
-  const { quick } = policy.secondRunsFor(found, setting);
-  if (quick === undefined) return undefined;
-  if (quick === 'same') return inRealTime(found, setting, trace.hasTimers ? setting.settleMs : 0);
-  setting.onWait?.(true);
-  const run = await inRealTime(found, setting, Math.max(setting.settleMs, trace.pendingMs + MARGIN_MS));
-  setting.onWait?.(false);
-  return run.kind === 'inconclusive' ? undefined : run;
-}
-
-async function confirmed(found: Counterexample, quick: Attempt | undefined, setting: Aim): Promise<Attempt> {
-  const { trace } = found;
-  const { confirm } = policy.secondRunsFor(found, setting);
-  const accusation = { kind: 'failed', trace, counterexample: found } as const;
-  if (confirm === undefined) return accusation;
-  const hasRunOut =
-    quick?.kind === 'failed' && quick.counterexample.kind === 'violation' && !quick.trace.hasTimers;
-  if (confirm === 'ladder if timers' && hasRunOut) return quick;
-  if (confirm === 'once') {
-    const second = await inRealTime(found, setting, SETTLE_MS);
-    if (second.kind !== 'failed') return second;
-    // The story comes from lockstep, where it is the same each time, unless nodes that look at the time of day were silent there.
-    const wasMute = !trace.events.some(isPeerMessage) && second.trace.events.some(isPeerMessage);
-    if (!policy.maySettle(second.counterexample)) return wasMute ? second : accusation;
-  }
-  return onLadder(found, setting);
-}
-
-/** Resolves with the first run that passes, or else with the longest. */
-async function onLadder(found: Counterexample, setting: Aim): Promise<Attempt> {
+/** Runs a plan with several times to settle in parallel. Resolves with the first run that passes, or else the longest. */
+async function withFullSettle(testCase: TestCase, context: Context, first: Counterexample): Promise<Attempt> {
   const others = new AbortController();
-  const stop = AbortSignal.any([others.signal, setting.stop ?? []].flat());
-  const settleFor = (ms: number): Promise<Attempt> => inRealTime(found, { ...setting, stop }, ms);
-  setting.onWait?.(true);
-  const shorter = LADDER_MS.filter((ms) => ms > found.trace.pendingMs + MARGIN_MS).map(settleFor);
+  const stop = AbortSignal.any([others.signal, context.stop ?? []].flat());
+  const settleFor = (ms: number): Promise<Attempt> =>
+    shared({ ...context, stop, onWait: () => {} }, (own) => inRealTime(testCase, own, first, ms));
+  const triedMs = settleTimeFor(first, [], context.settleMs ?? SETTLE_MS);
+  context.onWait?.(true);
   const full = settleFor(FULL_SETTLE_MS);
+  const shorter = SHORTER_SETTLE_MS.filter((ms) => ms > triedMs).map(settleFor);
   const ended = Promise.allSettled([...shorter, full]);
   try {
     for (const run of shorter) if ((await run).kind === 'passed') return await run;
@@ -151,63 +177,66 @@ async function onLadder(found: Counterexample, setting: Aim): Promise<Attempt> {
   } finally {
     others.abort();
     await ended;
-    setting.onWait?.(false);
+    context.onWait?.(false);
   }
 }
 
-export const decides = ({ level, check }: { readonly level: string; readonly check?: Check }): boolean =>
-  check === 'strict' || level === 'required';
-
-const hasFinalReads = ({ challenge, level }: Aim): boolean =>
+const hasFinalReads = (level: Level, { challenge }: Context): boolean =>
   level !== 'strict' || !challenge.strict.isEveryRead;
 
+/** Runs a small plan once, in lockstep if that is possible. If `settles` is false, the run has no final reads. */
 export async function inLockstep(
-  plan: Plan,
-  setting: Aim,
+  { plan, level }: TestCase,
+  context: Context,
   storeModel: StoreModel,
-  settles = hasFinalReads(setting),
+  settles = hasFinalReads(level, context),
 ): Promise<Attempt> {
-  const { challenge, level, settleMs } = setting;
+  const { challenge, settleMs = SETTLE_MS } = context;
   const trace = await playStepped(plan, {
-    ...setting,
+    ...context,
     cluster: challenge,
     storeModel,
     settleMs: settles ? settleMs : undefined,
-    timeoutMs: isFaultFree(plan) ? LOCKSTEP_TIMEOUT_MS : undefined,
-    doubted: (soFar): Operation | undefined => {
+    timeoutMs: isFaultFree(plan) ? FIRST_TIMEOUT_MS : undefined,
+    answerToRecheck: (soFar): Operation | undefined => {
       const found = counterexampleIn(soFar, challenge, level);
-      if (found === undefined || !policy.onlyHasToLast(found, setting)) return undefined;
-      setting.onDoubt?.(found);
+      if (found === undefined || !policy.canRecheckInPlace(found, context.shrinksFor === 'example'))
+        return undefined;
+      context.onSuspected?.(found);
       return found.operation;
     },
   });
-  return checked(trace, setting, settleMs);
+  return checked(trace, level, context, settleMs);
 }
 
-/** Plays as Maelstrom does, and again while the machine is to blame for a wrong answer. */
-async function inRealTime(first: Counterexample, setting: Aim, settleMs: number): Promise<Attempt> {
-  const { plan, storeModel, hasTimers, shortestTimerMs } = first.trace;
-  const { challenge, stop } = setting;
-  for (let runs = 1; ; runs++) {
-    const trace = await play(plan, {
-      cluster: challenge,
-      hostsOn: setting.inRealTime ?? setting.hostsOn,
-      stop,
-      settleMs: hasFinalReads(setting) ? settleMs : undefined,
-      storeModel,
-      timeoutMs: hasTimers || !isFaultFree(plan) ? undefined : TIMERLESS_TIMEOUT_MS,
-    });
-    const run = checked(trace, setting, settleMs);
-    if (run.kind !== 'failed' || !policy.wasHeldUp(run.counterexample, shortestTimerMs)) return run;
-    if (policy.repeatsCalmRun(run.counterexample, first)) return run;
-    if (runs === policy.MAX_RUNS || !decides(setting)) return { kind: 'inconclusive', trace, settleMs };
-  }
+/** Runs a small plan again, as Maelstrom would. `first` is the problem of its first run. */
+async function inRealTime(
+  { plan, level }: TestCase,
+  context: Context,
+  first: Counterexample,
+  settleMs: number,
+): Promise<Attempt> {
+  const { storeModel, hasTimers, isRealTime } = first.trace;
+  const { challenge, stop, onWait } = context;
+  const isAsleep = policy.isTimeout(first) && !isRealTime && !hasTimers && isFaultFree(plan);
+  const trace = await play(plan, {
+    cluster: challenge,
+    hostsOn: context.inRealTime ?? context.hostsOn,
+    priority: PRIORITY.rerun,
+    stop,
+    // Other plans may start while this run waits for a timer, but not while it reproduces any other problem.
+    onWait: policy.maySettle(first) ? onWait : undefined,
+    settleMs: hasFinalReads(level, context) ? settleMs : undefined,
+    storeModel,
+    timeoutMs: isAsleep ? TIMERLESS_TIMEOUT_MS : undefined,
+  });
+  return checked(trace, level, context, settleMs);
 }
 
-function checked(trace: PlanTrace, { challenge, level }: Aim, settleMs: number): Attempt {
+function checked(trace: PlanTrace, level: Level, { challenge }: Context, settleMs: number): Attempt {
   const found = counterexampleIn(trace, challenge, level);
   if (found !== undefined)
-    return { kind: 'failed', trace, counterexample: atLevel(found, policy.levelOfProblem(found, level)) };
+    return { kind: 'failed', trace, counterexample: atLevel(found, levelOfProblem(found, level)) };
   if (isLong(trace.plan)) return { kind: 'passed', trace, settleMs };
   return { kind: 'passed', trace, settleMs: Math.min(settleMs, settleTimeIn(trace)) };
 }

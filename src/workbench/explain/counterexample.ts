@@ -1,6 +1,6 @@
 /** Finds what is wrong in the trace of a plan. It looks for no cause: diagnose.ts does that afterwards. */
 import type { Challenge, Level, Violation } from '../challenges/challenge.ts';
-import { hasBrokenProtocol } from '../facts/facts.ts';
+import { dataRaceIn, hasBrokenProtocol, lossyWriteIn } from '../facts/facts.ts';
 import { isPeerMessage } from '../facts/peer-messages.ts';
 import { isBetweenNodes } from '../hosts/addresses.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
@@ -61,6 +61,23 @@ export function counterexampleIn(
   return trace.isFlooded ? { ...broken, problem } : undefined;
 }
 
+/**
+ * Returns the level at which a problem counts, given the level of its plan. The two differ if the problem does not
+ * depend on the plan's extra clients, or if it only arises because a burst is faster than the course's rate.
+ */
+export function levelOfProblem(found: Counterexample, level: Level): Level {
+  const { trace, challenge, operation } = found;
+  if (!isLong(trace.plan)) {
+    // lww-kv also loses the writes of a single client. It only takes longer.
+    const isLossy = found.kind === 'violation' && level === 'clients' && lossyWriteIn(trace) !== undefined;
+    return isLossy || found.level === 'required' ? 'required' : level;
+  }
+  // Two requests at one node are enough for a data race, and the course's command has that many.
+  if (dataRaceIn(trace) !== undefined && (challenge.course.clients ?? 1) > 1) return 'required';
+  // A burst is faster than the course's rate, so correct nodes may still be catching up at the final reads.
+  return operation?.final && trace.plan.steps.flat().some(({ f }) => f === 'burst') ? 'clients' : level;
+}
+
 /** A few of the operations that make up a problem. If a node ended, these are its last ones. */
 export function involvedIn(found: Counterexample): readonly Operation[] {
   const {
@@ -99,14 +116,33 @@ function onlyErrors({ plan, operations }: PlanTrace, { afterStart }: Challenge):
 }
 
 /**
- * An operation without an answer that a client understands, although nothing was in the way. An error is an answer. Among many
- * good replies, Maelstrom takes a malformed one for an error.
+ * Returns an operation whose missing or malformed reply fails the program.
+ *
+ * If the course's command demands total availability, that is any operation that does not succeed. Otherwise, an error
+ * counts as an answer, and requests may fail during a fault. In a long run, Maelstrom treats an occasional timeout or
+ * malformed reply as an unknown outcome, so only a node that has stopped answering fails.
  */
-function unanswered({ plan, operations }: PlanTrace, { isAvailable }: Challenge): Operation | undefined {
+function unanswered(trace: PlanTrace, { isAvailable }: Challenge): Operation | undefined {
+  const { plan, operations } = trace;
   if (isAvailable) return operations.find(({ failure }) => failure !== undefined);
   if (!isFaultFree(plan)) return undefined;
-  const kinds = isLong(plan) ? ['timeout'] : ['timeout', 'malformed'];
-  return operations.find(({ failure }) => failure !== undefined && kinds.includes(failure.kind));
+  if (isLong(plan)) return operations.find((each) => hasTimedOut(each) && stopsAnsweringAt(each, trace));
+  return operations.find((each) => hasTimedOut(each) || each.failure?.kind === 'malformed');
+}
+
+const hasTimedOut = ({ failure }: Operation): boolean => failure?.kind === 'timeout';
+
+/**
+ * Whether a node has stopped answering for good after an operation timed out: a later request timed out too, and no later
+ * request of the same kind succeeded. This excludes a node that replied late, because the run ignores its output.
+ */
+function stopsAnsweringAt(
+  { node, f, completed }: Operation,
+  { operations, protocolProblems }: PlanTrace,
+): boolean {
+  if (protocolProblems.some((problem) => problem.node === node && problem.kind === 'late')) return false;
+  const later = operations.filter((each) => each.node === node && each.invoked.index > completed.index);
+  return later.some(hasTimedOut) && !later.some((each) => each.f === f && each.outcome === 'ok');
 }
 
 /** Returns the warnings about a run that passed. */
@@ -116,7 +152,9 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
   if (hasBrokenProtocol(trace))
     warnings.push({ ...base, level: 'protocol', problem: 'a node broke the protocol' });
   const operation = trace.operations.find(
-    ({ final, failure }) => failure && (final || failure.kind === 'malformed'),
+    ({ final, failure }) =>
+      failure &&
+      (final || failure.kind === 'malformed' || (failure.kind === 'timeout' && isFaultFree(trace.plan))),
   );
   if (operation !== undefined) {
     const problem =

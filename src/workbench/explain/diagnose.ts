@@ -10,7 +10,8 @@ import { causeOfSilence, plainCause, waitsForOthers } from '../causes/silence.ts
 import { errorOnStderr } from '../causes/stderr.ts';
 import { callsOf } from '../facts/calls.ts';
 import { isFaultFree, isLong } from '../run/plan.ts';
-import { inLockstep, type Setting } from './attempt.ts';
+import { inLockstep } from './attempt.ts';
+import type { Context } from './context.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
 
 /** `cause` is undefined if it is none of the known ones. `cited` are the messages that it speaks of. */
@@ -20,7 +21,7 @@ export type Diagnosed = Counterexample & {
 };
 
 /** Resolves with the counterexample and its cause, or with another run of its plan that fails alike and shows the cause better. */
-export async function diagnose(found: Counterexample, setting: Setting): Promise<Diagnosed> {
+export async function diagnose(found: Counterexample, context: Context): Promise<Diagnosed> {
   const first = withCause(found);
   if (found.kind !== 'violation' || isLong(found.trace.plan)) return first;
   const { level, trace } = found;
@@ -31,8 +32,8 @@ export async function diagnose(found: Counterexample, setting: Setting): Promise
     first.cause?.id === 'memory-only' && trace.hasTimers && !trace.operations.some(({ final }) => final);
   if (!isUnclear && !isEarly) return first;
   const again = await inLockstep(
-    trace.plan,
-    { ...setting, level },
+    { plan: trace.plan, level },
+    context,
     isUnclear ? 'latest' : trace.storeModel,
     true,
   );

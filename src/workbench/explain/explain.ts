@@ -3,7 +3,7 @@
  *
  * A program is not judged, and its verdict is `undecided`, in three cases:
  *   - it answers a workload that the course does not have;
- *   - no plan that decides fails, but one gives no verdict (second-runs.ts), also when it is tried again alone, or is left over
+ *   - no plan that decides fails, but one gives no verdict (policy.ts), also when it is tried again alone, or is left over
  *     when such a plan has used up SEARCH_BUDGET_MS;
  *   - it misses a limit on latency while the machine cannot keep up.
  */
@@ -11,27 +11,25 @@ import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge, Check } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import type { Checked } from '../challenges/results.ts';
-import { type Hosts, Interrupted } from '../hosts/host.ts';
+import { Interrupted } from '../hosts/host.ts';
 import { isFaultFree, type Plan, planFrom } from '../run/plan.ts';
 import { courseOptions } from '../run/workload.ts';
-import { decides } from './attempt.ts';
+import { type Context, decides } from './context.ts';
 import { counterexampleIn } from './counterexample.ts';
 import { recognise } from './recognise.ts';
-import { findCounterexamples, type Findings, NOTHING, searchPlan, type Subject } from './search.ts';
+import { findCounterexamples, type Findings, NOTHING, searchPlan } from './search.ts';
 import { simulate } from './simulation.ts';
 
 /** How long to try a program whose time-outs are too short for this machine. */
 const SEARCH_BUDGET_MS = 18_000;
 
-interface Assignment extends Hosts, Pick<Subject, 'diagnose'> {
+interface ExplainOptions extends Omit<Context, 'challenge'> {
   readonly check: Check;
   /** The stages to judge by, the easiest first; undefined to find them out. */
   readonly stages: readonly Challenge[] | undefined;
   /** Undefined for all plans. */
   readonly plan: string | undefined;
   readonly stop: AbortSignal;
-  /** Called with what is being done, for people. */
-  readonly onStatus?: (text: string) => void;
   /** Called as soon as a stage has failed, if lower ones are still to be tried. */
   readonly onFailed?: (explained: Explained) => void;
   /** Called with the result of each challenge, before the next is tried. */
@@ -60,14 +58,20 @@ export interface Explained extends Findings {
 }
 
 /** Resolves with a result for each challenge. */
-export async function explain(program: readonly string[], task: Assignment): Promise<readonly Explained[]> {
+export async function explain(
+  program: readonly string[],
+  task: ExplainOptions,
+): Promise<readonly Explained[]> {
   const { stages, stop, hostsOn, inRealTime = hostsOn } = task;
   const known =
     stages === undefined
       ? await recognise({ hostsOn, inRealTime }, stop)
       : ({ kind: 'course', challenges: [stages] } as const);
   const all: Explained[] = [];
-  const add = (explained: Explained): void => void (all.push(explained) && task.onJudged?.(explained));
+  const add = (explained: Explained): void => {
+    all.push(explained);
+    task.onJudged?.(explained);
+  };
   if (known.kind === 'other')
     add({ ...NOTHING, program, challenge: counter, verdict: 'undecided', otherWorkload: known.workload });
   else for (const each of known.challenges) (await byStages(program, each, task)).forEach(add);
@@ -78,7 +82,7 @@ export async function explain(program: readonly string[], task: Assignment): Pro
 async function byStages(
   program: readonly string[],
   stages: readonly Challenge[],
-  task: Assignment,
+  task: ExplainOptions,
 ): Promise<Explained[]> {
   let lowest: Explained | undefined;
   for (const challenge of stages.toReversed()) {
@@ -116,7 +120,7 @@ function failedAlike(above: Explained, challenge: Challenge): Explained | undefi
 async function byStage(
   program: readonly string[],
   challenge: Challenge,
-  task: Assignment,
+  task: ExplainOptions,
   higher: Explained | undefined,
 ): Promise<Explained> {
   const { check, plan, stop, hostsOn, inRealTime = hostsOn } = task;
@@ -125,9 +129,12 @@ async function byStage(
   const onStatus = (text: string): void => task.onStatus?.(`${challenge.name}: ${text}`);
   onStatus('playing the first run');
   const above = higher?.challenge.nodes === challenge.nodes ? higher.attempts : undefined;
-  const subject = { ...task, challenge, above, onStatus, budget: budget.signal };
+  const context = { ...task, challenge, onStatus };
   const single = plan === undefined ? undefined : planFrom(plan, challenge);
-  const search = single === undefined ? findCounterexamples(subject) : searchPlan(single, subject);
+  const search =
+    single === undefined
+      ? findCounterexamples(context, { above, budget: budget.signal })
+      : searchPlan(single, context);
   const findings = await search.finally(() => end.cancel());
   const explained = { ...findings, program, challenge, verdict: verdictOf(findings, check) };
   if (explained.verdict !== 'right' || !challenge.hasLimits || single !== undefined) return explained;
@@ -140,9 +147,9 @@ async function byStage(
 }
 
 function verdictOf({ counterexamples, inconclusive }: Findings, check: Check): Judgement {
-  const first = counterexamples.find(({ level }) => decides({ level, check }));
+  const first = counterexamples.find(({ level }) => decides(level, check));
   if (first !== undefined) return first.kind === 'violation' ? 'wrong' : 'broken';
-  return inconclusive.some(({ level }) => decides({ level, check })) ? 'undecided' : 'right';
+  return inconclusive.some(({ level }) => decides(level, check)) ? 'undecided' : 'right';
 }
 
 function verdictOnLimits({ results: { verdicts, figures } }: Checked, { name }: Challenge): Judgement {

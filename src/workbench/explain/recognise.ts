@@ -15,7 +15,7 @@ import type { Hosts } from '../hosts/host.ts';
 import type { Field } from '../run/client.ts';
 import { planFrom, type Step } from '../run/plan.ts';
 import { isEqual } from '../run/services.ts';
-import { Queue } from './queue.ts';
+import { Queue } from './scheduler.ts';
 import { playStepped } from './stepped.ts';
 
 export type Recognised =

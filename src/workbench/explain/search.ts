@@ -9,12 +9,13 @@ import { Interrupted } from '../hosts/host.ts';
 import { isLong, type Plan } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import { counted } from '../run/words.ts';
-import { type Attempt, attempt, decides, type Setting, SETTLE_MS } from './attempt.ts';
+import { type Attempt, attempt } from './attempt.ts';
+import { type Context, decides, SETTLE_MS } from './context.ts';
 import { anomalyOf, atLevel, type Counterexample, hasOtherFaults, warningsIn } from './counterexample.ts';
 import { diagnose, type Diagnosed } from './diagnose.ts';
-import { Queue } from './queue.ts';
+import { maySettle } from './policy.ts';
+import { Queue, Scheduler } from './scheduler.ts';
 import * as plans from './select-plans.ts';
-import { maySettle } from './second-runs.ts';
 import { shrink } from './shrink.ts';
 
 /** The results of a search. */
@@ -41,51 +42,50 @@ export const NOTHING: Findings = {
   attempts: new Map(),
 };
 
-export interface Subject extends Omit<Setting, 'settleMs'> {
-  /** Once this is aborted, the next inconclusive attempt ends the search. */
+/** Limits what a search tries. */
+interface Scope {
+  /** The levels whose plans are tried. The default is all levels. */
+  readonly levels?: readonly Level[];
+  /** Once this signal is aborted, the next inconclusive attempt ends the search. */
   readonly budget?: AbortSignal | undefined;
-  /** Finds the causes. No verdict depends on it. */
-  readonly diagnose?: typeof diagnose;
   /** Whether to leave out the generated runs. */
   readonly isSmallOnly?: boolean;
-  /** What a stage with the same nodes and higher demands has shown. */
+  /** The plans that a higher stage with the same number of nodes has already passed. They are not run again. */
   readonly above?: Findings['attempts'] | undefined;
-  /** Called with what the search is doing, for people. */
-  readonly onStatus?: (text: string) => void;
 }
 
-const withCause = (found: Counterexample, setting: Setting & Subject): Promise<Diagnosed> =>
-  (setting.diagnose ?? diagnose)(found, setting);
+const withCause = async (found: Counterexample, context: Context): Promise<Diagnosed> =>
+  context.skipsCauses ? { ...found, cause: undefined } : diagnose(found, context);
 
 /** Right programs get this too, so it must not read as a verdict. The reason comes first, since a status line is cut at its end. */
-const doubtAbout = (found: Counterexample): string =>
+const statusOf = (found: Counterexample): string =>
   `${maySettle(found) ? 'waiting up to 10 s, as timers may mend this' : 'checking whether this happens in real time'}: ${found.problem.split('\n')[0]}`;
 
 /** A race does not show in every run. */
 const TRIES_OF_LONG = 3;
 
 /** Plays one plan, for the last answers and for all. */
-export async function searchPlan(plan: Plan, subject: Subject): Promise<Findings> {
-  const { challenge } = subject;
-  const onDoubt = (found: Counterexample): void => subject.onStatus?.(doubtAbout(found));
-  const setting = { ...subject, settleMs: SETTLE_MS, onDoubt };
+export async function searchPlan(plan: Plan, given: Context): Promise<Findings> {
+  const { challenge } = given;
+  const onSuspected = (found: Counterexample): void => given.onStatus?.(statusOf(found));
+  const context = { ...given, scheduler: new Scheduler(), onSuspected };
   const testCase = { level: isLong(plan) ? plans.levelOf(plan, challenge) : 'required', plan } as const;
-  let first = await attempt(testCase, setting);
+  let first = await attempt(testCase, context);
   const isClean = (): boolean => first.kind === 'passed' && first.warning === undefined;
   for (let tries = 1; tries < TRIES_OF_LONG && isLong(plan) && isClean(); tries++)
-    first = await attempt(testCase, setting);
+    first = await attempt(testCase, context);
   if (first.kind === 'failed') {
     const found = isLong(plan)
-      ? await shrink(first.counterexample, setting)
+      ? await shrink(first.counterexample, context)
       : atLevel(first.counterexample, plans.levelOf(plan, challenge));
     const counterexample = hasOtherFaults(first.trace) ? atLevel(found, 'faults') : found;
-    return { ...NOTHING, counterexamples: [await withCause(counterexample, setting)] };
+    return { ...NOTHING, counterexamples: [await withCause(counterexample, context)] };
   }
   if (first.kind === 'inconclusive') return { ...NOTHING, inconclusive: [testCase] };
-  const strict = isLong(plan) ? first : await attempt({ plan, level: 'strict' }, setting);
+  const strict = isLong(plan) ? first : await attempt({ plan, level: 'strict' }, context);
   const missed = strict.kind === 'failed' ? strict.counterexample : first.warning;
   const warnings = [missed ?? [], warningsIn(first.trace, challenge)].flat();
-  const counterexamples = await Promise.all(warnings.map((found) => withCause(found, setting)));
+  const counterexamples = await Promise.all(warnings.map((found) => withCause(found, context)));
   const generated = isLong(plan) ? first.trace.operations.length : 0;
   return { ...NOTHING, counterexamples, passed: [plan], generated };
 }
@@ -95,11 +95,11 @@ export async function searchPlan(plan: Plan, subject: Subject): Promise<Findings
  * the loads, those that can only warn, and the bursts. After a counterexample at `required`, the others prove nothing.
  */
 export async function findCounterexamples(
-  subject: Subject,
-  levels: readonly Level[] = LEVELS,
+  context: Context,
+  { levels = LEVELS, ...scope }: Scope = {},
 ): Promise<Findings> {
-  const { challenge } = subject;
-  const search = new Search(subject, levels);
+  const { challenge } = context;
+  const search = new Search(context, levels, scope);
   const casesOf = (texts: readonly string[]): readonly plans.TestCase[] =>
     plans.testCasesOf(challenge, 'required', texts);
   let loads: Promise<unknown> | undefined;
@@ -196,7 +196,7 @@ interface Trial extends plans.TestCase {
   readonly abort: AbortController;
   result?: Attempt;
   /** The problem that it is confirming. */
-  doubt?: Counterexample;
+  suspected?: Counterexample;
 }
 
 const keyOf = ({ level, plan }: plans.TestCase): string => `${level} ${plan.text}`;
@@ -204,7 +204,8 @@ const keyOf = ({ level, plan }: plans.TestCase): string => `${level} ${plan.text
 class Search {
   /** Called when the simplest plan begins to wait for timers. */
   onLongWait = (): void => {};
-  readonly #subject: Subject;
+  readonly #context: Context;
+  readonly #scope: Scope;
   readonly #levels: readonly Level[];
   readonly #trials: Trial[] = [];
   /** How long the program needed until its answers were right. */
@@ -215,8 +216,9 @@ class Search {
   /** Ends what is left to try, without a verdict. */
   readonly #givenUp = new AbortController();
 
-  constructor(subject: Subject, levels: readonly Level[]) {
-    this.#subject = subject;
+  constructor(context: Context, levels: readonly Level[], scope: Scope) {
+    this.#context = { ...context, scheduler: new Scheduler() };
+    this.#scope = scope;
     this.#levels = levels;
   }
 
@@ -226,11 +228,11 @@ class Search {
     testCases: readonly plans.TestCase[],
     queue = new Queue(1),
   ): Promise<PlanTrace[]> {
-    const { isSmallOnly, check, startMs } = this.#subject;
+    const { check, startMs } = this.#context;
     const isThrifty = check !== 'strict' && (startMs?.() ?? 0) > SLOW_START_MS;
     const trials: Trial[] = [];
     for (const [at, { level, plan }] of testCases.entries()) {
-      if (!this.#levels.includes(level) || (isSmallOnly && isLong(plan))) continue;
+      if (!this.#levels.includes(level) || (this.#scope.isSmallOnly && isLong(plan))) continue;
       // A burst from a crowd can fail a program, by a race.
       const isSpare =
         level !== 'required' && !isLong(plan) && this.#trials.some((trial) => trial.level === level);
@@ -256,7 +258,7 @@ class Search {
 
   async end(): Promise<Findings> {
     // Inconclusive plans that decide get a second attempt, each with the machine to itself.
-    for (const trial of this.#inOrder().filter(({ level }) => decides({ ...this.#subject, level })))
+    for (const trial of this.#inOrder().filter(({ level }) => decides(level, this.#context.check)))
       if (trial.result?.kind === 'inconclusive' && !this.#failure()) await this.#try(trial, new Queue(1));
     const trials = this.#inOrder();
     const passed = trials.filter(({ result }) => result?.kind === 'passed');
@@ -264,10 +266,12 @@ class Search {
     const failure = this.#failure();
     const known = new Set(passed.filter(isRequired).map(({ plan }) => plan.text));
     if (failure !== undefined)
-      this.#subject.onStatus?.(`shrinking a run in which ${failure.problem.split('\n')[0]}`);
-    const smallest = failure && (await shrink(failure, this.#setting(), known));
+      this.#context.onStatus?.(`shrinking a run in which ${failure.problem.split('\n')[0]}`);
+    const smallest = failure && (await shrink(failure, this.#currentContext(), known));
     return {
-      counterexamples: smallest ? [await withCause(smallest, this.#setting())] : await this.#warnings(passed),
+      counterexamples: smallest
+        ? [await withCause(smallest, this.#currentContext())]
+        : await this.#warnings(passed),
       passed: passed.map(({ plan }) => plan),
       inconclusive: trials.filter(
         ({ result, abort }) =>
@@ -287,8 +291,8 @@ class Search {
 
   /** Resolves with a warning for each level and cause, or with a failure alone if a shrunk run needs no more than the course has. */
   async #warnings(passed: readonly Trial[]): Promise<Diagnosed[]> {
-    const { challenge } = this.#subject;
-    const setting = this.#setting();
+    const { challenge } = this.#context;
+    const context = this.#currentContext();
     const problems = this.#levels.flatMap((level) =>
       this.#inOrder()
         .flatMap(problemIn)
@@ -299,11 +303,11 @@ class Search {
         ({ plan, level }) => challenge.first.includes(plan.text) || (isLong(plan) && level === 'required'),
       )
       .flatMap(({ result }) => (result === undefined ? [] : warningsIn(result.trace, challenge)));
-    const diagnosed = [...problems, ...harmless].map((found) => withCause({ ...found, challenge }, setting));
+    const diagnosed = [...problems, ...harmless].map((found) => withCause({ ...found, challenge }, context));
     const shrunk = distinct(await Promise.all(diagnosed)).map(async (found, at, all) => {
       const isWorthIt = isLong(found.trace.plan) || all[at - 1]?.level !== found.level;
-      const smallest = isWorthIt && found.kind !== 'warning' ? await shrink(found, setting) : found;
-      return smallest === found ? found : withCause(smallest, setting);
+      const smallest = isWorthIt && found.kind !== 'warning' ? await shrink(found, context) : found;
+      return smallest === found ? found : withCause(smallest, context);
     });
     const warnings = distinct(await Promise.all(shrunk));
     return warnings.some(isRequired) ? warnings.filter(isRequired).slice(0, 1) : warnings;
@@ -313,26 +317,28 @@ class Search {
     return this.#trials.toSorted((a, b) => a.rank - b.rank);
   }
 
-  #setting(): Setting & Subject {
-    return { ...this.#subject, wasEndless: this.#wasEndless, settleMs: this.#settleMs ?? SETTLE_MS };
+  #currentContext(): Context {
+    return { ...this.#context, wasEndless: this.#wasEndless, settleMs: this.#settleMs ?? SETTLE_MS };
   }
 
   async #try(trial: Trial, queue: Queue): Promise<void> {
-    const { stop: stopAll, budget, above } = this.#subject;
+    const { stop: stopAll } = this.#context;
+    const { budget, above } = this.#scope;
     const stop = AbortSignal.any([trial.abort.signal, this.#givenUp.signal, stopAll ?? []].flat());
-    const onDoubt = (found: Counterexample): void => {
-      trial.doubt = found;
+    const onSuspected = (found: Counterexample): void => {
+      trial.suspected = found;
       this.#showStatus();
     };
     try {
       await queue.run(async (leaveRoom) => {
         const onWait = (isWaiting: boolean): void => {
-          if (isWaiting && trial.rank === RANKS.first && (!trial.doubt || maySettle(trial.doubt)))
+          if (isWaiting && trial.rank === RANKS.first && (!trial.suspected || maySettle(trial.suspected)))
             this.onLongWait();
           leaveRoom(isWaiting);
         };
         const result =
-          above?.get(keyOf(trial)) ?? (await attempt(trial, { ...this.#setting(), stop, onWait, onDoubt }));
+          above?.get(keyOf(trial)) ??
+          (await attempt(trial, { ...this.#currentContext(), stop, onWait, onSuspected }));
         trial.result = result;
         this.#wasEndless ||= result.trace.isEndless;
         if (result.kind !== 'failed' && trial.level !== 'strict')
@@ -353,8 +359,8 @@ class Search {
       open.length > 0 && open.every(({ plan }) => isLong(plan))
         ? '; waiting for long runs, of up to 12 s'
         : '';
-    const [doubt] = open.flatMap((trial) => trial.doubt ?? []);
-    this.#subject.onStatus?.(doubt ? doubtAbout(doubt) : `${played} played${waits}`);
+    const [suspected] = open.flatMap((trial) => trial.suspected ?? []);
+    this.#context.onStatus?.(suspected ? statusOf(suspected) : `${played} played${waits}`);
   }
 
   /** Ends the plans that could only find what would not be told. */

@@ -57,6 +57,8 @@ export const othersOf = ({ plans }: Challenge, level: Level, simplest: PlanTrace
 const [SHORT_LOAD, LONG_LOAD] = ['load 2000', 'load 8000'];
 /** The nodes reach each other at first. The pause at the end lets the partition lose what timers send after the last request. */
 const LONG_PARTITION = 'load 9000 + pause 1500 + partition n0, pause 2500';
+/** Requests continue after this partition heals, when the nodes have to cope with a backlog of 9 s. */
+const HEALED_PARTITION = 'load 11500 + pause 1000 + partition n0 + pause 9000 + heal';
 /** With so many clients at a node, it has work for all its threads while the workbench waits. */
 const CROWD = 200;
 
@@ -65,15 +67,22 @@ export const beforehandOf = (simplest: PlanTrace | undefined): string =>
   simplest === undefined || simplest.operations[0]?.outcome === 'ok' ? '' : 'rest, ';
 
 /**
- * Runs with the course's clients and rate. Unless the simplest run has shown that the nodes do not talk to each other, one has a
- * partition of 10 s, as Maelstrom's last on average, and another has short ones at other places.
+ * Returns the plans that use the course's clients and rate. `simplest` is the trace of the simplest plan, or undefined if
+ * that plan has not finished yet. Partitions are left out if the nodes evidently never talk to each other.
  */
-export function loadsOf({ course, nodes }: Challenge, simplest: PlanTrace | undefined): readonly string[] {
+export function loadsOf(challenge: Challenge, simplest: PlanTrace | undefined): readonly string[] {
+  const { course, nodes, write, last } = challenge;
   const talks = simplest?.events.some(isPeerMessage) ?? true;
   const mayTalk = talks || (nodes > 1 && simplest?.hasTimers === true);
   const calm = mayTalk || simplest?.counted.length !== 0 ? LONG_LOAD : SHORT_LOAD;
-  const loads =
-    course.hasPartitions && mayTalk ? [LONG_PARTITION, ...(talks ? changingPartitions(nodes) : [])] : [calm];
+  // Only final reads can show that a message was lost for good.
+  const hasFinalReads = last !== write;
+  const partitions = [
+    ...(hasFinalReads ? [LONG_PARTITION] : []),
+    ...(talks ? changingPartitions(nodes) : []),
+    ...(talks || !hasFinalReads ? [HEALED_PARTITION] : []),
+  ];
+  const loads = course.hasPartitions && mayTalk ? partitions : [calm];
   return loads.map((load) => `${beforehandOf(simplest)}${load}`);
 }
 

@@ -3,15 +3,16 @@
  *
  * A long run is first written down as a small plan: the requests around its problem. If that passes, the problem needed a lucky
  * order of messages, so each message is delayed in turn. Then requests, keys, clients and faults are left out while the plan
- * fails. The verdict stands by then, so a wrong answer that lasts is enough for a candidate (second-runs.ts).
+ * fails. The verdict stands by then, so a wrong answer that lasts is enough for a candidate (policy.ts).
  */
 import { systemClock } from '../../common/runtime/system.ts';
 import { isNode } from '../hosts/addresses.ts';
-import { Interrupted } from '../hosts/host.ts';
+import { Interrupted, type OnWait } from '../hosts/host.ts';
 import { type Groups, groupsIn, isLong, planFrom, requestsIn, SLOT_MS, textOf } from '../run/plan.ts';
-import { type Attempt, attempt, type Setting, SETTLE_MS } from './attempt.ts';
+import { type Attempt, attempt } from './attempt.ts';
+import { type Context, SETTLE_MS } from './context.ts';
 import { anomalyOf, atLevel, type Counterexample, involvedIn } from './counterexample.ts';
-import { Queue } from './queue.ts';
+import { Queue } from './scheduler.ts';
 import { levelOf } from './select-plans.ts';
 import { KEY, requestsFor, slicesOf, stepsFor } from './slices.ts';
 
@@ -27,7 +28,7 @@ const MAX_DELAYED = 30;
 /** Resolves with the smallest counterexample that is found in time. `passed` has plans that need not be tried. */
 export async function shrink(
   found: Counterexample,
-  setting: Setting,
+  context: Context,
   passed: ReadonlySet<string> = new Set(),
 ): Promise<Counterexample> {
   const { plan } = found.trace;
@@ -36,8 +37,8 @@ export async function shrink(
   if (!isLong(plan) && (requestsIn(plan) <= 2 || [...first, afterStart].includes(plan.text))) return found;
   const late = new AbortController();
   const timer = systemClock.after(LIMIT_MS, () => late.abort());
-  const stop = AbortSignal.any([late.signal, setting.stop ?? []].flat());
-  const shrinker = new Shrinker(found, { ...setting, stop }, passed);
+  const stop = AbortSignal.any([late.signal, context.stop ?? []].flat());
+  const shrinker = new Shrinker(found, { ...context, stop }, passed);
   try {
     const small = isLong(plan) ? await shrinker.writtenDown() : found;
     if (small === undefined) return found;
@@ -53,13 +54,13 @@ export async function shrink(
 
 class Shrinker {
   readonly #found: Counterexample;
-  readonly #setting: Setting;
+  readonly #context: Context;
   readonly #tried: Set<string>;
   readonly #endMs = systemClock.nowMs() + BUDGET_MS;
 
-  constructor(found: Counterexample, setting: Setting, passed: ReadonlySet<string>) {
+  constructor(found: Counterexample, context: Context, passed: ReadonlySet<string>) {
     this.#found = found;
-    this.#setting = setting;
+    this.#context = context;
     this.#tried = new Set(passed);
   }
 
@@ -137,24 +138,24 @@ class Shrinker {
   async #attempt(
     groups: Groups,
     needless: AbortSignal | undefined,
-    onWait: Setting['onWait'] = () => {},
+    onWait: OnWait = () => {},
   ): Promise<Attempt | undefined> {
     const { challenge, kind, level } = this.#found;
     const plan = planFrom(textOf(groups), challenge);
     if (plan === undefined || requestsIn(plan) === 0 || systemClock.nowMs() > this.#endMs) return undefined;
     if (kind === 'warning' || levelOf(plan, challenge, level) !== level) return undefined;
-    const { stop } = this.#setting;
+    const { stop } = this.#context;
     const signals = [needless ?? [], stop ?? []].flat();
-    const setting = {
-      ...this.#setting,
+    const context: Context = {
+      ...this.#context,
       // A plan that fails with the course's clients turns a warning into a failure, so it needs all second runs.
-      isShrinking: level !== 'clients',
+      shrinksFor: level === 'clients' ? 'verdict' : 'example',
       // As with --plan, so that the command of the result shows the same.
-      settleMs: Math.max(SETTLE_MS, this.#setting.settleMs),
+      settleMs: Math.max(SETTLE_MS, this.#context.settleMs ?? 0),
       onWait,
       stop: AbortSignal.any(signals),
     };
-    const result = await attempt({ level, plan }, setting).catch((error: unknown) => {
+    const result = await attempt({ level, plan }, context).catch((error: unknown) => {
       if (!(error instanceof Interrupted)) throw error;
     });
     // A warning must not shrink to another one, which has a line of its own.

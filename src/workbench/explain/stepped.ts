@@ -14,7 +14,7 @@ export async function playStepped(plan: Plan, options: PlanOptions & Hosts): Pro
   const { hostsOn, inRealTime } = options;
   if (inRealTime === undefined) return play(plan, options);
   try {
-    const stepped: HostsOn = (clock, onWait) => hostsOn(clock, onWait, BUDGET_MS);
+    const stepped: HostsOn = (clock, hosting) => hostsOn(clock, { ...hosting, budgetMs: BUDGET_MS });
     if (!neverIdle.has(hostsOn)) return await play(plan, { ...options, hostsOn: stepped });
   } catch (error) {
     if (!(error instanceof NeverIdle)) throw error;

@@ -66,8 +66,8 @@ export async function withSmallestRun(
   try {
     // The program has just passed a long run.
     const isSmallOnly = verdicts.maelstrom.valid === true;
-    const subject = { ...hosts, challenge, isSmallOnly, stop: AbortSignal.any(signals) };
-    const { counterexamples } = await findCounterexamples(subject, levels);
+    const context = { ...hosts, challenge, stop: AbortSignal.any(signals) };
+    const { counterexamples } = await findCounterexamples(context, { levels, isSmallOnly });
     const { concurrency, nodeIds } = results.options;
     const counterexample = counterexamples.find(
       ({ level }) => level !== 'clients' || concurrency > nodeIds.length,

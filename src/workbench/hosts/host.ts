@@ -26,6 +26,11 @@ export interface Host {
   lastError?(): string | undefined;
   /** Whether it has read nothing since its last message was delivered. Only processes in lockstep know. */
   hasUnread?(): boolean;
+  /**
+   * Returns the time on the run's clock at which the process was spawned, or Infinity while it waits in the start queue.
+   * Only processes in real time have this method, because virtual time stands still while a process waits.
+   */
+  spawnedMs?(): number;
 }
 
 /** The beginning of a line that has not ended. */
@@ -92,8 +97,16 @@ export interface Hosting extends Partial<Timers> {
 /** Called when all nodes of a run begin to wait for real time to pass, and when they go on. */
 export type OnWait = (isWaiting: boolean) => void;
 
-/** Hosts the nodes of one run on its clock. In lockstep, a node that is busy for `budgetMs` in all counts as never idle. */
-export type HostsOn = (clock: Clock, onWait?: OnWait, budgetMs?: number) => Hosting;
+export interface HostingOptions {
+  readonly onWait?: OnWait | undefined;
+  /** Lockstep gives up with `NeverIdle` when one node has been busy for this long in total. There is no limit by default. */
+  readonly budgetMs?: number;
+  /** Runs with a higher priority start their processes first (see start-queue.ts). The default is 0. */
+  readonly priority?: number | undefined;
+}
+
+/** Sets up the hosting for the nodes of one run. `clock` is the run's virtual clock. */
+export type HostsOn = (clock: Clock, options?: HostingOptions) => Hosting;
 
 /** Hosts a program in two ways. */
 export interface Hosts {

@@ -23,7 +23,7 @@ import {
 } from './host.ts';
 import { Threads, UNSEEN_TIMER_MS } from './linux-idle.ts';
 import { toJson } from './node-lines.ts';
-import type { ProcessHost, StartProcess } from './process-host.ts';
+import type { QueuedProcess, StartQueued } from './start-queue.ts';
 
 /** A program that always has something to do, so that lockstep cannot run it. */
 export class NeverIdle extends Error {}
@@ -67,7 +67,7 @@ export class Lockstep implements Hosting {
   readonly timers = new Map<Timer, number>();
   readonly startHost: StartHost;
 
-  constructor(clock: Clock, startProcess: StartProcess, onWait: OnWait = () => {}, budgetMs = Infinity) {
+  constructor(clock: Clock, startProcess: StartQueued, onWait: OnWait = () => {}, budgetMs = Infinity) {
     this.budgetMs = budgetMs;
     this.clock = clock;
     this.onWait = onWait;
@@ -108,8 +108,9 @@ function roundedUp(leftMs: number): number {
 /** One process that runs until it sleeps, each time that it has something to do. Its output is kept until then. */
 class SteppedProcess implements Host {
   readonly #turns: Lockstep;
-  readonly #host: ProcessHost;
-  readonly #threads: Threads;
+  readonly #host: QueuedProcess;
+  /** Undefined while the process waits in the start queue. */
+  #threads: Threads | undefined;
   readonly #events: HostEvents;
   #output: Output[] = [];
   /** Output of a timer that fired in real time before it was due in virtual time. */
@@ -118,6 +119,7 @@ class SteppedProcess implements Host {
   #isRunning = false;
   #hasStarted = false;
   #isPaused = false;
+  #isKilled = false;
   #hasInput = false;
   /** How much it had read before its last input. */
   #bytesRead = 0;
@@ -136,7 +138,7 @@ class SteppedProcess implements Host {
   /** When all its lines were complete for the last time. */
   #completeMs = 0;
 
-  constructor(turns: Lockstep, startProcess: StartProcess, nodeId: string, events: HostEvents) {
+  constructor(turns: Lockstep, startProcess: StartQueued, nodeId: string, events: HostEvents) {
     this.#turns = turns;
     this.#events = events;
     this.#host = startProcess(nodeId, {
@@ -148,14 +150,17 @@ class SteppedProcess implements Host {
         this.#take({ report: () => events.onEnd(text, exit) });
       },
     });
-    this.#threads = new Threads(String(this.#host.pid));
+    this.#host.whenSpawned(() => {
+      this.#threads = new Threads(String(this.#host.pid()));
+      this.#endWait();
+    });
     turns.urgent.push(() => this.#run());
   }
 
   deliver(message: Message): void {
     const write = (): void => {
       this.#hasInput = true;
-      this.#bytesRead = this.#threads.bytesRead();
+      this.#bytesRead = this.#threads?.bytesRead() ?? 0;
       this.#host.deliver(message);
       this.#host.flush();
     };
@@ -174,6 +179,7 @@ class SteppedProcess implements Host {
     this.#forgetTimer();
     this.#endWait();
     this.#isPaused = true;
+    this.#isKilled = true;
     return new Promise((resolve) =>
       this.#turns.urgent.push(() => {
         this.#hasEnded = true;
@@ -203,7 +209,7 @@ class SteppedProcess implements Host {
   }
 
   hasUnread(): boolean {
-    return this.#hasInput && !this.#hasEnded && this.#threads.bytesRead() === this.#bytesRead;
+    return this.#hasInput && !this.#hasEnded && this.#threads?.bytesRead() === this.#bytesRead;
   }
 
   /** Lets it run until it sleeps; if its timer is due at `timerMs`, until after that. Its next timer becomes an event. */
@@ -213,6 +219,7 @@ class SteppedProcess implements Host {
     const { clock, onWait } = this.#turns;
     assert(!this.#isRunning, 'a process takes one turn at a time');
     this.#isRunning = true;
+    if (this.#threads === undefined) await new Promise<void>((resolve) => (this.#endWait = resolve));
     const leftMs = (timerMs ?? 0) - machineMs();
     if (leftMs > 0) {
       if (leftMs >= LONG_MS) onWait(true);
@@ -221,6 +228,7 @@ class SteppedProcess implements Host {
     }
     const wakesMs = await this.#untilItSleeps();
     this.#isRunning = false;
+    if (!this.#isKilled) this.#host.releaseSlot();
     if (this.#host.unfinished?.() === undefined) this.#completeMs = clock.nowMs();
     this.#forgetTimer();
     this.#setTimer(wakesMs, timerMs !== undefined);
@@ -296,8 +304,8 @@ class SteppedProcess implements Host {
   async #untilItSleeps(): Promise<number> {
     const startedMs = machineMs();
     let lookedMs = startedMs;
-    for (let looks = 1; !this.#hasEnded;) {
-      const untilMs = this.#threads.sleepsUntilMs();
+    for (let looks = 1; !this.#hasEnded && !this.#isKilled;) {
+      const untilMs = this.#threads?.sleepsUntilMs();
       if (this.#lastOutputMs > 0) this.#busyMs += machineMs() - Math.max(lookedMs, this.#firstOutputMs);
       lookedMs = machineMs();
       // A program that starts another one sleeps on the way to its answer to init.

@@ -33,7 +33,8 @@ interface ProcessHostOptions {
 
 /** A node in a process of its own. */
 export interface ProcessHost extends Host {
-  readonly pid: number | undefined;
+  /** Returns the process id, or undefined if no process has been spawned. */
+  pid(): number | undefined;
   /** Writes what was delivered at once, instead of at the end of the turn. */
   flush(): void;
 }
@@ -102,7 +103,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
       systemClock.after(firstMessageMs, () => input.open());
     }
     return {
-      pid: child.pid,
+      pid: () => child.pid,
       deliver: (message) => input.pass(() => lines.write(toJson(message))),
       flush: () => lines.flush(),
       async kill() {

@@ -1,12 +1,14 @@
 /** Starts a program's processes for small runs, in lockstep or in real time. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import type { Clock } from '../../common/runtime/clock.ts';
+import type { Clock, Timer } from '../../common/runtime/clock.ts';
 import { afterThisTurn, machineMs, systemClock } from '../../common/runtime/system.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
-import { type Hosting, type Hosts, OUT_OF_REACH_MS, type StartHost } from './host.ts';
+import { type Hosting, type Hosts, type HostsOn, OUT_OF_REACH_MS, type StartHost } from './host.ts';
 import { processHosts, type StartProcess } from './process-host.ts';
+import { StartQueue, type StartQueued } from './start-queue.ts';
 import { Lockstep, START_MS } from './lockstep.ts';
 import { canSeeThreads, NEVER_MS, Threads, waitedForCoreMs } from './linux-idle.ts';
 import { temporaryFolder } from './files.ts';
@@ -43,7 +45,7 @@ export function programHosts(
       let hasSpoken = false;
       const onMessage: typeof events.onMessage = (message) => {
         if (!hasSpoken)
-          startMs = Math.min(startMs, systemClock.nowMs() - begunMs - waitedForCoreMs(String(host.pid)));
+          startMs = Math.min(startMs, systemClock.nowMs() - begunMs - waitedForCoreMs(String(host.pid())));
         hasSpoken = true;
         events.onMessage(message);
       };
@@ -53,13 +55,15 @@ export function programHosts(
   };
   // The variable makes Linux behave as other systems do.
   const isVisible = canSeeThreads && environment['WORKBENCH_NO_PROC'] !== '1';
+  const queue = new StartQueue(Math.max(2, availableParallelism()), systemClock);
+  const inRealTime: HostsOn = (_, { priority } = {}) =>
+    new FreeRun(queue.forRun(start({}), priority), isVisible);
+  // With a single thread, Go runs its goroutines in the same order each time.
+  const inLockstep: HostsOn = (clock, { onWait, budgetMs, priority } = {}) =>
+    new Lockstep(clock, queue.forRun(start({ GOMAXPROCS: '1' }), priority), onWait, budgetMs);
   return {
-    // With one thread, Go runs what is ready in the same order each time.
-    hostsOn: (clock, onWait, budgetMs) =>
-      isVisible
-        ? new Lockstep(clock, start({ GOMAXPROCS: '1' }), onWait, budgetMs)
-        : new FreeRun(start({}), isVisible),
-    inRealTime: () => new FreeRun(start({}), isVisible),
+    hostsOn: isVisible ? inLockstep : inRealTime,
+    inRealTime,
     startMs: () => startMs,
   };
 }
@@ -73,13 +77,12 @@ class FreeRun implements Hosting {
   readonly #threads = new Map<string, Threads>();
   readonly #isVisible: boolean;
 
-  constructor(startProcess: StartProcess, isVisible: boolean) {
+  constructor(startProcess: StartQueued, isVisible: boolean) {
     this.#isVisible = isVisible;
     this.startHost = (nodeId, events) => {
       // A node that starts later than others would find their messages together with init, and its threads would race.
       const started = new Gate();
       started.close();
-      const timer = systemClock.after(START_MS, () => started.open());
       const host = startProcess(nodeId, {
         ...events,
         onMessage(message) {
@@ -87,14 +90,21 @@ class FreeRun implements Hosting {
           events.onMessage(message);
         },
       });
-      this.#threads.set(nodeId, new Threads(String(host.pid)));
+      let timer: Timer | undefined;
+      let spawnedMs = Infinity;
+      host.whenSpawned(() => {
+        spawnedMs = this.realClock.nowMs();
+        timer = systemClock.after(START_MS, () => started.open());
+        this.#threads.set(nodeId, new Threads(String(host.pid())));
+      });
       return {
         ...host,
+        spawnedMs: () => spawnedMs,
         deliver: (message) =>
           isClient(message.src) ? host.deliver(message) : started.pass(() => host.deliver(message)),
         kill: () => {
           this.#threads.delete(nodeId);
-          timer.cancel();
+          timer?.cancel();
           return host.kill();
         },
       };

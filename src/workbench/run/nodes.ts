@@ -99,6 +99,10 @@ export class Nodes implements NodeControl {
     await Promise.all(this.#initialising.splice(0));
   }
 
+  get hasAnyAnsweredInit(): boolean {
+    return [...this.#running.values()].some(({ hasAnsweredInit }) => hasAnsweredInit);
+  }
+
   /** Notes that a client no longer waits for a reply. */
   gaveUp(client: string): void {
     this.#gaveUpMs.set(client, this.#options.clock.nowMs());
@@ -268,7 +272,7 @@ export class Nodes implements NodeControl {
   /** Sends init. Resolves when the node has answered, has been killed or has failed. */
   #init(nodeId: string, incarnation: Incarnation): Promise<void> {
     const { nodeIds, network, clock, random, lastFaultMs, onStop } = this.#options;
-    const { initialiser, requests } = incarnation;
+    const { host, initialiser, requests } = incarnation;
     const sentMs = clock.nowMs();
     let timer: Timer | undefined;
     return new Promise((resolve) => {
@@ -277,13 +281,15 @@ export class Nodes implements NodeControl {
         network.detach(initialiser);
         resolve();
       };
-      const fail = (problem: string, reply?: Body): void => {
+      const fail = (text: string, reply?: Body): void => {
         end();
-        onStop({ kind: 'refusal', node: nodeId, reply, text: `${nodeId} ${problem}` });
+        onStop({ kind: 'refusal', node: nodeId, reply, text: `${nodeId} ${text}` });
       };
-      // A node may need others or the store for its answer, so time with faults does not count.
+      // The timeout starts when the process does. A node may need other nodes or the store in order to answer, so time
+      // during which a fault is active does not count either.
       const check = (): void => {
-        const leftMs = Math.max(sentMs, lastFaultMs?.() ?? sentMs) + INIT_TIMEOUT_MS - clock.nowMs();
+        const fromMs = Math.max(sentMs, host.spawnedMs?.() ?? sentMs, lastFaultMs?.() ?? sentMs);
+        const leftMs = fromMs + INIT_TIMEOUT_MS - clock.nowMs();
         if (leftMs <= 0) fail(`did not answer init within ${INIT_TIMEOUT_MS / 1000} s`);
         else timer = clock.after(Math.min(leftMs, INIT_TIMEOUT_MS), check);
       };

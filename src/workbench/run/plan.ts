@@ -70,11 +70,12 @@ function controlFrom(step: string): Control | undefined {
   const number = Number(digits);
   const second = by === undefined ? undefined : Number(by);
   if (f === 'burst') return { f, requests: number, clients: second };
+  if (f === 'load' && second === undefined) return { f, ms: number };
   if (number > MAX_PAUSE_MS) return undefined;
   if (f === 'delay') return { f, message: number, ms: second };
   if (second !== undefined) return undefined;
   if (f === 'lose') return { f, message: number };
-  return f === 'pause' || f === 'load' ? { f, ms: number } : undefined;
+  return f === 'pause' ? { f, ms: number } : undefined;
 }
 
 /** Returns undefined for a text that means nothing in the cluster. */

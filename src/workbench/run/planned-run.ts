@@ -82,11 +82,13 @@ export interface PlanOptions {
   /** Whether an earlier run had messages without end. */
   readonly wasEndless?: boolean | undefined;
   /** Returns a final answer that timers may yet mend. The run goes on, off the record, to see whether it lasts. */
-  readonly doubted?: (trace: PlanTrace) => Operation | undefined;
+  readonly answerToRecheck?: (trace: PlanTrace) => Operation | undefined;
   /** Whether a long run has a problem so far. Its load then ends, or its nodes get more time to settle. */
   readonly isWrong?: (trace: PlanTrace) => boolean;
   readonly stop?: AbortSignal | undefined;
   readonly onWait?: OnWait | undefined;
+  /** Runs with a higher priority start their processes first. */
+  readonly priority?: number;
 }
 
 /** Rejects with NeverIdle if the program never sleeps, and with Interrupted if `stop` is aborted. */
@@ -123,8 +125,9 @@ class PlannedRun {
   constructor(plan: Plan, options: PlanOptions) {
     this.#plan = plan;
     this.#options = options;
+    const { onWait, priority } = options;
     const nodeIds = (this.#nodeIds = nodeNames(options.cluster.nodes));
-    const hosting = (this.#hosting = options.hostsOn(this.#virtualClock, options.onWait));
+    const hosting = (this.#hosting = options.hostsOn(this.#virtualClock, { onWait, priority }));
     const clock = (this.#clock = new ProcessClock(hosting.realClock ?? this.#virtualClock));
     this.#recorder = new Recorder(clock, MAX_MESSAGES);
     this.#network = new PlannedNetwork({
@@ -204,13 +207,15 @@ class PlannedRun {
     const { cluster } = this.#options;
     this.#nodes.start();
     // Nodes that have sent init_ok take init for answered, so it is no use to wait.
-    const stray = this.#clock.after(WAIT_MS, () => {
+    const checkStrayReplies = (): void => {
       const tries = deliveriesIn(this.#recorder.events).filter(
         ({ message }) => message.body['type'] === 'init_ok',
       );
-      if (tries.length < cluster.nodes) return;
-      this.#stop({ kind: 'protocol', text: 'the nodes send init_ok, but not as the reply to init' });
-    });
+      if (tries.length < cluster.nodes || this.#nodes.hasAnyAnsweredInit)
+        stray = this.#clock.after(WAIT_MS, checkStrayReplies);
+      else this.#stop({ kind: 'protocol', text: 'the nodes send init_ok, but not as the reply to init' });
+    };
+    let stray = this.#clock.after(WAIT_MS, checkStrayReplies);
     await this.#nodes.ready();
     stray.cancel();
     // A node that failed has stopped the run by then.
@@ -394,7 +399,7 @@ class PlannedRun {
 
   async #askAgain(): Promise<void> {
     const trace = this.#trace(undefined);
-    const answer = this.#options.doubted?.(trace);
+    const answer = this.#options.answerToRecheck?.(trace);
     if (answer === undefined) return;
     await this.#settle(
       Math.min(FULL_SETTLE_MS, Math.max(LASTING_MS, 2 * (this.#hosting.intervalMs ?? Infinity))),

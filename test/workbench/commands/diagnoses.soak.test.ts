@@ -55,7 +55,7 @@ async function verdictWithoutCauses(bin: string, stage: string, flags: readonly 
     stages: stagesNamed(stage),
     plan: given('--plan'),
     stop: new AbortController().signal,
-    diagnose: async (found) => ({ ...found, cause: undefined }),
+    skipsCauses: true,
   });
   return result?.verdict;
 }

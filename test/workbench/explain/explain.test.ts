@@ -510,13 +510,13 @@ test('nobody is accused of what happens in steps only: a second opinion comes fi
   const hostsOn = unseenTimers(node);
   const { counterexamples, inconclusive } = await findCounterexamples(
     { challenge: counter, hostsOn, inRealTime: inMemory(node) },
-    ['required'],
+    { levels: ['required'] },
   );
   expect(counterexamples).toEqual([]);
   expect(inconclusive.length).toBeGreaterThan(0);
   // That is what protects it.
   expect(
-    (await findCounterexamples({ challenge: counter, hostsOn }, ['required'])).counterexamples,
+    (await findCounterexamples({ challenge: counter, hostsOn }, { levels: ['required'] })).counterexamples,
   ).toMatchObject([{ cause: { id: 'memory-only' } }]);
 });
 
@@ -552,7 +552,7 @@ class Impatient extends PlainCounter {
 test('a time-out that goes off too early proves nothing', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(Impatient))(clock), timeoutFiredEarly: true });
   const subject = { challenge: counter, hostsOn, inRealTime: inMemory(shippedNode) };
-  expect(await findCounterexamples(subject, ['required'])).toMatchObject({
+  expect(await findCounterexamples(subject, { levels: ['required'] })).toMatchObject({
     counterexamples: [],
     inconclusive: [],
   });
@@ -561,8 +561,7 @@ test('a time-out that goes off too early proves nothing', async () => {
 test('a search ends at the first plan without a verdict when its time is up', async () => {
   const node = nodeWith(TellsAtIntervals);
   const subject = { challenge: counter, hostsOn: unseenTimers(node), inRealTime: inMemory(node) };
-  const { counterexamples, inconclusive, passed } = await findCounterexamples({
-    ...subject,
+  const { counterexamples, inconclusive, passed } = await findCounterexamples(subject, {
     budget: AbortSignal.abort(),
   });
   expect([counterexamples, inconclusive.length > 1, passed]).toEqual([[], true, []]);
@@ -674,7 +673,7 @@ test('one real run clears a node whose timer is longer than the rest', async () 
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(TellsAtIntervals))(clock), pendingMs: 300 });
   const setting = { challenge: counter, hostsOn, inRealTime, settleMs: 100 };
   const found = await attempt({ level: 'required', plan: oneAdd }, setting);
-  expect(found).toMatchObject({ kind: 'passed', settleMs: 500 });
+  expect(found).toMatchObject({ kind: 'passed', settleMs: 700 });
   expect(inRealTime).toHaveBeenCalledOnce();
 });
 

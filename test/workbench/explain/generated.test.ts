@@ -245,8 +245,8 @@ test('a plan that fails a stage is not played again for the stage below, which h
 });
 
 test('a single node that sends no messages gets the short load, also where runs wait in real time', async () => {
-  const waiting: HostsOn = (clock, onWait) => {
-    onWait?.(true);
+  const waiting: HostsOn = (clock, options) => {
+    options?.onWait?.(true);
     return hosted(broadcast())(clock);
   };
   const { passed } = await findCounterexamples({ challenge: lighter('3a'), hostsOn: waiting });

@@ -1,0 +1,43 @@
+/** Declares the one object of settings that is passed through the search, from `explain` down to a single run. */
+import type { Challenge, Check } from '../challenges/challenge.ts';
+import type { Hosts, OnWait } from '../hosts/host.ts';
+import type { Counterexample } from './counterexample.ts';
+import type { Scheduler } from './scheduler.ts';
+
+/** How long the nodes settle before the final reads, until the search has learned how long the program needs. */
+export const SETTLE_MS = 1000;
+
+/** A program, the challenge that it is judged by, and the state of the search. */
+export interface Context extends Hosts {
+  readonly challenge: Challenge;
+  /** With `strict`, problems at all levels fail the program. By default, only those at the level `required` do. */
+  readonly check?: Check;
+  /** Aborting this signal ends the work early, which then rejects with `Interrupted`. */
+  readonly stop?: AbortSignal | undefined;
+  /** Called with a line of text for the user that says what the search is doing. */
+  readonly onStatus?: (text: string) => void;
+  /** Leaves out the search for causes. Tests use this to show that no verdict depends on a cause. */
+  readonly skipsCauses?: boolean;
+
+  // The search sets the remaining fields for each attempt.
+
+  /** Coordinates the runs that are in progress at the same time. A single attempt does not need one. */
+  readonly scheduler?: Scheduler;
+  /** The time to settle that earlier plans needed. The default is `SETTLE_MS`. */
+  readonly settleMs?: number;
+  /** Whether the nodes kept sending each other messages forever in an earlier plan. */
+  readonly wasEndless?: boolean;
+  /**
+   * Set while a counterexample is being shrunk. With `example`, the attempt cannot change the verdict, so it needs less
+   * proof. With `verdict`, a smaller plan that fails would turn a warning into a failure.
+   */
+  readonly shrinksFor?: 'example' | 'verdict';
+  /** Called when the attempt starts or stops waiting for timers, during which other attempts can use the CPU. */
+  readonly onWait?: OnWait;
+  /** Called with a problem that still has to be confirmed. */
+  readonly onSuspected?: (found: Counterexample) => void;
+}
+
+/** Whether a problem at `level` fails the program, as opposed to producing a warning. */
+export const decides = (level: string, check: Check | undefined): boolean =>
+  check === 'strict' || level === 'required';
