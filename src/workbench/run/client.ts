@@ -1,8 +1,8 @@
 /**
- * Invokes operations on nodes, and reads replies, as Maelstrom's clients do.
+ * Sends requests to nodes and interprets their replies in the same way as Maelstrom's clients.
  *
- * A client has a name on the network and at most one request outstanding. An error with a definite code means that
- * the request did not and will not happen; silence means that it may have.
+ * A client has its own name on the network, and at most one request in progress. If a node replies with a definite
+ * error code, the request has not taken effect and never will. After a timeout or any other error, it may have.
  */
 import type { Body, Message, OutgoingBody } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
@@ -15,20 +15,22 @@ import type { Completion, Stop } from './trace.ts';
 /** How long a client waits for the reply to an operation, as in Maelstrom. */
 export const CLIENT_TIMEOUT_MS = 5000;
 
-/** The field of a reply with the result. */
+/** Describes the field of a reply that carries the result, such as `value` in `read_ok`. */
 export interface Field<Value = unknown> {
   readonly name: string;
-  /** Returns undefined for anything that Maelstrom refuses. */
+  /** Parses the field's value. Returns undefined if Maelstrom would reject the value. */
   readonly valueOf: (json: unknown) => Value | undefined;
-  /** Completes "its value must be". */
+  /** Describes a valid value for error messages. It completes the sentence "its value must be …". */
   readonly text: string;
 }
 
 /** What a client expects of the reply to a request. */
 export interface Expected {
-  /** Without it, the reply only acknowledges. */
+  /** The field of the reply that carries the result. Undefined if the reply is only an acknowledgement. */
   readonly returns?: Field | undefined;
-  /** Whether the request changes nothing, so that without a result it has failed. */
+  /**
+   * Whether the request is read-only. If such a request gets no valid reply, its outcome is `fail` instead of `info`.
+   */
   readonly isRead?: boolean | undefined;
 }
 
@@ -36,7 +38,7 @@ export class Client {
   readonly name: string;
   readonly #network: Network;
   readonly #rpc: Rpc;
-  /** The node that was asked last. */
+  /** The node to which this client sent its latest request. */
   #asked = '';
 
   constructor(network: Network, clock: Clock, timeoutMs = CLIENT_TIMEOUT_MS) {
@@ -47,7 +49,10 @@ export class Client {
     network.attach(name, (message) => this.#receive(message));
   }
 
-  /** Sends a request. A read without a result has failed; the outcome of any other request is then unknown. */
+  /**
+   * Sends a request and resolves with its outcome. It never rejects. After a timeout, a read counts as failed, and the
+   * outcome of any other request is unknown.
+   */
   ask(node: string, request: OutgoingBody, expected: Expected = {}): Promise<Completion> {
     this.#asked = node;
     const outcome = expected.isRead ? 'fail' : 'info';
@@ -57,7 +62,10 @@ export class Client {
     );
   }
 
-  /** Sends the request that sets a node up. Resolves with the reason to stop the run if the node does not accept it. */
+  /**
+   * Sends a setup request, such as `topology`, to a node. Resolves with undefined if the node accepts it, and otherwise
+   * with the reason to stop the run.
+   */
   async setUp(node: string, request: OutgoingBody): Promise<Stop | undefined> {
     const { failure, error = '' } = await this.ask(node, request);
     const text = `${node} did not answer ${request.type} with ${request.type}_ok: ${error}`;
@@ -65,14 +73,14 @@ export class Client {
     return failure && { kind: 'refusal', node, reply, text };
   }
 
-  /** Leaves the network. */
+  /** Detaches the client from the network, so that it receives no more replies. */
   close(): void {
     this.#network.detach(this.name);
   }
 
   #receive(message: Message): void {
     const inReplyTo = message.body['in_reply_to'];
-    // Any node may reply: Maelstrom's clients look at nothing but the id.
+    // Accept the reply from any node, because Maelstrom's clients only check `in_reply_to`.
     if (typeof inReplyTo === 'number') this.#rpc.receive(inReplyTo, { src: this.#asked, body: message.body });
   }
 }
@@ -89,7 +97,7 @@ function completionOf(reply: Body, type: string, { returns, isRead }: Expected):
   return { outcome: isRead ? 'fail' : 'info', error, failure: { kind: 'malformed' } };
 }
 
-/** Maelstrom reads values into 64 bits. */
+/** The limit for the absolute value of an integer in a reply. Maelstrom parses integers as signed 64-bit numbers. */
 const MAX_VALUE = 2 ** 63;
 
 export const wholeNumber = (name: string): Field<number> => ({
@@ -98,10 +106,10 @@ export const wholeNumber = (name: string): Field<number> => ({
   text: 'an integer, without quotes or a decimal point',
 });
 
-/** The fields that every reply can have. */
+/** The fields that are allowed in the body of every reply. */
 const COMMON: ReadonlySet<string> = new Set(['type', 'in_reply_to', 'msg_id']);
 
-/** Maelstrom checks replies against a schema. One that does not fit leaves the outcome unknown. */
+/** Checks a reply against the same schema as Maelstrom. Returns what is wrong with it, or undefined if it is valid. */
 function flawOf(reply: Body, type: string, returns: Field | undefined, value: unknown): string | undefined {
   if (reply['type'] !== type) return `its type must be ${type}`;
   if (returns !== undefined && value === undefined) return `its ${returns.name} must be ${returns.text}`;

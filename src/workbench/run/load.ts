@@ -1,7 +1,8 @@
 /**
- * Plays the steps `load` and `burst`: clients send what the workload's generator draws.
+ * Runs the plan steps `load` and `burst`, in which clients send random requests from the workload's generator.
  *
- * Several clients begin at the same moment, so that a node finds their requests together and its threads meet.
+ * `load` sends requests at the course's rate for a given time. `burst` sends a given number of requests as fast as the
+ * nodes answer. In both, several clients send at the same moment, to expose races between the threads of a node.
  */
 import { pause, within } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
@@ -11,9 +12,12 @@ import type { Generated } from './trace.ts';
 import { Worker, type WorkerPorts } from './worker.ts';
 import type { Script } from './workload.ts';
 
-/** A burst lasts at least so long, unless it is complete. */
+/** The minimum time that a burst is given to complete its requests before it is abandoned. */
 const BURST_MS = 1500;
-/** Nodes that send messages have had a long load beside the burst, so it goes on only if it can be complete in this time. */
+/**
+ * If the nodes send messages to other servers, a burst only continues beyond `BURST_MS` while it is fast enough to
+ * complete within this time. Such programs are also tested by a long `load`, so the burst matters less for them.
+ */
 const WHOLE_BURST_MS = 6000;
 
 type Burst = Extract<Generated, { f: 'burst' }>;
@@ -41,8 +45,9 @@ export class Load {
   }
 
   /**
-   * Resolves with whether the run can go on to its final reads. It cannot after `isOver`, or if a burst ran out of time.
-   * `haveSent` tells whether the nodes have sent a message to a server.
+   * Runs the step. Resolves with true if the run can continue to its final reads, and with false if `isOver` ended the
+   * step early or a burst ran out of time. `haveSent` returns whether any node has sent a message to another node or to
+   * a service.
    */
   apply(isOver: () => boolean, haveSent: () => boolean): Promise<boolean> {
     return this.#step.f === 'load'
@@ -74,13 +79,15 @@ export class Load {
     const startMs = clock.nowMs();
     let begun = 0;
     const leftMs = (): number => {
-      // Only the course's number of requests shows ids that repeat, and a busy machine must not cut that short.
+      // Each answered request extends the deadline. Some duplicate ids only appear after as many requests as the course
+      // sends, so a busy machine must not cut the burst short.
       const eachMs = haveSent() ? WHOLE_BURST_MS / requests : 1000 / this.#options.rate;
       const earnedMs = clients === undefined ? (begun - this.#open) * eachMs : 0;
       return startMs + Math.max(BURST_MS, earnedMs) - clock.nowMs();
     };
     while (begun < requests || this.#open > 0) {
-      // Nodes may take very long for the requests of a burst, so nobody waits for those that are open at its end.
+      // When time is up, do not wait for the requests in progress. An overloaded node may take very long to answer
+      // them.
       if (isOver() || leftMs() <= 0) return false;
       begun += this.#begin(requests - begun);
       if (this.#open > 0) await within(clock, Math.max(1, leftMs()), this.#untilIdle(), () => {});
@@ -89,7 +96,7 @@ export class Load {
     return true;
   }
 
-  /** Lets up to so many idle clients begin a request, and returns how many did. */
+  /** Makes up to `most` randomly chosen idle clients send their next request. Returns how many did. */
   #begin(most: number): number {
     const workers = shuffled(this.#random, [...this.#idle]).slice(0, most);
     for (const worker of workers) {
@@ -112,7 +119,7 @@ export class Load {
     return this.#script.final !== undefined;
   }
 
-  /** Lets one client at each node do its final operations. */
+  /** Runs the workload's final operations, with one client for each node. */
   async finish(): Promise<void> {
     const workers = this.#workers.slice(0, this.#options.nodeIds.length);
     await Promise.all(workers.map(async (worker) => this.#script.final?.(worker)));

@@ -1,9 +1,9 @@
 /**
- * Starts the nodes of a run, and enforces the protocol.
+ * Manages the nodes of a run, and checks that their messages follow Maelstrom's protocol.
  *
- * It also sends them init, and kills and pauses them for the nemesis. Each start of a node under its id is an
- * incarnation of its own. As in Maelstrom, an incarnation that breaks the protocol is silenced: its further output is
- * ignored.
+ * It starts each node and sends it `init`, and it kills, restarts and pauses nodes when a fault requires that. Each
+ * start of a node is called an incarnation. As in Maelstrom, an incarnation that seriously violates the protocol is
+ * silenced, which means that all its further output is ignored.
  */
 import type { Body, Message } from '../../common/message.ts';
 import type { Clock, Timer } from '../../common/runtime/clock.ts';
@@ -19,8 +19,9 @@ import type { Output, ProtocolProblem, Stop } from './trace.ts';
 const INIT_TIMEOUT_MS = 10_000;
 const INIT_ID = 1;
 /**
- * Maelstrom's client needs a moment to leave when init has been answered. Of second answers sent at once, it still gets
- * four in ten.
+ * The longest time for which the client that sent `init` stays on the network after the reply. A second reply to `init`
+ * is harmless while that client is still there, and silences the node afterwards. In Maelstrom, an immediate second
+ * reply still reaches the client in about four of ten cases.
  */
 const MAX_STAY_MS = 10;
 
@@ -29,59 +30,71 @@ interface NodesOptions {
   readonly network: Network;
   readonly clock: Clock;
   readonly startHost: StartHost;
-  /** Whether a late reply, to a client that has gone, silences a node; otherwise it is lost. */
+  /**
+   * Whether a node is silenced if it replies to a client that has left the network. If false, the reply is just
+   * dropped.
+   */
   readonly lateRepliesSilence: boolean;
-  /** Decides how long the clients that send init stay. Without it, they stay longest, and no node is silenced by chance. */
+  /**
+   * Chooses how long each client that sent `init` stays on the network after the reply. If undefined, these clients
+   * always stay for the maximum time, so that no node is silenced by chance.
+   */
   readonly random?: Random;
-  /** How long they stay at most, if not as long as Maelstrom's. */
+  /** Overrides `MAX_STAY_MS`, the longest time for which a client that sent `init` stays after the reply. */
   readonly maxStayMs?: number | undefined;
-  /** When the last fault ended, in ms on the run's clock: Infinity while one is active, -Infinity before the first. */
+  /**
+   * Returns when the latest fault ended, on the run's clock. Returns Infinity while a fault is active, and -Infinity
+   * before the first fault.
+   */
   readonly lastFaultMs?: () => number;
-  /** A node broke the protocol in a way that Maelstrom does not end the run for. */
+  /** Called when a node violates the protocol in a way that does not end a run in Maelstrom. */
   readonly onProtocolProblem?: ((problem: ProtocolProblem) => void) | undefined;
-  /** A node ended or did not start, or goes on in a way that no run can. */
+  /** Called when the run cannot continue, because a node has exited, has not accepted `init` or floods the network. */
   readonly onStop: (stop: Stop) => void;
 }
 
-/** More than a correct node sends unprompted, or because of one message. */
+/**
+ * A node counts as flooding the network if it sends more than this many messages, plus `MESSAGES_PER_MESSAGE` for each
+ * message that it has received. Correct nodes stay far below that.
+ */
 export const UNPROMPTED_MESSAGES = 10_000;
 export const MESSAGES_PER_MESSAGE = 1000;
 
-/** One start of a node under its id, until it is killed. */
+/** The state of one node from the time when it is started until it is killed. */
 interface Incarnation {
   readonly host: Host;
-  /** Requests of clients wait here until the node has answered init. */
+  /** Holds back client requests until the node has answered `init`. */
   readonly requests: Gate;
-  /** The client that sends init. */
+  /** The network name of the client that sends `init` to this node. */
   readonly initialiser: string;
-  /** Gives up waiting for the answer to init. */
+  /** Stops waiting for the reply to `init`. It is called when the node is killed. */
   abandonInit: () => void;
   hasAnsweredInit: boolean;
-  /** Whether the node has been reported for text that nobody reads. */
+  /** Whether a problem has already been reported for output that the workbench ignores. It is reported only once. */
   hasIgnoredText: boolean;
   paused: boolean;
-  /** When it was last resumed, or was ready after its start, in ms on the run's clock. */
+  /** When the node last became able to work: the time of its reply to `init`, or the end of its latest pause. */
   resumedMs: number;
   silenced: boolean;
-  /** Messages that it sent, and messages from others that were delivered to it. */
+  /** The number of messages that the node has sent. `received` counts the messages delivered to it by others. */
   sent: number;
   received: number;
   lastSentMs: number;
-  /** Messages of clients since. */
+  /** The number of client requests that the node has received since it last sent a message. */
   unanswered: number;
-  /** When it got the last request of each client. */
+  /** For each client, the time at which the node received that client's latest request. */
   readonly askedMs: Map<string, number>;
 }
 
 export class Nodes implements NodeControl {
-  /** Known when all nodes have been killed. */
+  /** The state of each node's output at the end of the run. It is empty until `killAll` fills it in. */
   outputs: readonly Output[] = [];
   readonly protocolProblems: ProtocolProblem[] = [];
   readonly #options: NodesOptions;
   readonly #running = new Map<string, Incarnation>();
   readonly #ending: Promise<void>[] = [];
   readonly #initialising: Promise<void>[] = [];
-  /** When clients had waited in vain, in ms on the run's clock. */
+  /** For each client whose request has timed out, the time of that timeout on the run's clock. */
   readonly #gaveUpMs = new Map<string, number>();
   #haveEnded = false;
 
@@ -103,7 +116,7 @@ export class Nodes implements NodeControl {
     return [...this.#running.values()].some(({ hasAnsweredInit }) => hasAnsweredInit);
   }
 
-  /** Notes that a client no longer waits for a reply. */
+  /** Records that a client's request has timed out, so that a later reply to that client counts as late. */
   gaveUp(client: string): void {
     this.#gaveUpMs.set(client, this.#options.clock.nowMs());
   }
@@ -118,7 +131,7 @@ export class Nodes implements NodeControl {
   }
 
   restart(nodeId: string): void {
-    // A step that was under way when the run stopped must not leave a process behind.
+    // Do not start a node after `killAll`. A step that was still in progress would otherwise leave a process behind.
     if (this.#running.has(nodeId) || this.#haveEnded) return;
     const { network, clock, startHost, onStop } = this.#options;
     const host = startHost(nodeId, {
@@ -185,7 +198,7 @@ export class Nodes implements NodeControl {
     incarnation.host.resume();
   }
 
-  /** Resolves when no node is running any more. */
+  /** Kills all nodes and prevents further restarts. Resolves when all of them have exited. */
   async killAll(): Promise<void> {
     this.#haveEnded = true;
     this.outputs = [...this.#running].flatMap(([node, incarnation]) => this.#outputOf(node, incarnation));
@@ -193,7 +206,10 @@ export class Nodes implements NodeControl {
     await Promise.all(this.#ending);
   }
 
-  /** Puts a node's message on the network, unless it breaks the protocol. */
+  /**
+   * Checks a message that a node has sent and reports any protocol violation. Sends the message on if it is
+   * deliverable.
+   */
   #forward(nodeId: string, incarnation: Incarnation, message: Message): void {
     const { nodeIds, network, clock, lateRepliesSilence, onStop } = this.#options;
     const { src, dest } = message;
@@ -207,7 +223,7 @@ export class Nodes implements NodeControl {
       onStop({ kind: 'protocol', text });
       return;
     }
-    // Other nodes cannot know that a node has been killed, so they can still write to it.
+    // A node that has been killed is still a valid destination, because the other nodes cannot know that it is down.
     const exists = (name: string): boolean => network.has(name) || nodeIds.includes(name);
     if (src !== nodeId) {
       const isEarly = src === '' && !incarnation.hasAnsweredInit && dest !== incarnation.initialiser;
@@ -232,7 +248,10 @@ export class Nodes implements NodeControl {
     }
   }
 
-  /** The client gave up at `leftMs`, or has gone since then. */
+  /**
+   * Reports a reply that came too late, unless the delay was not the node's fault. `leftMs` is when the client timed
+   * out or, if `hasGone` is true, when it left the network.
+   */
   #replyLate(
     nodeId: string,
     incarnation: Incarnation,
@@ -243,7 +262,8 @@ export class Nodes implements NodeControl {
     const { clock, lateRepliesSilence } = this.#options;
     const { dest } = message;
     if (!lateRepliesSilence) return;
-    // No node can know how long it has been paused, nor how long a request waited on its way.
+    // Only blame the node if it had the request for the client's whole timeout. It cannot know that it was paused, or
+    // that the request was delayed in the network.
     const hasMs = Math.max(incarnation.resumedMs, incarnation.askedMs.get(dest) ?? -Infinity);
     if (hasMs > (this.#gaveUpMs.get(dest) ?? leftMs) - CLIENT_TIMEOUT_MS) return;
     const lateMs = Math.ceil(clock.nowMs() - leftMs);
@@ -269,7 +289,7 @@ export class Nodes implements NodeControl {
     return [{ node, sent, lastSentMs, unanswered, unfinished, error, hasUnread, endedMs }];
   }
 
-  /** Sends init. Resolves when the node has answered, has been killed or has failed. */
+  /** Sends `init` to a node. Resolves when the node has answered, has been killed, or has failed to answer in time. */
   #init(nodeId: string, incarnation: Incarnation): Promise<void> {
     const { nodeIds, network, clock, random, lastFaultMs, onStop } = this.#options;
     const { host, initialiser, requests } = incarnation;

@@ -1,4 +1,7 @@
-/** Declares, draws and shrinks the options of Maelstrom node runs. */
+/**
+ * Defines the options of a run of Maelstrom nodes. It also generates random options, and shrinks those of a failing
+ * run.
+ */
 import { kill, pause } from '../../common/sim/faults/crash.ts';
 import { type FaultTable, namesOf, type NodesTargets } from '../../common/sim/faults/fault.ts';
 import { isolateStore } from '../../common/sim/faults/isolate-store.ts';
@@ -34,18 +37,18 @@ export interface WorkloadOptions {
   /** How many keys are in use at a time. */
   readonly keyCount?: number;
   readonly maxTxnLength?: number;
-  /** After so many writes, a fresh key takes the place of the old one. */
+  /** The number of writes after which a key is retired and replaced by a new key. */
   readonly maxWritesPerKey?: number;
-  /** The share of the operations on a log in which a client turns to other keys. */
+  /** In the kafka workload, the fraction of operations in which a client switches to a different set of keys. */
   readonly assignShare?: number;
   readonly consistencyModels?: readonly string[];
 }
 
-/** A run of `test` or `simulate`. */
+/** The options of one run of `test` or `simulate`. */
 export interface RunOptions extends WorkloadOptions {
   /** Determines every random choice of the run. */
   readonly seed: number;
-  /** As Maelstrom's `-w` names it. */
+  /** The name of the workload, as given to Maelstrom's `-w`. */
   readonly workload: string;
   readonly nodeIds: readonly string[];
   /** The number of clients, spread evenly over the nodes. */
@@ -53,22 +56,25 @@ export interface RunOptions extends WorkloadOptions {
   /** Operations per second, of all clients together. */
   readonly rate: number;
   readonly timeLimitMs: number;
-  /** How long the cluster settles between healing and the final reads. */
+  /** How long to wait after all faults have healed, before the final reads. */
   readonly recoveryTimeMs: number;
   readonly network: NetworkModel;
   /** Mean one-way latency between nodes and services. */
   readonly latencyMs: number;
   readonly latencyDistribution: LatencyDistribution;
   readonly faults: ReadonlySet<NodesFault>;
-  /** Whether one adversary chooses among all faults; otherwise each begins and ends on its own. */
+  /**
+   * If true, a single adversary watches the messages and chooses when to inject which fault. If false, each kind of
+   * fault begins and ends independently, at random times.
+   */
   readonly adversary: boolean;
   readonly nemesisIntervalMs: number;
   readonly storeModel: StoreModel;
 }
 
 /**
- * Whether messages take so long that a request can need more time than its client has. Then the strict check lets clients
- * ask again; Maelstrom demands no answer at all.
+ * Whether the latency is so high that even a correct node may not answer within the client's timeout. The strict check
+ * then lets clients retry. Maelstrom's check does not require an answer in any case.
  */
 export const isSlow = ({ latencyMs }: RunOptions): boolean => latencyMs > 100;
 
@@ -83,7 +89,8 @@ export function drawOptions(seed: number): RunOptions {
     concurrency: nodeIds.length * draw('clients per node', [1, 1, 2, 5, 10]),
     rate: draw('rate', [10, 30, 100, 300]),
     timeLimitMs: 10_000,
-    // With time to settle, late messages arrive before the final reads; without, the reads follow directly after adds.
+    // With 10 s of recovery, delayed messages arrive before the final reads. With none, the reads directly follow the
+    // adds.
     recoveryTimeMs: draw('recovery time', [10_000, 0]),
     network: draw('network', networkModels),
     latencyMs: draw('latency', [0, 1, 10, 50, 100]),
@@ -97,7 +104,7 @@ export function drawOptions(seed: number): RunOptions {
   };
 }
 
-/** Yields simpler versions of a run, the greatest simplification first. */
+/** Yields simpler versions of a run's options, for shrinking a failing run. The greatest simplification comes first. */
 export function* smallerOptions(options: RunOptions): Generator<RunOptions> {
   const { nodeIds, concurrency, rate, timeLimitMs, faults, adversary, network, latencyMs, storeModel } =
     options;

@@ -1,7 +1,9 @@
 /**
- * Declares runs as people write them: `partition n0, add n0 + add n1, read n2`.
+ * Parses and formats plans. A plan describes a run as a list of steps, such as `partition n0, add n0 + add n1, read
+ * n2`.
  *
- * Steps follow each other at commas; steps joined by a plus begin together.
+ * Steps that are separated by commas run one after another. Steps that are joined by `+` form a group, and begin at the
+ * same time.
  */
 import { nodeNames } from '../../common/sim/network.ts';
 import { type Control, type Fields, nodeSteps, type Operation, plainSteps } from './trace.ts';
@@ -12,18 +14,18 @@ export type Step =
       readonly f: 'ask';
       readonly node: string;
       readonly request: string;
-      /** The fields can depend on earlier answers. */
+      /** Returns the fields of the request's body, which can depend on the operations that have completed before it. */
       readonly fields: (before: readonly Operation[]) => Fields;
     }
   | Control;
 
-/** A pause has four digits at most. */
+/** The longest duration that a `pause` step can have. */
 export const MAX_PAUSE_MS = 9999;
 
 export interface Plan {
-  /** As people write it. */
+  /** The text from which the plan was parsed, such as `add n0, read n1`. */
   readonly text: string;
-  /** Groups of steps that begin together. */
+  /** The steps, divided into groups. Groups run one after another, and the steps in a group begin together. */
   readonly steps: readonly (readonly Step[])[];
 }
 
@@ -32,14 +34,19 @@ export const stepsHelp = ({ requests }: Workload): string =>
   'wait n0, delay-told, lose 1 and delay 1 (a message), load 3000 (ms), burst 500 (requests), with + for what begins together, ' +
   'and *3 for three in a row';
 
-/** Whether nothing is in the way of the nodes. */
+/** Whether a plan injects no faults, so that it consists only of requests and waiting. */
 export const isFaultFree = ({ steps }: Plan): boolean =>
   steps.flat().every(({ f }) => ['ask', 'rest', 'wait', 'pause', 'load', 'burst'].includes(f));
 
-/** Enough for a few round trips. A request that begins so much later does not count as simultaneous. */
+/**
+ * Two requests in a group do not count as simultaneous if a pause of at least this length separates them. That is
+ * enough time for a few round trips.
+ */
 export const SLOT_MS = 10;
 
-/** The node that more than so many clients ask at once, if there is one. */
+/**
+ * Returns a node to which the plan sends more than `clients` requests at the same time, or undefined if there is none.
+ */
 export function sharedNode({ steps }: Plan, clients = 1): string | undefined {
   for (const group of steps) {
     let nodes: string[] = [];
@@ -53,16 +60,21 @@ export function sharedNode({ steps }: Plan, clients = 1): string | undefined {
   return undefined;
 }
 
-/** With more steps, it matters how quickly they follow each other, and no story can tell them all. */
+/**
+ * A plan with more groups of steps than this counts as long. Its result depends on how quickly the steps follow each
+ * other, and it is too long to print step by step.
+ */
 const MAX_SMALL = 100;
 
-/** Whether a plan is for real time only. */
+/**
+ * Whether a plan has very many steps, or a `load` or `burst`. Such a plan only runs in real time, never in lockstep.
+ */
 export const isLong = ({ steps }: Plan): boolean =>
   steps.length > MAX_SMALL || steps.flat().some(({ f }) => f === 'load' || f === 'burst');
 
 export const requestsIn = ({ steps }: Plan): number => steps.flat().filter(({ f }) => f === 'ask').length;
 
-/** Reads a step that names no node. */
+/** Parses a step that does not name a node, such as `heal` or `pause 50`. Returns undefined if the step is invalid. */
 function controlFrom(step: string): Control | undefined {
   const plain = plainSteps.find((name) => name === step);
   if (plain !== undefined) return { f: plain };
@@ -78,7 +90,10 @@ function controlFrom(step: string): Control | undefined {
   return f === 'pause' ? { f, ms: number } : undefined;
 }
 
-/** Returns undefined for a text that means nothing in the cluster. */
+/**
+ * Parses the text of a plan. Returns undefined if a step is invalid, or names a request or a node that the exercise
+ * does not have.
+ */
 export function planFrom(text: string, { requests, nodes }: Exercise): Plan | undefined {
   const names = nodeNames(nodes);
   const counts = new Map<string, number>();
@@ -101,14 +116,14 @@ export function planFrom(text: string, { requests, nodes }: Exercise): Plan | un
   };
   const texts = groupsIn(text);
   const steps = texts.map((group) => group.flatMap((step) => stepFrom(step) ?? []));
-  // A second generator would use the values of the first again, and so would a written request.
+  // A plan can have only one `load` or `burst`, and then no explicit requests. They would reuse the generator's values.
   const kinds = steps.flat().map(({ f }) => f);
   const generated = kinds.filter((f) => f === 'load' || f === 'burst').length;
   if (generated > 1 || (generated === 1 && kinds.includes('ask'))) return undefined;
   return kinds.length === texts.flat().length ? { text, steps } : undefined;
 }
 
-/** The steps of a plan as text, in the groups that begin together. */
+/** The steps of a plan as unparsed strings. Each inner array is a group of steps that begin together. */
 export type Groups = readonly (readonly string[])[];
 
 export const groupsIn = (text: string): Groups =>
@@ -117,7 +132,7 @@ export const groupsIn = (text: string): Groups =>
     .flatMap(repeated)
     .map((group) => group.split('+').map(trimmed));
 
-/** The reverse of `groupsIn`. */
+/** Formats groups of steps as the text of a plan. Three or more equal groups in a row are shortened with `*N`. */
 export function textOf(groups: Groups): string {
   const texts = groups.filter((group) => group.length > 0).map((group) => group.join(' + '));
   const rows: string[][] = [];
@@ -130,7 +145,7 @@ export function textOf(groups: Groups): string {
 
 const trimmed = (text: string): string => text.trim().replaceAll(/\s+/g, ' ');
 
-/** `add n0 *3` stands for three adds, one after the other. */
+/** Expands a repetition: `add n0 *3` becomes three copies of `add n0`. */
 function repeated(group: string): readonly string[] {
   const [, one = '', times = 1] = /^(.*?)(?: \*([1-9]\d{0,2}))?$/.exec(trimmed(group)) ?? [];
   return Array.from({ length: Number(times) }, () => one);

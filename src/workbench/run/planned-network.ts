@@ -1,7 +1,9 @@
 /**
- * Decides the fate of each message in a planned run: the plan's faults hit it, or it is dropped because nodes talk without end.
+ * The network of a run that follows a plan. It loses, delays or blocks messages as the plan's steps demand. It also
+ * drops messages if the nodes keep sending to each other without end, so that the run can finish.
  *
- * As on Maelstrom's network, the messages from one server to another keep their order. Only a plain `delay` lets later ones pass.
+ * As in Maelstrom, the messages from one server to another arrive in order. The only exception is a `delay` step
+ * without a duration, which lets later messages overtake the delayed message.
  */
 import type { Message } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
@@ -12,26 +14,43 @@ import type { Hosting } from '../hosts/host.ts';
 import type { Control } from './trace.ts';
 
 export const LATENCY_MS = 1;
-/** Later messages overtake a delayed one, and no time-out of a program goes off. */
+/**
+ * How long a `delay` step holds a message in lockstep. That is long enough for later messages to overtake it, but too
+ * short to trigger a program's timeout.
+ */
 export const DELAY_MS = 10;
-/** In real time, all that belongs to a request has to happen meanwhile. */
+/** How long a `delay` step holds a message in real time. The nodes must be able to handle a whole request meanwhile. */
 export const REAL_DELAY_MS = 100;
-/** Under load, some messages are late, as in Maelstrom when a thread waits for a core or for the garbage collector. */
+/**
+ * Returns the extra latency of a message under load, given a random number from 0 to 1. A few messages are late, as
+ * they are in Maelstrom when a thread waits for a core or for garbage collection.
+ */
 const lateMsAt = (chance: number): number => (chance < 0.005 ? 40 : chance < 0.1 ? 2 : 0);
-/** More messages among five nodes than a request causes, unless they pass on for ever what they hear. */
+/**
+ * The number of messages between nodes that one request may cause in a cluster of five. Nodes normally exceed it only
+ * if they forward each other's messages endlessly.
+ */
 const MAX_PEER_MESSAGES = 1000;
-/** Timers send less than this. */
+/**
+ * If nodes exchange more messages per millisecond than this, the cause is assumed to be a loop and not their timers.
+ */
 const ENDLESS_PER_MS = 5;
-/** With so many messages for each hop, each one makes nodes send several. They are a flood if there are this many in all. */
+/**
+ * Messages count as multiplying if there are more than `FLOOD_PER_HOP` for each hop of the longest chain, because each
+ * message must then be causing several more. They count as a flood once there are more than `FLOOD` in total.
+ */
 const [FLOOD_PER_HOP, FLOOD] = [50, 3000];
-/** Enough messages for a new value, where the others only go round. */
+/**
+ * Once the nodes are known to send endlessly, each request allows only this many more messages between them. That is
+ * enough to spread a new value.
+ */
 const MAX_NEW = 200;
 
 interface PlannedNetworkOptions {
   readonly clock: Clock;
   readonly hosting: Hosting;
   readonly nodes: number;
-  /** Whether an earlier run had messages without end. */
+  /** Whether the nodes sent messages to each other endlessly in an earlier run of the same program. */
   readonly wasEndless: boolean;
   readonly onDelivery: (delivery: Delivery) => void;
 }
@@ -40,26 +59,35 @@ type Cut = 'partition' | 'isolate-store';
 type Hit = Extract<Control, { f: 'lose' | 'delay' }>;
 
 export class PlannedNetwork extends Network {
-  /** The messages between servers while faults are on. `lose` and `delay` name them by place, from 1. */
+  /**
+   * The messages between servers that were sent while faults were enabled. The steps `lose N` and `delay N` refer to
+   * the Nth of these, counting from 1.
+   */
   readonly counted: Message[] = [];
-  /** Whether the nodes have sent each other so many messages that some were dropped, and whether these multiplied. */
+  /**
+   * Whether the nodes have sent each other so many messages that the network dropped some. `isFlooded` also says that
+   * the messages were multiplying.
+   */
   isEndless = false;
   isFlooded = false;
   readonly #options: PlannedNetworkOptions;
-  /** The groups of nodes that are cut off from the others, and from the stores. */
+  /** The active cuts. Each separates a group of nodes from the other nodes (`partition`) or from the stores. */
   #cuts: { readonly fault: Cut; readonly nodes: readonly string[] }[] = [];
   readonly #hits = new Map<number, Hit>();
   readonly #overtaken = new Set<Message>();
-  /** The messages on their way, by sender and receiver. */
+  /** The queue of messages in flight for each pair of sender and receiver. It keeps them in order. */
   readonly #links = new Map<string, { isDue: boolean; readonly arrive: () => void }[]>();
   #areFaultsOn = false;
   #arePeersLate = false;
   #loadLatencyMs: (() => number) | undefined;
   #onPeerMessage: ((node: string) => void) | undefined;
-  /** The messages between nodes since the last request, as if there were five nodes, and when that request came. */
+  /**
+   * The number of messages between nodes since the latest client request, scaled down if there are more than five
+   * nodes. `#askedMs` is the time of that request.
+   */
   #peerMessages = 0;
   #askedMs = 0;
-  /** For each node, the longest chain of messages since then that has reached it. */
+  /** For each node, the length of the longest chain of messages that has reached it since the latest client request. */
   readonly #hops = new Map<string, number>();
 
   constructor(options: PlannedNetworkOptions) {
@@ -67,7 +95,7 @@ export class PlannedNetwork extends Network {
     super({
       model: 'ideal',
       clock,
-      // In real time, the latency is Maelstrom's default.
+      // In real time, add no latency, which is Maelstrom's default.
       latencyMs: () => (this.#loadLatencyMs?.() ?? 0) + (hosting.realClock === undefined ? LATENCY_MS : 0),
       copiesMs: (latencyMs, message) => this.#copiesMs(latencyMs, message),
       isBlocked: (src, dest) => this.#isBlocked(src, dest),
@@ -76,19 +104,24 @@ export class PlannedNetwork extends Network {
     this.#options = options;
   }
 
-  /** A request gives the nodes something new to send. */
+  /**
+   * Resets the limit on messages between nodes. Call this for each client request, which gives them new data to send.
+   */
   beginRequest(): void {
     this.#peerMessages = this.#options.wasEndless || this.isEndless ? MAX_PEER_MESSAGES - MAX_NEW : 0;
     this.#askedMs = this.#options.clock.nowMs();
     this.#hops.clear();
   }
 
-  /** From now on, latencies vary while faults are on, and no message is one too many. */
+  /**
+   * Switches to the behaviour for a `load` or `burst`: messages take `latencyMs`, plus random delays while faults are
+   * enabled, and the number of messages is no longer limited.
+   */
   beginLoad(latencyMs: number, random: Random): void {
     this.#loadLatencyMs = () => latencyMs + (this.#areFaultsOn ? lateMsAt(random.next()) : 0);
   }
 
-  /** Only messages that are sent while faults are on are counted, lost or delayed. */
+  /** Enables or disables faults. Only messages that are sent while faults are enabled are numbered, lost or delayed. */
   switchFaults(areOn: boolean): void {
     this.#areFaultsOn = areOn;
   }
@@ -109,7 +142,9 @@ export class PlannedNetwork extends Network {
     this.#arePeersLate = areLate;
   }
 
-  /** Calls `listener` with the sender of each message between nodes, until another listener is set. */
+  /**
+   * Calls `listener` with the sender's name whenever a node sends to another node. It replaces any earlier listener.
+   */
   watchPeers(listener: (node: string) => void): void {
     this.#onPeerMessage = listener;
   }
@@ -147,13 +182,13 @@ export class PlannedNetwork extends Network {
     return [hit.ms ?? lateMs];
   }
 
-  /** Counts a message between nodes. Returns false if it is one too many. */
+  /** Counts a message between nodes. Returns false if it must be dropped because the nodes are sending endlessly. */
   #admit({ src, dest }: Message): boolean {
     if (this.#isBlocked(src, dest)) return true;
     const { clock, hosting, wasEndless, nodes } = this.#options;
     const count = (this.#peerMessages += Math.min(1, (5 / nodes) ** 2));
     if (count <= MAX_PEER_MESSAGES) return true;
-    // Timers can send as much while a cluster settles, but not at once.
+    // Timers can also reach the limit during a long wait, so only a high rate of messages indicates a loop.
     const isQuick = count > ENDLESS_PER_MS * (clock.nowMs() - this.#askedMs);
     const isKnown = wasEndless || this.isEndless;
     const isMultiplying = isQuick && !isKnown && count > FLOOD_PER_HOP * this.#hopsFrom(src);
@@ -164,7 +199,7 @@ export class PlannedNetwork extends Network {
     return !this.isEndless;
   }
 
-  /** The length of the chain that a node's next message ends. */
+  /** Returns the length of the longest chain of messages that would end with the next message from `node`. */
   #hopsFrom(node: string): number {
     return (this.#hops.get(node) ?? 0) + 1;
   }

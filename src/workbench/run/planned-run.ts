@@ -1,8 +1,9 @@
 /**
- * Plays a plan with any program, and returns its trace.
+ * Runs a plan against a program, and returns the trace of what happened.
  *
- * The nodes run in lockstep or in real time; the network and the stores are the simulator's. A plan ends as Maelstrom's runs
- * do: everything heals, the cluster settles, and every node is asked once more. A run judges nothing.
+ * The nodes run either in real time or in lockstep, where they get one message at a time. The network and the stores
+ * are always simulated. A plan ends like a run in Maelstrom: all faults heal, the cluster has time to settle, and every
+ * node gets a final read. This module does not decide whether the result is correct.
  */
 import type { Message } from '../../common/message.ts';
 import { pause } from '../../common/runtime/clock.ts';
@@ -38,52 +39,76 @@ import {
 import { never } from './worker.ts';
 import { type Exercise, courseOptions } from './workload.ts';
 
-/** How long faults go on after the last step, in lockstep and in real time. */
+/** How long faults stay active after the last step of a plan, in lockstep. The next constant is for real time. */
 const AFTERMATH_MS = 10;
 const REAL_AFTERMATH_MS = 300;
-/** Extra time to settle. Many programs have a timeout as long as the settle time, which would fire during the final reads. */
+/**
+ * Extra time that is added to the settle time. Many programs have a timeout of exactly the settle time, which would
+ * otherwise fire during the final reads.
+ */
 const GRACE_MS = 100;
-/** How often to look whether a cluster has settled early. A node without timers can still look at the time of day. */
+/**
+ * While waiting in real time, check at this interval whether the nodes have no timers left, so that the wait can end
+ * early. The first interval always passes, because a node without timers may still read the clock.
+ */
 const LOOK_MS = 500;
-/** A log comes in no more parts than it has messages, and these. */
+/**
+ * Limits the final requests to a node that returns its log in parts: at most this many more than the run has
+ * operations.
+ */
 const MAX_PARTS = 20;
-/** After a long run, the nodes are asked at these times too, until their answers are right. */
+/**
+ * If the final reads after a long run are incorrect, they are repeated at these times after healing, until they are
+ * correct.
+ */
 const LATER_READS_MS = [2500, 5500, FULL_SETTLE_MS];
-/** How long the step `wait` waits for a message between nodes. */
+/** The longest time for which the step `wait` waits for a message between nodes. */
 export const WAIT_MS = 1000;
-/** The length of the step `rest`. Programs that choose a leader, or find each other at intervals, need it before they serve. */
+/**
+ * The duration of the step `rest`. Programs that elect a leader or discover each other periodically need that much time
+ * before they can serve requests.
+ */
 export const REST_STEP_MS = 10_000;
-/** An answer is permanent if it is still the same after this time, and after two of the program's intervals. */
+/**
+ * An answer counts as permanent if it is unchanged after this time, or after two of the program's timer intervals if
+ * that is longer.
+ */
 const LASTING_MS = 2000;
 
-/** A trace, with the program's timers as they were at the final reads. */
+/** The trace of a planned run. It includes the state of the program's timers at the time of the final reads. */
 export interface PlanTrace extends Trace, Timers {
   readonly plan: Plan;
   readonly storeModel: StoreModel;
   readonly isRealTime: boolean;
-  /** The messages between servers until the faults end, in the order in which `lose` and `delay` count them. */
+  /** The messages between servers that were sent while faults were enabled. `lose N` and `delay N` refer to the Nth. */
   readonly counted: readonly Message[];
-  /** Whether the messages between nodes multiplied until the run dropped them. */
+  /** Whether the messages between nodes kept multiplying until the network had to drop them. */
   readonly isFlooded: boolean;
   /** Whether all nodes answered init. */
   readonly hasStarted: boolean;
-  /** Whether a doubted answer was the same when the node was asked again later. */
+  /** Whether a suspect final answer was still the same when the node was asked again later. */
   readonly hasLasted: boolean;
 }
 
 export interface PlanOptions {
   readonly cluster: Exercise;
   readonly hostsOn: HostsOn;
-  /** How long the cluster settles before the final reads; undefined for a run without them. */
+  /** How long to wait after healing, before the final reads. If undefined, the run has no final reads. */
   readonly settleMs: number | undefined;
   readonly storeModel: StoreModel;
-  /** How long clients wait; as long as Maelstrom's, if not given. */
+  /** The clients' timeout for a request. It defaults to Maelstrom's timeout. */
   readonly timeoutMs?: number | undefined;
-  /** Whether an earlier run had messages without end. */
+  /** Whether the nodes sent messages to each other endlessly in an earlier run of the same program. */
   readonly wasEndless?: boolean | undefined;
-  /** Returns a final answer that timers may yet mend. The run goes on, off the record, to see whether it lasts. */
+  /**
+   * Returns a final answer that is incorrect now, but that the program's timers might still fix. The run then waits and
+   * asks that node again, which sets `hasLasted` but adds nothing else to the trace.
+   */
   readonly answerToRecheck?: (trace: PlanTrace) => Operation | undefined;
-  /** Whether a long run has a problem so far. Its load then ends, or its nodes get more time to settle. */
+  /**
+   * Returns whether the trace of a long run shows a problem so far. During the load, true ends the load. After the
+   * final reads, true gives the nodes more time to settle before they are read again.
+   */
   readonly isWrong?: (trace: PlanTrace) => boolean;
   readonly stop?: AbortSignal | undefined;
   readonly onWait?: OnWait | undefined;
@@ -91,7 +116,10 @@ export interface PlanOptions {
   readonly priority?: number;
 }
 
-/** Rejects with NeverIdle if the program never sleeps, and with Interrupted if `stop` is aborted. */
+/**
+ * Runs a plan and resolves with its trace. Rejects with NeverIdle if a program in lockstep never becomes idle, and with
+ * Interrupted if `stop` is aborted.
+ */
 export async function play(plan: Plan, options: PlanOptions): Promise<PlanTrace> {
   const trace = options.stop?.aborted ? undefined : await new PlannedRun(plan, options).execute();
   if (trace === undefined || trace.stopped?.kind === 'interrupted') throw new Interrupted('interrupted');
@@ -109,7 +137,10 @@ class PlannedRun {
   readonly #network: PlannedNetwork;
   readonly #nodes: Nodes;
   readonly #stores: ReturnType<typeof services>;
-  /** As in Maelstrom, a node has a client of its own, whose ids go on. Others come while that one waits. */
+  /**
+   * The clients that have no request in progress. As in Maelstrom, a node's client is reused, so its message ids keep
+   * increasing. Another client is only created for a concurrent request or after a timeout.
+   */
   #idle: { readonly node: string; readonly client: Client; readonly process: number }[] = [];
   #processes = 0;
   #load: Load | undefined;
@@ -117,9 +148,14 @@ class PlannedRun {
   readonly #stopped = new Promise<Stop>((resolve) => (this.#stop = resolve));
   #hasStarted = false;
   #timers = { hasTimers: false, pendingMs: 0 };
-  /** Whether further requests would show nothing new, as after a node gave no answer though nothing was in its way. */
+  /**
+   * Whether the remaining steps are skipped because they would show nothing new, for example after a node has failed to
+   * answer in a run without faults.
+   */
   #isOver = false;
-  /** The trace up to the final answers, if the run went on after them. */
+  /**
+   * The trace as it was after the final reads. It is only set if the run continued in order to repeat a suspect read.
+   */
   #onRecord: PlanTrace | undefined;
 
   constructor(plan: Plan, options: PlanOptions) {
@@ -143,10 +179,12 @@ class PlannedRun {
       clock,
       startHost: hosting.startHost,
       lateRepliesSilence: true,
-      // On a busy machine, a second answer that is sent at once can come much later.
+      // In real time, keep the client that sent `init` for longer. On a busy machine, even an immediate second reply to
+      // `init` can arrive late, and that must not silence the node.
       maxStayMs: hosting.realClock && WAIT_MS,
       onProtocolProblem: ({ node, kind, text, silenced }) => {
-        // A long partition makes replies late. Maelstrom goes on without that node, and so does a long run.
+        // Silencing a node stops the run, except for a late reply in a long run. A long partition causes late replies,
+        // and Maelstrom then continues without that node.
         if (silenced && !(kind === 'late' && isLong(plan)))
           this.#stop({ kind: 'protocol', text: `${node} ${text}` });
       },
@@ -167,7 +205,7 @@ class PlannedRun {
       const stopped = await drive();
       return { ...(this.#onRecord ?? this.#trace(stopped)), outputs: this.#nodes.outputs };
     } catch (error) {
-      // Whatever went wrong, no process is left behind.
+      // Stop the run and let it clean up, so that no process is left behind.
       interrupt();
       await drive();
       throw error;
@@ -196,9 +234,9 @@ class PlannedRun {
     await this.#settle(settleMs);
     const { hasTimers, pendingMs = 0, realClock } = this.#hosting;
     this.#timers = { hasTimers, pendingMs };
-    // One after the other, so that no timeout of a program fires while others are busy.
+    // Read from one node at a time, so that no node's timeout fires while it waits for other nodes that are busy.
     for (const node of this.#nodeIds) await this.#askLast(node);
-    // Late answers show whether the machine was too slow.
+    // Wait a little for late replies, which would show that the machine was too slow.
     if (realClock !== undefined) await pause(this.#clock, GRACE_MS);
     if (hasTimers) await this.#askAgain();
   }
@@ -206,7 +244,8 @@ class PlannedRun {
   async #start(): Promise<void> {
     const { cluster } = this.#options;
     this.#nodes.start();
-    // Nodes that have sent init_ok take init for answered, so it is no use to wait.
+    // If every node has sent `init_ok` but the run has not started, those messages were not valid replies. The nodes
+    // will not send them again, so stop without waiting for the full timeout.
     const checkStrayReplies = (): void => {
       const tries = deliveriesIn(this.#recorder.events).filter(
         ({ message }) => message.body['type'] === 'init_ok',
@@ -218,7 +257,7 @@ class PlannedRun {
     let stray = this.#clock.after(WAIT_MS, checkStrayReplies);
     await this.#nodes.ready();
     stray.cancel();
-    // A node that failed has stopped the run by then.
+    // Pause briefly, so that a node that has failed at startup stops the run before it counts as started.
     await pause(this.#clock, LATENCY_MS);
     this.#hasStarted = true;
     const request = cluster.setUp?.(this.#nodeIds, {});
@@ -237,19 +276,20 @@ class PlannedRun {
     this.#network.switchFaults(true);
     for (const group of this.#plan.steps) {
       if (this.#isOver) break;
-      // The steps of a group begin together, but for pauses between them.
+      // The steps of a group begin together, except that a `pause` delays the steps after it.
       let afterMs = 0;
       await Promise.all(
         group.map((step) => {
           if (step.f === 'pause') afterMs += step.ms;
           if (afterMs === 0) return this.#take(step);
-          // Idle nodes end only a wait that is alone: other steps wake them, and have to keep their order.
+          // Only a pause that is alone in its group may end early when the nodes are idle. Other steps in the group
+          // would wake the nodes, and must keep their order.
           const due = group.length === 1 ? this.#wait(afterMs) : pause(this.#clock, afterMs);
           return due.then(() => this.#isOver || this.#take(step));
         }),
       );
     }
-    // Faults still hit the messages that the last step causes.
+    // Keep the faults active a little longer, so that they also affect the messages that the last step causes.
     const isSlow = this.#hosting.realClock !== undefined && !isFaultFree(this.#plan);
     await pause(this.#clock, isSlow ? REAL_AFTERMATH_MS : AFTERMATH_MS);
     this.#network.heal();
@@ -312,7 +352,8 @@ class PlannedRun {
         this.#nodes.gaveUp(client);
       },
     });
-    // With a check each time that the trace has doubled, all checks take twice as long as the last.
+    // Check the trace whenever it has doubled in length, or after a timeout. With doubling, all the checks together
+    // cost only twice as much as the last one.
     let checked = 8;
     const isOver = (): boolean => {
       if (step.f === 'burst' && recorder.isFull) return true;
@@ -323,7 +364,10 @@ class PlannedRun {
     this.#isOver = !(await this.#load.apply(isOver, () => this.#network.counted.length > 0));
   }
 
-  /** Maelstrom lets nodes settle for 10 s. Most need much less, so they are asked sooner, and again while they are wrong. */
+  /**
+   * Runs the final operations after a `load` or `burst`. Maelstrom waits 10 s before them, but most programs need much
+   * less. So they first run after `firstMs`, and are repeated later for as long as the answers are incorrect.
+   */
   async #finishLoad(load: Load, firstMs: number): Promise<undefined> {
     const isWrong = (): boolean => this.#options.isWrong?.(this.#trace(undefined)) === true;
     if (this.#isOver || !load.hasFinal || isWrong()) return;
@@ -333,19 +377,22 @@ class PlannedRun {
       this.#recorder.note({ kind: 'settle', ms });
       await this.#settle(Math.max(0, healedMs + ms - this.#clock.nowMs()));
       await load.finish();
-      // The final polls of a log wait for 10 s by themselves.
+      // Do not repeat final operations that took a full settle time by themselves, as the final polls of a log can.
       if (!isWrong() || this.#clock.nowMs() - healedMs > ms + FULL_SETTLE_MS) return;
     }
   }
 
-  /** Lets time pass. In real time, others may use the machine meanwhile. */
+  /**
+   * Waits for `ms`. In real time, it tells `onWait` that the machine is free meanwhile, and it returns early once the
+   * nodes have no timers left.
+   */
   async #wait(ms: number): Promise<void> {
     if (this.#hosting.realClock === undefined || ms <= GRACE_MS) return pause(this.#clock, ms);
     this.#options.onWait?.(true);
     const endMs = this.#clock.nowMs() + ms;
     while (this.#clock.nowMs() < endMs) {
       await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), LOOK_MS));
-      // Where nothing wakes a node any more, more time changes nothing.
+      // If no node has a timer, nothing can happen any more, so further waiting is pointless.
       if (!this.#hosting.hasTimers) break;
     }
     this.#options.onWait?.(false);
@@ -381,7 +428,10 @@ class PlannedRun {
     store.readWeight = 1;
   }
 
-  /** Asks a node until it has returned everything. Its clients are new, so the answers to earlier ones do not count. */
+  /**
+   * Sends the final request to a node, repeatedly if the node returns its data in parts. It starts from the beginning,
+   * like a new client, and ignores what the reads in the plan have returned.
+   */
   async #askLast(node: string): Promise<void> {
     const { last, requests, hasMore } = this.#options.cluster;
     let wasEmpty = false;
@@ -390,7 +440,8 @@ class PlannedRun {
       const answer = await this.#ask(node, last, requests[last]?.fields([], 0, before, node) ?? {}, true);
       if (answer === undefined || hasMore === undefined) return;
       const isEmpty = !hasMore(answer);
-      // A node may answer from a copy, and renew that meanwhile.
+      // Stop only after two empty answers in a row, because a node may answer from a cache while it refreshes that
+      // cache.
       if (isEmpty && wasEmpty) return;
       if (isEmpty) await pause(this.#clock, REAL_DELAY_MS);
       wasEmpty = isEmpty;

@@ -1,8 +1,9 @@
 /**
- * Conducts one whole run, from init to the final operations, as Maelstrom does.
+ * Runs a whole test as Maelstrom does, from `init` to the final operations.
  *
- * Clients invoke the workload's operations while the nemesis injects faults; then everything heals and settles, and the
- * clients do their final operations. The environment decides where the nodes live and how time passes. A run judges nothing.
+ * Clients invoke the workload's operations while the nemesis injects faults. Then all faults heal, the cluster has time
+ * to settle, and the clients invoke their final operations. The `Environment` decides whether the nodes are real
+ * processes and whether time is real or virtual. This module only records a trace, and does not check it.
  */
 import type { Message, OutgoingBody } from '../../common/message.ts';
 import { type Clock, pause, type Timer } from '../../common/runtime/clock.ts';
@@ -29,16 +30,16 @@ import {
 import { never, Worker, type WorkerPorts } from './worker.ts';
 import type { Script, Workload } from './workload.ts';
 
-/** The environment of a run: its clock, its nodes, and the observers of its messages. */
+/** What a run needs from its caller: a clock, a way to start nodes, and optional callbacks that observe the run. */
 interface Environment {
   readonly clock: Clock;
   readonly startHost: StartHost;
   readonly onSend?: (message: Message) => void;
   readonly onDelivery?: ((delivery: Delivery) => void) | undefined;
-  /** Whether the trace keeps messages. A search through seeds is faster without. */
+  /** Whether to record messages in the trace. A search over many seeds turns this off, for speed. */
   readonly keepsMessages?: boolean;
   readonly onOperation?: (operation: Operation) => void;
-  /** Called when a node breaks the protocol, and the run goes on. */
+  /** Called when a node violates the protocol in a way that does not end the run. */
   readonly onProtocolProblem?: (problem: ProtocolProblem) => void;
 }
 
@@ -49,11 +50,11 @@ export interface Status {
   readonly operations: number;
   readonly ok: number;
   readonly inFlight: number;
-  /** The active faults, for people; empty if there are none. */
+  /** A description of the active faults for the progress line, or an empty string if there are none. */
   readonly fault: string;
 }
 
-/** Only the first messages of a run are kept. More would take more memory than the run itself. */
+/** The maximum number of messages that a trace records. Later messages are left out, to limit memory use. */
 export const MAX_MESSAGES = 100_000;
 
 export class Run {
@@ -71,10 +72,10 @@ export class Run {
   #phase: Status['phase'] = 'starting';
   #workers: readonly Worker[] = [];
   #ok = 0;
-  /** How often the generator's timer has fired, and how late in all. */
+  /** How many times the timer that paces the requests has fired. `#lateMs` is the sum of its delays. */
   #wakes = 0;
   #lateMs = 0;
-  /** The counts before the extra operations. */
+  /** The message counts after the final operations. They exclude the extra operations of the strict check. */
   #messageCounts: Readonly<MessageCounts> | undefined;
 
   constructor(options: RunOptions, workload: Workload, environment: Environment) {
@@ -125,7 +126,10 @@ export class Run {
     return this.#messageCounts ?? this.#network.counts;
   }
 
-  /** How late the generator's timer fired on average. A busy machine delays the timers of nodes alike. */
+  /**
+   * The average delay of the timer that paces the requests. It shows how busy the machine was, and so how late the
+   * nodes' own timers probably fired.
+   */
   get lagMs(): number {
     return this.#lateMs / Math.max(1, this.#wakes);
   }
@@ -147,7 +151,10 @@ export class Run {
     };
   }
 
-  /** Runs to the end, or until a node fails or `interruption` is aborted. Either way, no node is left running. */
+  /**
+   * Runs the test and resolves with its trace. It ends early if a node fails or `interruption` is aborted. In every
+   * case, all nodes have been killed when it resolves.
+   */
   async execute(interruption?: AbortSignal): Promise<Trace> {
     const interrupt = (): void => this.#stop(INTERRUPTED);
     if (interruption?.aborted) interrupt();
@@ -205,9 +212,12 @@ export class Run {
   }
 
   /**
-   * Invokes operations at the given rate, randomly spaced, each by an idle worker, until the time limit. On the ideal
-   * network, that is a random one, and time in which all were busy is made up for. Maelstrom's generator does not make
-   * up for it, begins at once, and takes turns: a place moves on with each operation, and the first idle worker from there gets it.
+   * Invokes operations at the configured rate, at random intervals, until the time limit. Each operation goes to an
+   * idle worker.
+   *
+   * With `--network ideal`, the worker is chosen at random, and operations that became due while all workers were busy
+   * are sent later. With `--network maelstrom`, this imitates Maelstrom's generator: the first operation is sent at
+   * once, missed operations are skipped, and the workers are chosen in rotation, skipping those that are busy.
    */
   #work({ next }: Script, random: Random): Promise<void> {
     const workers = this.#workers;
@@ -218,7 +228,7 @@ export class Run {
     let turn = 0;
     const takeInTurn = (): Worker | undefined => {
       if (idle.length === 0) return undefined;
-      // The last place is that of Jepsen's nemesis.
+      // Jepsen's rotation has an extra place for its nemesis. That turn goes to the first idle worker.
       const place = turn++ % (workers.length + 1);
       const distances = idle.map((worker) => (worker.place - place + workers.length) % workers.length);
       return idle.splice(distances.indexOf(Math.min(...distances)), 1)[0];
@@ -227,7 +237,7 @@ export class Run {
     const endMs = startMs + timeLimitMs;
     let dueMs = isMaelstroms && rate > 0 ? startMs : startMs + gapMs();
     let timer: Timer | undefined;
-    /** When the timer wakes, if it is set. */
+    /** The time at which `timer` fires, or undefined if it is not set. */
     let wakeMs: number | undefined;
     return new Promise((resolve) => {
       const wake = (): void => {

@@ -1,8 +1,8 @@
 /**
  * Simulates Maelstrom's services `lin-kv`, `seq-kv`, `lww-kv` and `lin-tso`.
  *
- * The key-value services are a pure function from the state of a key and a request to a reply and the next state,
- * with a consistency model around it, as in `maelstrom.service` of Maelstrom's source.
+ * The design follows `maelstrom.service` in Maelstrom's source. The pure function `step` applies a request to the
+ * content of one key. Each key-value service wraps that function in its own consistency model.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { errorCodes } from '../../common/error-codes.ts';
@@ -15,23 +15,29 @@ import { below, type Streams } from '../../common/sim/random.ts';
 import { toJson } from '../hosts/node-lines.ts';
 
 export interface Service {
-  /** Returns the reply to a request of `client`, or undefined to an unknown type of request, which gets no reply. */
+  /**
+   * Handles a request from `client` and returns the reply. Returns undefined, and so sends no reply, if the type of the
+   * request is unknown.
+   */
   handle(client: string, request: Body): OutgoingBody | undefined;
 }
 
-/** The content of one key in one state. */
+/** Whether a key exists in some state of a store, and its value there. */
 interface Content {
   readonly present: boolean;
   readonly value: unknown;
 }
 
-/** The result of one operation. `written` is undefined if nothing changes. */
+/** The result of one operation: its reply, and the key's new value. `written` is undefined if the key is unchanged. */
 interface Effect {
   readonly reply: OutgoingBody;
   readonly written?: { readonly value: unknown } | undefined;
 }
 
-/** Applies one operation to the content of its key. Writing the value that is there already changes nothing. */
+/**
+ * Applies a `read`, `write` or `cas` to the content of its key. Writing the value that the key already has does not
+ * count as a change. Returns undefined for any other type of request.
+ */
 function step(held: Content, request: Body): Effect | undefined {
   const { present, value: found } = held;
   switch (request['type']) {
@@ -53,14 +59,19 @@ function step(held: Content, request: Body): Effect | undefined {
 const change = ({ present, value: found }: Content, value: unknown): Effect['written'] =>
   present && isEqual(found, value) ? undefined : { value };
 
-/** As in Clojure, where 0 and the empty string are true. */
+/** Tests truthiness by the rules of Clojure, which Maelstrom is written in. There, 0 and the empty string are true. */
 const isTruthy = (json: unknown): boolean => json !== undefined && json !== null && json !== false;
 
-/** Any JSON can be a key; two keys are equal if their JSON is. */
+/**
+ * Converts a key of a store, which can be any JSON value, to a key for a `Map`. Objects and arrays with the same JSON
+ * text become the same key.
+ */
 export const mapKey = (key: unknown): unknown =>
   typeof key === 'object' && key !== null ? Symbol.for(JSON.stringify(key)) : key;
 
-/** The general comparison is slow, and nearly all values are numbers. */
+/**
+ * Compares two JSON values. It only uses the slow deep comparison for objects, because nearly all values are numbers.
+ */
 export const isEqual = (a: unknown, b: unknown): boolean =>
   a === b || (typeof a === 'object' && isDeepStrictEqual(a, b));
 
@@ -90,38 +101,46 @@ export class LinearizableKv implements Service {
 }
 
 /**
- * The state that `seq-kv` reads from, among those that sequential consistency allows: a random one, as in Maelstrom,
- * the stalest that it remembers, or the latest. Who asks again and again gets to the latest with all of them.
+ * The ways in which `seq-kv` can choose the state for a read, among the states that sequential consistency allows: a
+ * random state as in Maelstrom, the oldest state that it remembers, or the latest state. With each of them, a client
+ * that keeps reading eventually sees the latest state.
  */
 export const storeModels = ['random', 'stalest', 'latest'] as const;
 export type StoreModel = (typeof storeModels)[number];
 
-/** How many states `seq-kv` remembers. */
+/** The number of recent states that `seq-kv` remembers and can serve reads from. */
 const WINDOW = 32;
-/** Of clients that ask so often while nothing changes, a random state leaves fewer than one in a thousand behind. */
+/**
+ * With the model `stalest`, a client gets the latest state after this many stale answers in a row. With Maelstrom's
+ * random choice, fewer than one client in a thousand would still be behind after so many reads.
+ */
 const MAX_STALE_ANSWERS = 16;
 
-/** What a client has seen of `seq-kv`. */
+/** How far one client has progressed through the states of `seq-kv`. */
 interface Seen {
-  /** The latest state. */
+  /** The number of the newest state that the client has seen. It is never served an older state. */
   state: number;
-  /** How many answers in a row may have been stale. */
+  /** The number of consecutive answers to this client that may have been stale. */
   staleAnswers: number;
 }
 
 /**
- * `seq-kv`: an operation that changes nothing sees some state between the latest one that its client has seen and the
- * latest of all. One that changes something acts on the latest state and brings its client to it.
+ * Simulates `seq-kv`, which is sequentially consistent. An operation that changes nothing may see any state from the
+ * newest that its client has seen up to the latest. An operation that changes something acts on the latest state, and
+ * its client never sees an older state afterwards.
  */
 export class SequentialKv implements Service {
-  /** How many reads each one stands for. A node that polls catches up by their number, and a short rest has room for fewer. */
+  /**
+   * How many stale answers each read counts as, towards `MAX_STALE_ANSWERS`. It is raised while a run uses a shortened
+   * settle time, so that a node that polls catches up as it would with the full settle time.
+   */
   readWeight = 1;
   readonly #random: Random;
   readonly #model: StoreModel;
-  /** The content of each key in the last states. The states are numbered from 0, the empty one. */
+  /** The recent values of each key. The states of the store are numbered consecutively, and state 0 is empty. */
   readonly #histories = new Map<unknown, KeyHistory>();
   #latest = 0;
-  /** A restarted node is still the same client. */
+  /** The progress of each client, by name. A node keeps its progress when it is restarted. */
   readonly #clients = new Map<string, Seen>();
 
   constructor(random: Random, model: StoreModel = 'random') {
@@ -171,13 +190,19 @@ export class SequentialKv implements Service {
     }
   }
 
-  /** For a client more than a window behind, Maelstrom's ring buffer wraps around: it gets some later state. */
+  /**
+   * Maps the number of a state to one of the last `WINDOW` states. Maelstrom keeps its states in a ring buffer, so a
+   * client that asks for an older state gets the newer state that has overwritten it.
+   */
   #inWindow(index: number): number {
     return this.#latest - ((this.#latest - index) % WINDOW);
   }
 }
 
-/** The values of one key, each with its first state, as far back as the last states need them. */
+/**
+ * The recent values of one key, each with the number of the state in which it was written. It keeps only the values
+ * that are needed for the last `WINDOW` states.
+ */
 class KeyHistory {
   readonly #values: { readonly since: number; readonly value: unknown }[] = [];
 
@@ -200,7 +225,7 @@ interface Written {
 }
 
 interface Replica {
-  /** The time of the next write. */
+  /** The replica's Lamport clock, which is the timestamp for its next write. */
   readonly time: number;
   readonly written: ReadonlyMap<unknown, Written>;
 }
@@ -208,8 +233,9 @@ interface Replica {
 const EMPTY: Replica = { time: 0, written: new Map() };
 
 /**
- * `lww-kv`: two replicas, each with a Lamport clock, where the last write wins. A random replica serves each request,
- * after one has been merged into another at random. So a read may miss acknowledged writes, and these may be lost.
+ * Simulates `lww-kv`, a last-write-wins store with two replicas that each have a Lamport clock. Before each request, a
+ * random replica is merged into a random replica, and then a random replica serves the request. A read may therefore
+ * miss acknowledged writes, and such writes may be lost.
  */
 class LastWriteWinsKv implements Service {
   readonly #random: Random;
@@ -226,7 +252,8 @@ class LastWriteWinsKv implements Service {
     const replica = this.#replicas[serving];
     const key = mapKey(request['key']);
     const found = replica.written.get(key);
-    // Unlike the other services, this one creates no key by a swap, and counts a write that changes nothing.
+    // Unlike the other stores, `lww-kv` ignores `create_if_not_exists`, and a write of the same value gets a new
+    // timestamp.
     const { reply } =
       step(
         { present: found !== undefined, value: found?.value },
@@ -245,7 +272,7 @@ class LastWriteWinsKv implements Service {
   }
 }
 
-/** Keeps the last write of each key; of two at the same time, that of `source`. */
+/** Merges two replicas, keeping the later write for each key. If the timestamps are equal, `source` wins. */
 function merge(source: Replica, target: Replica): Replica {
   const written = new Map(target.written);
   for (const [key, theirs] of source.written) {
@@ -257,7 +284,7 @@ function merge(source: Replica, target: Replica): Replica {
 
 type Services = Readonly<Record<string, Service>>;
 
-/** Creates the services of one run, by the names under which they are reached. */
+/** Creates the services for one run, keyed by their names on the network. */
 export const services = (
   streams: Streams,
   storeModel: StoreModel,
@@ -268,9 +295,12 @@ export const services = (
   'lin-tso': new TimestampOracle(),
 });
 
-/** Puts services on a network, and returns what pauses them. The requests of each node pass a gate of their own. */
+/**
+ * Attaches the services to a network. The returned object can pause and resume the services for each node separately.
+ * While they are paused for a node, its requests are queued.
+ */
 export function attachServices(network: Network, byName: Services): StoreControl {
-  /** Of nodes that have been paused. */
+  /** The gates that hold back requests, by node. A node gets a gate when the services are first paused for it. */
   const gates = new Map<string, Gate>();
   for (const [name, service] of Object.entries(byName)) {
     const answer = ({ src, body }: Message): void => {
@@ -295,7 +325,7 @@ export function attachServices(network: Network, byName: Services): StoreControl
   };
 }
 
-/** `lin-tso`: hands out the integers from 0 up, each once. */
+/** Simulates `lin-tso`, a timestamp oracle that hands out consecutive integers from 0. */
 class TimestampOracle implements Service {
   #next = 0;
 

@@ -1,7 +1,8 @@
 /**
- * Declares and records the trace of a run: what clients asked, what they were told, and the messages in between.
+ * Defines and records the trace of a run: the clients' requests, the replies, and the messages between the servers.
  *
- * Whole runs and planned runs record the same trace. Checkers, causes and reports read nothing else.
+ * Random runs and runs that follow a plan record the same kind of trace. It is the input for checking a run, finding
+ * the cause of a failure, and writing the report.
  */
 import type { Body } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
@@ -10,23 +11,23 @@ import type { Exit, Unfinished } from '../hosts/host.ts';
 
 export interface Trace {
   readonly nodeIds: readonly string[];
-  /** In the order in which they completed. */
+  /** The operations of all clients, in the order in which they completed. */
   readonly operations: readonly Operation[];
   readonly events: readonly Event[];
   readonly protocolProblems: readonly ProtocolProblem[];
   readonly outputs: readonly Output[];
-  /** Whether the nodes sent each other so many messages that the run dropped some. */
+  /** Whether the nodes sent each other so many messages that the network had to drop some. */
   readonly isEndless: boolean;
-  /** Why the run was cut short, if it was. */
+  /** The reason why the run ended early, or undefined if it ran to its end. */
   readonly stopped: Stop | undefined;
 }
 
-/** The reason for an early end of a run. `text` is one sentence, or begins with one. */
+/** The reason why a run ended early. `text` describes it in a sentence, which further lines may follow. */
 export type Stop = { readonly text: string } & (
   | ({ readonly kind: 'exit'; readonly node: string } & Exit)
-  /** A node did not accept init, or what sets it up. */
+  /** A node did not accept `init`, or a setup request such as `topology`. */
   | { readonly kind: 'refusal'; readonly node: string; readonly reply: Body | undefined }
-  /** A node broke the protocol so badly that the run cannot go on. */
+  /** A node violated the protocol so badly that the run cannot continue. */
   | { readonly kind: 'protocol' }
   | { readonly kind: 'interrupted' }
 );
@@ -41,33 +42,42 @@ export type Event =
   | { readonly kind: 'settle'; readonly ms: number };
 
 export const plainSteps = ['heal', 'rest', 'wait', 'delay-told'] as const;
-/** Faults are named as in `--nemesis`. */
+/** The steps of a plan that name a node. Those that inject a fault have the same name as in `--nemesis`. */
 export const nodeSteps = ['partition', 'isolate-store', 'kill', 'wait'] as const;
 
-/** A step of a plan that is no request. */
+/** A step of a plan that is not an explicit request, such as a fault or a pause. */
 export type Control =
-  /** A partition can cut off `others` together with the node. */
+  /** A step that applies to one node. A partition cuts off the nodes in `others` together with that node. */
   | { readonly f: (typeof nodeSteps)[number]; readonly node: string; readonly others?: readonly string[] }
-  /** `delay-told`: messages between nodes arrive late, until a request is answered. */
+  /** A step without arguments. `delay-told` delays all messages between nodes until the next request is answered. */
   | { readonly f: (typeof plainSteps)[number] }
-  /** The steps behind it in its group begin so much later. */
+  /** Delays the following steps of the same group by `ms`. */
   | { readonly f: 'pause'; readonly ms: number }
-  /** The message with this number among those between servers is lost. */
+  /** Drops one message. `message` is its number among the messages between servers, counting from 1. */
   | { readonly f: 'lose'; readonly message: number }
-  /** It takes so long, and holds up those behind it. Without a time, it arrives after later ones. */
+  /**
+   * Delays one message by `ms`, which also holds up later messages on the same link. If `ms` is undefined, the message
+   * is delayed briefly and later messages overtake it.
+   */
   | { readonly f: 'delay'; readonly message: number; readonly ms: number | undefined }
   | Generated;
 
-/** A step in which the workload's generator draws the requests. */
+/** A step of a plan in which the workload's generator chooses the requests at random. */
 export type Generated =
-  /** For so long, with the clients and the rate of the course. */
+  /** Sends requests for `ms`, with the same number of clients and the same rate as the course's test. */
   | { readonly f: 'load'; readonly ms: number }
-  /** So many, as fast as they are answered; with so many clients at each node, or as many as the course has. */
+  /**
+   * Sends `requests` requests as fast as they are answered. `clients` is the number of clients per node, and defaults
+   * to the number in the course's test.
+   */
   | { readonly f: 'burst'; readonly requests: number; readonly clients: number | undefined };
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** As in Jepsen. `ok`: it succeeded; `fail`: it did not happen and never will; `info`: it may have happened, or may yet. */
+/**
+ * The outcome of an operation, in Jepsen's terms. `ok` means that it succeeded, and `fail` that it did not take effect
+ * and never will. `info` means that it may have taken effect, or may still do so.
+ */
 export type Outcome = 'ok' | 'fail' | 'info';
 
 /** Why a request did not succeed. */
@@ -76,35 +86,38 @@ export type Failure =
   | { readonly kind: 'error'; readonly reply: Body }
   | { readonly kind: 'malformed' };
 
-/** How a request ended for its client. */
+/** The result of a request, as its client sees it. */
 export interface Completion {
   readonly outcome: Outcome;
   /** What the node returned, if the outcome is `ok` and the reply has a result. */
   readonly value?: unknown;
   readonly failure?: Failure | undefined;
-  /** The failure in words. */
+  /** A description of the failure for messages and reports. Undefined if the request succeeded. */
   readonly error?: string | undefined;
 }
 
 export interface Moment {
-  /** The place among the events of the trace. It orders events within one millisecond, too. */
+  /** The position of the event in the trace. It gives an order even to events that have the same time. */
   readonly index: number;
   /** Milliseconds since the run began. */
   readonly timeMs: number;
 }
 
-/** A request of a client. */
+/** A request that a client has sent, without its result. */
 export interface Invocation {
-  /** The logical client. After a request without success, a new process takes its place. */
+  /**
+   * The number of the logical client, which Jepsen calls a process. After a request that did not succeed, the client
+   * continues under a new number.
+   */
   readonly process: number;
   readonly node: string;
-  /** The name of the request in its workload. */
+  /** The kind of request, such as `add` or `read`. */
   readonly f: string;
-  /** Its body, without type and id. */
+  /** The fields of the request's body, except for `type` and `msg_id`. */
   readonly fields: Fields;
-  /** Whether it was invoked after all faults had healed and the cluster had settled. */
+  /** Whether this is a final operation, which is invoked after all faults have healed and the cluster has settled. */
   readonly final: boolean;
-  /** Whether Maelstrom would not have invoked it. */
+  /** Whether the request was only sent for the strict check. Maelstrom would not have sent it. */
   readonly extra?: boolean | undefined;
 }
 
@@ -113,37 +126,44 @@ export interface Operation extends Invocation, Completion {
   readonly completed: Moment;
 }
 
-/** A node's breach of the protocol. */
+/** A violation of Maelstrom's protocol by a node. */
 export interface ProtocolProblem {
   readonly node: string;
   readonly timeMs: number;
   /**
-   * A line that is no message, a message from or to a wrong name, one before init, a reply that came too late, or a second one
-   * to init.
+   * The kind of violation:
+   * - `line`: a line of output is not a message.
+   * - `source`, `destination`: a message has a wrong `src`, or a `dest` that does not exist.
+   * - `early`: the node sent a message without `src` before it had answered `init`.
+   * - `late`: a reply came after the client's timeout.
+   * - `init`: the node answered `init` twice.
    */
   readonly kind: 'line' | 'source' | 'destination' | 'early' | 'late' | 'init';
-  /** Completes a sentence that begins with the node. */
+  /** What the node did, as a sentence without its subject, such as `answered init a second time`. */
   readonly text: string;
-  /** The receiver that does not exist, for the kind `destination`. */
+  /** The destination that does not exist. It is only set if `kind` is `destination`. */
   readonly dest?: string;
-  /** Whether the node was silenced for it. */
+  /** Whether the node was silenced because of this problem, so that all its further output was ignored. */
   readonly silenced: boolean;
 }
 
-/** The output of a node when the run ended. Killed, silenced and paused nodes are left out. */
+/**
+ * The state of a node's input and output at the end of a run, which helps to explain why it did not answer. It is not
+ * recorded for nodes that were killed, silenced or paused at that time.
+ */
 export interface Output {
   readonly node: string;
-  /** Messages that it sent since it was started. */
+  /** The number of messages that the node has sent since it was last started. */
   readonly sent: number;
-  /** When it sent the last one, or was started. */
+  /** When the node sent its last message, or when it was started if it has sent none. */
   readonly lastSentMs: number;
-  /** Messages of clients that it has received since. */
+  /** The number of client requests that the node has received since it last sent a message. */
   readonly unanswered: number;
-  /** The beginning of a line that had not ended. */
+  /** Output that the node has written but not ended with a newline, if there is any. */
   readonly unfinished: Unfinished | undefined;
-  /** The last error in its stderr. */
+  /** The last error message that the node wrote to stderr, if any. */
   readonly error?: string | undefined;
-  /** Whether the last message to it waits on its stdin. */
+  /** Whether the node has not yet read the last message that was written to its stdin. */
   readonly hasUnread?: boolean;
   readonly endedMs: number;
 }
@@ -156,7 +176,9 @@ export class Recorder {
   #messagesLeft: number;
   #places = 0;
 
-  /** Keeps all operations, and the first `maxMessages` messages. With none, it keeps no events at all. */
+  /**
+   * The recorder keeps all operations, but only the first `maxMessages` messages. If that is 0, `events` stays empty.
+   */
   constructor(clock: Clock, maxMessages = Infinity) {
     this.#clock = clock;
     this.#keepsEvents = maxMessages > 0;
@@ -174,7 +196,7 @@ export class Recorder {
   }
 
   end(invocation: Invocation, invoked: Moment, { outcome, value, failure, error }: Completion): Operation {
-    // Spreading would take as long as the rest of a simulated operation.
+    // Copy the fields one by one. Object spread here would take as long as all the rest of a simulated operation.
     const { process, node, f, fields, final, extra } = invocation;
     const completed = { index: this.#places, timeMs: this.#clock.nowMs() };
     // prettier-ignore
@@ -184,12 +206,15 @@ export class Recorder {
     return operation;
   }
 
-  /** Whether further messages are left out. */
+  /** Whether the limit on recorded messages has been reached, so that further messages are not recorded. */
   get isFull(): boolean {
     return this.#messagesLeft <= 0;
   }
 
-  /** Makes ordinary operations of the final ones so far: the cluster settles for longer, and is asked again. */
+  /**
+   * Clears the `final` flag of all recorded operations. This is used when the cluster gets more time to settle, and new
+   * final operations will follow.
+   */
   retractFinals(): void {
     for (const operation of this.operations) Object.assign(operation, { final: false });
   }

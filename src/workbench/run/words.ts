@@ -1,8 +1,8 @@
-/** Writes numbers, moments, values and lists for people. */
+/** Formats numbers, times, values and lists for messages and reports. */
 
 import { toJson } from '../hosts/node-lines.ts';
 
-/** Digits in groups of three, from five digits on: 50 000. */
+/** Formats a number. From five digits on, narrow spaces separate groups of three digits, as in 50 000. */
 export function grouped(n: number): string {
   const [whole = '', fraction] = String(n).split('.');
   const digits =
@@ -11,24 +11,24 @@ export function grouped(n: number): string {
   return unsigned.replace('-', '−');
 }
 
-/** `1 read`, `2 reads`. */
+/** Formats a count with its noun in the singular or plural, such as `1 read` or `2 reads`. */
 export const counted = (n: number, singular: string): string =>
   `${grouped(n)} ${singular}${n === 1 ? '' : 's'}`;
 
-/** A moment to the millisecond: `0.819 s`. */
+/** Formats a time in seconds with three decimal places, such as `0.819 s`. */
 export const seconds = (timeMs: number): string => `${(timeMs / 1000).toFixed(3)} s`;
 
-/** A length of time to two or three digits: `0.4 ms`, `29 ms`, `1.25 s`. */
+/** Formats a duration with a suitable unit and precision, such as `0.4 ms`, `29 ms` or `1.25 s`. */
 export function duration(ms: number): string {
   if (ms >= 1000) return `${Number((ms / 1000).toFixed(2))} s`;
   return ms >= 10 ? `${Math.round(ms)} ms` : `${Number(ms.toFixed(1))} ms`;
 }
 
-/** `n0`, `n0 and n1`, `n0, n1 and n2`. */
+/** Joins names as in a sentence, such as `n0, n1 and n2`. `last` is the word before the last name. */
 export const listed = (names: readonly string[], last = 'and'): string =>
   names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} ${last} ${names.at(-1)}`;
 
-/** The text, no longer than `length`, with an ellipsis where something was cut. */
+/** Truncates a text to at most `length` characters. If anything is removed, the result ends with an ellipsis. */
 export const cut = (text: string, length: number): string =>
   text.length <= length ? text : `${text.slice(0, Math.max(0, length - 1))}…`;
 
@@ -52,7 +52,7 @@ export function shown(value: unknown, length = VALUE_LENGTH): string {
 /** Formats the value that a failure is about. Only values of more than `FULL_LENGTH` characters are shortened. */
 export const shownInFull = (value: unknown): string => shown(value, FULL_LENGTH);
 
-/** A program and its arguments as one would type them. */
+/** Formats a program and its arguments as a shell command, with quotes where they are needed. */
 export const commandLine = (program: readonly string[]): string =>
   program
     .map((word) => (/^[\w./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`))

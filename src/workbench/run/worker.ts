@@ -1,4 +1,7 @@
-/** Sends the requests of one client of a generator, one at a time, and records them. */
+/**
+ * A worker sends the requests that a workload's generator chooses to one node, one at a time, and records them. It
+ * corresponds to a thread in Jepsen.
+ */
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Network } from '../../common/sim/network.ts';
 import { Client } from './client.ts';
@@ -16,14 +19,14 @@ export interface WorkerPorts {
   readonly onOperation: (operation: Operation, client: string) => void;
 }
 
-/** What a part of a run waits for when the run has stopped. */
+/** Returns a promise that never settles. A task awaits it in order to do nothing more after the run has stopped. */
 export const never = (): Promise<never> => new Promise(() => {});
 
 export class Worker implements Session {
   isWell = true;
-  /** The request that has not completed yet. */
+  /** The request that is in progress, or undefined if the worker is idle. */
   open: { readonly invocation: Invocation; readonly invoked: Moment } | undefined;
-  /** Its number among the workers. */
+  /** The index of this worker among all workers, from 0. */
   readonly place: number;
   readonly #ports: WorkerPorts;
   readonly #node: string;
@@ -52,7 +55,7 @@ export class Worker implements Session {
     this.open = { invocation, invoked };
     const request = workload.requests[f];
     const completion = await client.ask(node, { type: request?.type ?? f, ...fields }, request);
-    // The operation was recorded when the run was cut short, and its client must not go on.
+    // If the run has been stopped, `cutShort` has already recorded this operation, and the worker must not continue.
     if (this.open === undefined) return never();
     this.open = undefined;
     this.isWell = completion.outcome === 'ok';
@@ -60,7 +63,10 @@ export class Worker implements Session {
     return completion;
   };
 
-  /** Operations still open when a run is cut short belong to its trace: reads may have included them. */
+  /**
+   * Records the operations that are still in progress when a run is stopped. They belong in the trace because they may
+   * have taken effect, and completed reads may include them.
+   */
   static cutShort(workers: readonly Worker[]): void {
     const begun = ({ open }: Worker): number => open?.invoked.index ?? 0;
     for (const worker of workers.toSorted((a, b) => begun(a) - begun(b))) {
@@ -73,7 +79,10 @@ export class Worker implements Session {
     }
   }
 
-  /** As in Maelstrom, a process whose operation did not succeed stays until its worker needs another. */
+  /**
+   * Gives this worker a new process number and, unless the workload keeps its clients, a new client. As in Maelstrom,
+   * this happens at the next request after a failure, so the old client can receive a late reply until then.
+   */
   #replace(): void {
     const { concurrency, workload, network, clock } = this.#ports;
     this.#process += concurrency;

@@ -1,4 +1,7 @@
-/** Declares what a run needs to know of a workload: the requests of its clients, and when they send which. */
+/**
+ * Defines the interface of a workload: the kinds of requests that its clients can send, and the generator that chooses
+ * them.
+ */
 import type { OutgoingBody } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
@@ -10,40 +13,45 @@ import type { Completion, Fields, Invocation, Operation } from './trace.ts';
 
 export interface Workload {
   readonly requests: Readonly<Record<string, RequestKind>>;
-  /** The request that every node gets before the first operation. */
+  /** Returns the setup request, such as `topology`, that every node receives before the first operation. */
   readonly setUp?: (nodeIds: readonly string[], options: WorkloadOptions) => OutgoingBody;
   readonly generator: (options: RunOptions, random: Random, clock: Clock) => Script;
-  /** Whether a client stays on the network after a request without success, so that a late reply does no harm. */
+  /** Whether a client stays on the network after a request that did not succeed. If so, a late reply does no harm. */
   readonly keepsClients?: boolean;
-  /** The request that every node gets at the end of a planned run. */
+  /** The name of the request that every node receives as its final read, at the end of a planned run. */
   readonly last: string;
-  /** Whether the answer to `last` may be incomplete, so that the node is asked again. */
+  /**
+   * Returns whether the node may have more data than it returned in this final answer, so that it must be asked again.
+   */
   readonly hasMore?: (answer: Operation) => boolean;
 }
 
-/** A workload as the course runs it. */
+/** A workload, together with the settings that the Gossip Glomers course uses to test it. */
 export interface Exercise extends Workload {
   readonly nodes: number;
-  /** The values of Maelstrom's `-w` that run it. The first is the course's. */
+  /** The values of Maelstrom's `-w` that select this workload. The course uses the first. */
   readonly workloads: readonly string[];
-  /** The options that its workload has, with Maelstrom's defaults. */
+  /** The workload-specific options that apply to this exercise, with Maelstrom's default values. */
   readonly defaults?: WorkloadOptions;
-  /** Options that make operations meet more often, so that seconds show what takes the course many runs. */
+  /**
+   * Options that make operations conflict more often, such as fewer keys. They expose in seconds the bugs that the
+   * course's settings would only find after many runs.
+   */
   readonly dense?: WorkloadOptions;
-  /** What else the course's command says. */
+  /** The remaining settings in the course's Maelstrom command. */
   readonly course: {
     readonly rate: number;
     readonly seconds: number;
-    /** At each node (default 1). */
+    /** The number of clients per node. The default is 1. */
     readonly clients?: number;
     readonly latencyMs?: number;
     readonly hasPartitions?: boolean;
-    /** The flags that only the checker needs. */
+    /** The flags in the course's command that affect only how the run is checked. */
     readonly checkerFlags?: string;
   };
 }
 
-/** The options of the course's command, without its partitions. */
+/** Returns the options of the course's Maelstrom command for an exercise, but without network partitions. */
 export const courseOptions = ({ nodes, workloads, defaults, course }: Exercise): RunOptions => ({
   ...defaults,
   seed: 1,
@@ -62,15 +70,21 @@ export const courseOptions = ({ nodes, workloads, defaults, course }: Exercise):
   storeModel: 'random',
 });
 
-/** A kind of request. In plans, it stands as `word n0`, with more words where it needs them: `send k1 n0`. */
+/**
+ * Describes one kind of request. A plan writes a request as its name, any arguments, and the node: `read n0` or `send
+ * k1 n0`.
+ */
 export interface RequestKind extends Expected {
-  /** The type of its body, if that is not the word. The reply's type has `_ok` behind it. */
+  /**
+   * The `type` of the request's body, if it differs from the request's name. The reply's type adds the suffix `_ok`.
+   */
   readonly type?: string;
-  /** Whether Maelstrom counts it as a part of the operation before it. */
+  /** Whether Maelstrom counts this request as part of the previous operation, instead of as an operation of its own. */
   readonly isFollowUp?: boolean;
   /**
-   * Returns the other fields of its body in a plan; undefined for words that mean nothing. `nth` counts the requests of this
-   * kind, `before` has the operations that have ended, and `node` is asked.
+   * Builds the fields of the request's body for a step of a plan, or returns undefined if the arguments in `words` are
+   * invalid. `nth` is the number of earlier requests of this kind in the plan, `before` holds the operations that have
+   * completed, and `node` is the receiver.
    */
   readonly fields: (
     words: readonly string[],
@@ -78,28 +92,37 @@ export interface RequestKind extends Expected {
     before: readonly Operation[],
     node: string,
   ) => Fields | undefined;
-  /** The reverse, for a generated request; no words if not given. A letter with a number names a key: `k7`, `w7`. */
+  /**
+   * The inverse of `fields`: returns the arguments with which a plan would write a generated request. If this is
+   * undefined, the request has no arguments. A key is written as a letter and a number, such as `k7` or `w7`.
+   */
   readonly words?: (fields: Fields) => readonly string[];
 }
 
-/** Decides what the clients of one whole run ask. */
+/** Chooses the requests that the clients send during one run. */
 export interface Script {
-  /** Lets an idle client do its next operation. */
+  /** Makes an idle client perform its next operation. Resolves when that operation has completed. */
   readonly next: (session: Session) => Promise<unknown>;
-  /** Lets a client do its final operations, after the cluster has settled. Without them, a run ends at its time limit. */
+  /**
+   * Makes a client perform its final operations, after the cluster has settled. If this is undefined, the run ends at
+   * its time limit.
+   */
   readonly final?: (session: Session) => Promise<unknown>;
-  /** Does what only the strict check needs, after the messages have been counted. */
+  /** Performs extra operations that only the strict check needs. Their messages are not included in the statistics. */
   readonly extra?: (sessions: readonly Session[]) => Promise<void>;
 }
 
-/** A thread in Jepsen's terms: it sends one request at a time, always to the same node. */
+/**
+ * The interface through which a generator controls one client. Like a thread in Jepsen, a session sends one request at
+ * a time, always to the same node.
+ */
 export interface Session {
-  /** Whether its last request succeeded. If not, a new process sends the next one. */
+  /** Whether the last request succeeded. If not, the next request is sent under a new process number. */
   readonly isWell: boolean;
-  /** Lets a new process send the next request. */
+  /** Simulates a crash of the client, so that the next request is sent under a new process number. */
   readonly crash: () => void;
   readonly ask: (f: string, fields: Fields, when?: When) => Promise<Completion>;
 }
 
-/** The part of a run in which a request is sent. */
+/** Marks a request as a final operation, or as an extra operation for the strict check. */
 export type When = Pick<Invocation, 'final' | 'extra'>;
