@@ -25,7 +25,7 @@ export interface Field<Value = unknown> {
 }
 
 /** What a client expects of the reply to a request. */
-export interface Expected {
+export interface ExpectedReply {
   /** The field of the reply that carries the result. Undefined if the reply is only an acknowledgement. */
   readonly returns?: Field | undefined;
   /**
@@ -39,7 +39,7 @@ export class Client {
   readonly #network: Network;
   readonly #rpc: Rpc;
   /** The node to which this client sent its latest request. */
-  #asked = '';
+  #lastNode = '';
 
   constructor(network: Network, clock: Clock, timeoutMs = CLIENT_TIMEOUT_MS) {
     const name = network.nextClientName();
@@ -53,8 +53,8 @@ export class Client {
    * Sends a request and resolves with its outcome. It never rejects. After a timeout, a read counts as failed, and the
    * outcome of any other request is unknown.
    */
-  ask(node: string, request: OutgoingBody, expected: Expected = {}): Promise<Completion> {
-    this.#asked = node;
+  ask(node: string, request: OutgoingBody, expected: ExpectedReply = {}): Promise<Completion> {
+    this.#lastNode = node;
     const outcome = expected.isRead ? 'fail' : 'info';
     return this.#rpc.call(node, request).then(
       (reply) => completionOf(reply, `${request.type}_ok`, expected),
@@ -81,11 +81,12 @@ export class Client {
   #receive(message: Message): void {
     const inReplyTo = message.body['in_reply_to'];
     // Accept the reply from any node, because Maelstrom's clients only check `in_reply_to`.
-    if (typeof inReplyTo === 'number') this.#rpc.receive(inReplyTo, { src: this.#asked, body: message.body });
+    if (typeof inReplyTo === 'number')
+      this.#rpc.receive(inReplyTo, { src: this.#lastNode, body: message.body });
   }
 }
 
-function completionOf(reply: Body, type: string, { returns, isRead }: Expected): Completion {
+function completionOf(reply: Body, type: string, { returns, isRead }: ExpectedReply): Completion {
   if (reply['type'] === 'error') {
     const outcome = isRead || isDefinite(reply['code']) ? 'fail' : 'info';
     return { outcome, error: JSON.stringify(reply), failure: { kind: 'error', reply } };

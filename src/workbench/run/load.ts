@@ -8,7 +8,7 @@ import { pause, within } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { below, shuffled } from '../../common/sim/random.ts';
 import type { RunOptions } from './options.ts';
-import type { Generated } from './trace.ts';
+import type { GeneratedStep } from './trace.ts';
 import { Worker, type WorkerPorts } from './worker.ts';
 import type { Script } from './workload.ts';
 
@@ -20,10 +20,10 @@ const BURST_MS = 1500;
  */
 const WHOLE_BURST_MS = 6000;
 
-type Burst = Extract<Generated, { f: 'burst' }>;
+type Burst = Extract<GeneratedStep, { f: 'burst' }>;
 
 export class Load {
-  readonly #step: Generated;
+  readonly #step: GeneratedStep;
   readonly #ports: WorkerPorts;
   readonly #options: RunOptions;
   readonly #random: Random;
@@ -32,7 +32,12 @@ export class Load {
   readonly #idle: Set<Worker>;
   #onIdle: () => void = () => {};
 
-  constructor(step: Generated, options: RunOptions, random: Random, ports: Omit<WorkerPorts, 'concurrency'>) {
+  constructor(
+    step: GeneratedStep,
+    options: RunOptions,
+    random: Random,
+    ports: Omit<WorkerPorts, 'concurrency'>,
+  ) {
     const clients = step.f === 'burst' ? step.clients : undefined;
     const concurrency = clients === undefined ? options.concurrency : clients * options.nodeIds.length;
     this.#step = step;
@@ -101,7 +106,10 @@ export class Load {
     const workers = shuffled(this.#random, [...this.#idle]).slice(0, most);
     for (const worker of workers) {
       this.#idle.delete(worker);
-      void this.#script.next(worker).then(() => this.#idle.add(worker) && this.#onIdle());
+      void this.#script.next(worker).then(() => {
+        this.#idle.add(worker);
+        this.#onIdle();
+      });
     }
     return workers.length;
   }

@@ -324,6 +324,7 @@ export class Nodes implements NodeControl {
         incarnation.resumedMs = clock.nowMs();
         requests.open();
         timer?.cancel();
+        // The factor is between −1.5 and 1, so the client leaves at once in six of ten cases.
         const staysMs = (this.#options.maxStayMs ?? MAX_STAY_MS) * (2.5 * (random?.next() ?? 1) - 1.5);
         if (staysMs > 0) clock.after(staysMs, () => network.detach(initialiser));
         else network.detach(initialiser);

@@ -174,7 +174,8 @@ export class PlannedNetwork extends Network {
     if (isPeers && this.#loadLatencyMs === undefined && !this.#admit(message)) return [];
     if (isPeers) this.#onPeerMessage?.(message.src);
     if (!this.#areFaultsOn) return [latencyMs];
-    const hit = this.#hits.get(this.counted.push(message));
+    this.counted.push(message);
+    const hit = this.#hits.get(this.counted.length);
     const lateMs = this.#options.hosting.realClock === undefined ? DELAY_MS : REAL_DELAY_MS;
     if (hit === undefined) return [this.#arePeersLate && isPeers ? lateMs : latencyMs];
     if (hit.f === 'lose') return [];
@@ -186,7 +187,8 @@ export class PlannedNetwork extends Network {
   #admit({ src, dest }: Message): boolean {
     if (this.#isBlocked(src, dest)) return true;
     const { clock, hosting, wasEndless, nodes } = this.#options;
-    const count = (this.#peerMessages += Math.min(1, (5 / nodes) ** 2));
+    this.#peerMessages += Math.min(1, (5 / nodes) ** 2);
+    const count = this.#peerMessages;
     if (count <= MAX_PEER_MESSAGES) return true;
     // Timers can also reach the limit during a long wait, so only a high rate of messages indicates a loop.
     const isQuick = count > ENDLESS_PER_MS * (clock.nowMs() - this.#askedMs);

@@ -29,7 +29,7 @@ import { attachServices, isEqual, services, type StoreModel } from './services.t
 import {
   deliveriesIn,
   type Fields,
-  type Generated,
+  type GeneratedStep,
   INTERRUPTED,
   type Operation,
   Recorder,
@@ -51,7 +51,7 @@ const GRACE_MS = 100;
  * While waiting in real time, check at this interval whether the nodes have no timers left, so that the wait can end
  * early. The first interval always passes, because a node without timers may still read the clock.
  */
-const LOOK_MS = 500;
+const IDLE_CHECK_MS = 500;
 /**
  * Limits the final requests to a node that returns its log in parts: at most this many more than the run has
  * operations.
@@ -156,15 +156,18 @@ class PlannedRun {
   /**
    * The trace as it was after the final reads. It is only set if the run continued in order to repeat a suspect read.
    */
-  #onRecord: PlanTrace | undefined;
+  #finalTrace: PlanTrace | undefined;
 
   constructor(plan: Plan, options: PlanOptions) {
     this.#plan = plan;
     this.#options = options;
     const { onWait, priority } = options;
-    const nodeIds = (this.#nodeIds = nodeNames(options.cluster.nodes));
-    const hosting = (this.#hosting = options.hostsOn(this.#virtualClock, { onWait, priority }));
-    const clock = (this.#clock = new ProcessClock(hosting.realClock ?? this.#virtualClock));
+    const nodeIds = nodeNames(options.cluster.nodes);
+    const hosting = options.hostsOn(this.#virtualClock, { onWait, priority });
+    const clock = new ProcessClock(hosting.realClock ?? this.#virtualClock);
+    this.#nodeIds = nodeIds;
+    this.#hosting = hosting;
+    this.#clock = clock;
     this.#recorder = new Recorder(clock, MAX_MESSAGES);
     this.#network = new PlannedNetwork({
       clock,
@@ -203,7 +206,7 @@ class PlannedRun {
       realClock === undefined ? this.#virtualClock.run(work, takeTurn) : work;
     try {
       const stopped = await drive();
-      return { ...(this.#onRecord ?? this.#trace(stopped)), outputs: this.#nodes.outputs };
+      return { ...(this.#finalTrace ?? this.#trace(stopped)), outputs: this.#nodes.outputs };
     } catch (error) {
       // Stop the run and let it clean up, so that no process is left behind.
       interrupt();
@@ -316,9 +319,9 @@ class PlannedRun {
         return this.#wait(REST_STEP_MS);
       case 'wait':
         return new Promise<void>((resolve) => {
-          this.#network.watchPeers((node) =>
-            !('node' in step) || node === step.node ? resolve() : undefined,
-          );
+          this.#network.watchPeers((node) => {
+            if (!('node' in step) || node === step.node) resolve();
+          });
           this.#clock.after(WAIT_MS, resolve);
         });
       case 'partition':
@@ -333,7 +336,7 @@ class PlannedRun {
     }
   }
 
-  async #applyLoad(step: Generated): Promise<void> {
+  async #applyLoad(step: GeneratedStep): Promise<void> {
     const { cluster, isWrong } = this.#options;
     const options = { ...courseOptions(cluster), ...cluster.dense };
     const random = streams(1);
@@ -358,7 +361,8 @@ class PlannedRun {
     const isOver = (): boolean => {
       if (step.f === 'burst' && recorder.isFull) return true;
       if (recorder.operations.length < 2 * checked && !hasTimedOut) return false;
-      [checked, hasTimedOut] = [recorder.operations.length, false];
+      checked = recorder.operations.length;
+      hasTimedOut = false;
       return isWrong?.(this.#trace(undefined)) === true;
     };
     this.#isOver = !(await this.#load.apply(isOver, () => this.#network.counted.length > 0));
@@ -391,7 +395,7 @@ class PlannedRun {
     this.#options.onWait?.(true);
     const endMs = this.#clock.nowMs() + ms;
     while (this.#clock.nowMs() < endMs) {
-      await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), LOOK_MS));
+      await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), IDLE_CHECK_MS));
       // If no node has a timer, nothing can happen any more, so further waiting is pointless.
       if (!this.#hosting.hasTimers) break;
     }
@@ -435,7 +439,8 @@ class PlannedRun {
   async #askLast(node: string): Promise<void> {
     const { last, requests, hasMore } = this.#options.cluster;
     let wasEmpty = false;
-    for (let times = -this.#recorder.operations.length; times < MAX_PARTS; times++) {
+    const maxRequests = this.#recorder.operations.length + MAX_PARTS;
+    for (let sent = 0; sent < maxRequests; sent++) {
       const before = this.#recorder.operations.filter(({ f, final }) => f !== last || final);
       const answer = await this.#ask(node, last, requests[last]?.fields([], 0, before, node) ?? {}, true);
       if (answer === undefined || hasMore === undefined) return;
@@ -456,7 +461,7 @@ class PlannedRun {
       Math.min(FULL_SETTLE_MS, Math.max(LASTING_MS, 2 * (this.#hosting.intervalMs ?? Infinity))),
     );
     const again = await this.#ask(answer.node, answer.f, answer.fields, true);
-    this.#onRecord = { ...trace, hasLasted: isEqual(again?.value, answer.value) };
+    this.#finalTrace = { ...trace, hasLasted: isEqual(again?.value, answer.value) };
   }
 
   #trace(stopped: Stop | undefined): PlanTrace {

@@ -169,7 +169,8 @@ export class Run {
       Worker.cutShort(this.#workers);
       await this.#nodes.killAll();
     }
-    const [{ operations, events }, { nodeIds }] = [this.#recorder, this.options];
+    const { operations, events } = this.#recorder;
+    const { nodeIds } = this.options;
     const { protocolProblems, outputs } = this.#nodes;
     return { nodeIds, operations, events, protocolProblems, outputs, isEndless: false, stopped };
   }

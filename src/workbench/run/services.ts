@@ -117,7 +117,7 @@ const WINDOW = 32;
 const MAX_STALE_ANSWERS = 16;
 
 /** How far one client has progressed through the states of `seq-kv`. */
-interface Seen {
+interface ClientProgress {
   /** The number of the newest state that the client has seen. It is never served an older state. */
   state: number;
   /** The number of consecutive answers to this client that may have been stale. */
@@ -141,7 +141,7 @@ export class SequentialKv implements Service {
   readonly #histories = new Map<unknown, KeyHistory>();
   #latest = 0;
   /** The progress of each client, by name. A node keeps its progress when it is restarted. */
-  readonly #clients = new Map<string, Seen>();
+  readonly #clients = new Map<string, ClientProgress>();
 
   constructor(random: Random, model: StoreModel = 'random') {
     this.#random = random;
@@ -173,13 +173,16 @@ export class SequentialKv implements Service {
     return present.reply;
   }
 
-  #seenBy(client: string): Seen {
+  #seenBy(client: string): ClientProgress {
     let seen = this.#clients.get(client);
-    if (seen === undefined) this.#clients.set(client, (seen = { state: 0, staleAnswers: 0 }));
+    if (seen === undefined) {
+      seen = { state: 0, staleAnswers: 0 };
+      this.#clients.set(client, seen);
+    }
     return seen;
   }
 
-  #choose({ state, staleAnswers }: Seen): number {
+  #choose({ state, staleAnswers }: ClientProgress): number {
     switch (this.#model) {
       case 'random':
         return state + below(this.#random, this.#latest - state + 1);
@@ -219,7 +222,7 @@ class KeyHistory {
   }
 }
 
-interface Written {
+interface TimestampedValue {
   readonly value: unknown;
   readonly time: number;
 }
@@ -227,7 +230,7 @@ interface Written {
 interface Replica {
   /** The replica's Lamport clock, which is the timestamp for its next write. */
   readonly time: number;
-  readonly written: ReadonlyMap<unknown, Written>;
+  readonly written: ReadonlyMap<unknown, TimestampedValue>;
 }
 
 const EMPTY: Replica = { time: 0, written: new Map() };

@@ -60,10 +60,10 @@ export type Control =
    * is delayed briefly and later messages overtake it.
    */
   | { readonly f: 'delay'; readonly message: number; readonly ms: number | undefined }
-  | Generated;
+  | GeneratedStep;
 
 /** A step of a plan in which the workload's generator chooses the requests at random. */
-export type Generated =
+export type GeneratedStep =
   /** Sends requests for `ms`, with the same number of clients and the same rate as the course's test. */
   | { readonly f: 'load'; readonly ms: number }
   /**

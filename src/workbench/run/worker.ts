@@ -38,11 +38,14 @@ export class Worker implements Session {
     if (node === undefined) throw new Error('a run needs at least one node');
     this.#ports = ports;
     this.#node = node;
-    this.place = this.#process = process;
+    this.place = process;
+    this.#process = process;
     this.#client = new Client(ports.network, ports.clock);
   }
 
-  readonly crash = (): void => void (this.isWell = false);
+  readonly crash = (): void => {
+    this.isWell = false;
+  };
 
   readonly ask = async (f: string, fields: Fields, when?: When): Promise<Completion> => {
     if (!this.isWell) this.#replace();

@@ -7,7 +7,7 @@ import type { Clock } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { nodeNames } from '../../common/sim/network.ts';
 import { FULL_SETTLE_MS } from '../hosts/host.ts';
-import type { Expected } from './client.ts';
+import type { ExpectedReply } from './client.ts';
 import type { RunOptions, WorkloadOptions } from './options.ts';
 import type { Completion, Fields, Invocation, Operation } from './trace.ts';
 
@@ -74,7 +74,7 @@ export const courseOptions = ({ nodes, workloads, defaults, course }: Exercise):
  * Describes one kind of request. A plan writes a request as its name, any arguments, and the node: `read n0` or `send
  * k1 n0`.
  */
-export interface RequestKind extends Expected {
+export interface RequestKind extends ExpectedReply {
   /**
    * The `type` of the request's body, if it differs from the request's name. The reply's type adds the suffix `_ok`.
    */
