@@ -4,7 +4,7 @@ import { hasLoweredOthersTotal } from '../facts/facts.ts';
 import { contentOf, isPeerMessage } from '../facts/peer-messages.ts';
 import { FULL_SETTLE_MS } from '../hosts/host.ts';
 import { isFaultFree, isLong } from '../run/plan.ts';
-import { type PlanTrace, play } from '../run/planned-run.ts';
+import { type PlanTrace, runPlan } from '../run/planned-run.ts';
 import type { StoreModel } from '../run/services.ts';
 import type { Operation } from '../run/trace.ts';
 import { type Context, decides, SETTLE_MS } from './context.ts';
@@ -122,7 +122,7 @@ function clearerOf(first: Counterexample, last: Counterexample): Counterexample 
 
 async function longRun({ plan, level }: TestCase, context: Context): Promise<Attempt> {
   const { challenge, settleMs = SETTLE_MS } = context;
-  const trace = await play(plan, {
+  const trace = await runPlan(plan, {
     ...context,
     settleMs,
     cluster: challenge,
@@ -219,7 +219,7 @@ async function inRealTime(
   const { storeModel, hasTimers, isRealTime } = first.trace;
   const { challenge, stop, onWait } = context;
   const isAsleep = policy.isTimeout(first) && !isRealTime && !hasTimers && isFaultFree(plan);
-  const trace = await play(plan, {
+  const trace = await runPlan(plan, {
     cluster: challenge,
     hostsOn: context.inRealTime ?? context.hostsOn,
     priority: PRIORITY.rerun,

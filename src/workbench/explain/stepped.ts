@@ -2,7 +2,7 @@
 import type { Hosts, HostsOn } from '../hosts/host.ts';
 import { NeverIdle } from '../hosts/lockstep.ts';
 import type { Plan } from '../run/plan.ts';
-import { type PlanOptions, type PlanTrace, play } from '../run/planned-run.ts';
+import { type PlanOptions, type PlanTrace, runPlan } from '../run/planned-run.ts';
 
 /** A program whose node keeps one small run waiting for longer is judged sooner in real time. */
 const BUDGET_MS = 2000;
@@ -12,13 +12,13 @@ const neverIdle = new WeakSet<HostsOn>();
 
 export async function playStepped(plan: Plan, options: PlanOptions & Hosts): Promise<PlanTrace> {
   const { hostsOn, inRealTime } = options;
-  if (inRealTime === undefined) return play(plan, options);
+  if (inRealTime === undefined) return runPlan(plan, options);
   try {
     const stepped: HostsOn = (clock, hosting) => hostsOn(clock, { ...hosting, budgetMs: BUDGET_MS });
-    if (!neverIdle.has(hostsOn)) return await play(plan, { ...options, hostsOn: stepped });
+    if (!neverIdle.has(hostsOn)) return await runPlan(plan, { ...options, hostsOn: stepped });
   } catch (error) {
     if (!(error instanceof NeverIdle)) throw error;
     neverIdle.add(hostsOn);
   }
-  return play(plan, { ...options, hostsOn: inRealTime });
+  return runPlan(plan, { ...options, hostsOn: inRealTime });
 }

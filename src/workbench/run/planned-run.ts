@@ -120,7 +120,7 @@ export interface PlanOptions {
  * Runs a plan and resolves with its trace. Rejects with NeverIdle if a program in lockstep never becomes idle, and with
  * Interrupted if `stop` is aborted.
  */
-export async function play(plan: Plan, options: PlanOptions): Promise<PlanTrace> {
+export async function runPlan(plan: Plan, options: PlanOptions): Promise<PlanTrace> {
   const trace = options.stop?.aborted ? undefined : await new PlannedRun(plan, options).execute();
   if (trace === undefined || trace.stopped?.kind === 'interrupted') throw new Interrupted('interrupted');
   return trace;

@@ -9,7 +9,7 @@ import { smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { NeverIdle } from '../../../src/workbench/hosts/lockstep.ts';
 import { planFrom, requestsIn } from '../../../src/workbench/run/plan.ts';
-import { play } from '../../../src/workbench/run/planned-run.ts';
+import { runPlan } from '../../../src/workbench/run/planned-run.ts';
 import { deliveriesIn } from '../../../src/workbench/run/trace.ts';
 import { broadcast, hosted, ids, lighter, log, type Node, transactions } from '../challenges/nodes.ts';
 
@@ -149,7 +149,7 @@ test('under load, messages are late, and those between two servers keep their or
     settleMs: undefined,
     storeModel: 'latest',
   } as const;
-  const deliveries = deliveriesIn((await play(planOf('load 2000', '5b'), options)).events);
+  const deliveries = deliveriesIn((await runPlan(planOf('load 2000', '5b'), options)).events);
   const order = deliveries
     .filter(({ message }) => message.src === 'n0' && message.dest === 'lin-kv')
     .map(({ id }) => id);
@@ -345,7 +345,7 @@ test.each([0, -1])(
 test('a partition can cut off several nodes together', async () => {
   const options = { cluster: stage('3c'), settleMs: undefined, storeModel: 'latest' } as const;
   const hostsOn = hosted(broadcast({ isStubborn: false }));
-  const { events } = await play(planOf('partition n0 n1, broadcast n0', '3c'), { ...options, hostsOn });
+  const { events } = await runPlan(planOf('partition n0 n1, broadcast n0', '3c'), { ...options, hostsOn });
   const reached = deliveriesIn(events).filter(
     ({ message, receivedMs }) => message.src === 'n0' && receivedMs,
   );
