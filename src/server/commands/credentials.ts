@@ -66,7 +66,9 @@ export class Credentials {
       use(latest);
       this.#logs.info(`${name} has been read again`);
     } catch (error) {
-      this.#logs.error(`${name} stays as it was: ${asError(error).message}`);
+      this.#logs.error(
+        `${name} was not reloaded, so the previous one stays in use: ${asError(error).message}`,
+      );
     }
   }
 }

@@ -33,25 +33,25 @@ function reasonFor({ code, path }: SystemError, dataDir: string): string | undef
       const { place, uid } = ownerOf(resolve(dataDir, path ?? ''));
       const user = process.getuid?.() ?? '?';
       if (uid === user) {
-        return `cannot be used: the permissions of ${place} deny it to user ${user}, its owner; change them, or choose another with --data-dir`;
+        return `cannot be used: the permissions of ${place} deny access to its owner, user ${user}; change them, or choose another directory with --data-dir`;
       }
       const belongs = uid === undefined ? '' : `: ${place} belongs to user ${uid}`;
-      return `cannot be used by user ${user}${belongs}; run the server as its owner, or choose another with --data-dir`;
+      return `cannot be used by user ${user}${belongs}; run the server as the owner, or choose another directory with --data-dir`;
     }
     case 'EROFS':
-      return 'is on a file system that cannot be written to; choose another with --data-dir';
+      return 'is on a read-only file system; choose another directory with --data-dir';
     case 'ENOSPC':
     case 'EDQUOT':
-      return 'is on a disk that is full';
+      return 'is on a disk that is full; free some space, or choose another directory with --data-dir';
     case 'ENOTDIR':
     case 'EEXIST':
-      return 'is not a directory, or is inside a file; choose another with --data-dir';
+      return 'cannot be used, because it or one of its parents is not a directory; choose another directory with --data-dir';
     case 'ENAMETOOLONG':
       return 'has a name that is too long for the system; choose a shorter one with --data-dir';
     case 'ELOOP':
-      return 'leads into a loop of symbolic links; choose another with --data-dir';
+      return 'leads into a loop of symbolic links; choose another directory with --data-dir';
     case 'ENOENT':
-      return 'cannot be created there; choose another with --data-dir';
+      return 'cannot be created there; choose another directory with --data-dir';
     default:
       return undefined;
   }

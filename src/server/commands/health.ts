@@ -8,8 +8,11 @@ import { tlsFlags } from './tls-files.ts';
 
 const healthHelp = `Usage: g-counter-server health [options of the server]
 
-Asks the server on this machine for its health, prints the response, and exits with 0 if it accepts increments, otherwise
-with 1. Without options in a container, it uses those that the container was started with.`;
+Requests /health from the server on this machine and prints the response. Exits
+with 0 if the server accepts increments, and with 1 otherwise.
+
+Pass the same --port, --host and --tls-cert as to the server. In a container,
+you can omit them: the default is the options that the container started with.`;
 
 /**
  * Prints the local server's health and sets the exit status. Rejects if the server does not respond or a flag is

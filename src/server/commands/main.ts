@@ -110,7 +110,7 @@ async function run(options: ServerCliOptions): Promise<void> {
   const wiring = { ...logs, host, port, bootId, tls, metrics, stop: () => stop('failure') };
   engine = await Promise.race([startEngine(options, wiring), stopRequest.then(() => undefined)]);
   if (engine === undefined) {
-    note('info', 'stopped before it served', { reason: await stopRequest });
+    note('info', 'stopped before startup was complete', { reason: await stopRequest });
     process.exit(0);
   }
   server.serve(engine);
@@ -130,7 +130,7 @@ async function run(options: ServerCliOptions): Promise<void> {
 function connectionsOf({ maxConnections }: ServerCliOptions): number {
   const possible = connectionsWithin(maxConnections);
   if (possible < maxConnections) {
-    const text = `the system's limit of open files leaves room for --max-connections ${possible}, not ${maxConnections}`;
+    const text = `the limit on open files only leaves room for --max-connections ${possible}, not ${maxConnections}`;
     logs.warn(`${text}; raise it with ulimit -n`);
   }
   return possible;

@@ -15,7 +15,7 @@ export function processFigures(): Figure[] {
   return [
     {
       name: 'build_info',
-      help: 'Always 1; the labels say which program this is.',
+      help: 'Always 1; the labels give the versions of g-counter and Node.js.',
       value: new Map([[labelsText({ version, node_version: process.version }), 1]]),
     },
     {
@@ -31,7 +31,7 @@ export function processFigures(): Figure[] {
     },
     {
       name: 'process_start_time_seconds',
-      help: 'Start of the process, in seconds since 1970.',
+      help: 'Start time of the process, in seconds since 1970.',
       value: startedSeconds,
     },
     ...descriptorFigures(),
@@ -42,9 +42,9 @@ function descriptorFigures(): Figure[] {
   const descriptors = fileDescriptors();
   if (descriptors === undefined) return [];
   const { open, granted } = descriptors;
-  const max = { name: 'process_max_fds', help: 'File descriptors that can be open.', value: granted };
+  const max = { name: 'process_max_fds', help: 'Maximum number of open file descriptors.', value: granted };
   return [
-    { name: 'process_open_fds', help: 'File descriptors that are open.', value: open },
+    { name: 'process_open_fds', help: 'Number of open file descriptors.', value: open },
     ...(granted === Infinity ? [] : [max]),
   ];
 }

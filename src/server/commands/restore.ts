@@ -20,8 +20,12 @@ import { dataDirWarning } from '../../common/cli/data-dir.ts';
 
 const restoreHelp = `Usage: g-counter-server restore DIR < FILE
 
-Makes a data directory of a backup, which GET /backup has given. DIR must not exist, or be empty. A server on it counts on
-under a replica id of its own, so the server that the backup is of may be running or not.
+Creates a data directory from a backup that was downloaded from GET /backup.
+DIR must be new or empty. A server that starts in DIR takes a new replica id, so
+its counts stay separate from those of the original server, even if that server
+is still running.
+
+If the server has a token, add -H "Authorization: Bearer TOKEN" to curl below.
 
 Try it:
   curl -f http://localhost:8080/backup > counters.backup
@@ -48,7 +52,8 @@ export async function restore(args: readonly string[]): Promise<void> {
   const isNew = await checkEmpty(path, directory);
   try {
     const { nodeId, counters } = await restoreInto(path);
-    stdout.write(`${directory}: ${counters} counters of node '${nodeId}'\n`);
+    const noun = counters === 1 ? 'counter' : 'counters';
+    stdout.write(`${directory}: restored ${counters} ${noun} of node '${nodeId}'\n`);
   } catch (error) {
     if (isNew) await rmdir(path).catch(() => {});
     if (error instanceof RestoreError)
@@ -95,6 +100,6 @@ async function checkEmpty(path: string, directory: string): Promise<boolean> {
   });
   // Ignore `lost+found`, which a freshly formatted volume has at its root.
   if (names?.some((name) => name !== 'lost+found') === true)
-    throw new UsageError(`${directory} is not empty: a backup is restored into a directory of its own`);
+    throw new UsageError(`${directory} is not empty: restore the backup into a new or empty directory`);
   return names === undefined;
 }

@@ -53,7 +53,7 @@ export const serverFlags = {
    */
   nodeId: flag.text(
     '--node-id ID',
-    'the node id that this server counts under (default node-1); kept in the data directory',
+    "this server's name, which must be unique in its cluster (default node-1); it is stored in the data directory",
     nodeIdFrom,
   ),
   dataDir: flag.dataDir(
@@ -62,47 +62,52 @@ export const serverFlags = {
   ),
   tokens: flag.secret(
     '--token-file PATH',
-    'a file with a token that requests to increment, merge, sync, register and remove must present as ' +
-      'Authorization: Bearer TOKEN; with several tokens, one per line, all are accepted. SIGHUP reads it again',
+    'a file with the main token. Requests that write, sync, back up or change the cluster must then send the header ' +
+      'Authorization: Bearer TOKEN. To accept several tokens, put each on its own line. SIGHUP reloads the file',
     'TOKEN',
     tokensFrom,
   ),
   tokensFile: flag.file(
     '--tokens-file PATH',
-    'a file with restricted tokens, for pages and other clients that only count. SIGHUP reads it again. A line ' +
-      "'TOKEN increment PREFIX' permits to increment the counters whose keys begin with the prefix, 'TOKEN " +
-      "increment-key:1 KEY' one counter by at most 1 at a time",
+    'a file with restricted tokens, for web pages and other clients that only use some counters. The line ' +
+      "'TOKEN increment PREFIX' lets a token increment the counters whose keys begin with PREFIX, and 'TOKEN " +
+      "increment-key:1 KEY' lets it add at most 1 at a time to one counter. SIGHUP reloads the file",
   ),
   isPrivate: flag.toggle(
     '--private',
-    'require a token to read as well. Lines of --tokens-file can permit it: TOKEN read PREFIX, TOKEN read-key KEY. Counters below ' +
-      '--count-views stay readable',
+    "require a token for reading too. To let a restricted token read, add 'TOKEN read PREFIX' or 'TOKEN read-key KEY' " +
+      'to --tokens-file. Counters with a --count-views prefix stay public',
   ),
   allowedOrigins: flag.list(
     '--allow-origin ORIGIN',
-    'let pages of this origin use the server from a browser, e.g. https://example.org; several are separated by ' +
-      'commas, * stands for all',
+    'let web pages from this origin use the server (CORS), e.g. https://example.org; separate several origins with ' +
+      'commas, or use * to allow all',
     originFrom,
   ),
   allowedHosts: flag.list(
     '--allow-host NAME',
-    'accept requests for this name too, e.g. count.example.org; separate several with commas. On a loopback address, ' +
-      'names other than localhost are refused (421); on other addresses, all names are accepted unless this is given',
+    'accept this name in the Host header, e.g. count.example.org; separate several with commas. Other names, except ' +
+      'localhost and IP addresses, get status 421. Without this flag, a server whose --host is not a loopback address ' +
+      'accepts every name',
     hostNameFrom,
   ),
   viewsPrefixes: flag.repeated(
     '--count-views PREFIX',
-    'let anybody increment the counters whose keys begin with this, by loading the picture /views/KEY.svg; repeat it for several prefixes',
+    'let anybody increment the counters whose keys begin with PREFIX, by loading the image /views/KEY.svg; repeat the flag for several prefixes',
     prefixFrom,
   ),
   maxCounters: flag.count('--max-counters N', 'the maximum number of counters', {
     default: 2_000_000,
     max: 10_000_000,
   }),
-  maxNodes: flag.count('--max-nodes N', 'the maximum number of totals in one counter', {
-    default: 1000,
-    max: 100_000,
-  }),
+  maxNodes: flag.count(
+    '--max-nodes N',
+    'the maximum number of per-server totals (one for each replica id) in one counter',
+    {
+      default: 1000,
+      max: 100_000,
+    },
+  ),
   maxConnections: flag.count('--max-connections N', 'the maximum number of open connections', {
     default: 10_000,
   }),
@@ -118,17 +123,21 @@ export const serverFlags = {
   ),
   maxIdempotencyKeys: flag.count(
     '--max-idempotency-keys N',
-    'the maximum number of idempotency keys; requests with further ones are refused',
+    'the maximum number of remembered idempotency keys; at the limit, requests with a new key are refused',
     { default: 1_000_000, max: 10_000_000 },
   ),
-  onceWindowMs: flag.count('--once-days N', "how long visitors are remembered, for increments with 'once'", {
-    default: 30,
-    max: 3650,
-    unit: 86_400_000,
-  }),
+  onceWindowMs: flag.count(
+    '--once-days N',
+    "how many days a visitor is remembered, so that increments with 'once' do not count the visitor again",
+    {
+      default: 30,
+      max: 3650,
+      unit: 86_400_000,
+    },
+  ),
   maxVisitors: flag.count(
     '--max-visitors N',
-    'the maximum number of visitors; beyond it, the oldest are forgotten: first those below --count-views, then those of the counter with the most',
+    'the maximum number of remembered visitors; at the limit, the server forgets the oldest visitors of --count-views counters first, and then the oldest of the counter that has the most',
     {
       default: 1_000_000,
       max: 10_000_000,
@@ -183,31 +192,34 @@ export const serverHelp = `Usage: g-counter-server [options]
        g-counter-server export --store etcd://HOST:PORT,.../PREFIX
        g-counter-server health [options]
 
-Named counters over HTTP. An increment is acknowledged when it is stored; none is lost or counted twice.
+Serves named counters over HTTP. An increment is acknowledged only after it is
+stored, and is never lost or counted twice.
 
 Commands, each with its own --help:
-  restore   makes a data directory from a backup (GET /backup)
+  restore   creates a data directory from a backup (GET /backup)
   import    loads CSV or JSON into a server, or a data directory into etcd
   export    prints counters
-  health    says whether the server with these options accepts increments
+  health    checks whether the server on this machine accepts increments
 
 ${helpOf(serverFlags, HELP_COLUMN)}
 
-Servers that find each other count together. Each must have a --node-id of its own.
+Servers in a cluster replicate their counters. Each needs a unique --node-id.
 ${helpOf(clusterFlags, HELP_COLUMN)}
 
-Servers on etcd need no disks: any number of them count together, and clients may ask any of them. They have
-no peers, and refuse --data-dir and the cluster options above.
+Servers that store their counters in etcd need no disk. Any number of them can
+share the same counters, and clients can use any of them. They have no peers, so
+they refuse --data-dir and the cluster options above.
 ${helpOf({ store: storeFlag, ...etcdFlags }, HELP_COLUMN)}
 
-With a certificate, all traffic with clients and peers uses TLS. SIGHUP reads the files again.
+With a certificate, all connections with clients and peers use TLS. SIGHUP
+reloads the files.
 ${helpOf(tlsFlags, HELP_COLUMN)}
 
 ${helpOf(programFlags, HELP_COLUMN)}
 
-Each option except --host can also be given in the environment: --data-dir as DATA_DIR, --port as PORT, and so on; the
-token itself as TOKEN, the key of the cluster as CLUSTER_KEY, etcd's user and password as ETCD_USER. The command line
-takes precedence.
+Every option except --host can also be set as an environment variable: DATA_DIR
+for --data-dir, PORT for --port, and so on. TOKEN, CLUSTER_KEY and ETCD_USER
+hold the secret itself instead of a path. The command line takes precedence.
 
 Try it:
   g-counter-server &
@@ -221,7 +233,7 @@ export function serverSettingsFrom(args: string[], environment: Environment): Se
   const settings = new Settings(values, environment);
   // A repeated flag is only a warning, because a container's command line often overrides a flag of its image.
   settings.warnings.push(
-    ...overruled.map((name) => `${name} is given more than once: only the last one counts`),
+    ...overruled.map((name) => `${name} is given more than once: only the last value is used`),
   );
   return settings;
 }
@@ -237,22 +249,25 @@ export function serverOptionsFrom(args: string[], environment: Environment): Ser
   const etcd = etcdOptionsFrom(settings);
   let engine: EngineCliOptions;
   if (etcd === undefined) {
-    settings.refuse([etcdFlags], 'is for --store etcd://...');
+    settings.refuse([etcdFlags], 'requires --store etcd://...');
     const cluster = clusterOptionsFrom(settings, host, tokens);
     engine = { store: 'disk', ...settings.valuesOf(diskFlags), cluster };
   } else {
-    settings.refuse(forDisk, 'is for --store disk');
+    settings.refuse(forDisk, 'cannot be used with etcd: it requires --store disk');
     engine = { store: 'etcd', ...etcd };
   }
   if (options.isPrivate && tokens === undefined) {
-    throw new UsageError('--private is given with --token-file: without a token, nobody could read');
+    throw new UsageError('--private requires --token-file: without a token, nobody could read');
   }
   const wildcards = [...options.allowedOrigins, ...options.allowedHosts].filter((each) => /\*./.test(each));
   const warnings = wildcards.map(
-    (each) => `${each} allows nothing: name each origin and each host, without a wildcard`,
+    (each) =>
+      `${each} has no effect, because patterns are not supported: list each origin or host name in full`,
   );
   for (const prefix of options.viewsPrefixes.filter((each) => each.includes('*'))) {
-    warnings.push(`--count-views ${prefix} takes the * literally: it is a prefix, so leave the * out`);
+    warnings.push(
+      `--count-views ${prefix} treats * as an ordinary character: the value is already a prefix, so remove the *`,
+    );
   }
   return {
     ...options,
@@ -291,18 +306,20 @@ function wrappingsOf({ wrapped }: Settings, engine: EngineCliOptions): string[] 
   const [[first, what] = []] = wrapped;
   const isNew = engine.store === 'disk' && !engine.cluster.isJoining && !hasCounters(engine.dataDir);
   if (first !== undefined && isNew) {
-    throw new UsageError(`${first} has ${what}, which would be part of the value: leave that out`);
+    throw new UsageError(
+      `${first} has ${what}, which would become part of the value: set the variable to the bare value`,
+    );
   }
   const store = wrapped.get('STORE');
   if (store !== undefined) {
     throw new UsageError(
-      `STORE has ${store}, which would be part of the prefix: leave that out. If the counters are under such a prefix, give it with --store`,
+      `STORE has ${store}, which would become part of the prefix in etcd: set the variable to the bare value. If your counters really are under that prefix, pass it with --store instead`,
     );
   }
   return Array.from(
     wrapped,
     ([name, each]) =>
-      `${name} has ${each}, which is part of the value: before you leave that out, see who else uses it`,
+      `${name} has ${each}, which is treated as part of the value: before you correct it, check whether clients, peers or stored counters depend on the current value`,
   );
 }
 
@@ -317,7 +334,7 @@ function hostFrom(host: string, name: string): string {
 
 function nodeIdFrom(id: string, name: string): string {
   const why = id.includes('~')
-    ? "has a '~', which separates the suffix in replica ids"
+    ? "must not contain '~', which is reserved for the suffix of replica ids"
     : nameFault(id, MAX_NODE_ID_BYTES);
   if (why !== undefined) throw new UsageError(`${name} ${why}`);
   return id;
@@ -332,7 +349,7 @@ function prefixFrom(prefix: string, name: string): string {
 function tokensFrom(lines: string, name: string): readonly string[] {
   const tokens = linesOf(lines);
   if (tokens.every((token) => /^[\x21-\x7e]+$/.test(token))) return tokens;
-  throw new UsageError(`${name} must hold a token of printable ASCII characters without blanks`);
+  throw new UsageError(`${name} must hold a token of printable ASCII characters without spaces`);
 }
 
 function originFrom(origin: string, name: string): string {

@@ -16,12 +16,12 @@ import type { ValuesOf } from '../../common/cli/settings.ts';
 export const tlsFlags = {
   tlsCert: flag.file(
     '--tls-cert PATH',
-    'the certificate, in PEM, with any intermediate certificates after it',
+    "the server's certificate in PEM format, followed by any intermediate certificates",
   ),
-  tlsKey: flag.file('--tls-key PATH', 'its private key, in PEM, without a passphrase'),
+  tlsKey: flag.file('--tls-key PATH', "the certificate's private key in PEM format, without a passphrase"),
   tlsCa: flag.file(
     '--tls-ca PATH',
-    "the certificates of the CAs that peers' certificates must be from, whatever name they are for (default: those that Node.js trusts, and the peer's name or address)",
+    "the CA certificates for verifying peers; any certificate that these CAs signed is accepted, regardless of its host name (default: use the CAs that Node.js trusts, and check the peer's name or address)",
   ),
 };
 
@@ -29,7 +29,7 @@ export const tlsFlags = {
 export function tlsFrom({ tlsCert, tlsKey, tlsCa }: ValuesOf<typeof tlsFlags>): TlsMaterial | undefined {
   const own = certificateAndKey(tlsCert, tlsKey, ['--tls-cert', '--tls-key']);
   if (own !== undefined) return { ...own, ca: tlsCa && certificatesIn(tlsCa).pem };
-  if (tlsCa !== undefined) throw new UsageError(`${tlsCa.name} is given with --tls-cert and --tls-key`);
+  if (tlsCa !== undefined) throw new UsageError(`${tlsCa.name} requires --tls-cert and --tls-key`);
   return undefined;
 }
 
@@ -45,14 +45,14 @@ export function certificateAndKey(
   if (certificate === undefined || privateKey === undefined) {
     const given = certificate ?? privateKey;
     if (given === undefined) return undefined;
-    throw new UsageError(
-      `${given.name} is given alone: ${certFlag} and ${keyFlag} are given together, or neither`,
-    );
+    throw new UsageError(`${given.name} requires ${given === certificate ? keyFlag : certFlag}`);
   }
   const { pem: cert, first } = certificatesIn(certificate);
   const key = privateKey.content();
   if (!first.checkPrivateKey(privateKeyIn(privateKey, key))) {
-    throw new UsageError(`${privateKey.place} is not the key of the certificate in ${certificate.place}`);
+    throw new UsageError(
+      `${privateKey.place} is not the private key for the certificate in ${certificate.place}`,
+    );
   }
   return { cert, key };
 }
@@ -62,7 +62,7 @@ export function certificateFault({ cert }: TlsMaterial): string | undefined {
   const { validFrom, validTo } = new X509Certificate(cert);
   const nowMs = wallClockMs();
   if (timeFrom(validFrom) > nowMs) return `the certificate is not valid before ${validFrom}`;
-  return timeFrom(validTo) < nowMs ? `the certificate has expired: ${validTo}` : undefined;
+  return timeFrom(validTo) < nowMs ? `the certificate expired on ${validTo}` : undefined;
 }
 
 interface Certificates {
@@ -82,7 +82,8 @@ export function certificateFigures(
     [labelsText({ flag: `--${of}-ca` }), Math.max(...endsOf(material?.ca))],
   ]);
   const value = new Map(ends.filter(([, seconds]) => Number.isFinite(seconds)));
-  const help = 'When certificates end, in seconds since 1970, by the flag that names their file.';
+  const help =
+    'Expiry time of the certificates in use, in seconds since 1970, by the flag that names their file.';
   return value.size === 0 ? [] : [{ name: 'certificate_end_time_seconds', help, value }];
 }
 
@@ -97,7 +98,9 @@ export function certificatesIn(certificates: NamedFile): { pem: string; first: X
   try {
     return { pem, first: new X509Certificate(pem) };
   } catch (error) {
-    throw new UsageError(`${certificates.place} is not a certificate in PEM: ${asError(error).message}`);
+    throw new UsageError(
+      `${certificates.place} is not a certificate in PEM format: ${asError(error).message}`,
+    );
   }
 }
 
@@ -106,8 +109,8 @@ function privateKeyIn({ place }: NamedFile, pem: string): ReturnType<typeof crea
     return createPrivateKey(pem);
   } catch (error) {
     const why = pem.includes('ENCRYPTED')
-      ? 'has a passphrase, which cannot be given'
-      : `is not a private key in PEM: ${asError(error).message}`;
+      ? 'has a passphrase, which is not supported: decrypt the key first, for example with openssl pkey'
+      : `is not a private key in PEM format: ${asError(error).message}`;
     throw new UsageError(`${place} ${why}`);
   }
 }

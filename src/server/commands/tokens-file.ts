@@ -27,7 +27,9 @@ export function restrictedTokensFrom(
 ): RestrictedToken[] {
   if (file === undefined) return [];
   if (full === undefined) {
-    throw new UsageError(`${file.name} is given with --token-file: it restricts tokens besides that one`);
+    throw new UsageError(
+      `${file.name} requires --token-file: without a main token, anybody can write, so restricted tokens would have no effect`,
+    );
   }
   const lines = file.text().split(/\r\n?|\n/);
   // Refuse an empty file, because another program may be in the middle of rewriting it. To revoke all tokens, an
@@ -38,26 +40,28 @@ export function restrictedTokensFrom(
     const line = text.trim();
     const fault = (why: string): UsageError => new UsageError(`${file.place}, line ${index + 1}: ${why}`);
     if (line === '' || line.startsWith('#')) continue;
-    if (tokens.length === MAX_TOKENS) throw fault(`there are more than ${MAX_TOKENS} tokens`);
+    if (tokens.length === MAX_TOKENS)
+      throw fault(`the file can have at most ${MAX_TOKENS} lines with tokens`);
     const [, token, key, limit = 'Infinity', toIncrement, readKey, toRead = ''] = LINE.exec(line) ?? [];
     if (token === undefined) {
       throw fault(
-        'a line is TOKEN increment PREFIX or TOKEN increment-key KEY, with a limit increment:1 or increment-key:1, or TOKEN read PREFIX or TOKEN read-key KEY',
+        'expected TOKEN increment PREFIX, TOKEN increment-key KEY, TOKEN read PREFIX or TOKEN read-key KEY; to limit the amount, write increment:N or increment-key:N',
       );
     }
     const action = toIncrement === undefined ? 'read' : 'increment';
     const keyOrPrefix = toIncrement ?? toRead;
     const maxAmount = action === 'read' ? 0 : Number(limit);
     if (action === 'increment' && maxAmount === 0)
-      throw fault('the limit of an increment is a whole number from 1');
+      throw fault('the limit after the colon must be at least 1');
     if (token.length > MAX_TOKEN_CHARS || !/^[\x21-\x7e]+$/.test(token)) {
-      throw fault(`a token is 1 to ${MAX_TOKEN_CHARS} printable ASCII characters without blanks`);
+      throw fault(`a token must be 1 to ${MAX_TOKEN_CHARS} printable ASCII characters without spaces`);
     }
     const isPrefix = (key ?? readKey) === undefined;
     // An empty prefix is valid: `TOKEN read` permits reading every counter.
     const why = keyOrPrefix === '' && isPrefix ? undefined : nameFault(keyOrPrefix);
     if (why !== undefined) throw fault(`the ${isPrefix ? 'prefix' : 'key'} ${why}`);
-    if (full.includes(token)) throw fault('this is a token that permits everything');
+    if (full.includes(token))
+      throw fault('this token is also a main token, which permits everything: choose a different one');
     tokens.push({ token, action, keyOrPrefix, isPrefix, maxAmount });
   }
   return tokens;

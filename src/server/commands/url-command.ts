@@ -18,8 +18,13 @@ export const withoutVariable = <Value>(declared: Flag<Value>): Flag<Value> => ({
 });
 
 export const urlFlags = {
-  url: withoutVariable(flag.text('--url URL', 'a running server, with any store: http://HOST:PORT', urlFrom)),
-  tokens: { ...serverFlags.tokens, help: "a file with the server's token, if it needs one; or set TOKEN" },
+  url: withoutVariable(
+    flag.text('--url URL', 'the URL of a running server, e.g. http://localhost:8080', urlFrom),
+  ),
+  tokens: {
+    ...serverFlags.tokens,
+    help: "a file with the server's main token, if it has one; or set the variable TOKEN",
+  },
 };
 
 export const prefixFlag = (help: string): Flag<string> =>

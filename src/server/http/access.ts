@@ -54,7 +54,7 @@ export function checkHost(
   if (authority === undefined || (isReachable && allowedHosts.length === 0)) return;
   const { host } = authority;
   if (isLocalOrAddress(host) || allowedHosts.includes(host) || host === own) return;
-  throw new ApiError('unknown_host', `this server is not known as '${host}'; see --allow-host`);
+  throw new ApiError('unknown_host', `this server does not accept the host name '${host}'; see --allow-host`);
 }
 
 /**
@@ -94,7 +94,10 @@ function check(
   if (needed === 'read') return readGrantOf(access, request, query);
   if (needed === 'increment') return grantOf(access, request, query);
   if (grantOf(access, request) !== 'everything') {
-    throw new ApiError('forbidden', 'this token only permits incrementing or reading some counters');
+    throw new ApiError(
+      'forbidden',
+      'this request requires the main token; a restricted token only permits incrementing or reading some counters',
+    );
   }
   if (needed === 'local') checkLocal(access, request, authority);
   return 'everything';
@@ -112,7 +115,7 @@ function grantOf({ tokens }: Access, { headers }: IncomingMessage, query = ''): 
   if (grant === 'everything' && inHeader === '') {
     throw new ApiError(
       'unauthorized',
-      'send this token in the header Authorization: Bearer TOKEN, because queries end up in logs',
+      'the main token is not accepted in the query, because URLs end up in logs: send it in the header Authorization: Bearer TOKEN',
     );
   }
   if (grant !== undefined) return grant;
@@ -123,7 +126,7 @@ const tokenIn = (query: string): string =>
   query.includes('token=') ? (new URLSearchParams(query).get('token') ?? '') : '';
 
 const tokenIsMissing = (): ApiError =>
-  new ApiError('unauthorized', 'this needs the header Authorization: Bearer TOKEN');
+  new ApiError('unauthorized', 'this request requires the header Authorization: Bearer TOKEN');
 
 /**
  * Returns what a request may read. That is everything, unless the server is private. On a private server, a request
@@ -219,7 +222,7 @@ function checkLocal(access: Access, { socket }: IncomingMessage, authority: Auth
   if (isLoopback(socket.remoteAddress ?? '')) return checkHost(access, authority, false);
   throw new ApiError(
     'not_local',
-    'without a token, this is accepted from the same machine only; see --token-file',
+    'this server has no token, so it only accepts this request from its own machine; see --token-file',
   );
 }
 
@@ -244,7 +247,7 @@ export function checkOrigin(
     if (authority !== undefined && isOriginOf(origin, authority)) return;
   }
   if (!isAllowed(access, origin)) {
-    throw new ApiError('foreign_origin', `pages of ${origin} may not use this server; see --allow-origin`);
+    throw new ApiError('foreign_origin', `pages from ${origin} may not use this server; see --allow-origin`);
   }
 }
 
@@ -267,7 +270,7 @@ export function returnUrl(
     // Collapse leading slashes, because a browser reads `//name` as a URL on another host.
     return pathname.replace(/^\/+/, '/') + search + hash;
   }
-  throw new ApiError('foreign_origin', `return_to may not lead to ${origin}; see --allow-origin`);
+  throw new ApiError('foreign_origin', `return_to may not redirect to ${origin}; see --allow-origin`);
 }
 
 /** Returns the CORS headers that let a page read the response, or no headers if its origin is not allowed. */

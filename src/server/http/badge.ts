@@ -18,12 +18,15 @@ const label = optional(
   nameOf(
     'the label',
     'invalid_label',
-    'What a badge says before the value: 1 to 256 bytes of UTF-8 without control characters.',
+    'The text that a badge shows before the value: 1 to 256 bytes of UTF-8 without control characters.',
   ),
 );
 
 const etagHeader: HeaderWords = {
-  ETag: { description: 'Of this picture, for `If-None-Match`.', schema: { type: 'string' } },
+  ETag: {
+    description: 'Identifies this version of the image, for use in `If-None-Match`.',
+    schema: { type: 'string' },
+  },
 };
 
 /** The length of a badge's ETag in Base64 characters, which gives 132 bits of its SHA-256 hash. */
@@ -41,7 +44,7 @@ const BADGE_HEADERS = {
 const query = {
   label: {
     ...label,
-    description: 'What the badge says before the value, instead of the key. What has no room is cut.',
+    description: 'The text to show before the value. The default is the key. Long text is truncated.',
     example: 'Likes',
   },
 };
@@ -64,26 +67,26 @@ export const badge = route('GET /badge/{key}.svg', {
     minus: {
       ...optional(counterKey),
       description:
-        'The key of a counter whose value is subtracted, such as that of likes that were taken back.',
+        'The key of a second counter whose value is subtracted, for example a counter of likes that were taken back.',
       example: 'likes/undone',
     },
   },
   words: {
     tag: 'Counters',
     summary: 'Show a counter as a badge',
-    description: 'A small picture with a label and the value, for pages of any origin.',
+    description: 'A small SVG image with a label and the value. Any site can embed it.',
     headers: {
       'If-None-Match': {
         schema: { type: 'string' },
         errors: [],
         isOptional: true,
-        description: 'The `ETag` of a picture that the client has. Browsers send it by themselves.',
+        description: 'The `ETag` of the image that the client has cached. Browsers send it automatically.',
         example: '"k3f9qz"',
       },
     },
     responses: {
       200: { ...picture, headers: etagHeader },
-      304: { description: 'The client has it already.', headers: etagHeader },
+      304: { description: 'The cached image is still current.', headers: etagHeader },
     },
     errors: storeErrors.read,
   },
@@ -115,7 +118,7 @@ export const countView = route('GET /views/{key}.svg', {
       schema: { type: 'string' },
       isOptional: true,
       example: 'visitor-1',
-      description: 'A text that stands for a visitor, whose further views do not count.',
+      description: 'An id for a visitor. Further views with the same id are not counted.',
       // An <img> cannot show an error message, so accept any value, and do not refuse misspellings of the name.
       errors: [],
       spellings: /^once$/,
@@ -128,8 +131,8 @@ export const countView = route('GET /views/{key}.svg', {
     tag: 'Counters',
     summary: 'Count a view and show the badge',
     description:
-      'For pages without scripts. The operator allows it for the counters below a prefix (`--count-views`). `HEAD` and ' +
-      'prefetches do not count.',
+      'Adds 1 to a counter and returns its badge, so that a page can count views without a script or a token. The key must ' +
+      'begin with a prefix from `--count-views`. `HEAD` requests and prefetches are not counted.',
     responses: { 200: picture },
     errors: ['forbidden', 'overflow', ...storeErrors.raiseTo],
   },
@@ -138,7 +141,7 @@ export const countView = route('GET /views/{key}.svg', {
     if (!isViewed(access, key)) {
       throw new ApiError(
         'forbidden',
-        `views of ${JSON.stringify(key)} are not counted here; see --count-views`,
+        `views of ${JSON.stringify(key)} are not counted, because the key does not begin with a prefix from --count-views`,
       );
     }
     // Treat an idempotency key like a visitor id. This route needs no token, so anybody could otherwise fill the table
@@ -148,7 +151,10 @@ export const countView = route('GET /views/{key}.svg', {
     // Anybody can create counters through this route, so it stops creating them at half of --max-counters.
     const isNearlyFull = isView && (await store.health()).counters >= maxCounters / 2;
     if (isNearlyFull && (await store.read(key)).value === 0) {
-      throw new ApiError('too_many_counters', 'there are too many counters for views to add one');
+      throw new ApiError(
+        'too_many_counters',
+        'a view cannot create a new counter, because half of --max-counters is in use',
+      );
     }
     const value = isView
       ? (await store.increment([{ key, amount: 1, ...(once !== undefined && { once }) }])).values[0]

@@ -81,7 +81,10 @@ export async function readMessage(request: IncomingMessage): Promise<string> {
 function checkCodings({ headers }: IncomingMessage): void {
   const { 'content-encoding': encoding = '', 'transfer-encoding': transfer = 'chunked' } = headers;
   if (encoding !== '' && encoding.toLowerCase() !== 'identity') {
-    throw new ApiError('unsupported_encoding', `bodies must have no Content-Encoding, not ${encoding}`);
+    throw new ApiError(
+      'unsupported_encoding',
+      `Content-Encoding: ${encoding} is not supported: send the body uncompressed`,
+    );
   }
   if (transfer.toLowerCase() !== 'chunked') {
     throw new ApiError(
@@ -140,7 +143,8 @@ function fieldsOfForm(text: string, { properties }: Schema): Readonly<Record<str
   }
   const fields = [...new URLSearchParams(text)];
   const names = new Set(fields.map(([name]) => name));
-  if (names.size < fields.length) throw new ApiError('invalid_body', 'the form has a field twice');
+  if (names.size < fields.length)
+    throw new ApiError('invalid_body', 'the form has the same field more than once');
   const schemas = new Map<string, Schema>(Object.entries(Object(properties)));
   return Object.fromEntries(fields.map(([name, value]) => [name, fieldFrom(value, schemas.get(name))]));
 }

@@ -45,18 +45,18 @@ export function answerClientError(error: Error, socket: Duplex, connections: Con
 function errorOf(code: unknown): ApiError {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
-      return new ApiError('head_too_large', 'the head of the request is too large');
+      return new ApiError('head_too_large', 'the URL and headers of the request are too large');
     case 'ERR_HTTP_REQUEST_TIMEOUT':
       return new ApiError('timeout', 'the request took too long to arrive');
     case 'HPE_INVALID_VERSION':
     case 'HPE_PAUSED_H2_UPGRADE':
-      return new ApiError('unsupported_version', 'the version of HTTP must be 1.1 or 1.0');
+      return new ApiError('unsupported_version', 'the HTTP version must be 1.1 or 1.0');
     case 'HPE_INVALID_URL':
       return new ApiError(
         'bad_request',
         'the URL has characters that must be percent-encoded, such as %C3%A9',
       );
     default:
-      return new ApiError('bad_request', 'this is not HTTP');
+      return new ApiError('bad_request', 'the request is not valid HTTP');
   }
 }

@@ -24,7 +24,7 @@ export const read = route('GET /counter/{key}', {
   words: {
     tag: 'Counters',
     summary: 'Read a counter',
-    description: 'A counter that was never incremented is 0 and has no nodes.',
+    description: 'A counter that was never incremented has the value 0, and its `nodes` is empty.',
     responses: { 200: { ...json('The counter.', 'Counter', counter), canBeText: true } },
     errors: storeErrors.read,
   },
@@ -44,12 +44,15 @@ const MAX_KEYS = 1000;
 const keys: Parameter<readonly string[]> = {
   schema: { type: 'array', minItems: 1, maxItems: MAX_KEYS, items: key.schema },
   errors: key.errors,
-  description: 'The keys of the counters, a parameter for each.',
+  description: 'The keys of the counters to read. Repeat the parameter for each key.',
   example: ['likes', 'views'],
   isList: true,
   decode(all) {
     if (Array.isArray(all) && all.length > 0 && all.length <= MAX_KEYS) return all.map(key.decode);
-    throw new ApiError('invalid_key', `the query must have 1 to ${MAX_KEYS} keys: key=likes&key=views`);
+    throw new ApiError(
+      'invalid_key',
+      `the query must have 1 to ${MAX_KEYS} keys, for example ?key=likes&key=views`,
+    );
   },
 };
 
@@ -61,7 +64,8 @@ export const readMany = route('GET /counters/values', {
   words: {
     tag: 'Counters',
     summary: 'Read the values of several counters',
-    description: 'In the order of the request. A counter that was never incremented is 0.',
+    description:
+      'Returns the values in the order of the keys in the request. A counter that was never incremented is 0.',
     responses: {
       200: json('The values.', 'Values', {
         counters: [
@@ -81,7 +85,7 @@ export const readMany = route('GET /counters/values', {
 const valuesReply = (counters: readonly NamedCounter[]): Reply =>
   jsonReply(JSON.stringify({ counters: counters.map(({ key: name, value }) => ({ key: name, value })) }));
 
-const nodeName = nameOf('the name of a node', 'invalid_nodes', 'The replica id of a server.');
+const nodeName = nameOf('a replica id in "nodes"', 'invalid_nodes', 'The replica id of a server.');
 
 const nodes: Shape<GCounter> = {
   schema: {
@@ -93,7 +97,10 @@ const nodes: Shape<GCounter> = {
   errors: nodeName.errors,
   decode(value) {
     if (!isObject(value)) {
-      throw new ApiError('invalid_nodes', '"nodes" must be an object of totals by node');
+      throw new ApiError(
+        'invalid_nodes',
+        '"nodes" must be an object that maps replica ids to totals, such as {"node-1": 5}',
+      );
     }
     return new Map(
       Object.entries(value).map(([name, total]) => {
@@ -111,7 +118,7 @@ const floor = wholeNumber(
   'the floor',
   0,
   'invalid_floor',
-  'A lower bound: the value is at least this, whoever counted it.',
+  'A lower bound: the value of the counter is at least this, even if its totals add up to less.',
 );
 
 export const merge = route('POST /counter/merge/{key}', {
@@ -129,15 +136,15 @@ export const merge = route('POST /counter/merge/{key}', {
     tag: 'Counters',
     summary: 'Merge totals into a counter',
     description:
-      'Takes the larger total for each node, so that merging again, or in another order, does no harm. The body is what ' +
-      '`/counter/sync/{key}` of another server has responded with, as it stands; its `key` must be that of the path. It ' +
-      'can be longer than 64 KiB: by 800 bytes for each node that a counter can have (`--max-nodes`).',
+      'Keeps the larger total for each replica id, so merges can safely be repeated or reordered. You can send the response ' +
+      'of `/counter/sync/{key}` from another server unchanged. If the body has a `key`, it must match the path. The body ' +
+      'can be up to 64 KiB, plus 800 bytes times `--max-nodes`.',
     responses: { 200: json('The counter after the merge.', 'Counter', counter) },
     errors: storeErrors.merge,
   },
   async handle({ store }, { body, ...exchange }) {
     if (body.key !== undefined && body.key !== exchange.key) {
-      throw new ApiError('invalid_key', 'the key in the body is not the one in the path');
+      throw new ApiError('invalid_key', 'the key in the body differs from the key in the path');
     }
     const parts = body.floor === undefined ? body.nodes : new Map(body.nodes).set(LOWER_BOUND, body.floor);
     return jsonReply(counterJson(await store.merge(exchange.key, parts)));
@@ -154,7 +161,10 @@ const merges: Shape<readonly ReturnType<typeof oneMerge.decode>[]> = {
   errors: oneMerge.errors,
   decode(value) {
     if (Array.isArray(value) && value.length <= MAX_MERGES) return value.map(oneMerge.decode);
-    throw new ApiError('invalid_body', `"counters" must be a list of up to ${MAX_MERGES} {"key", "nodes"}`);
+    throw new ApiError(
+      'invalid_body',
+      `"counters" must be a list of up to ${MAX_MERGES} objects with "key" and "nodes"`,
+    );
   },
 };
 
@@ -172,8 +182,8 @@ export const mergeMany = route('POST /counters/merge', {
     tag: 'Counters',
     summary: 'Merge totals into several counters',
     description:
-      'Merges each counter as `/counter/merge/{key}` does. After an error, some of them may have been merged; repeating ' +
-      'the request does no harm.',
+      'Merges each counter as `/counter/merge/{key}` does. The request is not atomic: after an error, some of the counters ' +
+      'may have been merged. It is safe to repeat the request.',
     responses: {
       200: json('The values after the merges, in the order of the request.', 'Values', {
         counters: [{ key: 'likes', value: 8 }],
@@ -195,8 +205,9 @@ export const sync = route('GET /counter/sync/{key}', {
   access: 'token',
   words: {
     tag: 'Counters',
-    summary: 'Read what to merge elsewhere',
-    description: 'The state of a counter, to be sent to `/counter/merge/{key}` of another server.',
+    summary: "Read a counter's totals for merging",
+    description:
+      'Returns the state of a counter in the form that `/counter/merge/{key}` on another server accepts.',
     responses: {
       200: json('The state.', 'CounterState', { key: 'likes', nodes: { 'node-1': 5, 'node-2': 3 } }),
     },
@@ -207,7 +218,6 @@ export const sync = route('GET /counter/sync/{key}', {
     return jsonReply(`{"key":${JSON.stringify(found.key)},${partsJson(found)}}`);
   },
 });
-
 
 /** The key of the shared counter, which is the one that `/count`, `/increment` and `/sync` use without naming a key. */
 export const SHARED_KEY = 'default';
@@ -226,7 +236,8 @@ export const count = route('GET /count', {
   words: {
     tag: 'Shared counter',
     summary: 'Read the shared counter',
-    description: 'Its key is `default`: it is also at `/counter/default`.',
+    description:
+      'The shared counter is the counter with the key `default`, so you can also read it at `/counter/default`.',
     responses: { 200: { ...shared, canBeText: true } },
     errors: storeErrors.read,
   },
@@ -241,7 +252,7 @@ const lowerBound = wholeNumber(
   'the count',
   0,
   'invalid_count',
-  'The value is raised to this if it is lower.',
+  'The lower bound. If the value of the counter is lower, it is raised to this.',
 );
 
 export const syncShared = route('POST /sync', {
@@ -257,7 +268,7 @@ export const syncShared = route('POST /sync', {
   words: {
     tag: 'Shared counter',
     summary: 'Raise the shared counter to a lower bound',
-    description: 'Raises the value to `count` if it is lower. To repeat it does no harm.',
+    description: 'Raises the value to `count` if it is lower. It is safe to repeat the request.',
     responses: { 200: shared },
     errors: storeErrors.raiseTo,
   },

@@ -30,13 +30,13 @@ const howMany = wholeNumber(
   'the amount',
   1,
   'invalid_amount',
-  'How much is added to the counter. If left out, 1.',
+  'The amount to add to the counter. The default is 1.',
 );
 const amount = optional(howMany);
 
 const amountInQuery: Parameter<number | undefined> = {
   ...amount,
-  description: 'The same as `amount` in the body. If both are there, they must be equal.',
+  description: 'The same as `amount` in the body. If the request has both, they must be equal.',
   example: 5,
   alsoCalled: [
     'by',
@@ -58,14 +58,14 @@ const once: Shape<string | undefined> = optional(
   nameOf(
     'once',
     'invalid_body',
-    'A text that stands for a visitor, of 1 to 256 bytes of UTF-8 without control characters. Further increments of the ' +
-      'counter with the same text do not count for some days (`once_days` of `/health`).',
+    'An id for a visitor: 1 to 256 bytes of UTF-8 without control characters. Further increments of this counter with the ' +
+      'same id are not counted while the server remembers the visitor (see `once_days` in `/health`).',
   ),
 );
 
 const onceInQuery: Parameter<string | undefined> = {
   ...once,
-  description: 'The same as `once` in the body. If both are there, they must be equal.',
+  description: 'The same as `once` in the body. If the request has both, they must be equal.',
   example: 'visitor-1',
 };
 
@@ -88,8 +88,8 @@ const returnTo: Shape<string | undefined> = optional({
     type: 'string',
     minLength: 1,
     description:
-      'For forms: the page that a browser is led to instead of the badge. It must be of this server, or of an origin that ' +
-      '`--allow-origin` names.',
+      'For HTML forms: the URL to redirect the browser to, instead of the badge. It must be on this server, or on an origin ' +
+      'that `--allow-origin` lists.',
   },
   errors: ['invalid_body'],
   decode(value) {
@@ -119,10 +119,16 @@ type Asked = Pick<IncrementRequest, 'amount' | 'once'>;
 function incrementOf(name: string, body: Asked, inQuery: Partial<Asked> = {}): Increment {
   const { amount: by = body.amount, once: visitor = body.once } = inQuery;
   if (by !== (body.amount ?? by)) {
-    throw new ApiError('invalid_amount', 'the query and the body have different amounts: send one of them');
+    throw new ApiError(
+      'invalid_amount',
+      'the query and the body have different amounts: send only one of them',
+    );
   }
   if (visitor !== (body.once ?? visitor)) {
-    throw new ApiError('invalid_body', 'the query and the body differ in once: send one of them');
+    throw new ApiError(
+      'invalid_body',
+      'the query and the body have different values for "once": send only one of them',
+    );
   }
   const one = { key: name, amount: by ?? 1 };
   return visitor === undefined ? one : { ...one, once: visitor };
@@ -147,7 +153,7 @@ interface Asking extends Exchange {
 const scope: HeaderWords = {
   'Idempotency-Scope': {
     description:
-      'Who knows the idempotency key: this server only, or every server on the same counters. A retry goes there.',
+      'Where a retry with the same idempotency key is safe: only at this server (`server`), or at any server that shares its store in etcd (`store`).',
     schema: { type: 'string', enum: ['server', 'store'] },
   },
 };
@@ -157,13 +163,13 @@ const scopeHeader = ({ memory }: Store): Record<string, string> => ({ 'idempoten
 
 const location: HeaderWords = {
   Location: {
-    description: 'The badge, relative to this path, or the page that the form names.',
+    description: 'The URL from `return_to`, or else the relative URL of the badge.',
     schema: { type: 'string' },
   },
 };
 
 const FORMS =
-  ' Pages can also send it as a form or as a beacon. A browser that submits a form is led to the badge of the counter.';
+  " Web pages can also send this request as an HTML form or with `navigator.sendBeacon`. A browser that submits a form is redirected to the counter's badge.";
 
 /**
  * Checks the token's permissions, and applies the increments atomically. `kind` says whether the route takes one
@@ -186,7 +192,8 @@ function countIncrements(
 const responsesOf = (answer: typeof counted) => ({
   200: { ...answer, canBeText: true, headers: scope },
   204: {
-    description: 'It is counted, and the browser that sent the form may not see the badge.',
+    description:
+      'The increment is counted. The browser that submitted the form is not redirected, because it is not permitted to see the badge.',
     headers: scope,
   },
   303: { ...answer, headers: { ...scope, ...location } },
@@ -224,7 +231,11 @@ const countedJson = ({ hasCounted }: Counted, { once: visitor }: Increment, inde
 const incrementJson = (result: Counted, one: Increment, index = 0): string =>
   `{"key":${JSON.stringify(one.key)},"node_id":${JSON.stringify(result.nodeId)},"new_value":${result.values[index] ?? 0}${countedJson(result, one, index)}}`;
 
-const counted = json('It is counted.', 'Incremented', { key: 'likes', node_id: 'node-1', new_value: 8 });
+const counted = json('The increment is counted.', 'Incremented', {
+  key: 'likes',
+  node_id: 'node-1',
+  new_value: 8,
+});
 
 export const increment = route('POST /counter/incr/{key}', {
   name: 'increment',
@@ -255,7 +266,10 @@ const increments: Shape<readonly Increment[]> = {
   errors: ['invalid_increments', ...oneOfMany.errors],
   decode(value) {
     if (!Array.isArray(value) || value.length === 0) {
-      throw new ApiError('invalid_increments', '"increments" must be a list of {"key", "amount"}');
+      throw new ApiError(
+        'invalid_increments',
+        '"increments" must be a non-empty list of objects such as {"key": "likes", "amount": 1}',
+      );
     }
     return value.map((each: unknown, index) => {
       try {
@@ -277,8 +291,11 @@ export const incrementMany = route('POST /counters/incr', {
   isWrite: true,
   query: {
     ...queryOfOne,
-    amount: notInQuery(amountInQuery, 'the amounts of several increments go into the body, not the query'),
-    once: notInQuery(onceInQuery, 'for several increments, once goes into the body, not the query'),
+    amount: notInQuery(
+      amountInQuery,
+      'in a batch, put "amount" in each increment in the body, not in the query',
+    ),
+    once: notInQuery(onceInQuery, 'in a batch, put "once" in each increment in the body, not in the query'),
   },
   body: {
     name: 'BatchRequest',
@@ -288,11 +305,12 @@ export const incrementMany = route('POST /counters/incr', {
   words: {
     tag: 'Counters',
     summary: 'Increment several counters at once',
-    description: 'Counts all of the increments or none. A counter may be among them more than once.',
+    description:
+      'The batch is atomic: either all increments are counted, or none. The same key may appear more than once.',
     headers: retryKey,
     responses: {
       200: {
-        ...json('All are counted.', 'BatchResult', {
+        ...json('All increments are counted.', 'BatchResult', {
           results: [
             { key: 'likes', node_id: 'node-1', new_value: 9 },
             { key: 'views', node_id: 'node-1', new_value: 2 },
@@ -321,7 +339,7 @@ export const incrementShared = route('POST /increment', {
   words: {
     tag: 'Shared counter',
     summary: 'Increment the shared counter',
-    description: `Responds when the increment is durable. Without an amount, it is by 1.${FORMS}`,
+    description: `Responds when the increment is durable. The default amount is 1.${FORMS}`,
     headers: retryKey,
     responses: responsesOf(shared),
     errors: storeErrors.increment,

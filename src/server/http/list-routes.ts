@@ -12,14 +12,14 @@ import { json, route } from './route.ts';
 import { NAME, nameOf } from './shape.ts';
 import { noPeriod } from './wishes.ts';
 
-const somePrefix = nameOf('the prefix', 'invalid_prefix', 'What keys begin with.');
+const somePrefix = nameOf('the prefix', 'invalid_prefix', 'The prefix that the keys must begin with.');
 
 /** The `prefix` query parameter. If it is empty or missing, all counters are selected. */
 export const prefix: Parameter<string> = {
   schema: { ...NAME, default: '' },
   errors: somePrefix.errors,
   isOptional: true,
-  description: 'Only counters whose keys begin with this.',
+  description: 'Includes only the counters whose keys begin with this prefix.',
   example: 'page/',
   decode: (text = '') => (text === '' ? text : somePrefix.decode(text)),
 };
@@ -31,8 +31,8 @@ const order: Parameter<(typeof ORDERS)[number]> = {
   errors: ['invalid_order'],
   isOptional: true,
   description:
-    'By their keys, or the largest values first. `balance` subtracts what `KEY/undone` has counted, and leaves out that ' +
-    'counter. Only the order of keys has a `cursor`.',
+    'The sort order. `key` sorts by key, and `value` puts the largest values first. `balance` is like `value`, but ' +
+    'subtracts the counter `KEY/undone` from each counter `KEY`, and omits the `/undone` counters. Only `key` supports `cursor`.',
   example: 'key',
   decode(text = 'key') {
     const found = ORDERS.find((each) => each === text);
@@ -47,7 +47,7 @@ const limit: Parameter<number> = {
   schema: { type: 'integer', minimum: 1, maximum: MAX_PAGE, default: 100 },
   errors: ['invalid_limit'],
   isOptional: true,
-  description: 'How many counters a page may have.',
+  description: 'The maximum number of counters in the response.',
   example: 10,
   decode(value = 100) {
     if (isTotal(value) && value >= 1 && value <= MAX_PAGE) return value;
@@ -60,13 +60,13 @@ const cursor: Parameter<string | undefined> = {
   schema: { type: 'string', pattern: '^[A-Za-z0-9_-]+$' },
   errors: ['invalid_cursor'],
   isOptional: true,
-  description: 'The `next_cursor` of the page before.',
+  description: 'The `next_cursor` of the previous page.',
   example: 'bGlrZXM',
   decode(text) {
     if (text === undefined) return undefined;
     const bytes = typeof text === 'string' ? Buffer.from(text, 'base64url') : Buffer.alloc(0);
     if (bytes.length > 0 && bytes.toString('base64url') === text) return bytes.toString();
-    throw new ApiError('invalid_cursor', 'the cursor must be the "next_cursor" of another page');
+    throw new ApiError('invalid_cursor', 'the cursor must be the "next_cursor" of the previous page');
   },
 };
 
@@ -80,9 +80,9 @@ export const list = route('GET /counters', {
     tag: 'Counters',
     summary: 'List counters',
     description:
-      'Counters in the order of their keys, by UTF-16 code units. Go on with the `next_cursor` of a page as `cursor`, ' +
-      'until it is null. A page ends early when it has 1 MiB of counters. With `order=value` it is one page: the counters ' +
-      'with the largest values, equal ones in the order of their keys, all as they were at one moment.',
+      'Lists counters sorted by key, in the order of UTF-16 code units. To get the next page, pass `next_cursor` as `cursor`, ' +
+      'until `next_cursor` is null. A page ends early when it reaches 1 MiB. With `order=value`, the response is a single ' +
+      'page of the largest counters, with ties sorted by key, and all its values are from the same moment.',
     responses: { 200: json('A page.', 'CounterPage', { counters: [counter], next_cursor: 'bGlrZXM' }) },
     errors: storeErrors.largest,
   },
@@ -93,7 +93,10 @@ export const list = route('GET /counters', {
       return pageReply(await store.list(query.prefix, query.cursor, query.limit + 1), query.limit, true);
     }
     if (query.cursor !== undefined) {
-      throw new ApiError('invalid_cursor', 'only the order of keys has a cursor: other lists are one page');
+      throw new ApiError(
+        'invalid_cursor',
+        'a cursor requires order=key: the other orders return a single page',
+      );
     }
     const largest =
       query.order === 'value'
@@ -148,15 +151,15 @@ export const watch = route('GET /counters/watch', {
     tag: 'Counters',
     summary: 'Watch counters change',
     description:
-      'A stream of server-sent events that goes on for as long as the client wants. The `data` of each is a `Counter` as ' +
-      'it is now, so a repeated event does no harm. The event `reset` means that the client has to list the counters; ' +
-      'later changes follow. A stream begins with it, unless `Last-Event-ID` shows where an earlier one broke off.',
+      'A stream of server-sent events that lasts until the client disconnects. The `data` of each event is a `Counter` with ' +
+      'its current value, so a repeated event is harmless. A `reset` event tells the client to list the counters, because ' +
+      'only later changes follow. Every stream begins with `reset`, unless it can resume from `Last-Event-ID`.',
     headers: {
       'Last-Event-ID': {
         schema: { type: 'string' },
         errors: [],
         isOptional: true,
-        description: 'The id of the last event that the client has received. Browsers send it by themselves.',
+        description: 'The id of the last event that the client has received. Browsers send it automatically.',
         example: 'k3f9qz-17',
       },
     },

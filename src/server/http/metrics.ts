@@ -133,33 +133,37 @@ export class Metrics {
       ...family(
         'http_requests_total',
         'counter',
-        'Requests answered.',
+        'HTTP requests answered.',
         routes.flatMap(([route, { counts }]) =>
           [...counts].map(([labels, count]) => `{route="${route}",${labels}} ${count}`),
         ),
       ),
-      ...histogramFamily('http_request_duration_seconds', 'Time from a request to its answer.', (name) =>
-        routes.flatMap(([route, { duration }]) => duration.lines(name, `route="${route}",`)),
+      ...histogramFamily(
+        'http_request_duration_seconds',
+        'Time from receiving a request to sending its response.',
+        (name) => routes.flatMap(([route, { duration }]) => duration.lines(name, `route="${route}",`)),
       ),
-      ...family('increments_total', 'counter', 'Increments stored since the start.', [
+      ...family('increments_total', 'counter', 'Increments stored since the server started.', [
         ` ${this.#increments}`,
       ]),
       ...histogramFamily(
         'flush_increments',
-        'Increments that share one commit: a sync of the log, or a transaction.',
+        'Number of increments in each commit, which is one disk sync or one etcd transaction.',
         (name) => this.#commitSizes.lines(name),
       ),
-      ...histogramFamily('flush_duration_seconds', 'Time of a commit.', (name) =>
-        this.#commitSeconds.lines(name),
+      ...histogramFamily(
+        'flush_duration_seconds',
+        'Duration of each commit to the disk or to etcd.',
+        (name) => this.#commitSeconds.lines(name),
       ),
       ...histogramFamily(
         'store_read_duration_seconds',
-        'Time to read counters that are not on this machine; those that wait share a read.',
+        'Duration of each read from etcd. Concurrent requests share one read.',
         (name) => this.#readSeconds.lines(name),
       ),
       ...histogramFamily(
         'event_loop_lag_seconds',
-        'How late timers are: how long what arrives has to wait for its turn.',
+        'Event loop delay: how long a new request has to wait before the server can look at it.',
         (name) => this.#loopLagSeconds.lines(name),
       ),
       ...[...all, ...limitFigures(this.#limits, all)].flatMap(({ name, type = 'gauge', help, value }) =>
@@ -180,7 +184,7 @@ function limitFigures(limits: Limits, figures: readonly Figure[]): Figure[] {
     const limit = limits[flag];
     return limit === undefined || typeof value !== 'number' ? [] : [[labelsText({ flag }), value / limit]];
   });
-  const help = 'The used share of each limit, by the flag that sets it.';
+  const help = 'Fraction of each limit that is in use, by the flag that sets the limit.';
   return used.length === 0 ? [] : [{ name: 'limit_used_ratio', help, value: new Map(used) }];
 }
 

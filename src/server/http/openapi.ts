@@ -29,7 +29,7 @@ export function openApiDocument(version: string): Schema {
       license: { name: 'MIT', identifier: 'MIT' },
     },
     // Use a relative URL, because a proxy may serve the API under a path prefix.
-    servers: [{ url: '.', description: 'The server that this document is from.' }],
+    servers: [{ url: '.', description: 'The server that provided this document.' }],
     tags: Object.entries(tags).map(([name, description]) => ({ name, description })),
     paths,
     components: {
@@ -40,34 +40,35 @@ export function openApiDocument(version: string): Schema {
           type: 'http',
           scheme: 'bearer',
           description:
-            'The token of the server (`--token-file`), if it has one. For increments a restricted token (`--tokens-file`) ' +
-            'will do. Reading needs one only with `--private`.',
+            "The server's main token (`--token-file`), if it has one. Increments also accept a restricted token " +
+            '(`--tokens-file`). Reading only requires a token if the server runs with `--private`.',
         },
         tokenInQuery: {
           type: 'apiKey',
           in: 'query',
           name: 'token',
-          description: 'A restricted token, for pictures and forms, which have no headers.',
+          description:
+            'A restricted token in the query, for images and HTML forms, which cannot send headers.',
         },
       },
     },
   };
 }
 
-const DESCRIPTION = `Amounts, totals and values are whole numbers up to 2^53 − 1. A member of a body that the API does not know is
-refused, so that a misspelled \`amount\` does not count as 1; a client has to ignore the members of a response that it does not know.
+const DESCRIPTION = `Amounts, totals and values are whole numbers up to 2^53 − 1. The server refuses unknown members in a request
+body, so that a misspelled \`amount\` does not count as 1. Clients must ignore unknown members in a response.
 
-HEAD works wherever GET does. A path that is not in this document is answered with 404 \`not_found\`, another method with
-405 \`method_not_allowed\` and the header \`Allow\`, and a preflight request of a page whose origin the server allows with 204.
+HEAD works wherever GET does. An unknown path gets 404 \`not_found\`. An unsupported method gets 405
+\`method_not_allowed\` with an \`Allow\` header. A CORS preflight request from an allowed origin gets 204.
 
-An increment whose response was lost may have been counted. To repeat it safely, give each increment an \`Idempotency-Key\`
-of its own.`;
+An increment whose response was lost may have been counted. To make retries safe, send a unique \`Idempotency-Key\`
+with each increment, and the same key with each retry.`;
 
 const tags: Readonly<Record<Words['tag'], string>> = {
-  Counters: 'Counters by their keys.',
-  'Shared counter': 'Short paths for the one counter `default`.',
-  Cluster: 'The servers that replicate the counters among each other. Not on etcd.',
-  Server: 'The server itself.',
+  Counters: 'Increment, read, list and merge counters by key.',
+  'Shared counter': 'Short paths for the counter with the key `default`.',
+  Cluster: 'Manage the servers that replicate counters to each other. Not available on etcd.',
+  Server: 'Health, metrics, backups and other information about the server.',
 };
 
 const securityOf = ({ access }: Route): readonly Schema[] => {
@@ -107,7 +108,7 @@ const keyInPath: PlacedParameter = {
   ...key,
   name: 'key',
   in: 'path',
-  description: 'The key of the counter. It is one segment of the path: a slash in it is sent as `%2F`.',
+  description: 'The key of the counter. It is one segment of the path, so encode any slash in it as `%2F`.',
   example: 'likes',
 };
 
@@ -261,22 +262,22 @@ function headersOf(codes: readonly ErrorCode[]): Readonly<Record<string, Schema>
 
 const headers: Readonly<Record<string, Schema>> = {
   'Retry-After': {
-    description: 'When to try again, in seconds from now.',
+    description: 'The number of seconds to wait before trying again.',
     schema: { type: 'integer', minimum: 1 },
   },
   'WWW-Authenticate': {
-    description: 'How to present the token.',
+    description: 'The authentication scheme for sending the token.',
     schema: { type: 'string', const: 'Bearer' },
   },
   'Accept-Encoding': {
-    description: 'The only coding that a body may have.',
+    description: 'Shows that request bodies must not be compressed.',
     schema: { type: 'string', const: 'identity' },
   },
 };
 
 const refused = {
   description: [
-    'A request of any kind may be refused with these:',
+    'Any request can fail with one of these errors:',
     '',
     ...generalErrors.map((code) => `- ${answerTo(code).status} \`${code}\`: ${errors[code][1]}`),
   ].join('\n'),
@@ -293,7 +294,10 @@ const errorSchemas: Readonly<Record<string, Schema>> = {
         required: ['code', 'message'],
         properties: {
           code: { $ref: '#/components/schemas/ErrorCode' },
-          message: { type: 'string', description: 'What is wrong, for people.' },
+          message: {
+            type: 'string',
+            description: 'A human-readable description of the error. Its wording can change.',
+          },
         },
       },
     },
@@ -302,6 +306,7 @@ const errorSchemas: Readonly<Record<string, Schema>> = {
   ErrorCode: {
     type: 'string',
     enum: Object.keys(errors),
-    description: 'For programs. A code never changes its meaning; later versions may have more.',
+    description:
+      'A machine-readable error code. A code never changes its meaning, but later versions may add codes.',
   },
 };

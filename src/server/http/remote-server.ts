@@ -127,7 +127,8 @@ export class RemoteServer {
         // case.
         const reason = response.message || ('code' in response ? String(response.code) : '');
         this.waitsFor = `${url.host} does not respond (${reason.trim()})`;
-        if (!this.#hasResponded) throw new Error(`${this.waitsFor}: check --url, and that the server runs`);
+        if (!this.#hasResponded)
+          throw new Error(`${this.waitsFor}: check --url, and that the server is running`);
       } else {
         this.#hasResponded = true;
         this.waitsFor = '';
@@ -175,8 +176,8 @@ function explained(response: HttpResponse): string {
   const { status, headers } = response;
   const message = decoded(response, Refusal)?.error.message;
   const answer = `answers ${status}${message === undefined ? '' : ` (${message})`}`;
-  if (status === 401 || status === 403) return `${answer}: give the server's own token with --token-file`;
-  if (status === 404) return `${answer}: check --url, and that the server is of this version`;
+  if (status === 401 || status === 403) return `${answer}: pass the server's main token with --token-file`;
+  if (status === 404) return `${answer}: check --url, and that the server is not older than this command`;
   if (status === 200) return 'is not a g-counter-server: check --url';
   return headers.location === undefined ? answer : `redirects to ${headers.location}: correct --url`;
 }

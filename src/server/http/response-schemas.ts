@@ -21,11 +21,14 @@ const ref = (name: string): Schema => ({ $ref: `#/components/schemas/${name}` })
 
 const key = text('The key of the counter.');
 const value: Schema = { ...TOTAL, description: 'The value of the counter.' };
-const nodeId = text('The node id of the server that has responded; on etcd, the slot that it holds.');
+const nodeId = text(
+  'The node id of the server that responded. On etcd, this is the name of the slot that the server holds.',
+);
 const nodes: Schema = {
   type: 'object',
   additionalProperties: TOTAL,
-  description: 'The total that each server has counted, by replica id. Their sum is the value.',
+  description:
+    'The total that each server has counted, by replica id. The value is their sum, or `floor` if that is larger.',
 };
 const lowerBound: Schema = {
   ...TOTAL,
@@ -33,44 +36,51 @@ const lowerBound: Schema = {
 };
 const counted: Schema = {
   type: 'boolean',
-  description: 'After an increment with `once`: false if the visitor had counted before.',
+  description:
+    'Only for an increment with `once`: false if the visitor had already been counted, so nothing was added.',
 };
-const address = text('Where a server is: `host:port`.');
+const address = text('The address of a server, as `host:port`.');
 const peers = listOf(address);
 const secondsAgo: Schema = { type: 'number', minimum: 0 };
 
 const healthFields = {
   node_id: nodeId,
-  counters: { ...TOTAL, description: 'How many counters there are.' },
+  counters: { ...TOTAL, description: 'The number of counters.' },
   idempotency_scope: {
     type: 'string',
     enum: ['server', 'store'],
     description:
-      'Who knows the idempotency keys of increments: this server only, or every server on the same counters.',
+      'Which servers recognize a retry: only this one (`server`), or all that share its store in etcd (`store`).',
   },
-  idempotency_window_s: { type: 'number', description: 'How long they are known, in seconds.' },
+  idempotency_window_s: {
+    type: 'number',
+    description: 'How long idempotency keys are remembered, in seconds.',
+  },
   idempotency_numbered: {
     type: 'boolean',
-    description: 'Whether keys such as `k3f9qz;n=17;done=15` free the memory of earlier ones.',
+    description:
+      'Whether the server supports numbered idempotency keys such as `k3f9qz;n=17;done=15`, which let it forget the requests that the client has finished with.',
   },
   once_days: {
     type: 'number',
-    description: 'How long visitors are remembered, for increments with `once`; 0 if there can be none.',
+    description:
+      'How many days visitors are remembered, for increments with `once`. It is 0 if the server does not support `once`.',
   },
 };
 
 const idempotencyAt = text(
-  'The name of this server in keys such as `k3f9qz;at=q83vEjRWeJA1;n=17;done=15`, which no other server counts.',
+  'The name of this server for idempotency keys such as `k3f9qz;at=q83vEjRWeJA1;n=17;done=15`. Other servers refuse a request whose key has this name after `at=`.',
 );
 
 const maxAmount: Schema = {
   ...TOTAL,
-  description: 'The most that a request can add to a counter with the token that came with this one.',
+  description:
+    'The largest amount that the token in this request may add to a counter at a time. If the token has several limits, this is the lowest.',
 };
 
 const balance: Schema = {
   type: 'integer',
-  description: 'In a list with `order=balance`: the value without that of `KEY/undone`.',
+  description: 'Only in a list with `order=balance`: the value minus the value of the counter `KEY/undone`.',
 };
 
 export const schemas = {
@@ -85,7 +95,10 @@ export const schemas = {
     { counted },
   ),
   BatchResult: object({
-    results: { ...listOf(ref('Incremented')), description: 'In the order of the request.' },
+    results: {
+      ...listOf(ref('Incremented')),
+      description: 'The result of each increment, in the order of the request.',
+    },
   }),
   CounterPage: object({
     counters: listOf(ref('Counter')),
@@ -100,15 +113,23 @@ export const schemas = {
   Registration: object(
     {
       id: address,
-      status: { type: 'string', enum: ['peer', 'pending'], description: 'Whether it is a peer yet.' },
+      status: {
+        type: 'string',
+        enum: ['peer', 'pending'],
+        description: 'Whether the server at this address has been accepted as a peer yet.',
+      },
       peers,
     },
     {
-      node_id: text('The node id of the server there, if it has said who it is.'),
-      reason: text('Why it is not a peer yet.'),
+      node_id: text('The node id of the server at this address, if it has identified itself.'),
+      reason: text('Why the server at this address is not a peer yet.'),
     },
   ),
-  Removal: object({ id: address, node_id: orNull('The node id of the server there.', 'string'), peers }),
+  Removal: object({
+    id: address,
+    node_id: orNull('The node id of the removed server, or null if it is unknown.', 'string'),
+    peers,
+  }),
   Discovery: object({
     node_id: nodeId,
     peers,
@@ -117,7 +138,10 @@ export const schemas = {
   }),
   Contact: object({
     id: address,
-    node_id: orNull('The node id of the server there; null until it has said who it is.', 'string'),
+    node_id: orNull(
+      'The node id of the server at this address, or null until it has identified itself.',
+      'string',
+    ),
     state: {
       type: 'string',
       enum: [
@@ -133,31 +157,38 @@ export const schemas = {
         'stranger',
       ],
       description:
-        '`new`: not yet verified; `excluded`: it says that this server has been removed; `duplicate`: another server ' +
-        'with the same node id; `alias`: a second address of a peer; `stranger`: of another cluster.',
+        '`new`: not yet verified; `excluded`: that server reports that this one has been removed; `duplicate`: another server ' +
+        'with the same node id; `alias`: a second address of a peer; `stranger`: a server of another cluster.',
     },
-    reason: text('Why it is in this state, for people; may be empty.'),
+    reason: text('A human-readable explanation of the state. It can be empty.'),
     source: {
       type: 'string',
       enum: ['static', 'registered', 'remembered', 'beacon', 'peer', 'request'],
-      description: 'How the address became known; `static` are those of `--peers`.',
+      description: 'How this server learned the address. `static` means that it is in `--peers`.',
     },
     answered_s_ago: {
       type: ['number', 'null'],
-      description: 'When it last answered, in seconds before now; null if never.',
+      description:
+        'The number of seconds since the server at this address last answered, or null if it never has.',
     },
     lag_ms: {
       type: ['integer', 'null'],
       description:
-        'For how long it has lacked changes of this server, in milliseconds; null if it is no peer.',
+        'How long that server has been missing changes from this one, in milliseconds. It is null if that server is not a peer.',
     },
   }),
   Beacon: object({
     id: address,
-    node_id: text('The node id of the server that has sent it.'),
-    beacon: { type: 'integer', description: 'The number of the last beacon.' },
-    first_s_ago: { ...secondsAgo, description: 'When the first was heard, in seconds before now.' },
-    last_s_ago: { ...secondsAgo, description: 'When the last was heard, in seconds before now.' },
+    node_id: text('The node id of the server that sent the beacon.'),
+    beacon: { type: 'integer', description: 'The sequence number of the last beacon.' },
+    first_s_ago: {
+      ...secondsAgo,
+      description: 'The number of seconds since the first beacon from this address arrived.',
+    },
+    last_s_ago: {
+      ...secondsAgo,
+      description: 'The number of seconds since the last beacon from this address arrived.',
+    },
   }),
   Health: object(
     { status: { type: 'string', const: 'ok' }, ...healthFields },
@@ -174,20 +205,24 @@ export const schemas = {
       ...healthFields,
       idempotency_at: idempotencyAt,
       max_amount: maxAmount,
-      reason: text('What is wrong, for people.'),
+      reason: text('A human-readable description of the problem.'),
     },
   ),
   Slots: object({
     node_id: nodeId,
     slots: listOf(
       object({
-        slot: text('The name of its holder, which responses have as `node_id`.'),
+        slot: text('The name of the slot. The server that holds the slot uses this as its `node_id`.'),
         state: {
           type: 'string',
           enum: ['held', 'free', 'retired'],
-          description: '`retired`: nobody will hold it again.',
+          description:
+            '`retired` means that only an older version used the slot, and no server will hold it again.',
         },
-        held_by: orNull('The address of the server that holds it; null if none does.', 'string'),
+        held_by: orNull(
+          'The address of the server that holds the slot, or null if no server does.',
+          'string',
+        ),
       }),
     ),
   }),

@@ -29,8 +29,8 @@ export const page = route('GET /', {
   name: 'page',
   words: {
     tag: 'Server',
-    summary: 'Show the page',
-    description: 'For people: all counters, and how they change.',
+    summary: 'Show the web page',
+    description: 'A web page that lists the counters and updates them live.',
     responses: {
       200: {
         description: 'The page.',
@@ -55,7 +55,7 @@ export const robots = route('GET /robots.txt', {
   words: {
     tag: 'Server',
     summary: 'Read the rules for crawlers',
-    description: 'Asks crawlers not to load the pictures that count views.',
+    description: 'Asks crawlers not to load the images that count views.',
     responses: {
       200: {
         description: 'The rules.',
@@ -73,7 +73,7 @@ export const openApi = route('GET /openapi.json', {
   words: {
     tag: 'Server',
     summary: 'Read this document',
-    description: 'What the API is, for programs.',
+    description: 'The OpenAPI description of this API.',
     responses: {
       200: {
         description: 'This document.',
@@ -101,16 +101,25 @@ export const health = route('GET /health', {
   name: 'health',
   words: {
     tag: 'Server',
-    summary: 'See whether increments are accepted',
-    description: 'For load balancers and orchestrators.',
+    summary: 'Check whether the server accepts increments',
+    description: 'The health check for load balancers and readiness probes.',
     responses: {
-      200: json('They are.', 'Health', { status: 'ok', node_id: 'node-1', counters: 2, ...memory }),
-      503: json('They are not. Unless the server is starting, reads may work.', 'Unhealthy', {
-        status: 'read-only',
+      200: json('The server accepts increments.', 'Health', {
+        status: 'ok',
         node_id: 'node-1',
         counters: 2,
         ...memory,
       }),
+      503: json(
+        'The server does not accept increments. Reads may still work, unless it is starting.',
+        'Unhealthy',
+        {
+          status: 'read-only',
+          node_id: 'node-1',
+          counters: 2,
+          ...memory,
+        },
+      ),
     },
   },
   async handle(context, { request }) {
@@ -142,8 +151,9 @@ export const slots = route('GET /slots', {
   needs: 'store',
   words: {
     tag: 'Server',
-    summary: 'See which server holds each slot',
-    description: 'For servers that keep their counters in etcd.',
+    summary: 'List the slots and the servers that hold them',
+    description:
+      'Only for servers that store their counters in etcd. A slot is a node id, such as `node-1`, that one server holds at a time.',
     responses: {
       200: json('The slots.', 'Slots', {
         node_id: 'node-1',
@@ -154,7 +164,10 @@ export const slots = route('GET /slots', {
   },
   async handle({ store }) {
     if (store.slots === undefined) {
-      throw new ApiError('not_supported', 'the counters of this server are on its disk: there are no slots');
+      throw new ApiError(
+        'not_supported',
+        'only servers on etcd have slots, and this server stores its counters on disk',
+      );
     }
     const all = (await store.slots()).map(({ slot, heldBy = null, isRetired }) => ({
       slot,
@@ -177,16 +190,16 @@ export const backup = route('GET /backup', {
   access: 'local',
   words: {
     tag: 'Server',
-    summary: 'Copy everything',
+    summary: 'Download a backup',
     description:
-      'Everything as it is at one moment, for `g-counter-server restore`, while the server goes on. Not for servers on etcd.',
+      'A consistent copy of all counters, idempotency keys and visitors, for `g-counter-server restore`. The server keeps counting during the download. Not available on etcd.',
     responses: {
       200: {
         description: 'The backup.',
         type: 'application/octet-stream',
         headers: {
           'Content-Disposition': {
-            description: 'The name of a file to save it as.',
+            description: 'A suggested file name for the backup.',
             schema: { type: 'string' },
           },
         },
@@ -196,7 +209,7 @@ export const backup = route('GET /backup', {
   },
   async handle({ store }, { request, response, grantNow }) {
     if (store.backup === undefined) {
-      throw new ApiError('not_supported', 'the counters of this server are in etcd: back up etcd instead');
+      throw new ApiError('not_supported', 'this server stores its counters in etcd: back up etcd instead');
     }
     response.writeHead(200, BACKUP);
     if (request.method === 'HEAD') {
@@ -224,21 +237,21 @@ export const metrics = route('GET /metrics', {
   query: {
     counters: {
       ...prefix,
-      description: 'Adds the values of counters whose keys begin with this, the first 1000 at most.',
+      description: 'Also exports the values of the first 1000 counters whose keys begin with this prefix.',
       decode: (text: unknown) => (text === undefined ? undefined : prefix.decode(text)),
     },
   },
   words: {
     tag: 'Server',
     summary: 'Read the metrics',
-    description: 'In the text format of Prometheus.',
+    description: 'The metrics of the server, in the Prometheus text format.',
     responses: {
       200: {
         description: 'The metrics.',
         type: 'text/plain; version=0.0.4; charset=utf-8',
         schema: { type: 'string' },
         example:
-          '# HELP g_counter_counters Counters there are.\n# TYPE g_counter_counters gauge\ng_counter_counters 2\n',
+          '# HELP g_counter_counters Number of counters.\n# TYPE g_counter_counters gauge\ng_counter_counters 2\n',
       },
     },
     errors: storeErrors.list,
@@ -249,12 +262,12 @@ export const metrics = route('GET /metrics', {
     const { store, watchers, state } = context;
     const { isWritable, counters, idempotencyRecords, visitors, logBytes, snapshots } = await store.health();
     const body = context.metrics.text([
-      { name: 'counters', help: 'Counters there are.', value: counters },
-      { name: 'log_bytes', help: 'Size of the log on the disk.', value: logBytes },
+      { name: 'counters', help: 'Number of counters.', value: counters },
+      { name: 'log_bytes', help: 'Size of the write-ahead log, or of the log in etcd.', value: logBytes },
       {
         name: 'snapshots_written_total',
         type: 'counter',
-        help: 'Snapshots written since the start.',
+        help: 'Snapshots written since the server started.',
         value: snapshots,
       },
       { name: 'idempotency_keys', help: 'Idempotency keys that are remembered.', value: idempotencyRecords },
@@ -263,15 +276,19 @@ export const metrics = route('GET /metrics', {
         help: 'Visitors that are remembered, for increments with `once`.',
         value: visitors,
       },
-      { name: 'watchers', help: 'Clients that watch for changes.', value: watchers.size },
+      {
+        name: 'watchers',
+        help: 'Open event streams of clients that watch for changes.',
+        value: watchers.size,
+      },
       {
         name: 'writable',
-        help: 'Whether increments are accepted.',
+        help: '1 if the server accepts increments, otherwise 0.',
         value: isWritable && state === 'serving' ? 1 : 0,
       },
       {
         name: 'state',
-        help: 'The state of the server: 1 for the present one.',
+        help: '1 for the current state of the server, and 0 for the other states.',
         value: new Map(
           Object.keys(refusals).map((each) => [labelsText({ state: each }), each === state ? 1 : 0]),
         ),
@@ -298,12 +315,12 @@ async function valueFigures(store: Store, keyPrefix: string | undefined): Promis
     {
       name: 'value_total',
       type: 'counter',
-      help: `Values of counters whose keys begin with what was asked for, the first ${MAX_VALUES} at most.`,
+      help: `Values of the first ${MAX_VALUES} counters whose keys begin with the requested prefix.`,
       value: new Map(found.slice(0, MAX_VALUES).map(({ key, value }) => [labelsText({ key }), value])),
     },
     {
       name: 'values_left_off',
-      help: 'Whether there are more such counters.',
+      help: '1 if more counters have the requested prefix than were exported, otherwise 0.',
       value: found.length > MAX_VALUES ? 1 : 0,
     },
   ];
@@ -338,11 +355,16 @@ export function clusterFigures(cluster: Pick<Cluster, 'members' | 'expected' | '
     ['direction="received"', received],
   ]);
   return [
-    { name: 'peers', help: 'Servers known, by what is known of them.', value: states },
-    { name: 'peer_bytes_total', type: 'counter', help: 'What was said to and by peers.', value: bytes },
+    { name: 'peers', help: 'Other servers that this server knows, by their state.', value: states },
+    {
+      name: 'peer_bytes_total',
+      type: 'counter',
+      help: 'Bytes sent to and received from peers.',
+      value: bytes,
+    },
     {
       name: 'replication_lag_seconds',
-      help: 'How long the server that is furthest behind, reachable or not, has lacked counts of this one.',
+      help: 'How long the peer that is furthest behind, reachable or not, has been missing changes from this server.',
       value: lagMs / 1000,
     },
   ];

@@ -116,7 +116,10 @@ export class Watchers {
   async add(response: ServerResponse, store: WatchedStore, watch: Watch): Promise<void> {
     const { clock, maxWatchers } = this.#options;
     if (this.#watchers.size >= maxWatchers) {
-      throw new ApiError('too_many_watchers', `there can be at most ${maxWatchers} watchers`);
+      throw new ApiError(
+        'too_many_watchers',
+        `the server has reached its limit of ${maxWatchers} event streams; try again later, or raise --max-watchers`,
+      );
     }
     this.#store = store;
     const nowMs = clock.nowMs();

@@ -93,7 +93,7 @@ export class FullScans<Found> {
     const waiting = this.#waiting.get(name);
     if (waiting !== undefined) return waiting;
     if (this.#waiting.size >= MAX_SCANS) {
-      const message = 'too many requests wait to scan all counters; try again later';
+      const message = 'too many requests are waiting for a scan of all counters; try again later';
       return Promise.reject(new ApiError('too_many_requests', message));
     }
     const scan = this.#last.then(() => {

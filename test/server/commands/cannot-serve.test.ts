@@ -62,7 +62,7 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
       if (file !== undefined) writeFileSync(join(path, file), '', { mode: 0 });
       chmodSync(path, mode);
       expect(messageOf(runAsUser(path))).toBe(
-        `the data directory ${path} cannot be used by user ${user}: ${join(path, file ?? '')} belongs to user ${process.getuid?.()}; run the server as its owner, or choose another with --data-dir`,
+        `the data directory ${path} cannot be used by user ${user}: ${join(path, file ?? '')} belongs to user ${process.getuid?.()}; run the server as the owner, or choose another directory with --data-dir`,
       );
       chmodSync(path, 0o700);
     });
@@ -73,7 +73,7 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
       if (isRoot) chownSync(path, 65_534, 65_534);
       chmodSync(path, 0o555);
       expect(messageOf(runAsUser(path))).toBe(
-        `the data directory ${path} cannot be used: the permissions of ${path} deny it to user ${user}, its owner; change them, or choose another with --data-dir`,
+        `the data directory ${path} cannot be used: the permissions of ${path} deny access to its owner, user ${user}; change them, or choose another directory with --data-dir`,
       );
       chmodSync(path, 0o700);
     });
@@ -89,11 +89,17 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
     });
 
     test.each([
-      ['file', 'is not a directory, or is inside a file; choose another with --data-dir'],
-      ['file/below', 'is not a directory, or is inside a file; choose another with --data-dir'],
-      ['dangling', 'cannot be created there; choose another with --data-dir'],
-      ['circle', 'leads into a loop of symbolic links; choose another with --data-dir'],
-      ['circle/below', 'leads into a loop of symbolic links; choose another with --data-dir'],
+      [
+        'file',
+        'cannot be used, because it or one of its parents is not a directory; choose another directory with --data-dir',
+      ],
+      [
+        'file/below',
+        'cannot be used, because it or one of its parents is not a directory; choose another directory with --data-dir',
+      ],
+      ['dangling', 'cannot be created there; choose another directory with --data-dir'],
+      ['circle', 'leads into a loop of symbolic links; choose another directory with --data-dir'],
+      ['circle/below', 'leads into a loop of symbolic links; choose another directory with --data-dir'],
       ['x'.repeat(300), 'has a name that is too long for the system; choose a shorter one with --data-dir'],
       [
         'deep/'.repeat(900),

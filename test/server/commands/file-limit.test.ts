@@ -8,7 +8,7 @@ test.each([64, 128])(
   'with %i, idle connections leave enough to count and to start again',
   async (maxOpenFiles) => {
     const server = await startServer({ maxOpenFiles });
-    const note = server.notes.find(({ message }) => String(message).includes('limit of open files'));
+    const note = server.notes.find(({ message }) => String(message).includes('limit on open files'));
     expect(note?.['level']).toBe('warning');
     // The connection that is asked over stays open.
     await server.ask('POST', '/counter/incr/k');

@@ -55,7 +55,7 @@ describe('what makes no sense is refused', () => {
       ['--max-idempotency-keys', ' '],
       "--max-idempotency-keys takes a whole number from 1 to 10000000, not ' '",
     ],
-    [['--node-id', 'a~b'], "--node-id has a '~', which separates the suffix in replica ids"],
+    [['--node-id', 'a~b'], "--node-id must not contain '~', which is reserved for the suffix of replica ids"],
     [['--node-id', 'a\nb'], '--node-id has control characters or halves of surrogate pairs'],
     [['--node-id', 'n'.repeat(241)], '--node-id is longer than 240 bytes'],
     [
@@ -93,9 +93,9 @@ describe('what makes no sense is refused', () => {
       ['--store', 'etcd://root:secret@a'],
       '--store takes no user: everybody would see the password; give --etcd-user-file',
     ],
-    [['--store', 'etcd://a', '--data-dir', 'd'], '--data-dir is for --store disk'],
-    [['--store', 'etcd://a', '--peers', 'b:1'], '--peers is for --store disk'],
-    [['--etcd-timeout-ms', '5'], '--etcd-timeout-ms is for --store etcd://...'],
+    [['--store', 'etcd://a', '--data-dir', 'd'], '--data-dir cannot be used with etcd: it requires --store disk'],
+    [['--store', 'etcd://a', '--peers', 'b:1'], '--peers cannot be used with etcd: it requires --store disk'],
+    [['--etcd-timeout-ms', '5'], '--etcd-timeout-ms requires --store etcd://...'],
     [['--store', 'etcd://a', '--etcd-ca', empty], '--etcd-ca is given with --store etcds://...'],
     [['--store', 'etcds://a', '--etcd-ca', empty], `--etcd-ca ${empty} is empty`],
     [
@@ -136,7 +136,7 @@ describe('what makes no sense is refused', () => {
     ['MAX_COUNTERS', '-5', "takes a whole number from 1 to 10000000, not '-5'"],
     ['MAX_PEERS', '1.5', "takes a whole number from 1 to 1000, not '1.5'"],
     ['DISCOVERY_PORT', 'http://a:1', "takes a whole number from 1 to 65535, not 'http://a:1'"],
-    ['NODE_ID', 'a~2', "has a '~', which separates the suffix in replica ids"],
+    ['NODE_ID', 'a~2', "must not contain '~', which is reserved for the suffix of replica ids"],
     [
       'TOKEN_FILE',
       missing,
@@ -154,7 +154,7 @@ describe('what makes no sense is refused', () => {
     ['PEER_RANGES', ',', "takes a value, not ','"],
     ['DATA_DIR', ' ', "takes a value, not ' '"],
     ['TOKEN_FILE', '\t', "takes a value, not '\t'"],
-    ['TOKEN', ' ', 'must hold a token of printable ASCII characters without blanks'],
+    ['TOKEN', ' ', 'must hold a token of printable ASCII characters without spaces'],
     ['MAX_WATCHERS', ' ', "takes a whole number from 1 to 1000000, not ' '"],
     ['ALLOW_ORIGIN', 'a', "takes origins such as https://example.org, not 'a'"],
     ['PEERS', 'nowhere', "takes host:port, not 'nowhere'"],
@@ -245,9 +245,9 @@ describe('a store on etcd', () => {
   test.each([
     ['--allow-origin', 'https://*.example.org'],
     ['--allow-host', '*.example.org'],
-  ])('%s %s allows nothing, which the log says', (name, value) => {
+  ])('%s %s has no effect, which the log says', (name, value) => {
     expect(serverOptionsFrom([name, value], {}).warnings).toEqual([
-      expect.stringContaining(`${value} allows nothing`),
+      expect.stringContaining(`${value} has no effect`),
     ]);
     expect(serverOptionsFrom(['--allow-origin', '*'], {}).warnings).toEqual([]);
   });

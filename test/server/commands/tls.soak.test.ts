@@ -107,7 +107,7 @@ describe('a server with a certificate', () => {
   });
 
   test.each([
-    ['of another key', 'second.pem', 'first.key', 'is not the key of the certificate'],
+    ['of another key', 'second.pem', 'first.key', 'is not the private key for the certificate'],
     ['that is none', 'make.sh', 'first.key', 'is not a certificate in PEM'],
     ['without a key', 'first.pem', 'ca.pem', 'is not a private key in PEM'],
     ['with a passphrase', 'first.pem', 'with-passphrase.key', 'has a passphrase'],
@@ -116,27 +116,29 @@ describe('a server with a certificate', () => {
     const server = await startServer({ args: certificate.args });
     certificate.useFiles(cert, key);
     await reload(server);
-    expect(messages(server).at(-1)).toMatch(new RegExp(`^the TLS certificate stays as it was: .* ${why}`));
+    expect(messages(server).at(-1)).toMatch(
+      new RegExp(`^the TLS certificate was not reloaded, so the previous one stays in use: .* ${why}`),
+    );
     expect((await new TlsClient('ca.pem', false).ask(server, 'GET', '/health')).subject).toBe('first');
     expect(server.isRunning).toBe(true);
   });
 
   test('warns of a certificate whose time has passed', async () => {
     const server = await startServer({ args: new Certificate('expired').args });
-    expect(messages(server)[0]).toMatch(/^the certificate has expired: /);
+    expect(messages(server)[0]).toMatch(/^the certificate expired on /);
   });
 });
 
 describe('the server refuses', () => {
   const [cert, key] = [tlsFixture('first.pem'), tlsFixture('first.key')];
   test.each([
+    [['--tls-cert', cert], '--tls-cert requires --tls-key'],
+    [['--tls-key', key], '--tls-key requires --tls-cert'],
+    [['--tls-ca', tlsFixture('ca.pem')], '--tls-ca requires --tls-cert and --tls-key'],
     [
-      ['--tls-cert', cert],
-      '--tls-cert is given alone: --tls-cert and --tls-key are given together, or neither',
+      ['--tls-cert', cert, '--tls-key', tlsFixture('second.key')],
+      'is not the private key for the certificate',
     ],
-    [['--tls-key', key], '--tls-key is given alone: --tls-cert and --tls-key are given together, or neither'],
-    [['--tls-ca', tlsFixture('ca.pem')], '--tls-ca is given with --tls-cert and --tls-key'],
-    [['--tls-cert', cert, '--tls-key', tlsFixture('second.key')], 'is not the key of the certificate'],
     [['--tls-cert', key, '--tls-key', key], 'is not a certificate in PEM'],
     [['--tls-cert', cert, '--tls-key', tlsFixture('with-passphrase.key')], 'has a passphrase'],
     [['--tls-cert', 'nowhere.pem', '--tls-key', key], 'cannot be read: ENOENT'],
@@ -148,7 +150,7 @@ describe('the server refuses', () => {
   });
 
   test('a variable by its name', () => {
-    expect(() => tlsFrom(serverOptionsFrom([], { TLS_CA: cert }))).toThrow('TLS_CA is given with --tls-cert');
+    expect(() => tlsFrom(serverOptionsFrom([], { TLS_CA: cert }))).toThrow('TLS_CA requires --tls-cert');
   });
 
   test('with one line and status 2 a variable that names no file', async () => {

@@ -74,7 +74,7 @@ describe('at SIGHUP', () => {
     await reload(server);
     file.write('second increment b/', 'third increment:0 c/');
     expect(await reload(server)).toEqual([
-      `error: the list of tokens and keys stays as it was: --tokens-file ${file.path}, line 2: the limit of an increment is a whole number from 1`,
+      `error: the list of tokens and keys was not reloaded, so the previous one stays in use: --tokens-file ${file.path}, line 2: the limit after the colon must be at least 1`,
     ]);
     expect(await outcome(server, 'a/x', 'first')).toBe('200');
     expect(await outcome(server, 'b/x', 'second')).toBe('401 unauthorized');
@@ -93,14 +93,18 @@ describe('at SIGHUP', () => {
     const secured = await start(tokens, certificate.args);
     certificate.useFiles('second.pem', 'first.key');
     expect(await reload(secured, 2)).toEqual([
-      expect.stringMatching(/^error: the TLS certificate stays as it was: /),
+      expect.stringMatching(
+        /^error: the TLS certificate was not reloaded, so the previous one stays in use: /,
+      ),
       'info: the list of tokens and keys has been read again',
     ]);
     certificate.use('second');
     tokens.write('first');
     expect(await reload(secured, 2)).toEqual([
       'info: the TLS certificate has been read again',
-      expect.stringMatching(/^error: the list of tokens and keys stays as it was: /),
+      expect.stringMatching(
+        /^error: the list of tokens and keys was not reloaded, so the previous one stays in use: /,
+      ),
     ]);
   });
 });
@@ -143,7 +147,7 @@ test('the token of the server gives way to the next one at SIGHUP, and no client
   ]);
   file.write('');
   expect(await reload(secured)).toEqual([
-    `error: the list of tokens and keys stays as it was: --token-file ${file.path} is empty`,
+    `error: the list of tokens and keys was not reloaded, so the previous one stays in use: --token-file ${file.path} is empty`,
   ]);
   expect(await outcome(secured, 'x', 'new')).toBe('200');
 });
@@ -165,25 +169,21 @@ describe('what is refused, without showing it:', () => {
     [
       'a line without a prefix',
       ['# one', '', 'secret increment'],
-      ', line 3: a line is TOKEN increment PREFIX',
+      ', line 3: expected TOKEN increment PREFIX',
     ],
-    ['a line with a token alone', ['secret'], ', line 1: a line is TOKEN increment PREFIX'],
-    ['another permission', ['secret write likes/'], ', line 1: a line is TOKEN increment PREFIX'],
-    [
-      'a limit that is no number',
-      ['secret increment:x likes/'],
-      ', line 1: a line is TOKEN increment PREFIX',
-    ],
-    ['an empty key', ['secret increment-key '], ', line 1: a line is TOKEN increment PREFIX'],
+    ['a line with a token alone', ['secret'], ', line 1: expected TOKEN increment PREFIX'],
+    ['another permission', ['secret write likes/'], ', line 1: expected TOKEN increment PREFIX'],
+    ['a limit that is no number', ['secret increment:x likes/'], ', line 1: expected TOKEN increment PREFIX'],
+    ['an empty key', ['secret increment-key '], ', line 1: expected TOKEN increment PREFIX'],
     [
       'a token of other characters',
       ['sécret increment likes/'],
-      ', line 1: a token is 1 to 256 printable ASCII characters',
+      ', line 1: a token must be 1 to 256 printable ASCII characters',
     ],
     [
       'a token that is too long',
       [`${'secret'.repeat(43)} increment likes/`],
-      ', line 1: a token is 1 to 256 printable',
+      ', line 1: a token must be 1 to 256 printable',
     ],
     [
       'a prefix that is too long',
@@ -198,12 +198,12 @@ describe('what is refused, without showing it:', () => {
     [
       'the token of the server',
       ['other increment a', `${FULL} increment b`],
-      ', line 2: this is a token that permits',
+      ', line 2: this token is also a main token',
     ],
     [
       'more tokens than it takes',
       Array<string>(1001).fill('secret increment a'),
-      ', line 1001: there are more than 1000',
+      ', line 1001: the file can have at most 1000',
     ],
     ['an empty file', ['', '  '], ' is empty'],
     ['a file that is too long', ['#'.repeat(2 ** 20), ''], ' is longer than 1048576 bytes'],
@@ -217,7 +217,7 @@ describe('what is refused, without showing it:', () => {
   });
 
   test('such a file where everybody may increment anyway', () => {
-    expect(() => tokensIn(new TokensFile('secret increment likes/'))).toThrow('is given with --token-file');
+    expect(() => tokensIn(new TokensFile('secret increment likes/'))).toThrow('requires --token-file');
   });
 
   test('a file that is not there, named in the environment: the server ends with one line and status 2', () => {

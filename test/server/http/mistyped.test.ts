@@ -86,7 +86,7 @@ test('a wrong token is told from a missing one', async () => {
       { authorization: 'Basic c2VjcmV0' },
     ].map(async (headers) => (await server.ask('POST', '/increment', headers)).body),
   );
-  expect(messages[0]).toContain('this needs the header Authorization: Bearer TOKEN');
+  expect(messages[0]).toContain('this request requires the header Authorization: Bearer TOKEN');
   expect(messages[1]).toContain('the token is wrong');
   expect(messages[2]).toBe(messages[0]);
   expect(messages[3]).toBe(messages[0]);

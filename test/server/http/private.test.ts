@@ -157,6 +157,6 @@ describe('a browser that submits a form', () => {
 test('a server without a token cannot be private', async () => {
   expect(await unserved(['--private'])).toMatchObject({
     status: 2,
-    stderr: expect.stringContaining('--private is given with --token-file'),
+    stderr: expect.stringContaining('--private requires --token-file'),
   });
 });

@@ -119,12 +119,14 @@ export async function restoreBackup(pieces: AsyncIterable<Buffer>, files: Files)
   const counters = new Set<string>();
   try {
     const { end, bytes: all } = await scanFrames(asServed(pieces), 'the backup', async (frame) => {
-      if (isEnded) throw new RestoreError('something follows the end of the backup');
+      if (isEnded) throw new RestoreError('the file has extra data after the end of the backup');
       const ending = endFrom(frame.payload.toString());
       if (ending !== undefined) {
         isEnded = true;
         if (ending.bytes === bytes && ending.crc32 === checksum) return;
-        throw new RestoreError('the backup has changed since it was written: its end does not match');
+        throw new RestoreError(
+          'the backup has changed since it was written: its length or checksum does not match',
+        );
       }
       const record = decodeRecord(frame.payload);
       if ((bytes === 0) !== (record.segment?.file === NO_FILE))
@@ -135,7 +137,7 @@ export async function restoreBackup(pieces: AsyncIterable<Buffer>, files: Files)
       checksum = crc32(frame.bytes, checksum);
       await file.append(frame.bytes);
     });
-    if (!isEnded || end < all) throw new RestoreError('the backup is cut off');
+    if (!isEnded || end < all) throw new RestoreError('the backup is truncated: download it again');
     if (nodeId === undefined) throw new RestoreError('this is not a backup');
     await file.sync();
   } catch (error) {
@@ -155,7 +157,7 @@ function asRestoreError(error: unknown): unknown {
     return new RestoreError(`the backup has changed since it was written: ${error.where}`);
   if (error instanceof DecodeError) return new RestoreError(`the backup cannot be read: ${error.message}`);
   const isUnpacking = error instanceof Error && 'code' in error && String(error.code).startsWith('Z_');
-  return isUnpacking ? new RestoreError(`the backup cannot be unpacked: ${error.message}`) : error;
+  return isUnpacking ? new RestoreError(`the backup cannot be decompressed: ${error.message}`) : error;
 }
 
 /**
@@ -230,5 +232,7 @@ function checkAnswer(piece: Buffer): void {
     throw new RestoreError('this is not a backup; for counts in CSV or JSON, use g-counter-server import');
   }
   if (message === undefined) return;
-  throw new RestoreError(`this is an error of the server, not a backup: ${String(decodeJson(message))}`);
+  throw new RestoreError(
+    `this is an error response from the server, not a backup: ${String(decodeJson(message))}`,
+  );
 }

@@ -55,7 +55,7 @@ export async function scanFrames(
     if (bytes === undefined || !isIntact(bytes)) {
       const isCut = length !== undefined && bytes === undefined;
       if (isCut || isTorn(start, size, await input.lastLine())) return { end: start, bytes: input.end };
-      const what = bytes ? 'what is stored there does not match its checksum' : 'no record begins there';
+      const what = bytes ? 'the record does not match its checksum' : 'the record has no valid header';
       throw new CorruptFile(file, start, what);
     }
     input.skip(size);
@@ -116,4 +116,4 @@ export class CorruptFile extends Error {
 
 /** Tells an operator what to do about a corrupt data directory. */
 export const ADVICE =
-  'Restore the data directory from a copy; or start with an empty one under another node id, and merge into it what other servers and counters.json contain';
+  'Restore the data directory from a backup. If you have none, start a server with an empty directory and another --node-id, and import the counts from the other servers or from counters.json';

@@ -26,9 +26,12 @@ const MAX_ADDRESS_BYTES = 103;
 export async function lockDirectory(directory: string, suffix: string): Promise<DirectoryLock> {
   const own = `lock-${process.pid}-${suffix}`;
   const server = await atAddress(directory, own, listen).catch((error: unknown) => {
-    throw new Error(`the data directory ${directory} cannot hold a lock, which is a Unix socket`, {
-      cause: error,
-    });
+    throw new Error(
+      `cannot create the lock in the data directory ${directory}: choose a directory on a file system that supports Unix sockets`,
+      {
+        cause: error,
+      },
+    );
   });
   const release = async (): Promise<void> => {
     await new Promise<void>((resolve) => server.close(() => resolve()));
@@ -42,7 +45,7 @@ export async function lockDirectory(directory: string, suffix: string): Promise<
     if (await atAddress(directory, name, isHeld)) {
       await release();
       throw new Error(
-        `the data directory ${directory} is in use by process ${pid}: stop that first, or use another directory`,
+        `the data directory ${directory} is in use by process ${pid}: stop that process first, or use another directory`,
       );
     }
     await rm(join(directory, name), { force: true });

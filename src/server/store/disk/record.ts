@@ -17,7 +17,9 @@ export const FORMAT = 2;
 function format(json: unknown): number {
   const number = integer(json);
   if (number <= FORMAT) return number;
-  throw new NewerVersionError(`it is of format ${number} and this version knows ${FORMAT}: use a newer one`);
+  throw new NewerVersionError(
+    `it has format ${number}, but this version only reads formats up to ${FORMAT}: use a newer version of g-counter`,
+  );
 }
 
 /** The length and checksum of a log segment, not including the final record that marks it as continued. */

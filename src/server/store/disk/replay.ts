@@ -86,7 +86,7 @@ export async function replayLog(
         if (!(error instanceof DecodeError)) throw error;
         if (error instanceof NewerVersionError)
           throw new Error(`${name} cannot be read: ${error.message}`, { cause: error });
-        throw new CorruptFile(name, frame.start, `there is no valid record there: ${error.message}`);
+        throw new CorruptFile(name, frame.start, `the record is invalid: ${error.message}`);
       }
       if (frame.start - pausedAt < PAUSE_BYTES) return undefined;
       pausedAt = frame.start;
@@ -98,7 +98,7 @@ export async function replayLog(
     // The segment has no complete record. A crash while the newest segment was being created can explain that. But if
     // it is the only segment, the directory must be new: this must be segment 1, and there must be no snapshot.
     const isUnborn = isLast && (index > 0 || (number === 1 && !names.includes(SNAPSHOT_FILE)));
-    if (!isUnborn) throw new CorruptFile(name, 0, 'it has no head');
+    if (!isUnborn) throw new CorruptFile(name, 0, 'the first record of the segment is missing');
     replay.undoBegin();
   }
   replay.checkWhole();
@@ -146,7 +146,7 @@ export async function replaySnapshot(
     if (oldest > snapshot.logFrom) throw missing(segmentName(oldest - 1));
     return { snapshot, bytes: bytesOf(snapshot) };
   }
-  throw corruption ?? missing(`the log of ${SNAPSHOT_FILE} (${segmentName(oldest)} or later)`);
+  throw corruption ?? missing(`the log that belongs to ${SNAPSHOT_FILE} (${segmentName(oldest)} or later)`);
 }
 
 const missing = (what: string): Error =>
@@ -155,9 +155,11 @@ const missing = (what: string): Error =>
 /** Returns the error for two segments that have consecutive numbers, but were not written one after the other. */
 const unrelated = ({ head: before }: Segment, { head: after }: Segment): Error =>
   new Error(
-    `${segmentName(before.number)} and ${segmentName(after.number)} do not belong together: one of them is of ${
-      before.directory === after.directory ? 'another time' : 'another data directory'
-    }. Nothing has been changed. Put back the file that was there. ${ADVICE}`,
+    `${segmentName(before.number)} and ${segmentName(after.number)} do not belong together: one of them comes from ${
+      before.directory === after.directory
+        ? 'an older or newer copy of this directory'
+        : 'another data directory'
+    }. Nothing has been changed. Put the original file back if you still have it. ${ADVICE}`,
   );
 
 class Replay implements Replayed {
@@ -207,11 +209,12 @@ class Replay implements Replayed {
   take(record: LogRecord, frame: Buffer): void {
     const segment = this.segments.at(-1);
     if (segment === undefined || (record.segment === undefined) !== segment.records > 0) {
-      throw new DecodeError('the head is not the first record');
+      throw new DecodeError('a segment must have exactly one head, as its first record');
     }
     segment.records++;
     if (record.segment !== undefined) {
-      if (record.segment.number !== segment.head.number) throw new DecodeError('this is another segment');
+      if (record.segment.number !== segment.head.number)
+        throw new DecodeError('the segment number in the file differs from the number in its name');
       segment.head = record.segment;
       segment.headBytes = frame.length;
     }
@@ -221,7 +224,8 @@ class Replay implements Replayed {
     this.snapshots = latestSnapshots(this.snapshots, record);
     this.#takeTimes(record);
     if (record.totals === undefined) return;
-    if (this.identity === undefined) throw new DecodeError('there are totals before an identity');
+    if (this.identity === undefined)
+      throw new DecodeError('it has counter totals, but no earlier record names the server');
     noteOutgrown(this.identity, record.outgrown ?? []);
     this.hasTotals = true;
     this.counters.restore(this.identity, record.totals);
@@ -266,7 +270,8 @@ class Replay implements Replayed {
       const name = segmentName(segment.head.number);
       if (segment.end < segment.bytes)
         throw new CorruptFile(name, segment.end, 'its last record is incomplete');
-      if (!segment.isContinued) throw new CorruptFile(name, segment.end, 'the log should continue there');
+      if (!segment.isContinued)
+        throw new CorruptFile(name, segment.end, 'the record that links to the next segment is missing');
       const after = this.segments[index + 1];
       if (after !== undefined && !isFollowedBy(segment, after)) throw unrelated(segment, after);
     }

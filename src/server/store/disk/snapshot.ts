@@ -101,7 +101,11 @@ export async function* readSnapshot(
 ): AsyncGenerator<Totals> {
   const input = new PieceReader(pieces);
   const differs = (): CorruptFile =>
-    new CorruptFile(SNAPSHOT_FILE, input.position, 'from there on it differs from what was written');
+    new CorruptFile(
+      SNAPSHOT_FILE,
+      input.position,
+      'the data does not match the checksum that the log has for it',
+    );
   for (const [index, [length, checksum]] of slices.entries()) {
     const slice = await input.peek(length);
     if (slice === undefined || crc32(slice) !== checksum) throw differs();

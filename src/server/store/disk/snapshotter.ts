@@ -166,7 +166,7 @@ export class Snapshotter {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     this.#options.warn(
-      `${SNAPSHOT_FILE} cannot be written (${asError(error).message}): trying again; the log has everything, and grows until then`,
+      `${SNAPSHOT_FILE} cannot be written (${asError(error).message}): trying again. No increments are lost, but the log grows until a snapshot succeeds`,
     );
   }
 

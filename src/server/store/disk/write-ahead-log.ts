@@ -193,7 +193,8 @@ async function* restOf(
     read = isChecked ? contentWith(read, bytes) : { ...read, bytes: read.bytes + bytes.length };
     if (read.bytes === content.bytes) break;
   }
-  if (isChecked && read.crc32 !== content.crc32) throw new Error(`${name} is not what was written`);
+  if (isChecked && read.crc32 !== content.crc32)
+    throw new Error(`${name} does not match the checksum of what was written to it`);
 }
 
 /**

@@ -305,7 +305,7 @@ describe('import refuses', () => {
     const { status, stderr } = await run(SERVER, ['import', '--from', server.dataDir, ...STORE]);
     expect([status, stderr]).toEqual([
       1,
-      expect.stringMatching(/^g-counter-server: .* is in use by process \d+: stop that first, .*\n$/),
+      expect.stringMatching(/^g-counter-server: .* is in use by process \d+: stop that process first, .*\n$/),
     ]);
   });
 

@@ -192,7 +192,7 @@ describe('what is not a whole backup is refused', async () => {
     const head = encodeFrame('{"segment":{"format":3,"number":1,"file":"a backup","snapshots":[]}}');
     await expect(attempt(head)).rejects.toThrow(
       new RestoreError(
-        'the backup cannot be read: it is of format 3 and this version knows 2: use a newer one',
+        'the backup cannot be read: it has format 3, but this version only reads formats up to 2: use a newer version of g-counter',
       ),
     );
   });
@@ -237,7 +237,7 @@ describe('what a backup goes through on its way into a file', async () => {
     ['a file of counts', 'key,value\n/,5\n', 'use g-counter-server import'],
     ['an export', '{\n  "/": {"node-1": 5}\n}\n', 'use g-counter-server import'],
     ['nothing', '', 'empty'],
-    ['a part of a gzip file', gzipSync(backup).subarray(0, 60), 'cannot be unpacked'],
+    ['a part of a gzip file', gzipSync(backup).subarray(0, 60), 'cannot be decompressed'],
   ])('%s is named', async (_, content, message) => {
     const restoring = restoreBackup(inPieces(Buffer.from(content)), new MemoryFiles());
     await expect(restoring).rejects.toThrow(RestoreError);

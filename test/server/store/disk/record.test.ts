@@ -102,6 +102,6 @@ test.each([
 test('a segment of a future format asks for a newer version', () => {
   const encoded = '{"segment":{"format":3,"number":1,"file":"f","snapshots":[]}}';
   expect(() => decodeRecord(Buffer.from(encoded))).toThrow(
-    'it is of format 3 and this version knows 2: use a newer one',
+    'it has format 3, but this version only reads formats up to 2: use a newer version of g-counter',
   );
 });

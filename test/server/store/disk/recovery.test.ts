@@ -169,7 +169,9 @@ test('a directory of a newer version is refused as such, and nothing is changed'
   files.put(OLDER, encodeFrame('{"segment":{"format":3,"number":1,"file":"f","snapshots":[]}}'));
   const contents = files.contents();
   expect(await look(files)).toEqual(
-    new Error(`${OLDER} cannot be read: it is of format 3 and this version knows 2: use a newer one`),
+    new Error(
+      `${OLDER} cannot be read: it has format 3, but this version only reads formats up to 2: use a newer version of g-counter`,
+    ),
   );
   expect(files.contents()).toEqual(contents);
 });

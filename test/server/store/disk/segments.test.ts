@@ -71,7 +71,7 @@ describe('a segment is refused, with what to do,', () => {
     broken.put(name, other.bytes(name));
     expect(await messageOf(broken)).toMatch(
       new RegExp(
-        `^${FIRST} and ${SECOND} do not belong together: .* of another data directory.* Put back the file`,
+        `^${FIRST} and ${SECOND} do not belong together: .* from another data directory.* Put the original file back`,
       ),
     );
   });
@@ -90,7 +90,7 @@ describe('a segment is refused, with what to do,', () => {
     const name = one.names().at(-2) ?? '';
     const broken = one.clone();
     broken.put(name, two.bytes(name));
-    expect(await messageOf(broken)).toMatch('of another time');
+    expect(await messageOf(broken)).toMatch('from an older or newer copy of this directory');
   });
 
   test('if a record of it has been taken out', async () => {
