@@ -22,7 +22,10 @@ export async function showHealth(args: string[], environment: Environment): Prom
   const settings = serverSettingsFrom(args.length === 0 ? argumentsOfContainer() : args, environment);
   const { port, host } = serverFlags;
   const options = settings.valuesOf({ port, host, tlsCert: tlsFlags.tlsCert, help: helpFlag });
-  if (options.help) return void stdout.write(`${healthHelp}\n`);
+  if (options.help) {
+    stdout.write(`${healthHelp}\n`);
+    return;
+  }
   const { isOk, body } = await askHealth({ ...options, isTls: options.tlsCert !== undefined });
   stdout.write(`${body}\n`);
   process.exitCode = isOk ? 0 : 1;

@@ -53,13 +53,13 @@ async function main(args: string[]): Promise<void> {
   // must not fail.
   for (const output of [process.stderr, process.stdout]) output.on('error', () => {});
   const command = COMMANDS.get(args[0] ?? '');
-  if (command !== undefined) return doOrExplain(command, args.slice(1));
+  if (command !== undefined) return runCommand(command, args.slice(1));
   // Ignore the environment for --help and --version, so that an invalid variable cannot make them fail.
-  const isQuestion = args.includes('--help') || args.includes('--version');
-  const options = serverOptionsFrom(args, isQuestion ? {} : process.env);
-  if (options.help) return void process.stdout.write(`${serverHelp}\n`);
-  if (options.version) return void process.stdout.write(`${version}\n`);
-  await run(options);
+  const isHelpOrVersion = args.includes('--help') || args.includes('--version');
+  const options = serverOptionsFrom(args, isHelpOrVersion ? {} : process.env);
+  if (options.help) process.stdout.write(`${serverHelp}\n`);
+  else if (options.version) process.stdout.write(`${version}\n`);
+  else await run(options);
 }
 
 type Command = (args: string[], environment: Environment) => Promise<void>;
@@ -72,7 +72,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map([
 ]);
 
 /** Runs a command. Prints errors as plain text for a person at a terminal, not as JSON for a log collector. */
-async function doOrExplain(command: Command, args: string[]): Promise<void> {
+async function runCommand(command: Command, args: string[]): Promise<void> {
   try {
     await command(args, process.env);
   } catch (error) {

@@ -41,7 +41,10 @@ const INCOMPLETE = 'restoring.tmp';
  */
 export async function restore(args: readonly string[]): Promise<void> {
   const [directory, ...others] = args;
-  if (args.includes('--help')) return void stdout.write(`${restoreHelp}\n`);
+  if (args.includes('--help')) {
+    stdout.write(`${restoreHelp}\n`);
+    return;
+  }
   if (directory === undefined || directory.startsWith('-') || others.length > 0) {
     throw new UsageError('restore takes one directory: g-counter-server restore DIR < FILE');
   }

@@ -273,7 +273,7 @@ export function serverOptionsFrom(args: string[], environment: Environment): Ser
     ...options,
     engine,
     readSecrets: () => secretsFrom(settings, etcd === undefined),
-    warnings: [...settings.warnings, ...wrappingsOf(settings, engine), ...warnings],
+    warnings: [...settings.warnings, ...envFileWarnings(settings, engine), ...warnings],
   };
 }
 
@@ -302,7 +302,7 @@ function secretsFrom(settings: Settings, hasPeers: boolean): Secrets | undefined
  * instead, because nothing can depend on the value yet. Later, clients, peers or stored counters may depend on the
  * exact value, so we only warn. Such a value in STORE is always refused.
  */
-function wrappingsOf({ wrapped }: Settings, engine: EngineCliOptions): string[] {
+function envFileWarnings({ wrapped }: Settings, engine: EngineCliOptions): string[] {
   const [[first, what] = []] = wrapped;
   const isNew = engine.store === 'disk' && !engine.cluster.isJoining && !hasCounters(engine.dataDir);
   if (first !== undefined && isNew) {

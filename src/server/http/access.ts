@@ -77,7 +77,10 @@ export function admit(...request: Parameters<typeof check>): () => Grant {
   let grant = check(...request);
   let version = tokens?.version;
   return () => {
-    if (version !== tokens?.version) [grant, version] = [check(...request), tokens?.version];
+    if (version !== tokens?.version) {
+      grant = check(...request);
+      version = tokens?.version;
+    }
     return grant;
   };
 }

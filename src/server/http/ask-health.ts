@@ -4,7 +4,7 @@ import { Agent as TlsAgent } from 'node:https';
 import { asError } from '../../common/runtime/error.ts';
 import { exchange } from '../../common/runtime/http-exchange.ts';
 
-interface Asked {
+interface ServerAddress {
   readonly host: string;
   readonly port: number;
   readonly isTls: boolean;
@@ -13,7 +13,11 @@ interface Asked {
 const LIMITS = { timeoutMs: 3000, maxBytes: 2 ** 20 };
 
 /** Requests `/health`. Resolves with the body and whether the status was 200, and rejects if there is no response. */
-export async function askHealth({ host, port, isTls }: Asked): Promise<{ isOk: boolean; body: string }> {
+export async function askHealth({
+  host,
+  port,
+  isTls,
+}: ServerAddress): Promise<{ isOk: boolean; body: string }> {
   // Do not verify the certificate. It is issued for the server's public name, not for the local address used here.
   const agent = isTls ? new TlsAgent({ rejectUnauthorized: false }) : new Agent();
   try {

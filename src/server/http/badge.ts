@@ -11,7 +11,8 @@ import { badgeSvg } from './badge-svg.ts';
 import { storeErrors } from './errors.ts';
 import { givenKeyOf, idempotencyKeyInQuery } from './idempotency-key.ts';
 import { firstText } from './query.ts';
-import { type HeaderWords, key as counterKey, type ResponseWords, route } from './route.ts';
+import { valueAfter } from './reply.ts';
+import { type HeaderDocs, key as counterKey, type ResponseDocs, route } from './route.ts';
 import { nameOf, optional } from './shape.ts';
 
 const label = optional(
@@ -22,7 +23,7 @@ const label = optional(
   ),
 );
 
-const etagHeader: HeaderWords = {
+const etagHeader: HeaderDocs = {
   ETag: {
     description: 'Identifies this version of the image, for use in `If-None-Match`.',
     schema: { type: 'string' },
@@ -51,7 +52,7 @@ const query = {
 
 const TYPE = 'image/svg+xml; charset=utf-8';
 
-const picture: ResponseWords = {
+const picture: ResponseDocs = {
   description: 'The badge.',
   type: TYPE,
   schema: { type: 'string' },
@@ -90,13 +91,13 @@ export const badge = route('GET /badge/{key}.svg', {
     },
     errors: storeErrors.read,
   },
-  async handle({ store, access }, { request, key, query: asked, grant }) {
-    for (const each of [key, asked.minus ?? key]) checkRead(access, grant, each);
+  async handle({ store, access }, { request, key, query: params, grant }) {
+    for (const each of [key, params.minus ?? key]) checkRead(access, grant, each);
     const [{ value }, less] = await Promise.all([
       store.read(key),
-      asked.minus === undefined ? undefined : store.read(asked.minus),
+      params.minus === undefined ? undefined : store.read(params.minus),
     ]);
-    const body = badgeSvg(asked.label ?? key, value - (less?.value ?? 0));
+    const body = badgeSvg(params.label ?? key, value - (less?.value ?? 0));
     const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, ETAG_CHARS)}"`;
     const headers = { ...BADGE_HEADERS, etag };
     const reply = { type: TYPE, headers };
@@ -136,7 +137,7 @@ export const countView = route('GET /views/{key}.svg', {
     responses: { 200: picture },
     errors: ['forbidden', 'overflow', ...storeErrors.raiseTo],
   },
-  async handle({ store, access }, { request, key, query: asked }) {
+  async handle({ store, access }, { request, key, query: params }) {
     const { maxCounters = Infinity } = access;
     if (!isViewed(access, key)) {
       throw new ApiError(
@@ -146,7 +147,7 @@ export const countView = route('GET /views/{key}.svg', {
     }
     // Treat an idempotency key like a visitor id. This route needs no token, so anybody could otherwise fill the table
     // of idempotency keys, and other clients would be refused. Excess visitors are simply forgotten.
-    const once = asked.once ?? givenKeyOf(request, asked.idempotency_key);
+    const once = params.once ?? givenKeyOf(request, params.idempotency_key);
     const isView = request.method === 'GET' && !isPrefetch(request);
     // Anybody can create counters through this route, so it stops creating them at half of --max-counters.
     const isNearlyFull = isView && (await store.health()).counters >= maxCounters / 2;
@@ -157,9 +158,9 @@ export const countView = route('GET /views/{key}.svg', {
       );
     }
     const value = isView
-      ? (await store.increment([{ key, amount: 1, ...(once !== undefined && { once }) }])).values[0]
+      ? valueAfter(await store.increment([{ key, amount: 1, ...(once !== undefined && { once }) }]))
       : (await store.read(key)).value;
-    return { status: 200, type: TYPE, headers: NOT_KEPT, body: badgeSvg(asked.label ?? key, value ?? 0) };
+    return { status: 200, type: TYPE, headers: NOT_KEPT, body: badgeSvg(params.label ?? key, value) };
   },
 });
 

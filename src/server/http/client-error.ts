@@ -16,7 +16,10 @@ import { errorReply } from './reply.ts';
  */
 export function answerClientError(error: Error, socket: Duplex, connections: Connections): void {
   // If the TLS handshake did not complete, we cannot send a response.
-  if (!(socket instanceof Socket && connections.has(socket))) return void socket.destroy();
+  if (!(socket instanceof Socket && connections.has(socket))) {
+    socket.destroy();
+    return;
+  }
   const code = 'code' in error ? error.code : undefined;
   const { status, type, body, headers } = errorReply(error instanceof ApiError ? error : errorOf(code));
   const all = {

@@ -12,16 +12,8 @@ import {
 } from './idempotency-key.ts';
 import { countedReply } from './negotiation.ts';
 import type { Parameter } from './query.ts';
-import { jsonReply, type Reply } from './reply.ts';
-import {
-  type Context,
-  type Exchange,
-  type HeaderWords,
-  json,
-  key,
-  type RequestBody,
-  route,
-} from './route.ts';
+import { jsonReply, type Reply, valueAfter } from './reply.ts';
+import { type Context, type Exchange, type HeaderDocs, json, key, type RequestBody, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, wholeNumber } from './shape.ts';
 import type { Grant } from './tokens.ts';
 import { noReset } from './wishes.ts';
@@ -111,12 +103,12 @@ const incrementBody: RequestBody<IncrementRequest> = {
   canBeForm: true,
 };
 
-type Asked = Pick<IncrementRequest, 'amount' | 'once'>;
+type IncrementParams = Pick<IncrementRequest, 'amount' | 'once'>;
 
 /**
  * Combines the query and the body into one increment. The amount defaults to 1. Throws an ApiError if they conflict.
  */
-function incrementOf(name: string, body: Asked, inQuery: Partial<Asked> = {}): Increment {
+function incrementOf(name: string, body: IncrementParams, inQuery: Partial<Asked> = {}): Increment {
   const { amount: by = body.amount, once: visitor = body.once } = inQuery;
   if (by !== (body.amount ?? by)) {
     throw new ApiError(
@@ -145,12 +137,12 @@ const queryOfOne = {
 };
 
 /** An increment request, with its token's permissions and the idempotency key from its query, if any. */
-interface Asking extends Exchange {
+interface IncrementExchange extends Exchange {
   readonly grant: Grant;
   readonly query: { readonly idempotency_key: string | undefined };
 }
 
-const scope: HeaderWords = {
+const scope: HeaderDocs = {
   'Idempotency-Scope': {
     description:
       'Where a retry with the same idempotency key is safe: only at this server (`server`), or at any server that shares its store in etcd (`store`).',
@@ -161,7 +153,7 @@ const scope: HeaderWords = {
 /** Returns the header that tells a client whether a retry must go to this server or can go to any server. */
 const scopeHeader = ({ memory }: Store): Record<string, string> => ({ 'idempotency-scope': memory.scope });
 
-const location: HeaderWords = {
+const location: HeaderDocs = {
   Location: {
     description: 'The URL from `return_to`, or else the relative URL of the badge.',
     schema: { type: 'string' },
@@ -178,7 +170,7 @@ const FORMS =
  */
 function countIncrements(
   context: Context,
-  { request, grant, query }: Asking,
+  { request, grant, query }: IncrementExchange,
   kind: 'one' | 'many',
   increments: readonly Increment[],
 ): Promise<Counted> {
@@ -206,8 +198,8 @@ const responsesOf = (answer: typeof counted) => ({
  */
 async function countOne(
   context: Context,
-  exchange: Asking & {
-    readonly query: Asked;
+  exchange: IncrementExchange & {
+    readonly query: IncrementParams;
     readonly body: IncrementRequest;
   },
   name: string,
@@ -221,7 +213,7 @@ async function countOne(
   const page =
     returnUrl(access, request, body.return_to) ?? (token === undefined ? undefined : badge + token);
   const result = await countIncrements(context, exchange, 'one', [one]);
-  return countedReply(request, result.values[0] ?? 0, jsonOf(result, one), page, scopeHeader(store));
+  return countedReply(request, valueAfter(result), jsonOf(result, one), page, scopeHeader(store));
 }
 
 /** Returns the JSON member `counted` for an increment with `once`. Other increments always count, so they get `''`. */
@@ -229,7 +221,7 @@ const countedJson = ({ hasCounted }: Counted, { once: visitor }: Increment, inde
   visitor === undefined || hasCounted === undefined ? '' : `,"counted":${hasCounted[index]}`;
 
 const incrementJson = (result: Counted, one: Increment, index = 0): string =>
-  `{"key":${JSON.stringify(one.key)},"node_id":${JSON.stringify(result.nodeId)},"new_value":${result.values[index] ?? 0}${countedJson(result, one, index)}}`;
+  `{"key":${JSON.stringify(one.key)},"node_id":${JSON.stringify(result.nodeId)},"new_value":${valueAfter(result, index)}${countedJson(result, one, index)}}`;
 
 const counted = json('The increment is counted.', 'Incremented', {
   key: 'likes',
@@ -346,6 +338,6 @@ export const incrementShared = route('POST /increment', {
   },
   handle: (context, exchange) =>
     countOne(context, exchange, SHARED_KEY, `badge/${SHARED_KEY}.svg`, (result, one) =>
-      countJson(result.nodeId, result.values[0] ?? 0, countedJson(result, one)),
+      countJson(result.nodeId, valueAfter(result), countedJson(result, one)),
     ),
 });

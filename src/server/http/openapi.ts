@@ -3,7 +3,7 @@ import { ApiError, type ErrorCode } from '../store/api-error.ts';
 import { errors, errorStatusOf } from './errors.ts';
 import { schemas } from './response-schemas.ts';
 import type { Parameter } from './query.ts';
-import { key, type RequestBody, type ResponseWords, type Route, type Words } from './route.ts';
+import { key, type RequestBody, type ResponseDocs, type Route, type RouteDocs } from './route.ts';
 import { routes } from './routes.ts';
 import type { Described, Schema } from './shape.ts';
 
@@ -64,7 +64,7 @@ HEAD works wherever GET does. An unknown path gets 404 \`not_found\`. An unsuppo
 An increment whose response was lost may have been counted. To make retries safe, send a unique \`Idempotency-Key\`
 with each increment, and the same key with each retry.`;
 
-const tags: Readonly<Record<Words['tag'], string>> = {
+const tags: Readonly<Record<RouteDocs['tag'], string>> = {
   Counters: 'Increment, read, list and merge counters by key.',
   'Shared counter': 'Short paths for the counter with the key `default`.',
   Cluster: 'Manage the servers that replicate counters to each other. Not available on etcd.',
@@ -77,7 +77,7 @@ const securityOf = ({ access }: Route): readonly Schema[] => {
   return [{ token: [] }, ...(isRestricted ? [{ tokenInQuery: [] }] : []), {}];
 };
 
-const operationObject = (route: Route, words: Words): Schema => {
+const operationObject = (route: Route, words: RouteDocs): Schema => {
   const parameters = parametersOf(route, words);
   return {
     operationId: route.name,
@@ -112,7 +112,10 @@ const keyInPath: PlacedParameter = {
   example: 'likes',
 };
 
-const parametersOf = ({ path, query = {} }: Route, { headers = {} }: Words): readonly PlacedParameter[] => [
+const parametersOf = (
+  { path, query = {} }: Route,
+  { headers = {} }: RouteDocs,
+): readonly PlacedParameter[] => [
   ...(path.includes('{key}') ? [keyInPath] : []),
   ...Object.entries(query)
     .filter(([, { isUnlisted = false }]) => !isUnlisted)
@@ -155,7 +158,7 @@ const responseObject = ({
   example,
   canBeText = false,
   headers = {},
-}: ResponseWords): Schema => ({
+}: ResponseDocs): Schema => ({
   description,
   ...(Object.keys(headers).length === 0
     ? {}
@@ -197,7 +200,7 @@ const bodyErrors: readonly ErrorCode[] = [
 ];
 
 /** Derives the error codes that a route can return from its declaration. `generalErrors` are not included. */
-function codesOf(route: Route, words: Words): Set<ErrorCode> {
+function codesOf(route: Route, words: RouteDocs): Set<ErrorCode> {
   const { access, method, needs, body, query = {} } = route;
   const parameters = [...parametersOf(route, words), ...Object.values(query)];
   const codes = [...parameters.flatMap(({ errors: each }) => each), ...(words.errors ?? [])];
@@ -213,7 +216,7 @@ function codesOf(route: Route, words: Words): Set<ErrorCode> {
 /**
  * Returns a route's OpenAPI error responses by status. The `default` response covers errors that any route can return.
  */
-function errorResponsesOf(route: Route, words: Words): Record<string, Schema> {
+function errorResponsesOf(route: Route, words: RouteDocs): Record<string, Schema> {
   const byStatus = new Map<number, ErrorCode[]>();
   for (const code of codesOf(route, words)) {
     const { status } = answerTo(code);

@@ -30,7 +30,7 @@ interface RemoteOptions {
 const LIMITS = { timeoutMs: 30_000, maxBytes: 2 ** 27 };
 const BACKOFF = { firstMs: 100, longestMs: 2000 };
 /** How long to keep retrying a request: `busy` if the server answers 429, and `failing` for other temporary errors. */
-const PATIENCE_MS = { failing: 60_000, busy: 600_000 };
+const RETRY_TIMEOUT_MS = { failing: 60_000, busy: 600_000 };
 
 /**
  * The size of merge batches adapts to the server's speed. It starts at `FIRST_BATCH` counters, doubles after a request
@@ -98,7 +98,8 @@ export class RemoteServer {
         clock.nowMs() - startMs < QUICK_MS
           ? Math.min(2 * most, MAX_MERGES)
           : Math.max(most >> 1, FIRST_BATCH);
-      [batch, bytes] = [[], 0];
+      batch = [];
+      bytes = 0;
       return counters.length;
     };
     const room = MAX_BODY_BYTES - bodyOf([]).length;
@@ -121,7 +122,8 @@ export class RemoteServer {
     const startMs = clock.nowMs();
     for (let failures = 0; ; failures++) {
       const response = await this.#send(path, body).catch(asError);
-      let [patienceMs, waitMs] = [PATIENCE_MS.failing, backoffMs(random, failures, BACKOFF)];
+      let timeoutMs = RETRY_TIMEOUT_MS.failing;
+      let waitMs = backoffMs(random, failures, BACKOFF);
       if (response instanceof Error) {
         // The error has no message if the host name has several addresses, as localhost does. Use its code in that
         // case.
@@ -137,10 +139,10 @@ export class RemoteServer {
         if (answer !== undefined) return answer;
         this.waitsFor = `${url.host} ${explained(response)}`;
         if (![408, 429, 502, 503, 504].includes(status)) throw new Error(this.waitsFor);
-        if (status === 429) patienceMs = PATIENCE_MS.busy;
+        if (status === 429) timeoutMs = RETRY_TIMEOUT_MS.busy;
         waitMs = Math.max(waitMs, 1000 * (Number(headers['retry-after']) || 0));
       }
-      if (clock.nowMs() + waitMs - startMs > patienceMs) throw new Error(this.waitsFor);
+      if (clock.nowMs() + waitMs - startMs > timeoutMs) throw new Error(this.waitsFor);
       await pause(clock, waitMs);
     }
   }

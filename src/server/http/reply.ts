@@ -1,7 +1,8 @@
 /** Defines `Reply`, the HTTP response that a handler returns, and encodes counters and errors as JSON. */
+import assert from 'node:assert';
 import { encodeParts } from '../../common/crdt/encode.ts';
 import type { ApiError } from '../store/api-error.ts';
-import type { NamedCounter } from '../store/store.ts';
+import type { Counted, NamedCounter } from '../store/store.ts';
 import { errorStatusOf } from './errors.ts';
 
 export interface Reply {
@@ -18,6 +19,13 @@ export const jsonReply = (body: string, status = 200, headers?: Reply['headers']
   body,
   headers,
 });
+
+/** Returns the value that a counter had after the increment at `index` in a request. */
+export function valueAfter({ values }: Counted, index = 0): number {
+  const value = values[index];
+  assert(value !== undefined, 'the store returns a value for each increment');
+  return value;
+}
 
 export function errorReply(error: ApiError): Reply {
   const { status, headers } = errorStatusOf(error);

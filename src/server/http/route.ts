@@ -81,7 +81,7 @@ interface Declaration<Query, Body> {
   readonly query?: Query;
   readonly body?: RequestBody<Body>;
   /** The route's description in the OpenAPI document. Undefined for the internal route that peers use. */
-  readonly words?: Words;
+  readonly words?: RouteDocs;
   /** Handles a validated request. To refuse the request, it throws or rejects with an ApiError. */
   readonly handle: (context: Context, exchange: Decoded<Query, Body>) => Answer | Promise<Answer>;
 }
@@ -109,7 +109,7 @@ export interface RequestBody<T> {
  * The description of a route in the OpenAPI document. `errors` only has to list the error codes that cannot be derived
  * from the route's parameters, body and access rule.
  */
-export interface Words {
+export interface RouteDocs {
   readonly tag: 'Counters' | 'Shared counter' | 'Cluster' | 'Server';
   /** A one-line title for the route. */
   readonly summary: string;
@@ -117,11 +117,11 @@ export interface Words {
   readonly description: string;
   readonly headers?: Readonly<Record<string, Described & Pick<Parameter, 'description' | 'example'>>>;
   /** The successful responses, by status. */
-  readonly responses: Readonly<Record<number, ResponseWords>>;
+  readonly responses: Readonly<Record<number, ResponseDocs>>;
   readonly errors?: readonly ErrorCode[];
 }
 
-export interface ResponseWords {
+export interface ResponseDocs {
   readonly description: string;
   /** The content type, or undefined if the response has no body. */
   readonly type?: string;
@@ -131,13 +131,13 @@ export interface ResponseWords {
   readonly schema?: Schema;
   readonly example?: unknown;
   /** The response headers to document. The OpenAPI document marks all of them as required. */
-  readonly headers?: HeaderWords;
+  readonly headers?: HeaderDocs;
 }
 
-export type HeaderWords = Readonly<Record<string, { readonly description: string; readonly schema: Schema }>>;
+export type HeaderDocs = Readonly<Record<string, { readonly description: string; readonly schema: Schema }>>;
 
 /** Describes a JSON response for the OpenAPI document. `name` refers to a schema in response-schemas.ts. */
-export const json = (description: string, name: SchemaName, example: unknown): ResponseWords => ({
+export const json = (description: string, name: SchemaName, example: unknown): ResponseDocs => ({
   description,
   type: 'application/json',
   schema: { $ref: `#/components/schemas/${name}` },
@@ -164,7 +164,7 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
     path,
     async answer(context, { request, response, segment, search, grantNow }) {
       const key = hasKey ? keyFrom(segment) : '';
-      const asked = search === '' ? (withoutQuery ??= queryFrom('', query)) : queryFrom(search, query);
+      const params = search === '' ? (withoutQuery ??= queryFrom('', query)) : queryFrom(search, query);
       const bytes = body && (await readBody(request, body.canBeForm, body.maxBytes?.(context)));
       const work = (): Answer | Promise<Answer> => {
         const grant = grantNow();
@@ -178,7 +178,7 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
           grantNow,
           grant,
           key,
-          query: asked,
+          query: params,
           body: sent,
         });
       };

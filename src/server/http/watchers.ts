@@ -36,7 +36,7 @@ const STALL_MS = 60_000;
  */
 const MAX_CHUNK_CHARS = 262_144;
 /** The limits per round on the bytes of events that are encoded, and on the bytes written to all clients together. */
-const MAX_MADE_BYTES = 1_048_576;
+const MAX_ENCODED_BYTES = 1_048_576;
 const MAX_WRITTEN_BYTES = 8_388_608;
 /**
  * The limit on processor time per round. Looking for a client's changes takes time even if there is nothing to send.
@@ -181,7 +181,7 @@ export class Watchers {
     const { clock } = this.#options;
     const shared = new Map<string, Events>();
     const texts: Texts = new Map();
-    let [madeBytes, writtenBytes, stretchBytes, workMs] = [0, 0, 0, 0];
+    let [encodedBytes, writtenBytes, stretchBytes, workMs] = [0, 0, 0, 0];
     let stretchStartMs = clock.nowMs();
     const inTurn = [...this.#watchers];
     for (const watcher of inTurn) {
@@ -192,10 +192,10 @@ export class Watchers {
         const { position, prefix } = watcher;
         let events = shared.get(`${position} ${prefix}`);
         if (events === undefined) {
-          if (madeBytes > MAX_MADE_BYTES) continue;
+          if (encodedBytes > MAX_ENCODED_BYTES) continue;
           events = await this.#eventsAfter(store, position, prefix, texts);
           shared.set(`${position} ${prefix}`, events);
-          madeBytes += events.bytes.length;
+          encodedBytes += events.bytes.length;
         }
         this.#watchers.delete(watcher);
         this.#watchers.add(watcher);

@@ -7,6 +7,7 @@
  * A server can have millions of counters, so they are stored compactly. Most counters keep only their value and a
  * reference to a shared `Layout`, which says whose total the value is. Any further totals are packed into a string.
  */
+import assert from 'node:assert';
 import {
   type CounterState,
   LOWER_BOUND,
@@ -250,7 +251,11 @@ class Layouts {
 
   indexOf(id: string): number {
     let index = this.#indexes.get(id);
-    if (index === undefined) this.#indexes.set(id, (index = this.#ids.push(id) - 1));
+    if (index === undefined) {
+      index = this.#ids.length;
+      this.#ids.push(id);
+      this.#indexes.set(id, index);
+    }
     return index;
   }
 
@@ -301,8 +306,14 @@ class CompactCounter implements Counter {
     const pairs = unpackIntegers(this.#packed);
     let rest = this.value;
     for (let at = 0; at < pairs.length; at += 2) {
-      const total = pairs[at + 1] ?? 0;
-      others.set(ids[pairs[at] ?? 0] ?? '', total);
+      const index = pairs[at];
+      const total = pairs[at + 1];
+      const id = index === undefined ? undefined : ids[index];
+      assert(
+        id !== undefined && total !== undefined,
+        'packed totals are pairs of a known replica id and a total',
+      );
+      others.set(id, total);
       rest -= total;
     }
     return holder === undefined ? others : others.set(holder, rest);

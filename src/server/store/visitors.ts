@@ -126,8 +126,10 @@ export class Visitors {
     for (let at = 0; at < entries.length; at += ENTRY_CHARS) {
       const counter = entries.slice(at, at + COUNTER_CHARS);
       let visitors = this.#byCounter.get(counter);
-      if (visitors === undefined)
-        this.#byCounter.set(counter, (visitors = new VisitorsOfCounter(counter, this.#byCounter.size)));
+      if (visitors === undefined) {
+        visitors = new VisitorsOfCounter(counter, this.#byCounter.size);
+        this.#byCounter.set(counter, visitors);
+      }
       const hash = entries.slice(at + COUNTER_CHARS, at + COUNTER_CHARS + HASH_CHARS);
       this.#size += visitors.add(hash, hourOf(entries, at));
       this.#bySize.update(visitors);
@@ -212,8 +214,10 @@ class SizeHeap {
       const child = isLarger(right, left) ? right : left;
       const other = isLarger(visitors, parent) ? parent : isLarger(child, visitors) ? child : undefined;
       if (other === undefined) return;
-      heap[(visitors.place = other.place)] = visitors;
-      heap[(other.place = place)] = other;
+      visitors.place = other.place;
+      other.place = place;
+      heap[visitors.place] = visitors;
+      heap[other.place] = other;
     }
   }
 }
@@ -250,8 +254,12 @@ class VisitorsOfCounter {
   /** The hour of the oldest remembered visit, or Infinity if there are no visitors. */
   get earliestHour(): number {
     if (this.hours.size === 0) return Infinity;
-    // An exhausted iterator does not see entries that are added later, so replace it in that case.
-    this.#next ??= this.#earliest.next().value ?? (this.#earliest = this.hours.entries()).next().value;
+    this.#next ??= this.#earliest.next().value;
+    if (this.#next === undefined) {
+      // An exhausted iterator does not see entries that were added later, so start a new one.
+      this.#earliest = this.hours.entries();
+      this.#next = this.#earliest.next().value;
+    }
     return this.#next?.[1] ?? Infinity;
   }
 

@@ -87,7 +87,10 @@ describe('restore', async () => {
     mkdirSync(join(above, 'empty'));
     for (const name of ['empty', 'new', 'deep/down']) {
       const { status, stdout } = restore(join(above, name), bytes);
-      expect([status, String(stdout)]).toEqual([0, `${join(above, name)}: restored 1 counter of node 'node-1'\n`]);
+      expect([status, String(stdout)]).toEqual([
+        0,
+        `${join(above, name)}: restored 1 counter of node 'node-1'\n`,
+      ]);
       expect(readdirSync(join(above, name))).toEqual(['counters-000001.log']);
     }
   });

@@ -93,7 +93,10 @@ describe('what makes no sense is refused', () => {
       ['--store', 'etcd://root:secret@a'],
       '--store takes no user: everybody would see the password; give --etcd-user-file',
     ],
-    [['--store', 'etcd://a', '--data-dir', 'd'], '--data-dir cannot be used with etcd: it requires --store disk'],
+    [
+      ['--store', 'etcd://a', '--data-dir', 'd'],
+      '--data-dir cannot be used with etcd: it requires --store disk',
+    ],
     [['--store', 'etcd://a', '--peers', 'b:1'], '--peers cannot be used with etcd: it requires --store disk'],
     [['--etcd-timeout-ms', '5'], '--etcd-timeout-ms requires --store etcd://...'],
     [['--store', 'etcd://a', '--etcd-ca', empty], '--etcd-ca is given with --store etcds://...'],

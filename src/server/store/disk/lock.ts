@@ -15,7 +15,7 @@ interface DirectoryLock {
 }
 
 /** Matches the file name of a lock socket, `lock-PID-SUFFIX`, and captures the process id. */
-const OF_OURS = /^lock-(\d+)-[\da-z]+$/;
+const LOCK_NAME = /^lock-(\d+)-[\da-z]+$/;
 /** The longest address of a Unix socket that every system supports, in bytes. */
 const MAX_ADDRESS_BYTES = 103;
 
@@ -40,7 +40,7 @@ export async function lockDirectory(directory: string, suffix: string): Promise<
     await rm(join(directory, own), { force: true }).catch(() => {});
   };
   for (const name of await readdir(directory)) {
-    const [, pid] = OF_OURS.exec(name) ?? [];
+    const [, pid] = LOCK_NAME.exec(name) ?? [];
     if (pid === undefined || name === own || !(await isSocket(join(directory, name)))) continue;
     if (await atAddress(directory, name, isHeld)) {
       await release();

@@ -71,8 +71,8 @@ export async function replayLog(
 ): Promise<Replayed> {
   const replay = new Replay(limits, wallClockMs);
   const numbers = names
-    .map((name) => segmentNumber(name) ?? 0)
-    .filter((number) => number > 0)
+    .map(segmentNumber)
+    .filter((number) => number !== undefined)
     .toSorted((a, b) => a - b);
   for (const [index, number] of numbers.entries()) {
     const name = segmentName(number);
@@ -97,11 +97,11 @@ export async function replayLog(
     if (segment.records > 0) continue;
     // The segment has no complete record. A crash while the newest segment was being created can explain that. But if
     // it is the only segment, the directory must be new: this must be segment 1, and there must be no snapshot.
-    const isUnborn = isLast && (index > 0 || (number === 1 && !names.includes(SNAPSHOT_FILE)));
-    if (!isUnborn) throw new CorruptFile(name, 0, 'the first record of the segment is missing');
+    const isInterruptedCreation = isLast && (index > 0 || (number === 1 && !names.includes(SNAPSHOT_FILE)));
+    if (!isInterruptedCreation) throw new CorruptFile(name, 0, 'the first record of the segment is missing');
     replay.undoBegin();
   }
-  replay.checkWhole();
+  replay.checkComplete();
   return replay;
 }
 
@@ -222,7 +222,7 @@ class Replay implements Replayed {
     if (!segment.isContinued) segment.content = contentWith(segment.content, frame);
     this.identity = record.identity ?? this.identity;
     this.snapshots = latestSnapshots(this.snapshots, record);
-    this.#takeTimes(record);
+    this.#takeTimes(record, segment.head.number);
     if (record.totals === undefined) return;
     if (this.identity === undefined)
       throw new DecodeError('it has counter totals, but no earlier record names the server');
@@ -231,7 +231,10 @@ class Replay implements Replayed {
     this.counters.restore(this.identity, record.totals);
   }
 
-  #takeTimes({ idempotencyRecords, earlierVisitors, timeMs: nowMs, ...rest }: LogRecord): void {
+  #takeTimes(
+    { idempotencyRecords, earlierVisitors, timeMs: nowMs, ...rest }: LogRecord,
+    segment: number,
+  ): void {
     const visitors = earlierVisitors === undefined ? rest.visitors : fromEarlier(earlierVisitors);
     if (visitors !== undefined) {
       this.visitors.add(visitors);
@@ -240,7 +243,7 @@ class Replay implements Replayed {
     for (const [id, record] of idempotencyRecords ?? []) {
       // An idempotency key can be reused after it expires, and the snapshotter copies old records forward. So an older
       // record can follow a newer one with the same id, and `restore` keeps the newer of the two.
-      this.idempotencyRecords.restore(id, record, this.segments.at(-1)?.head.number ?? 0);
+      this.idempotencyRecords.restore(id, record, segment);
       this.latestMs = Math.max(this.latestMs ?? 0, record.timeMs);
     }
     if (nowMs !== undefined) {
@@ -258,7 +261,7 @@ class Replay implements Replayed {
    * must end with a complete record that marks it as continued. A newest segment that has only a head is discarded,
    * because a crash may have happened before the previous segment was marked.
    */
-  checkWhole(): void {
+  checkComplete(): void {
     const [newest, before] = [this.segments.at(-1), this.segments.at(-2)];
     if (newest?.records === 1 && before !== undefined) {
       if (before.isContinued && !isFollowedBy(before, newest)) throw unrelated(before, newest);

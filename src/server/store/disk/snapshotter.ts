@@ -41,11 +41,11 @@ interface SnapshotterOptions extends Committed {
 }
 
 /** The minimum delay between a change and the snapshot that it triggers, so that one snapshot covers many changes. */
-const FOLLOW_MS = 500;
+const MIN_DELAY_MS = 500;
 /** The interval between snapshots grows with their size: half an hour for each megabyte of the last snapshot. */
-const FOLLOW_MS_PER_BYTE = 1_800_000 / 2 ** 20;
+const INTERVAL_MS_PER_BYTE = 1_800_000 / 2 ** 20;
 /** The maximum interval between snapshots. `setTimeout` cannot wait longer than about 25 days. */
-const LAST_FOLLOW_MS = 20 * 86_400_000;
+const MAX_INTERVAL_MS = 20 * 86_400_000;
 /** The default size that the log must reach before a running server truncates it. */
 export const MIN_LOG_BYTES = 16 * 2 ** 20;
 /**
@@ -58,8 +58,8 @@ const CARRIED_VISITORS = 4096;
 /** The number of counters that a snapshot fetches from memory at a time. */
 const CHUNK_COUNTERS = 256;
 /** The base and the maximum of the exponential backoff after a failed snapshot. */
-const FIRST_RETRY_MS = 1000;
-const LAST_RETRY_MS = 30_000;
+const BASE_RETRY_MS = 1000;
+const MAX_RETRY_MS = 30_000;
 /** The pause between two slices of a snapshot, which leaves most of the processor time for requests. */
 const PAUSE_MS = 2;
 
@@ -98,7 +98,7 @@ export class Snapshotter {
 
   #hasWritten(bytes: number): void {
     this.#snapshotBytes = bytes;
-    this.#nextMs = this.#options.clock.nowMs() + Math.min(bytes * FOLLOW_MS_PER_BYTE, LAST_FOLLOW_MS);
+    this.#nextMs = this.#options.clock.nowMs() + Math.min(bytes * INTERVAL_MS_PER_BYTE, MAX_INTERVAL_MS);
   }
 
   /** Call this after counters have changed. It schedules a snapshot, or starts one at once if the log is too large. */
@@ -108,7 +108,7 @@ export class Snapshotter {
     if (this.#running !== undefined || this.#closing) return;
     if (this.#failures === 0 && this.#hasOutgrown()) this.#start();
     else if (this.#timer === undefined)
-      this.#startIn(Math.max(FOLLOW_MS, this.#nextMs - this.#options.clock.nowMs()));
+      this.#startIn(Math.max(MIN_DELAY_MS, this.#nextMs - this.#options.clock.nowMs()));
   }
 
   #startIn(delayMs: number): void {
@@ -157,7 +157,7 @@ export class Snapshotter {
         if (error !== earlier) this.#failures++;
         // The store reports a failure of the log itself, so only warn about other errors.
         if (error !== log.failure) this.#warnOf(error);
-        if (!this.#closing) this.#startIn(Math.min(LAST_RETRY_MS, FIRST_RETRY_MS * 2 ** this.#failures));
+        if (!this.#closing) this.#startIn(Math.min(MAX_RETRY_MS, BASE_RETRY_MS * 2 ** this.#failures));
       },
     );
   }
@@ -226,7 +226,8 @@ export class Snapshotter {
   #next(after?: string): Counter[] {
     const chunk: Counter[] = [];
     for (const counter of this.#options.counters.list('', after)) {
-      if (chunk.push(counter) === CHUNK_COUNTERS) break;
+      chunk.push(counter);
+      if (chunk.length === CHUNK_COUNTERS) break;
     }
     return chunk;
   }

@@ -32,6 +32,7 @@
  * acknowledged records into a new file and renamed it over the old one. The server also calls `renew` at every start,
  * because it cannot know whether the last write of the previous process failed.
  */
+import assert from 'node:assert';
 import { crc32 } from 'node:zlib';
 import { type Identity, noteOutgrown } from '../../../common/crdt/replica-id.ts';
 import { asError } from '../../../common/runtime/error.ts';
@@ -173,7 +174,7 @@ async function writeSegment(
   return { segment: { head, headBytes, content }, file };
 }
 
-const giveName = (files: Files, { segment, file }: OpenSegment): Promise<void> =>
+const renameIntoPlace = (files: Files, { segment, file }: OpenSegment): Promise<void> =>
   orClose(file, files.rename(INCOMPLETE, segmentName(segment.head.number)));
 
 /**
@@ -286,7 +287,7 @@ export class WriteAheadLog {
       for (const record of missing) yield encodeFrame(encodeRecord(record));
     });
     this.#renewed = { ...this.#log, newest: written.segment, missing: [], unsynced: [] };
-    await giveName(files, written);
+    await renameIntoPlace(files, written);
     this.#log = this.#renewed;
     this.#renewed = undefined;
     await orClose(written.file, files.syncDirectory());
@@ -352,7 +353,7 @@ export class WriteAheadLog {
     const { newest, older, identity, snapshots } = this.#log;
     const head = { ...newest.head, number: this.newest + 1, after: newest.content, snapshots };
     const written = await writeSegment(this.#files, head, identity, () => []);
-    await giveName(this.#files, written);
+    await renameIntoPlace(this.#files, written);
     const { segment, file } = written;
     await orClose(
       file,
@@ -368,13 +369,15 @@ export class WriteAheadLog {
 
   /** Appends and syncs a frame. If this rejects, the frame may or may not be on disk, and the log needs `renew`. */
   async #append(frame: Buffer): Promise<void> {
+    const file = this.#file;
+    assert(file !== undefined, 'the log is renewed before its first append');
     try {
-      await this.#file?.appendSynced(frame);
+      await file.appendSynced(frame);
     } catch (error) {
       this.#failure = asError(error);
       // The write may have hit a limit on the size of a file, so start a new segment after the repair.
       this.#fullAtBytes = 0;
-      await this.#file?.close();
+      await file.close();
       throw error;
     }
   }
