@@ -108,7 +108,7 @@ type IncrementParams = Pick<IncrementRequest, 'amount' | 'once'>;
 /**
  * Combines the query and the body into one increment. The amount defaults to 1. Throws an ApiError if they conflict.
  */
-function incrementOf(name: string, body: IncrementParams, inQuery: Partial<Asked> = {}): Increment {
+function incrementOf(name: string, body: IncrementParams, inQuery: Partial<IncrementParams> = {}): Increment {
   const { amount: by = body.amount, once: visitor = body.once } = inQuery;
   if (by !== (body.amount ?? by)) {
     throw new ApiError(
