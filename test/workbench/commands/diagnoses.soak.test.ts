@@ -79,8 +79,9 @@ describe('a program with the mistake', () => {
     'a long run of $name shows $id',
     async ({ id, name, wrong, flags }) => {
       const { stdout, ids, report } = await judged(written(`${id}-${name}`, wrong), flags);
-      // With one key, a node also takes another's add of the same amount for its own. That may be told first.
-      expect({ id: ids.at(-1), stdout }).toEqual({ id, stdout });
+      // With one key, a node can also mistake another node's add of the same amount for its own, and lose an add.
+      const causes = id === 'shared-key' ? ids.slice(-1) : ids;
+      expect({ causes, stdout }).toEqual({ causes: [id], stdout });
       expect(stdout).toContain(`\n- ${id}: `);
       expect(stdout).toContain(`docs/diagnoses.md#${id}\n`);
       expect(report).toContain(`<h3>${id}`);

@@ -128,9 +128,14 @@ test.concurrent('a program gets its first message some time after its start, as 
 
 test.concurrent('half a line written before a kill is not held against the node', async () => {
   const halfSpoken = workbenches.program('half-spoken', `${answerInit}printf '{"src":"n0"'; sleep 60`);
-  const nemesis = ['--nemesis', 'kill', '--nemesis-interval', '0.2', '--time-limit', '2'];
-  const { stdout } = await workbenches.run([...short, '--node-count', '1', '--bin', halfSpoken, ...nemesis]);
+  const nemesis = ['--nemesis', 'kill', '--nemesis-interval', '0.2', '--time-limit', '2', '--seed', '1'];
+  const own = new WorkbenchDirectory();
+  const { stdout } = await own.run([...short, '--node-count', '1', '--bin', halfSpoken, ...nemesis]);
+  // The run reaches its end, and the node is killed and started again on the way.
+  expect(stdout).toMatch(/^- n0 answered nothing after init$/m);
   expect(stdout).not.toContain('not a message');
+  const messages = readFileSync(join(own.path, 'store', 'latest', 'messages.jsonl'), 'utf8');
+  expect(messages.match(/"init_ok"/g)?.length).toBeGreaterThan(1);
 });
 
 test('a folder is graded to its end, also if a program in it is never idle', async () => {

@@ -1,0 +1,365 @@
+/** The rule that decides whether a failed run fails the program, and the facts that the rule is based on. */
+import { describe, expect, test } from 'vitest';
+import { pause } from '../../../src/common/runtime/clock.ts';
+import type { Level } from '../../../src/workbench/challenges/challenge.ts';
+import { attempt } from '../../../src/workbench/explain/attempt.ts';
+import { counterexampleIn, levelOfProblem } from '../../../src/workbench/explain/counterexample.ts';
+import {
+  factsOf,
+  type History,
+  nextStep,
+  type RunFacts,
+  type Step,
+} from '../../../src/workbench/explain/policy.ts';
+import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
+import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { type Plan, planFrom } from '../../../src/workbench/run/plan.ts';
+import { type PlanTrace, play } from '../../../src/workbench/run/planned-run.ts';
+import { broadcast, hosted, ids, lighter, type Node, transactions } from '../challenges/nodes.ts';
+
+type Flag = 'wasDeterministic' | 'mayHaveTimedOut' | 'isWarning' | 'isLastRun';
+
+test.each<[RunFacts['run'], RunFacts['problem'], Flag[], Step]>([
+  ['first in lockstep', 'none', ['wasDeterministic'], 'pass'],
+  ['real time', 'none', [], 'pass'],
+  ['real time', 'none', ['wasDeterministic'], 'no verdict'],
+  ['confirm', 'none', [], 'pass'],
+  ['confirm', 'none', ['wasDeterministic'], 'no verdict'],
+  ['full settle', 'none', ['wasDeterministic'], 'pass'],
+
+  ['first in lockstep', 'proven', [], 'fail'],
+  ['first in real time', 'proven', ['mayHaveTimedOut'], 'fail'],
+
+  ['first in lockstep', 'timeout', [], 'confirm'],
+  ['first in real time', 'timeout', [], 'confirm'],
+  ['real time', 'timeout', [], 'confirm'],
+  ['full settle', 'timeout', ['isLastRun'], 'confirm'],
+  ['confirm', 'timeout', [], 'fail'],
+
+  ['first in lockstep', 'unsettled', [], 'real time'],
+  ['first in real time', 'unsettled', [], 'full settle'],
+  ['real time', 'unsettled', [], 'full settle'],
+  ['confirm', 'unsettled', [], 'full settle'],
+
+  ['real time', 'slow answer', [], 'confirm'],
+  ['confirm', 'slow answer', [], 'confirm'],
+  ['confirm', 'slow answer', ['isLastRun'], 'no verdict'],
+  ['real time', 'slow answer', ['isWarning'], 'pass'],
+
+  ['first in lockstep', 'other', [], 'real time'],
+  ['first in real time', 'other', ['mayHaveTimedOut'], 'confirm'],
+  ['real time', 'other', [], 'fail'],
+  ['real time', 'other', ['mayHaveTimedOut'], 'confirm'],
+  ['full settle', 'other', ['mayHaveTimedOut'], 'fail'],
+  ['confirm', 'other', ['mayHaveTimedOut'], 'fail'],
+])('after the run "%s" with the problem "%s" and %j, the next step is "%s"', (run, problem, flags, step) => {
+  expect(
+    nextStep({
+      run,
+      problem,
+      wasDeterministic: flags.includes('wasDeterministic'),
+      mayHaveTimedOut: flags.includes('mayHaveTimedOut'),
+      isDecisive: !flags.includes('isWarning'),
+      isLastRun: flags.includes('isLastRun'),
+    }),
+  ).toBe(step);
+});
+
+function planOf(text: string, stage: string): Plan {
+  const plan = planFrom(text, lighter(stage));
+  if (plan === undefined) throw new Error(`${text} is not a plan`);
+  return plan;
+}
+
+/** Runs a plan in memory and returns its problem. `changes` sets the facts that only real processes have. */
+async function problemIn(
+  [stage, text, node, level = 'required']: readonly [string, string, Node, Level?],
+  changes: Partial<PlanTrace> = {},
+) {
+  const cluster = lighter(stage);
+  const options = { cluster, hostsOn: hosted(node), settleMs: 1000, storeModel: 'latest' } as const;
+  const found = counterexampleIn(
+    { ...(await play(planOf(text, stage), options)), ...changes },
+    cluster,
+    level,
+  );
+  if (found === undefined) throw new Error(`${text} passes`);
+  return found;
+}
+
+const silent: Node = () => () => undefined;
+const refusing: Node = () => () => ({ type: 'error', code: 11 });
+const crashing: Node = () => () => Promise.reject(new Error('concurrent map writes'));
+const spinning: Node =
+  ({ ask }) =>
+  async () => {
+    for (;;) await ask('lin-kv', { type: 'read', key: 'lock' });
+  };
+
+/** A counter whose reads return `value`. They first ask `store` and wait for `delayMs`, if those are given. */
+const returning =
+  (value: number, store?: string, delayMs = 0): Node =>
+  ({ ask, clock }) =>
+  async ({ type, delta }) => {
+    if (store !== undefined)
+      await ask(store, {
+        type: type === 'add' ? 'write' : 'read',
+        key: 'k',
+        ...(type === 'add' && { value: delta }),
+      });
+    if (type === 'add') return { type: 'add_ok' };
+    await pause(clock, delayMs);
+    return { type: 'read_ok', value };
+  };
+
+const forgets = ['4', 'add n0', returning(0)] as const;
+const slowRead = ['4', 'add n0', returning(0, 'lin-kv', 30)] as const;
+const NO_TIMERS = { hasTimers: false };
+const EARLY = { timeoutFiredEarly: true };
+const flooding = ['3b', 'broadcast n0', broadcast()] as const;
+
+describe('the problem of a run', () => {
+  test.each<
+    [string, RunFacts['problem'], Parameters<typeof problemIn>[0], Partial<PlanTrace>, Partial<History>?]
+  >([
+    ['a low final read, with timers', 'unsettled', forgets, {}],
+    ['a low final read, without timers', 'other', forgets, NO_TIMERS],
+    ['a low final read that is the same later', 'proven', forgets, { hasLasted: true }],
+    ['a low final read after 10 s', 'other', forgets, {}, { reruns: ['full settle'] }],
+    ['a low final read while shrinking', 'proven', forgets, NO_TIMERS, { isShrinking: true }],
+    ['the same after an early timeout', 'other', forgets, { ...NO_TIMERS, ...EARLY }, { isShrinking: true }],
+    ['a sum that is too high', 'proven', ['4', 'add n0', returning(9)], {}],
+    [
+      'a sum that is too high, with endless messages',
+      'proven',
+      ['4', 'add n0', returning(9)],
+      { isEndless: true },
+    ],
+    ['a node that is killed before it sends anything', 'proven', ['4', 'add n0, kill n0', returning(0)], {}],
+    ['a write to lww-kv', 'proven', ['4', 'add n0', returning(0, 'lww-kv')], NO_TIMERS],
+    ['a flood, without timers', 'proven', flooding, { ...NO_TIMERS, isFlooded: true }],
+    ['a flood, with timers', 'other', flooding, { isFlooded: true }],
+    ['an error, without timers', 'proven', ['2', 'generate n0', refusing], NO_TIMERS],
+    ['an error, with timers', 'other', ['2', 'generate n0', refusing], {}],
+    ['a crash', 'other', ['4', 'add n0', crashing], {}],
+    ['a crash in a long run', 'proven', ['4', 'load 500', crashing], {}],
+    ['no answer', 'timeout', ['4', 'add n0', silent], NO_TIMERS],
+    ['no answer from a node that spins without timers', 'proven', ['4', 'add n0', spinning], NO_TIMERS],
+    ['no answer in a long run', 'timeout', ['2', 'load 500', silent], {}],
+    [
+      'no answer to init in a long run',
+      'timeout',
+      ['3b', 'load 500', broadcast()],
+      { stopped: { kind: 'refusal', node: 'n0', reply: undefined, text: '' } },
+    ],
+    [
+      'a wrong read after a late reply',
+      'timeout',
+      ['4', 'load 500', returning(0)],
+      { protocolProblems: [{ node: 'n0', timeMs: 0, kind: 'late', text: '', silenced: true }] },
+    ],
+    ['a slow wrong read in a long run', 'slow answer', ['4', 'load 500', slowRead[2]], {}],
+    ['a slow wrong read in a rerun', 'slow answer', slowRead, EARLY, { reruns: ['full settle'] }],
+    [
+      'the same, if the timers are much longer',
+      'other',
+      slowRead,
+      { ...EARLY, shortestTimerMs: 1000 },
+      { reruns: ['full settle'] },
+    ],
+    ['the same, if lockstep gave that answer too', 'other', slowRead, {}, { reruns: ['full settle'] }],
+    [
+      'a slow wrong read during a partition',
+      'other',
+      ['4', 'partition n0, add n0, read n1', slowRead[2], 'strict'],
+      EARLY,
+      { reruns: ['real time'] },
+    ],
+  ])('%s is "%s"', async (_, problem, run, changes, history) => {
+    const first = await problemIn(run, changes);
+    const defaults = { reruns: [], isDecisive: true, isShrinking: false, wasEndless: false };
+    expect(factsOf({ ...defaults, first, latest: first, ...history }).problem).toBe(problem);
+  });
+
+  test.each<[string, Level, Level, Parameters<typeof problemIn>[0], Partial<PlanTrace>?]>([
+    ['a wrong sum with two clients', 'clients', 'clients', ['4', 'add n0 + add n0', returning(0), 'clients']],
+    [
+      'the same in lww-kv',
+      'clients',
+      'required',
+      ['4', 'add n0 + add n0', returning(0, 'lww-kv'), 'clients'],
+    ],
+    ['a crash in a strict plan', 'strict', 'required', ['4', 'add n0', crashing, 'strict']],
+    [
+      'a data race, if the course has two clients',
+      'clients',
+      'required',
+      ['6a', 'burst 9 by 9', crashing, 'clients'],
+    ],
+    [
+      'a data race, if the course has one client',
+      'clients',
+      'clients',
+      ['4', 'burst 9 by 9', crashing, 'clients'],
+    ],
+    ['a wrong final read after a burst', 'required', 'clients', ['4', 'burst 20', returning(0)]],
+  ])('%s counts at the level of its plan, %s, or at %s', async (_, planned, counted, run) => {
+    expect(levelOfProblem(await problemIn(run), planned)).toBe(counted);
+  });
+});
+
+/** Hosts a correct node, but ignores init whenever another run is in progress, like a machine that is overloaded. */
+function overloaded(node: Node) {
+  const running = new Set<object>();
+  const counts = { starved: 0 };
+  const hostsOn: HostsOn = (clock) => {
+    const hosting = hosted(node)(clock);
+    return {
+      ...hosting,
+      timeoutFiredEarly: true,
+      startHost(name, events) {
+        const host = hosting.startHost(name, events);
+        running.add(hosting);
+        const isStarved = running.size > 1;
+        if (isStarved) counts.starved++;
+        return {
+          ...host,
+          deliver: (message) => (isStarved ? undefined : host.deliver(message)),
+          kill() {
+            running.delete(hosting);
+            return host.kill();
+          },
+        };
+      },
+    };
+  };
+  return { hostsOn, counts };
+}
+
+test('a program that only times out while other runs are in progress passes every plan', async () => {
+  const challenge = lighter('3c');
+  const { hostsOn, counts } = overloaded(broadcast());
+  const { counterexamples, inconclusive, passed } = await findCounterexamples(
+    { challenge, hostsOn },
+    { levels: ['required'] },
+  );
+  const idle = await findCounterexamples(
+    { challenge, hostsOn: hosted(broadcast()) },
+    { levels: ['required'] },
+  );
+  expect(counts.starved).toBeGreaterThan(0);
+  expect([counterexamples, inconclusive]).toEqual([[], []]);
+  expect(passed.map(({ text }) => text)).toEqual(idle.passed.map(({ text }) => text));
+});
+
+test.each([
+  [8000, 'passed'],
+  [11_000, 'failed'],
+])('a node that waits 30 s to be spawned, and then %d ms to answer init, has %s', async (startMs, kind) => {
+  const hostsOn: HostsOn = (clock) => {
+    const hosting = hosted(ids(({ node }, count) => `${node} ${count}`))(clock);
+    return {
+      ...hosting,
+      startHost(name, events) {
+        const host = hosting.startHost(name, events);
+        return {
+          ...host,
+          spawnedMs: () => (clock.nowMs() < 30_000 ? Infinity : 30_000),
+          deliver: (message) =>
+            void clock.after(Math.max(0, 30_000 + startMs - clock.nowMs()), () => host.deliver(message)),
+        };
+      },
+    };
+  };
+  const testCase = { level: 'required', plan: planOf('generate n0', '2') } as const;
+  expect((await attempt(testCase, { challenge: lighter('2'), hostsOn })).kind).toBe(kind);
+});
+
+test('the story comes from real time if the nodes only talk to each other there', async () => {
+  const timerless =
+    (node: Node): HostsOn =>
+    (clock) => ({ ...hosted(node)(clock), hasTimers: false });
+  const { counterexamples } = await searchPlan(planOf('broadcast n0', '3b'), {
+    challenge: lighter('3b'),
+    hostsOn: timerless(broadcast({ tells: () => [] })),
+    inRealTime: timerless(broadcast({ tells: () => ['n1'] })),
+  });
+  expect(counterexamples).toMatchObject([{ problem: expect.stringMatching(/^n2 returned/) }]);
+});
+
+describe('in a long run', () => {
+  /** Makes n0 wait for `delayMs` before it handles those of its requests whose number `isSlow` selects. */
+  const delaying =
+    (node: Node, delayMs: number, isSlow: (count: number) => boolean): Node =>
+    (ports) => {
+      const handle = node(ports);
+      let count = 0;
+      return async (body, src) => {
+        if (ports.node === 'n0' && src.startsWith('c') && isSlow(++count)) await pause(ports.clock, delayMs);
+        return handle(body, src);
+      };
+    };
+  const levelsIn = async (stage: string, node: Node) => {
+    const context = { challenge: lighter(stage), hostsOn: hosted(node) };
+    const { counterexamples } = await searchPlan(planOf('load 8000', stage), context);
+    return counterexamples.map(({ level }) => level);
+  };
+
+  test.each([6000, 60_000])('one reply that takes %d ms only warns', async (delayMs) => {
+    const levels = await levelsIn(
+      '3a',
+      delaying(broadcast(), delayMs, (count) => count === 5),
+    );
+    expect(levels).toContain('errors');
+    expect(levels).not.toContain('required');
+  });
+
+  test('one timeout fails a program if the course demands total availability', async () => {
+    const node = ids(({ node: name }, count) => `${name} ${count}`);
+    expect(
+      await levelsIn(
+        '2',
+        delaying(node, 6000, (count) => count === 100),
+      ),
+    ).toEqual(['required']);
+  });
+
+  test('a node that stops answering for good fails', async () => {
+    expect(
+      await levelsIn(
+        '3a',
+        delaying(broadcast(), 60_000, (count) => count >= 5),
+      ),
+    ).toEqual(['required']);
+  });
+
+  /** Sends each peer a heartbeat with everything that the peer has not confirmed, and crashes on a large backlog. */
+  const crashingOnBacklog =
+    (node: Node): Node =>
+    (ports) => {
+      const handle = node(ports);
+      const beat = async (peer: string): Promise<void> => {
+        for (let missed = 0; ; await pause(ports.clock, 100))
+          missed = (await ports.ask(peer, { type: 'beat', missed })) === undefined ? missed + 1 : 0;
+      };
+      let isBroken = false;
+      for (const peer of ports.others) void beat(peer);
+      return (body, src) => {
+        isBroken ||= Number(body['missed']) > 20;
+        if (body['type'] === 'beat') return { type: 'beat_ok' };
+        // Only a request shows the damage. Final reads do not, so that they cannot be what finds it.
+        if (isBroken && src.startsWith('c') && body['type'] !== 'read') throw new Error('backlog too long');
+        return handle(body, src);
+      };
+    };
+
+  test.each([
+    ['2', ids(({ node }, count) => `${node} ${count}`)],
+    ['3c', broadcast()],
+    ['6c', transactions({ tells: 'never' })],
+  ])('requests continue after a long partition heals: challenge %s', async (stage, node) => {
+    const context = { challenge: lighter(stage), hostsOn: hosted(crashingOnBacklog(node)) };
+    const { counterexamples } = await findCounterexamples(context, { levels: ['required'] });
+    expect(counterexamples).toMatchObject([{ level: 'required', kind: 'stopped' }]);
+  });
+});
