@@ -53,6 +53,14 @@ const QUICK_REAL = [
 const API =
   /^server\/http\/(?:access|api|batch|errors|fuzz|idempotency|limits|merge-laws|merge-sync|paging|restricted|retries|tokens|watch)\.test/;
 
+/** The tests of the etcd engine that start a real etcd. CI repeats them for each supported series of etcd. */
+const ETCD = [
+  /^etcd-chaos\//,
+  /^server\/commands\/(?:etcd|export\.soak)/,
+  /^server\/local\/etcd\./,
+  /^server\/store\/etcd\/(?:etcd-(?:gateway|model|store)|silent-watch)\.test/,
+];
+
 const matches = (file: string, patterns: readonly RegExp[]): boolean =>
   patterns.some((each) => each.test(file));
 const isOrdinary = (file: string): boolean => !matches(file, [SOAK, BROWSER, CONTAINERS]);
@@ -66,6 +74,7 @@ const suites: Readonly<Record<string, (file: string) => boolean>> = {
   api: (file) => API.test(file),
   browser: (file) => BROWSER.test(file),
   containers: (file) => CONTAINERS.test(file),
+  etcd: (file) => matches(file, ETCD),
   unit: (file) => isOrdinary(file) && !matches(file, REAL),
 };
 
@@ -87,10 +96,16 @@ class LongestFirst extends BaseSequencer {
   }
 }
 
-/** Where Python itself is. The script that pyenv has in its place takes longer than most programs of the tests. */
+/**
+ * Returns the folder of the real Python, to put first on the PATH. The wrapper script of pyenv takes longer to start than
+ * most test programs take to run. A folder that is already on the PATH is not returned: moving `/usr/bin` to the front
+ * would hide the versions of etcd and other programs that the user has chosen.
+ */
 function pythonFolder(): readonly string[] {
   const { stdout } = spawnSync('python3', ['-c', 'import sys; print(sys.executable)'], { encoding: 'utf8' });
-  return stdout ? [dirname(stdout.trim())] : [];
+  if (!stdout) return [];
+  const folder = dirname(stdout.trim());
+  return process.env['PATH']?.split(delimiter).includes(folder) === true ? [] : [folder];
 }
 
 export default defineConfig(({ mode }) => ({
@@ -108,7 +123,10 @@ export default defineConfig(({ mode }) => ({
     dir: 'test',
     include: files.filter(suites[mode] ?? isOrdinary),
     setupFiles: './test/support/setup.ts',
-    ...(mode === 'api' && { globalSetup: './test/support/etcd/on-etcd.ts' }),
+    globalSetup: [
+      ...(['slow', 'soak', 'api', 'etcd'].includes(mode) ? ['./test/support/etcd/print-version.ts'] : []),
+      ...(mode === 'api' ? ['./test/support/etcd/on-etcd.ts'] : []),
+    ],
     // Ends only what hangs. It is far more than a test needs, since no test is to fail on a machine that is busy.
     testTimeout: isLong(mode) ? 900_000 : 300_000,
     hookTimeout: 300_000,

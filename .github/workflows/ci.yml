@@ -26,7 +26,7 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm cit
-      - name: explain passes a right program
+      - name: explain passes a correct program
         run: bin/g-counter-workbench explain bin/g-counter
       - name: explain passes it without /proc, too
         if: runner.os == 'Linux'
@@ -65,6 +65,41 @@ jobs:
           cache: npm
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server etcd-client haproxy prometheus
       - run: npm ci && npm run test:${{ matrix.suite }}
+
+  # The job above uses Ubuntu's etcd. This one repeats the etcd tests against the official releases.
+  etcd:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        # docs/etcd.md lists these versions.
+        version: [3.5.36, 3.6.14]
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # Tests build earlier releases.
+          fetch-depth: 0
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+          cache: npm
+      - name: Install etcd
+        working-directory: ${{ runner.temp }}
+        env:
+          VERSION: ${{ matrix.version }}
+        run: |
+          name="etcd-v$VERSION-linux-amd64"
+          url="https://github.com/etcd-io/etcd/releases/download/v$VERSION"
+          curl --fail --silent --show-error --location --retry 3 --remote-name-all "$url/$name.tar.gz" "$url/SHA256SUMS"
+          sha256sum --check --ignore-missing SHA256SUMS
+          tar -xzf "$name.tar.gz"
+          echo "$PWD/$name" >> "$GITHUB_PATH"
+      # Without etcd, the tests would be skipped instead of failing.
+      - run: etcd --version
+      - run: npm ci && npm run build:test
+      - run: npx vitest run --config test/vitest.config.ts --mode etcd
+      - run: npx vitest run --config test/vitest.config.ts --mode api
 
   maelstrom:
     runs-on: ubuntu-latest

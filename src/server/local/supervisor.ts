@@ -124,13 +124,16 @@ const HIDDEN = new Set(
 
 /** Matches the gRPC warnings of etcd 3.4. They ignore etcd's log level, and repeat for as long as a member is down. */
 const GRPC_WARNING = /^WARNING: \S+ \S+ \[core\] grpc: /;
+/** Matches the errors that etcd 3.6 logs when it closes its own listeners during a normal shutdown. */
+const LISTENER_CLOSED =
+  /"setting up serving from embedded etcd failed\.".*(?:server closed|use of closed network connection)/i;
 
 /**
  * Converts a JSON log line of a server or of etcd to readable text, such as `warning: the message (counters 3)`.
  * Returns any other line unchanged, and undefined for a line that should be hidden.
  */
 export function readableLogLine(line: string): string | undefined {
-  if (GRPC_WARNING.test(line)) return undefined;
+  if (GRPC_WARNING.test(line) || LISTENER_CLOSED.test(line)) return undefined;
   const fields = fieldsOf(line);
   if (fields === undefined) return line;
   const details = Object.entries(fields)

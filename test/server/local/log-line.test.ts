@@ -19,3 +19,13 @@ test('that gRPC in etcd cannot reach another member is not shown: it would be, a
     '127.0.0.1:25497: operation was canceled". Reconnecting...';
   expect(readableLogLine(line)).toBeUndefined();
 });
+
+test.each([
+  ['http: Server closed', undefined],
+  ['mux: server closed', undefined],
+  ['accept tcp 127.0.0.1:8093: use of closed network connection', undefined],
+  ['too many open files', expect.stringContaining('too many open files')],
+])('a listener error of etcd is hidden only if it comes from a normal shutdown: %s', (error, shown) => {
+  const msg = 'setting up serving from embedded etcd failed.';
+  expect(readableLogLine(JSON.stringify({ level: 'error', msg, error }))).toEqual(shown);
+});

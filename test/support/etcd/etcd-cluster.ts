@@ -5,12 +5,22 @@ import { type Socket, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { asEtcdError, EtcdError, isIndefinite } from '../../../src/server/store/etcd/errors.ts';
 import { Gateway, type GatewayOptions } from '../../../src/server/store/etcd/gateway.ts';
 import { Program, temporaryDirectory } from '../process/program.ts';
 import { listen } from '../http/proxy.ts';
 import { freePort } from '../process/servers.ts';
 
-export const hasEtcd = spawnSync('etcd', ['--version']).status === 0;
+const versionOutput = spawnSync('etcd', ['--version'], { encoding: 'utf8' }).stdout ?? '';
+
+/** The version of the first `etcd` on the PATH, or undefined if there is none. */
+export const etcdVersion: string | undefined = /^etcd Version: (\S+)/m.exec(versionOutput)?.[1];
+
+export const hasEtcd = etcdVersion !== undefined;
+
+/** The program that restores a snapshot. etcd 3.5 added `etcdutl`, and 3.6 removed the command from `etcdctl`. */
+const restoreProgram = (): string =>
+  !etcdVersion?.startsWith('3.4.') && spawnSync('etcdutl', ['version']).status === 0 ? 'etcdutl' : 'etcdctl';
 
 /** What to add to the name of a test that needs etcd. */
 export const etcdSuffix = hasEtcd ? '' : ' (skipped: etcd is not installed)';
@@ -56,8 +66,10 @@ export class EtcdMember {
     const gateway = new Gateway(this.#gateway);
     try {
       for (;;) {
-        const { leaderId } = await gateway.status(this.endpoint, 1000).catch(() => ({ leaderId: '0' }));
-        if (leaderId !== '0') return;
+        // A read waits for a leader before etcd checks the user, so a demand for a login is an answer too.
+        const read = { compare: [], success: [{ range: 'ready' }], failure: [] };
+        const answer = await gateway.txn(this.endpoint, read, 1000).catch(asEtcdError);
+        if (!(answer instanceof EtcdError) || !isIndefinite(answer)) return;
         if (this.pid === undefined) throw new Error(`etcd ${this.name} has ended`);
         await pass(POLL_MS);
       }
@@ -66,14 +78,21 @@ export class EtcdMember {
     }
   }
 
-  /** Puts it back to a snapshot, as an operator does, and starts it again. Other members must have stopped, and do the same. */
-  async restore(snapshot: string): Promise<void> {
+  /**
+   * Restores the member from a snapshot and starts it again. The other members must have stopped. They are restored in
+   * the same way, unless `isAlone` makes this member a cluster of its own.
+   */
+  async restore(snapshot: string, { isAlone = false } = {}): Promise<void> {
     await this.kill('SIGTERM');
-    const settings = ['--name', '--initial-cluster', '--initial-advertise-peer-urls', '--data-dir'].flatMap(
-      (flag) => [flag, this.#args[this.#args.indexOf(flag) + 1] ?? ''],
-    );
-    rmSync(settings.at(-1) ?? '', { recursive: true });
-    execFileSync('etcdctl', ['snapshot', 'restore', snapshot, ...settings], {
+    const valueOf = (flag: string): string => this.#args[this.#args.indexOf(flag) + 1] ?? '';
+    const settings = ['--name', '--initial-advertise-peer-urls', '--data-dir'].flatMap((flag) => [
+      flag,
+      valueOf(flag),
+    ]);
+    const alone = `${this.name}=${valueOf('--initial-advertise-peer-urls')}`;
+    settings.push('--initial-cluster', isAlone ? alone : valueOf('--initial-cluster'));
+    rmSync(valueOf('--data-dir'), { recursive: true });
+    execFileSync(restoreProgram(), ['snapshot', 'restore', snapshot, ...settings], {
       env: ETCDCTL,
       stdio: 'ignore',
     });
@@ -100,6 +119,7 @@ export class EtcdCluster {
   /** The way to them. */
   readonly gateway: GatewayOptions;
   readonly #peers: Peers;
+  readonly #memberIds: string[] = [];
   readonly #peerPorts: readonly number[];
 
   /** Starts so many members with more arguments. Resolves when all of them know the leader. */
@@ -121,6 +141,11 @@ export class EtcdCluster {
     const cluster = new EtcdCluster([...ports], peers, ways, args, gateway);
     for (const member of cluster.members) member.spawn();
     await Promise.all(cluster.members.map((member) => member.ready()));
+    // Newer versions of etcd require a login for a status, so the ids are read before a test can add users.
+    const client = new Gateway(gateway);
+    for (const endpoint of cluster.endpoints)
+      cluster.#memberIds.push((await client.status(endpoint, 60_000)).memberId);
+    client.close();
     return cluster;
   }
 
@@ -155,11 +180,9 @@ export class EtcdCluster {
     });
   }
 
-  /** Cuts a member off from the others, though not from its clients. Resolves with what mends that. */
-  async isolate(index: number): Promise<() => void> {
-    const gateway = new Gateway(this.gateway);
-    const { memberId } = await gateway.status(this.endpoints[index] ?? '', 5000);
-    gateway.close();
+  /** Cuts a member off from the other members, but not from its clients. Returns a function that reconnects it. */
+  isolate(index: number): () => void {
+    const memberId = this.#memberIds[index] ?? '';
     this.#peers.isolate({ to: this.#peerPorts[index] ?? 0, from: BigInt(memberId).toString(16) });
     return () => this.#peers.isolate(undefined);
   }

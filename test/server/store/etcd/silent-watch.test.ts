@@ -31,14 +31,14 @@ describe.skipIf(!hasEtcd)(`a watcher on etcd${etcdSuffix}`, () => {
       });
     await other.increment([{ key: 'likes', amount: 1 }]);
     await hears(1);
-    const mend = await etcd.isolate(0);
+    const reconnect = etcd.isolate(0);
     try {
       await eventually(() =>
         other.increment([{ key: 'likes', amount: 1 }], { id: 'after', fingerprint: '' }),
       );
       await hears(2);
     } finally {
-      mend();
+      reconnect();
     }
   });
 });
