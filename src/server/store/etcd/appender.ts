@@ -63,7 +63,10 @@ interface Pending {
   /** The serial of its first attempt. */
   readonly serial: number;
   readonly writes: readonly Write[];
+  /** The encoded request of each write. */
   readonly texts: readonly string[];
+  /** The writes that each attempt contained, by the attempt's serial. Later attempts leave out expired writes. */
+  readonly attempts: Map<number, readonly Write[]>;
   readonly startMs: number;
 }
 
@@ -151,7 +154,7 @@ export class Appender {
     if (this.#pending !== undefined && !this.#canRepeat(this.#pending, nowMs)) this.#abandon(this.#pending);
     this.#pending ??= this.#nextEntry(nowMs);
     if (this.#pending === undefined) return undefined;
-    const { lane, number, texts } = this.#pending;
+    const { lane, number, writes, texts, attempts } = this.#pending;
     const { state } = this.#log;
     assert(this.#isNext(this.#pending), 'an entry is sent only to the next place of its lane');
     this.#aheadMs = Math.max(this.#aheadMs, state.nowMs - nowMs);
@@ -163,7 +166,21 @@ export class Appender {
       position: state.place.position,
       checksum: state.checksum,
     };
-    return { lane, number, value: encodeEntry(head, texts) };
+    // A write that is past its deadline is left out, and the others are sent again without it. All attempts go to the
+    // same key, so at most one of them gets into the log, and its serial shows which writes it contained.
+    const isInTime = writes.map(({ sendByMs }) => nowMs <= sendByMs);
+    attempts.set(
+      head.serial,
+      writes.filter((_, index) => isInTime[index]),
+    );
+    return {
+      lane,
+      number,
+      value: encodeEntry(
+        head,
+        texts.filter((_, index) => isInTime[index]),
+      ),
+    };
   }
 
   /** etcd has not answered the latest attempt. */
@@ -189,20 +206,21 @@ export class Appender {
     const own = this.#pending;
     const isOwnPlace = own?.lane === lane && own.number + 1 === next[lane];
     if (isOwnPlace) this.#pending = undefined;
-    if (!isOwnPlace || entry?.writer !== this.#writer || entry.serial < own.serial) {
+    const writes = isOwnPlace && entry?.writer === this.#writer ? own.attempts.get(entry.serial) : undefined;
+    if (own === undefined || writes === undefined) {
       if (this.#log.hasReachedEnd) this.#usedMs[lane] = clock.nowMs();
       this.#followTime();
       return false;
     }
     if (own.status === 'in doubt') this.answersRecovered++;
     let increments = 0;
-    for (const [index, write] of own.writes.entries()) {
+    for (const [index, write] of writes.entries()) {
       const outcome = outcomes[index];
       assert(outcome !== undefined, 'each write of an entry has an outcome');
       if ('values' in outcome) increments += outcome.values.length;
       this.#answer(write, outcome);
     }
-    if (own.writes.some(({ isOfClient }) => isOfClient)) onCommit?.(increments, clock.nowMs() - own.startMs);
+    if (writes.some(({ isOfClient }) => isOfClient)) onCommit?.(increments, clock.nowMs() - own.startMs);
     return true;
   }
 
@@ -231,10 +249,7 @@ export class Appender {
   }
 
   #canRepeat({ writes }: Pending, nowMs: number): boolean {
-    return (
-      writes.some(({ ticket }) => this.#unanswered.has(ticket)) &&
-      writes.every(({ sendByMs }) => nowMs <= sendByMs)
-    );
+    return writes.some(({ ticket, sendByMs }) => this.#unanswered.has(ticket) && nowMs <= sendByMs);
   }
 
   /** Ends an entry that may count or not. Its writes are never sent again: their records may have expired. */
@@ -262,7 +277,8 @@ export class Appender {
     if (writes.length === 0) return undefined;
     const lane = this.#chooseLane(nowMs);
     const number = this.#log.state.place.next[lane] ?? 0;
-    return { status: 'sent', lane, number, serial: this.#serial + 1, writes, texts, startMs: nowMs };
+    const serial = this.#serial + 1;
+    return { status: 'sent', lane, number, serial, writes, texts, attempts: new Map(), startMs: nowMs };
   }
 
   /** The same lane as before, or the lowest that no other server is using. A wrong guess costs two transactions. */

@@ -1,5 +1,7 @@
 /** What servers refuse while etcd is away or full, or a request is too much, in virtual time. */
 import { describe, expect, test } from 'vitest';
+import type { ApiError } from '../../../../src/server/store/api-error.ts';
+import type { Txn } from '../../../../src/server/store/etcd/etcd.ts';
 import { appends, EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 
 const LIKE = [{ key: 'likes', amount: 1 }];
@@ -38,6 +40,40 @@ describe('with a short window', () => {
     server.fate = () => 'whole';
     expect((await site.clock.run(added)).values).toEqual([1]);
   });
+
+  test.each([
+    ['is lost', false, 'unavailable'],
+    ['arrives late', true, [5]],
+  ])(
+    'increments without a key count once if their entry with an expired key %s',
+    async (_, isLate, keyed) => {
+      const site = new EtcdSite();
+      const server = await site.open({ limits });
+      let [first, backMs]: [Txn | undefined, number] = [undefined, Infinity];
+      server.fate = (txn) => {
+        if (!appends(txn)) return 'whole';
+        if (first === undefined) [first, backMs] = [txn, site.clock.nowMs() + 3000];
+        if (site.clock.nowMs() < backMs) return 'no request';
+        if (isLate) site.model.txn(first);
+        return 'whole';
+      };
+      const answers = [
+        server.store.increment([{ key: 'orders', amount: 5 }], KEY),
+        server.store.increment(LIKE),
+        server.store.increment(LIKE),
+      ].map((answer) =>
+        answer.then(
+          ({ values }) => values,
+          (error: ApiError) => error.code,
+        ),
+      );
+      expect(await site.clock.run(Promise.all(answers))).toEqual([keyed, [1], [2]]);
+      expect([await server.client.value('likes'), await server.client.value('orders')]).toEqual([
+        2,
+        isLate ? 5 : 0,
+      ]);
+    },
+  );
 
   test.each([0, 200])(
     'a request that is stuck at one server does not count after its retry at another (%d ms)',
