@@ -4,7 +4,9 @@
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { type Random, drawn } from '../../src/common/runtime/random.ts';
+import { systemClock } from '../../src/common/runtime/system.ts';
 import { Gateway } from '../../src/server/store/etcd/gateway.ts';
+import { Logins } from '../../src/server/store/etcd/logins.ts';
 import { below, pick } from '../../src/common/sim/random.ts';
 import type { EtcdAccess } from '../support/etcd/etcd-access.ts';
 import type { EtcdCluster, EtcdMember } from '../support/etcd/etcd-cluster.ts';
@@ -39,7 +41,7 @@ export class Faults {
   ) {
     this.#etcd = etcd;
     this.#access = access;
-    this.#gateway = new Gateway(etcd.gateway);
+    this.#gateway = new Gateway({ ...etcd.gateway, user: { name: 'root', password: 'first' } });
     this.#frontEnds = frontEnds;
     this.#figures = figures;
     this.#random = random;
@@ -115,9 +117,9 @@ export class Faults {
   #isolateMember(member: EtcdMember): Promise<void> {
     const what = `the others do not reach ${member.name}`;
     return this.#figures.during('an etcd member cut off from the others', what, async () => {
-      const mend = await this.#etcd.isolate(this.#etcd.members.indexOf(member));
+      const reconnect = this.#etcd.isolate(this.#etcd.members.indexOf(member));
       await pass(this.#between({ least: 2000, most: 12_000 }));
-      mend();
+      reconnect();
     });
   }
 
@@ -218,9 +220,14 @@ export class Faults {
 
   /** Asks the members until one of them is the leader. */
   async #leader(): Promise<EtcdMember> {
+    // Newer versions of etcd require a login for a status.
+    const logins = new Logins({ etcd: this.#gateway, timeoutMs: 1000, clock: systemClock });
     for (;;) {
       for (const member of this.#etcd.members) {
-        const status = await this.#gateway.status(member.endpoint, 1000).catch(() => undefined);
+        const { endpoint } = member;
+        const status = await logins
+          .send(endpoint, () => this.#gateway.status(endpoint, 1000))
+          .catch(() => undefined);
         if (status !== undefined && status.leaderId === status.memberId) return member;
       }
       await pass(100);

@@ -19,7 +19,8 @@ const asking = (etcd: Etcd, change: Change): Etcd => ({
   keepLeaseAlive: (...request) => etcd.keepLeaseAlive(...request),
   revokeLease: (...request) => etcd.revokeLease(...request),
   logIn: (...request) => etcd.logIn(...request),
-  logOut: () => etcd.logOut(),
+  hasToken: (endpoint) => etcd.hasToken(endpoint),
+  closeIdleConnections: () => etcd.closeIdleConnections(),
   status: (...request) => etcd.status(...request),
 });
 
@@ -77,7 +78,21 @@ const oneLogin: CreateFrontEnd = (ports) =>
 
 /** Keeps a token whose requests get no answer. */
 const keepsToken: CreateFrontEnd = (ports) =>
-  shippedFrontEnd({ ...ports, etcd: { ...asking(ports.etcd, (txn, ask) => ask(txn)), logOut: () => {} } });
+  shippedFrontEnd({
+    ...ports,
+    etcd: { ...asking(ports.etcd, (txn, ask) => ask(txn)), hasToken: () => false },
+  });
+
+/** Takes any etcd that answers for its own, whatever that etcd contains. */
+const trustsStray = withTxns(async (txn, ask) => {
+  const result = await ask(txn);
+  const marker = { found: [{ key: '', value: '', modRevision: 1, lease: undefined }], more: false };
+  const [first] = txn.success;
+  const hasMarkers = first !== undefined && 'range' in first && first.limit === 1;
+  const results =
+    hasMarkers && result.clusterId === 'stray' ? result.results.with(0, marker) : result.results;
+  return { ...result, clusterId: '1', results };
+});
 
 /** Reads from whichever member it asks. Each request takes time: at once, the engine would ask a stale member for ever. */
 const serializableReads: CreateFrontEnd = (ports) => {
@@ -124,6 +139,7 @@ export const etcdMutants: Readonly<Record<string, CreateFrontEnd>> = {
   'cuts-too-much': cutsTooMuch,
   'one-login': oneLogin,
   'keeps-token': keepsToken,
+  'trusts-stray': trustsStray,
   'serializable-reads': serializableReads,
   'unknown-is-refused': unknownIsRefused,
   'repeats-late': repeatsLate,

@@ -6,7 +6,7 @@ import { Keyspace } from '../store/etcd/keys.ts';
 import { SharedLog } from '../store/etcd/shared-log.ts';
 import { UsageError } from '../../common/cli/arguments.ts';
 import type { Settings } from '../../common/cli/settings.ts';
-import { checkEtcdAtStart } from './etcd-engine.ts';
+import { endpointsOptionsFor } from './etcd-engine.ts';
 import { type EtcdCliOptions, etcdFlags, etcdOptionsFrom, storeFlag } from './etcd-options.ts';
 
 /** Returns the flags of a command that copies counters from etcd, or to it. */
@@ -35,15 +35,18 @@ export interface ConnectedEtcd extends Connection {
 
 /** Connects to etcd and checks it, and waits if it does not answer. Rejects with an Error that says what to do. */
 export async function connectEtcd(options: EtcdCliOptions): Promise<ConnectedEtcd> {
-  const { endpoints, prefix, gateway, readGateway, timeoutMs } = options;
+  const { prefix, gateway, readGateway } = options;
   const etcd = new Gateway(gateway, readGateway);
-  await checkEtcdAtStart(etcd, endpoints, prefix, timeoutMs, say, systemClock.nowMs() + PATIENCE_MS);
+  const untilMs = (): number => systemClock.nowMs() + PATIENCE_MS;
+  const endpoints = await Endpoints.connect(endpointsOptionsFor(etcd, options, say), untilMs()).catch(
+    (error: unknown) => {
+      // Logins that are still under way would keep the command from exiting.
+      etcd.close();
+      throw error;
+    },
+  );
   const system = { clock: systemClock, random: systemRandom };
-  const connection = {
-    endpoints: new Endpoints({ ...system, etcd, endpoints, timeoutMs, warn: say }),
-    keys: new Keyspace(prefix),
-    untilMs: () => systemClock.nowMs() + PATIENCE_MS,
-  };
+  const connection = { endpoints, keys: new Keyspace(prefix), untilMs };
   const log = new SharedLog({ ...connection, ...system, afterThisTurn, patienceMs: PATIENCE_MS, warn: say });
   return { ...connection, log, close: () => log.close().finally(() => etcd.close()) };
 }

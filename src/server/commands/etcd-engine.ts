@@ -1,44 +1,37 @@
 /** Checks etcd and starts the etcd store of a server. */
-import { pause } from '../../common/runtime/clock.ts';
 import { hostname } from 'node:os';
 import { formatAddress } from '../cluster/address.ts';
 import { asError } from '../../common/runtime/error.ts';
+import type { Log } from '../../common/runtime/log.ts';
 import { afterThisTurn, systemClock, systemRandom } from '../../common/runtime/system.ts';
 import { type Figure, labelsText } from '../http/metrics.ts';
+import type { EndpointsOptions } from '../store/etcd/endpoints.ts';
 import { type EtcdStatistics, EtcdStore } from '../store/etcd/etcd-store.ts';
 import { LogError } from '../store/etcd/follower.ts';
 import { Gateway } from '../store/etcd/gateway.ts';
 import { checkEtcd } from '../store/etcd/startup-checks.ts';
+import { StartError } from '../store/etcd/store-location.ts';
 import type { StoreLimits } from '../store/store.ts';
 import type { Engine, EngineOptions } from './engine.ts';
 import type { EtcdCliOptions } from './etcd-options.ts';
 
-/** The delay between attempts to reach etcd at the start. */
-const RETRY_MS = 1000;
-
 /** Opens the store, and waits until a member of etcd answers. Rejects with an error that says what to do. */
 export async function startEtcdEngine(
-  { endpoints, prefix, gateway, readGateway, timeoutMs }: EtcdCliOptions,
+  options: EtcdCliOptions,
   nodeId: string | undefined,
   limits: StoreLimits,
   { port, metrics, info, warn, error, stop }: EngineOptions,
 ): Promise<Engine> {
+  const { endpoints, prefix, gateway, readGateway } = options;
   const etcd = new Gateway(gateway, readGateway);
-  await checkEtcdAtStart(etcd, endpoints, prefix, timeoutMs, warn);
   let hasFailed = false;
   const store = await EtcdStore.open({
-    etcd,
-    endpoints,
-    prefix,
-    timeoutMs,
+    ...endpointsOptionsFor(etcd, options, warn),
     nodeId,
     at: formatAddress({ host: hostname(), port }),
     limits,
-    clock: systemClock,
-    random: systemRandom,
     afterThisTurn,
     info,
-    warn,
     onCommit: (increments, durationMs) => metrics.commit(increments, durationMs),
     onFailure: (why) => {
       error(
@@ -69,29 +62,21 @@ export async function startEtcdEngine(
   };
 }
 
-/**
- * Waits until a member of etcd answers, then checks etcd and logs problems. Throws an Error if counting there would be unsafe, or
- * if no member has answered by `untilMs`.
- */
-export async function checkEtcdAtStart(
+/** Returns the options for connecting to a real etcd, including the startup checks of its settings. */
+export function endpointsOptionsFor(
   etcd: Gateway,
-  endpoints: readonly string[],
-  prefix: string,
-  timeoutMs: number,
-  warn: (text: string) => void,
-  untilMs = Infinity,
-): Promise<void> {
+  { endpoints, prefix, timeoutMs }: EtcdCliOptions,
+  warn: Log,
+): EndpointsOptions {
+  const options = { etcd, endpoints, prefix, timeoutMs, clock: systemClock, random: systemRandom, warn };
   const quotaBytes = (endpoint: string): Promise<number | undefined> => etcd.quotaBytes(endpoint, timeoutMs);
-  for (let attempts = 0; ; attempts++) {
-    const findings = await checkEtcd(etcd, endpoints, prefix, timeoutMs, quotaBytes);
+  const checkCluster = async (members: readonly string[]): Promise<void> => {
+    const findings = await checkEtcd({ ...options, endpoints: members }, quotaBytes);
     const fatal = findings.find(({ is }) => is === 'fatal');
-    if (fatal !== undefined) throw new Error(fatal.message);
-    const absence = findings.find(({ is }) => is === 'absence')?.message;
-    if (absence === undefined) return findings.forEach(({ message }) => warn(message));
-    if (systemClock.nowMs() >= untilMs) throw new Error(absence);
-    if (attempts === 0) warn(`${absence}: waiting for it`);
-    await pause(systemClock, RETRY_MS);
-  }
+    if (fatal !== undefined) throw new StartError(fatal.message);
+    for (const { message } of findings) warn(message);
+  };
+  return { ...options, checkCluster };
 }
 
 /** Returns the metrics of a server on etcd. */

@@ -7,6 +7,7 @@ import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluste
 import { maintain } from '../../support/etcd/etcd-under-test.ts';
 import { eventually, until } from '../../support/eventually.ts';
 import { ask } from '../../support/http/load.ts';
+import { Link, portOf } from '../../support/http/proxy.ts';
 import { endAll, run, temporaryDirectory } from '../../support/process/program.ts';
 import { ServerProcess } from '../../support/process/server-process.ts';
 
@@ -116,6 +117,28 @@ describe.skipIf(!hasEtcd)(`a restore of etcd${etcdSuffix}`, () => {
     expect(new Set(counters.values())).toEqual(new Set(['1']));
     expect([...clients.acknowledged.keys()].some((key) => !counters.has(key))).toBe(true);
     for (const { stderr } of servers) expect(stderr).toContain('etcd has gone back to an earlier state');
+  });
+
+  test('to one member, with users, is used by a running server that has refused an empty etcd', async () => {
+    const [etcd, empty] = await Promise.all([EtcdCluster.start(3, '--bcrypt-cost=4'), EtcdCluster.start(1)]);
+    const link = await Link.open();
+    const store = `etcd://${[...etcd.endpoints.slice(0, 2), link.address].join()}/likes`;
+    const server = await start('--store', store, ...(await enableUsers(etcd)));
+    const add = (id: string): Promise<number> =>
+      eventually(() => server.increment('likes', 1, { 'idempotency-key': id }));
+    await add('before');
+    const snapshot = join(temporaryDirectory(), 'snapshot');
+    await etcd.members[0]?.save(snapshot, ['--user=root:secret']);
+    link.target = portOf(empty.endpoint);
+    await Promise.all(etcd.members.map((member) => member.kill()));
+    await until(async () =>
+      (await server.get('/health')).body.includes("does not contain the store 'likes'"),
+    );
+    await etcd.members[0]?.restore(snapshot, { isAlone: true });
+    expect(await add('after')).toBe(2);
+    expect((await run('etcdctl', ['--endpoints', empty.endpoint, 'get', '--prefix', 'likes/'])).stdout).toBe(
+      '',
+    );
   });
 
   test('loses nothing at all if a later export is merged before clients count again', async () => {

@@ -1,5 +1,5 @@
 /** The server on a real etcd that is full, ends, takes leases away, asks for a password, or is not there yet. */
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
@@ -38,7 +38,7 @@ const statusOf = async (server: ServerProcess): Promise<unknown[]> => {
 };
 
 describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
-  test('says that etcd is full, shows what is counted, and counts on when there is space again', async () => {
+  test('says that etcd is full, shows what is counted, and counts again after the commands in the manual', async () => {
     const etcd = await realEtcdUnderTest({ quotaBytes: 4_000_000 });
     const server = await serverOn([etcd.endpoint]).serving();
     expect(await server.increment('likes', 5)).toBe(5);
@@ -62,10 +62,11 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(await valueOf(server, 'likes')).toBe(5);
     await eventually(async () => expect(await statusOf(server)).toEqual([503, 'etcd-full']));
 
-    const { revision } = await etcd.etcd.status(etcd.endpoint, 5000);
-    await etcd.compact(revision);
-    await etcd.defragment();
-    await etcd.disarm();
+    const blocks = readFileSync('docs/etcd.md', 'utf8').split(/```(?:sh)?\n/);
+    const commands = blocks.find((block) => block.includes('etcdctl alarm disarm')) ?? 'false';
+    const script = commands.replace(/ETCDCTL_ENDPOINTS=\S+/, `ETCDCTL_ENDPOINTS=${etcd.endpoint}`);
+    expect(await run('sh', ['-e', '-c', script])).toMatchObject({ status: 0 });
+    expect((await etcd.etcd.status(etcd.endpoint, 5000)).dbBytes).toBeLessThan(2_000_000);
     await incrementOnce(server, 'likes', 'full');
     expect(await valueOf(server, 'likes')).toBe(6);
     await eventually(async () => expect(await statusOf(server)).toEqual([200, 'ok']));

@@ -1,5 +1,5 @@
 /** What a test asks of an etcd, by keys below a prefix. */
-import { loggedIn } from '../../../src/server/store/etcd/endpoints.ts';
+import { systemClock } from '../../../src/common/runtime/system.ts';
 import {
   type Compare,
   type Endpoint,
@@ -14,6 +14,7 @@ import {
   type Txn,
   type TxnResult,
 } from '../../../src/server/store/etcd/etcd.ts';
+import { Logins } from '../../../src/server/store/etcd/logins.ts';
 import type { EtcdUnderTest } from './etcd-under-test.ts';
 
 const TIMEOUT_MS = 10_000;
@@ -43,7 +44,10 @@ export class Client {
   }
 
   #ask<T>(ask: (etcd: Etcd, endpoint: Endpoint) => Promise<T>): Promise<T> {
-    return loggedIn(this.#etcd.etcd, this.#etcd.endpoint, TIMEOUT_MS, ask);
+    const { etcd, endpoint } = this.#etcd;
+    return new Logins({ etcd, timeoutMs: TIMEOUT_MS, clock: systemClock }).send(endpoint, () =>
+      ask(etcd, endpoint),
+    );
   }
 
   raw(txn: Txn): Promise<TxnResult> {

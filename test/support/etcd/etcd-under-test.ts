@@ -40,7 +40,8 @@ export const modelEtcd = (model: EtcdModel): Etcd => ({
   keepLeaseAlive: async (_, id) => model.keepLeaseAlive(id),
   revokeLease: async (_, id) => model.revokeLease(id),
   logIn: async () => {},
-  logOut: () => {},
+  hasToken: () => false,
+  closeIdleConnections: () => {},
   status: async () => ({
     version: '3.4.23',
     revision: model.revision,
@@ -71,7 +72,8 @@ export async function realEtcdUnderTest({
   return {
     etcd: gateway,
     endpoint,
-    compact: (revision) => maintain(endpoint, 'kv/compaction', { revision: String(revision) }),
+    compact: (revision) =>
+      maintain(endpoint, 'kv/compaction', { revision: String(revision), physical: true }),
     defragment: () => maintain(endpoint, 'maintenance/defragment', {}),
     disarm: () => setAlarm('NOSPACE', false),
     setCorrupt: (isCorrupt) => setAlarm('CORRUPT', isCorrupt),

@@ -83,6 +83,9 @@ export interface EtcdTargets extends Targets {
   readonly etcd: EtcdControl;
 }
 
+/** Where a backup of etcd is restored to. A new cluster and a single member both get a new cluster id. */
+export type RestoreTarget = 'the same cluster' | 'a new cluster' | 'a single member';
+
 export interface EtcdControl {
   readonly memberNames: readonly string[];
   /** The name of the leader, if there is one. */
@@ -92,13 +95,19 @@ export interface EtcdControl {
   /** Cuts a member off from the others. */
   cutMember(name: string): void;
   reconnectMember(name: string): void;
+  /** Replaces a member with an empty cluster at the same address, or brings the real member back. */
+  setStray(name: string, isStray: boolean): void;
+  /** Makes every login take this much longer. */
+  setLoginDelay(delayMs: number): void;
+  /** Whether a server has already created the store in etcd. */
+  readonly hasStore: boolean;
   readonly heldSlots: readonly string[];
   /** Ends the lease of a held slot. */
   endLease(slot: string): void;
   /** Deletes all revisions except the latest. */
   compact(): void;
   /** Returns a function that puts etcd back to its present state, as a new cluster with the same id or another. */
-  backUp(): (hasOtherId: boolean) => void;
+  backUp(): (target: RestoreTarget) => void;
   /** Ends all logins, as a change of etcd's users does. */
   endLogins(): void;
   /** Turns the alarm CORRUPT on or off. While it is on, only reads work. */

@@ -3,7 +3,7 @@
  *
  * It implements the port that the shipped store uses, over the simulated network.
  */
-import type { Clock } from '../../../common/runtime/clock.ts';
+import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import {
   type Endpoint,
   type Etcd,
@@ -29,7 +29,9 @@ interface EtcdClientOptions {
 export class EtcdClient implements Etcd {
   readonly #options: EtcdClientOptions;
   #hasEnded = false;
-  #token: Token | undefined;
+  /** As in the gateway, an endpoint without a login of its own gets the latest token from any endpoint. */
+  readonly #tokens = new Map<Endpoint, Token>();
+  #latestToken: Token | undefined;
 
   constructor(options: EtcdClientOptions) {
     this.#options = options;
@@ -41,29 +43,27 @@ export class EtcdClient implements Etcd {
   }
 
   txn(endpoint: Endpoint, txn: Txn, timeoutMs: number): Promise<TxnResult> {
-    const { model } = this.#options.members;
     const isLocal = this.#options.isSerializable && isReadOnly(txn);
-    const work = (member: Member): TxnResult =>
-      isLocal ? model.staleTxn(txn, Math.max(member.revision, model.compactRevision)) : model.txn(txn);
+    const work = ({ model, revision }: Member): TxnResult =>
+      isLocal ? model.staleTxn(txn, Math.max(revision, model.compactRevision)) : model.txn(txn);
     return this.#ask(endpoint, timeoutMs, work, { isLocal });
   }
 
   grantLease(endpoint: Endpoint, ttlSeconds: number, timeoutMs: number): Promise<Lease> {
-    return this.#ask(endpoint, timeoutMs, () => this.#options.members.model.grantLease(ttlSeconds));
+    return this.#ask(endpoint, timeoutMs, ({ model }) => model.grantLease(ttlSeconds));
   }
 
   keepLeaseAlive(endpoint: Endpoint, id: string, timeoutMs: number): Promise<Lease> {
-    return this.#ask(endpoint, timeoutMs, () => this.#options.members.model.keepLeaseAlive(id));
+    return this.#ask(endpoint, timeoutMs, ({ model }) => model.keepLeaseAlive(id));
   }
 
   revokeLease(endpoint: Endpoint, id: string, timeoutMs: number): Promise<void> {
-    return this.#ask(endpoint, timeoutMs, () => this.#options.members.model.revokeLease(id));
+    return this.#ask(endpoint, timeoutMs, ({ model }) => model.revokeLease(id));
   }
 
   status(endpoint: Endpoint, timeoutMs: number): Promise<Status> {
     const { members } = this.#options;
-    const { model } = members;
-    const work = ({ name, revision }: Member): Status => ({
+    const work = ({ name, model, revision }: Member): Status => ({
       version: '3.4.23',
       revision,
       dbBytes: model.dbBytes,
@@ -75,12 +75,26 @@ export class EtcdClient implements Etcd {
   }
 
   async logIn(endpoint: Endpoint, timeoutMs: number): Promise<void> {
-    const { members } = this.#options;
-    this.#token = await this.#ask(endpoint, timeoutMs, () => members.logIn(), { needsLogin: false });
+    const { members, clock } = this.#options;
+    const startMs = clock.nowMs();
+    const token = await this.#ask(endpoint, timeoutMs, () => members.logIn(), { needsLogin: false });
+    const leftMs = startMs + timeoutMs - clock.nowMs();
+    if (members.loginDelayMs > 0) {
+      await pause(clock, Math.max(0, Math.min(members.loginDelayMs, leftMs)));
+      if (clock.nowMs() >= startMs + timeoutMs) throw new EtcdError('timeout', 'no answer in time');
+    }
+    this.#tokens.set(endpoint, token);
+    this.#latestToken = token;
   }
 
-  logOut(): void {
-    this.#token = undefined;
+  hasToken(endpoint: Endpoint): boolean {
+    return this.#tokenFor(endpoint) !== undefined;
+  }
+
+  closeIdleConnections(): void {}
+
+  #tokenFor(endpoint: Endpoint): Token | undefined {
+    return this.#tokens.get(endpoint) ?? this.#latestToken;
   }
 
   #ask<T>(
@@ -90,7 +104,7 @@ export class EtcdClient implements Etcd {
     { isLocal = false, needsLogin = true } = {},
   ): Promise<T> {
     const { members, clock, name } = this.#options;
-    const token = needsLogin ? this.#token : undefined;
+    const token = needsLogin ? this.#tokenFor(endpoint) : undefined;
     return new Promise((resolve, reject) => {
       if (this.#hasEnded) return;
       let isSettled = false;
@@ -104,8 +118,8 @@ export class EtcdClient implements Etcd {
       const timer = clock.after(timeoutMs, refuse(new EtcdError('timeout', 'no answer in time')));
       const apply = (member: Member): (() => void) => {
         try {
-          if (members.holdsBack(token)) return () => {};
-          if (needsLogin && !members.accepts(token))
+          if (!member.isStray && members.holdsBack(token)) return () => {};
+          if (needsLogin && !member.isStray && !members.accepts(token))
             throw new EtcdError('expired', 'etcdserver: invalid auth token');
           const result = work(member);
           return () => settle(() => resolve(result));

@@ -12,6 +12,7 @@ import { EtcdStore } from '../../store/etcd/etcd-store.ts';
 import type { EntryHead } from '../../store/etcd/entry.ts';
 import type { Endpoint, Etcd } from '../../store/etcd/etcd.ts';
 import type { LogState } from '../../store/etcd/log-state.ts';
+import { StartError } from '../../store/etcd/store-location.ts';
 import type { Store } from '../../store/store.ts';
 import type { Network } from '../../../common/sim/network.ts';
 import { Gate, ProcessClock } from '../../../common/sim/process-clock.ts';
@@ -90,11 +91,21 @@ export class Host {
     const fail = (error: unknown): void => onFailure(`${name} fails: ${asError(error).message}`);
     const { windowMs, onApplied } = this.#options;
     const ports = { etcd, serializable, endpoints, clock, random, windowMs, onApplied, onFailure: fail };
-    createFrontEnd(ports).then((store) => {
-      if (this.#end !== end) return;
-      this.#process = { store, clock, open: 0 };
-      onServing(this.#process);
-    }, fail);
+    createFrontEnd(ports).then(
+      (store) => {
+        if (this.#end !== end) return;
+        this.#process = { store, clock, open: 0 };
+        onServing(this.#process);
+      },
+      (error: unknown) => {
+        if (!(error instanceof StartError)) return fail(error);
+        // A server exits if it sees two clusters while it starts, as during a restore. Its supervisor starts it again.
+        clock.after(RESTART_MS, () => {
+          this.kill();
+          this.start();
+        });
+      },
+    );
   }
 
   kill(): void {
@@ -139,6 +150,7 @@ export type CreateFrontEnd = (ports: FrontEndPorts) => Promise<EtcdStore>;
 export const PREFIX = 'simulated/';
 
 const TIMEOUT_MS = 1000;
+const RESTART_MS = 1000;
 /** About ten entries, so that every run has snapshots, and servers that fall behind them. */
 const MIN_LOG_BYTES = 10_000;
 const LIMITS = { maxCounters: 100_000, maxNodes: 1000, maxIdempotencyRecords: 100_000 };

@@ -8,6 +8,7 @@ import type { Message } from '../../../common/message.ts';
 import type { Clock } from '../../../common/runtime/clock.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { EtcdError } from '../../store/etcd/etcd.ts';
+import type { RestoreTarget } from '../../../common/sim/faults/fault.ts';
 import type { Network } from '../../../common/sim/network.ts';
 import { pick } from '../../../common/sim/random.ts';
 import { EtcdModel } from './model.ts';
@@ -29,9 +30,16 @@ export class Member {
   isCut = false;
   /** The latest revision that has reached it. */
   revision = 1;
+  /** The data that this member serves. All members share one model, except for a stray. */
+  model: EtcdModel;
+  /** Whether this member has lost its disk and runs as an empty cluster of its own, without users. */
+  isStray = false;
+  /** Whether a restore has left this member out of the cluster. Nothing answers at its address, unless it is a stray. */
+  isRemoved = false;
 
-  constructor(name: string) {
+  constructor(name: string, model: EtcdModel) {
     this.name = name;
+    this.model = model;
   }
 }
 
@@ -59,6 +67,8 @@ const MAX_BEHIND_MS = 300;
 
 export class Members {
   readonly model: EtcdModel;
+  /** The extra time that each login takes. */
+  loginDelayMs = 0;
   readonly #options: MembersOptions;
   readonly #members: ReadonlyMap<string, Member>;
   #leader: Member | undefined;
@@ -77,7 +87,7 @@ export class Members {
     const { names, clock, network } = options;
     this.#options = options;
     this.model = new EtcdModel({ nowMs: () => clock.nowMs() });
-    this.#members = new Map(names.map((name) => [name, new Member(name)]));
+    this.#members = new Map(names.map((name) => [name, new Member(name, this.model)]));
     [this.#leader] = this.#members.values();
     for (const member of this.#members.values()) {
       network.attach(member.name, (message) => this.#receive(member, message));
@@ -127,18 +137,22 @@ export class Members {
     return this.model.revision - this.#firstRevision;
   }
 
-  /** Returns a function that restores the present state into a new cluster, which can have another id. */
-  backUp(): (hasOtherId: boolean) => void {
+  /** Takes a backup, and returns a function that restores it. */
+  backUp(): (target: RestoreTarget) => void {
     const restoreModel = this.model.backUp();
-    return (hasOtherId) => {
+    return (target) => {
       restoreModel();
-      if (hasOtherId) this.model.clusterId = String(Number(this.model.clusterId) + 1);
+      if (target !== 'the same cluster') this.model.clusterId = String(Number(this.model.clusterId) + 1);
+      if (target === 'a single member') {
+        const [, ...others] = this.#members.keys();
+        for (const name of others) this.#change(name, (member) => (member.isRemoved = true));
+      }
       this.#firstRevision = this.model.revision;
       if (this.#generation > 0) this.endLogins();
       // Requests end with the old processes. Answers can still be on their way.
       this.#calls.clear();
       this.#waiting = [];
-      for (const member of this.#members.values()) member.revision = this.model.revision;
+      for (const member of this.#members.values()) member.revision = member.model.revision;
     };
   }
 
@@ -159,8 +173,19 @@ export class Members {
     this.#change(name, (member) => (member.isCut = true));
   }
 
-  mend(name: string): void {
+  reconnect(name: string): void {
     this.#change(name, (member) => (member.isCut = false));
+  }
+
+  /** Replaces a member with an empty cluster at the same address, or brings the real member back. */
+  setStray(name: string, isStray: boolean): void {
+    const { clock } = this.#options;
+    this.#change(name, (member) => {
+      member.isStray = isStray;
+      member.model = isStray ? new EtcdModel({ nowMs: () => clock.nowMs() }) : this.model;
+      member.revision = member.model.revision;
+      if (isStray) member.model.clusterId = 'stray';
+    });
   }
 
   #change(name: string, change: (member: Member) => void): void {
@@ -188,14 +213,15 @@ export class Members {
     return this.#leader !== undefined && this.#isInMajority(member);
   }
 
-  #isInMajority({ isUp, isCut }: Member): boolean {
-    const connected = [...this.#members.values()].filter((member) => member.isUp && !member.isCut);
-    return isUp && !isCut && connected.length * 2 > this.#members.size;
+  #isInMajority(member: Member): boolean {
+    const cluster = [...this.#members.values()].filter(({ isRemoved }) => !isRemoved);
+    const connected = cluster.filter(({ isUp, isCut, isStray }) => isUp && !isCut && !isStray);
+    return connected.includes(member) && connected.length * 2 > cluster.length;
   }
 
   #receive(member: Member, { src, body: { id } }: Message): void {
     const call = typeof id === 'number' ? this.#calls.get(id) : undefined;
-    if (call === undefined) return;
+    if (call === undefined || (member.isRemoved && !member.isStray)) return;
     const answer = (deliver: () => void): void => {
       const answerId = this.#ids++;
       this.#answers.set(answerId, deliver);
@@ -207,7 +233,7 @@ export class Members {
       if (this.model.isCorrupt || this.model.isOutOfSpace) this.#calls.delete(Number(id));
       return call.apply(member);
     };
-    if (call.isLocal) return answer(call.apply(member));
+    if (call.isLocal || member.isStray) return answer(call.apply(member));
     if (this.#hasLeader(member)) return answer(apply());
     const choice = this.#options.random.next();
     // The next leader may apply a request that reached the others before the last one was lost.
@@ -226,7 +252,7 @@ export class Members {
   /** Brings a member up to date, sooner or later. */
   #follow(member: Member): void {
     const { clock, random } = this.#options;
-    if (member.isUp && !member.isCut) member.revision = this.model.revision;
+    if (member.isUp && !member.isCut) member.revision = member.model.revision;
     clock.after(random.next() * MAX_BEHIND_MS, () => this.#follow(member));
   }
 

@@ -151,12 +151,15 @@ export class EtcdModel {
     this.#revisions.compact(revision);
   }
 
-  /** Returns a function that puts back the present keys, revisions and leases, as `etcdctl snapshot restore` does. */
-  backUp(): () => void {
+  /**
+   * Takes a backup of the keys, revisions and leases. Returns a function that restores the backup into `target`, as
+   * `etcdutl snapshot restore` does.
+   */
+  backUp(target: EtcdModel = this): () => void {
     const revisions = this.#revisions.copy();
-    const restoreLeases = this.#leases.backUp();
+    const restoreLeases = this.#leases.backUp(target.#leases);
     return () => {
-      this.#revisions = revisions.copy();
+      target.#revisions = revisions.copy();
       restoreLeases(this.#nowMs());
     };
   }

@@ -12,6 +12,9 @@ import { latencyDistributions, nodeNames } from '../../../common/sim/network.ts'
 import { below, optionDrawer, pick, shuffled } from '../../../common/sim/random.ts';
 import { type ServerRunOptions, smallerServerRuns } from '../server-run.ts';
 
+/** Each of these delays is longer than the servers' timeout for a request. */
+const LOGIN_DELAYS_MS = [1200, 3000, 8000];
+
 /** The faults that `--nemesis` can name with `-w etcd`. */
 export const etcdFaults = {
   cut: {
@@ -61,6 +64,19 @@ export const etcdFaults = {
       etcd.endLogins();
       return { description: 'all logins ended' };
     },
+  },
+  'slow-login': {
+    help: 'all logins end, and a new login takes longer than the timeout of a request',
+    begin: ({ random, etcd }) => {
+      const delayMs = pick(random, LOGIN_DELAYS_MS);
+      etcd.endLogins();
+      etcd.setLoginDelay(delayMs);
+      return { description: `logins take ${delayMs} ms`, end: () => etcd.setLoginDelay(0) };
+    },
+  },
+  stray: {
+    help: 'a member loses its disk and runs as an empty cluster of its own',
+    begin: strayMember,
   },
   alarm: {
     help: 'the alarm CORRUPT is on: etcd refuses changes',
@@ -126,21 +142,33 @@ function loseEtcd({ random, nodeIds }: FaultContext<EtcdTargets>): ActiveFault {
   };
 }
 
+/** Replaces one member with an empty cluster until the fault ends. */
+function strayMember({ random, etcd }: FaultContext<EtcdTargets>): ActiveFault {
+  // With fewer than three addresses, a starting server would be right to create a new store on the stray.
+  if (etcd.memberNames.length < 3) return { description: 'no stray member in so small a cluster' };
+  const name = pick(random, etcd.memberNames);
+  etcd.setStray(name, true);
+  return { description: `${name} is an empty cluster of its own`, end: () => etcd.setStray(name, false) };
+}
+
 /** Mostly so young that a quiet log has few entries after it, whose keys and revisions are then used again. */
 const BACKUP_AGES_MS = [100, 500, 1000, 3000];
 
 /** Backs etcd up, and restores it if the fault lasts long enough. From then on, some servers are cut off. */
 function restore({ random, clock, nodeIds, etcd }: FaultContext<EtcdTargets>): ActiveFault {
+  // Running servers refuse a backup that does not contain their store, until an operator restarts them.
+  if (!etcd.hasStore) return { description: 'no backup, because the store does not exist yet' };
   const ageMs = pick(random, BACKUP_AGES_MS);
   const late = shuffled(random, nodeIds).slice(0, below(random, nodeIds.length));
-  const hasOtherId = random.next() < 0.2;
+  const choice = random.next();
+  const target = choice < 0.1 ? 'a single member' : choice < 0.2 ? 'a new cluster' : 'the same cluster';
   const restoreBackup = etcd.backUp();
   let isRestored = false;
   clock.after(ageMs, () => {
-    restoreBackup(hasOtherId);
+    restoreBackup(target);
     isRestored = true;
   });
-  const what = `a backup, restored after ${ageMs} ms${hasOtherId ? ' with another cluster id' : ''}`;
+  const what = `a backup, restored after ${ageMs} ms to ${target}`;
   return {
     description: late.length === 0 ? what : `${what}; then ${late.join(' ')} cut off`,
     isBlocked: (src) => isRestored && late.includes(src),

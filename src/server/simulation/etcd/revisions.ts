@@ -165,18 +165,19 @@ export class Leases {
   }
 
   /** Returns a function that brings the present leases back, each with its whole time. Ids never repeat. */
-  backUp(): (nowMs: number) => void {
+  backUp(target: Leases): (nowMs: number) => void {
     const saved = Array.from(this.#held, ([id, { ttlSeconds, keys }]) => ({
       id,
       ttlSeconds,
       keys: [...keys],
     }));
     return (nowMs) => {
-      this.#held.clear();
-      this.#ofKeys.clear();
+      target.#held.clear();
+      target.#ofKeys.clear();
+      target.#granted = this.#granted;
       for (const { id, ttlSeconds, keys } of saved) {
-        this.#held.set(id, { ttlSeconds, expiresAtMs: nowMs + ttlSeconds * 1000, keys: new Set() });
-        for (const key of keys) this.attach(key, id);
+        target.#held.set(id, { ttlSeconds, expiresAtMs: nowMs + ttlSeconds * 1000, keys: new Set() });
+        for (const key of keys) target.attach(key, id);
       }
     };
   }

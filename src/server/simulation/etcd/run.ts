@@ -8,7 +8,7 @@ import { ApiError } from '../../store/api-error.ts';
 import type { EntryHead } from '../../store/etcd/entry.ts';
 import type { LogState } from '../../store/etcd/log-state.ts';
 import { Keyspace } from '../../store/etcd/keys.ts';
-import type { EtcdControl, EtcdTargets } from '../../../common/sim/faults/fault.ts';
+import type { EtcdControl, EtcdTargets, RestoreTarget } from '../../../common/sim/faults/fault.ts';
 import type { Nemesis } from '../../../common/sim/nemesis.ts';
 import type { Network } from '../../../common/sim/network.ts';
 import { ProcessClock } from '../../../common/sim/process-clock.ts';
@@ -172,7 +172,19 @@ class EtcdRun implements EtcdControl {
   }
 
   reconnectMember(name: string): void {
-    this.#members.mend(name);
+    this.#members.reconnect(name);
+  }
+
+  setStray(name: string, isStray: boolean): void {
+    this.#members.setStray(name, isStray);
+  }
+
+  setLoginDelay(delayMs: number): void {
+    this.#members.loginDelayMs = delayMs;
+  }
+
+  get hasStore(): boolean {
+    return this.#members.model.range({ ...keys.all('log'), limit: 1 }).found.length > 0;
   }
 
   get heldSlots(): string[] {
@@ -195,11 +207,11 @@ class EtcdRun implements EtcdControl {
     this.#members.endLogins();
   }
 
-  backUp(): (hasOtherId: boolean) => void {
+  backUp(): (target: RestoreTarget) => void {
     const restore = this.#members.backUp();
     const backupMs = this.#clock.nowMs();
-    return (hasOtherId) => {
-      restore(hasOtherId);
+    return (target) => {
+      restore(target);
       this.#clients.onRestore(backupMs);
     };
   }

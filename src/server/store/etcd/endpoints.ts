@@ -4,13 +4,11 @@
  * Requests go to the present endpoint. When it does not respond, the next one takes its place, after a wait that
  * grows with each failure in a row.
  */
+import assert from 'node:assert';
 import { type BackoffBounds, backoffMs } from '../../../common/runtime/backoff.ts';
-import { type Clock, pause } from '../../../common/runtime/clock.ts';
-import type { Log } from '../../../common/runtime/log.ts';
+import { pause } from '../../../common/runtime/clock.ts';
 import type { Random } from '../../../common/runtime/random.ts';
-import { ClusterId } from './cluster-id.ts';
 import {
-  type Etcd,
   EtcdError,
   type Endpoint,
   type KeyValue,
@@ -22,6 +20,8 @@ import {
   isIndefinite,
 } from './etcd.ts';
 import type { Keyspace } from './keys.ts';
+import { Logins } from './logins.ts';
+import { type LocationOptions, StoreLocation } from './store-location.ts';
 
 /** The way to the keys of one store. */
 export interface Connection {
@@ -31,38 +31,52 @@ export interface Connection {
   readonly untilMs: () => number;
 }
 
-interface EndpointsOptions {
-  readonly etcd: Etcd;
-  /** Not empty. */
-  readonly endpoints: readonly Endpoint[];
-  /** How long to wait for an endpoint before trying the next. */
-  readonly timeoutMs: number;
-  readonly clock: Clock;
+export interface EndpointsOptions extends LocationOptions {
   readonly random: Random;
-  readonly warn: Log;
+  /** Runs once before any other request, with the endpoints of the chosen cluster. It rejects to prevent the start. */
+  readonly checkCluster?: (endpoints: readonly Endpoint[]) => Promise<void>;
 }
 
 const BACKOFF: BackoffBounds = { firstMs: 20, longestMs: 1000 };
 
 export class Endpoints {
+  readonly location: StoreLocation;
   readonly #options: EndpointsOptions;
-  readonly #clusterId: ClusterId;
-  #present: number;
+  readonly #logins: Logins;
+  /** The index of the endpoint that requests go to. */
+  #current = 0;
   #failures = 0;
+  /** The endpoints that have rejected the user since the last successful request. */
+  readonly #rejecting = new Set<Endpoint>();
 
-  constructor(options: EndpointsOptions) {
-    this.#options = options;
-    this.#clusterId = new ClusterId(options.endpoints.length, options.clock, options.warn);
-    this.#present = Math.floor(options.random.next() * options.endpoints.length);
+  /**
+   * Waits until the cluster with the store is found, or a new store may be created. Rejects with a StartError if waiting
+   * cannot help, or after `untilMs`.
+   */
+  static async connect(options: EndpointsOptions, untilMs = Infinity): Promise<Endpoints> {
+    const endpoints = new Endpoints(options);
+    const usable = await endpoints.location.find(untilMs);
+    await options.checkCluster?.(usable);
+    // A random choice spreads the servers over the members.
+    const first = usable[Math.floor(options.random.next() * usable.length)];
+    endpoints.#current = options.endpoints.findIndex((endpoint) => endpoint === first);
+    return endpoints;
   }
 
-  /** Tries one endpoint once, for at least `leastMs`. Rejects with an EtcdError. */
+  private constructor(options: EndpointsOptions) {
+    this.#options = options;
+    this.#logins = new Logins(options);
+    this.location = new StoreLocation(options, this.#logins);
+  }
+
+  /**
+   * Sends a transaction to the current endpoint, and does not retry it if its outcome is unknown. `leastMs` raises the
+   * timeout for a large request. Rejects with an EtcdError.
+   */
   txn(txn: Txn, leastMs = 0): Promise<TxnResult> {
-    return this.#once(async (etcd, endpoint, timeoutMs) => {
-      const result = await etcd.txn(endpoint, txn, Math.max(leastMs, timeoutMs));
-      this.#clusterId.check(endpoint, result.clusterId);
-      return result;
-    });
+    return this.#once((endpoint, timeoutMs) =>
+      this.location.txn(endpoint, txn, Math.max(leastMs, timeoutMs)),
+    );
   }
 
   /**
@@ -89,19 +103,19 @@ export class Endpoints {
 
   grantLease(ttlSeconds: number, untilMs: number): Promise<Lease> {
     return this.#until(untilMs, () =>
-      this.#once((etcd, endpoint, timeoutMs) => etcd.grantLease(endpoint, ttlSeconds, timeoutMs)),
+      this.#once((endpoint, timeoutMs) => this.#options.etcd.grantLease(endpoint, ttlSeconds, timeoutMs)),
     );
   }
 
   keepLeaseAlive(id: string, untilMs: number): Promise<Lease> {
     return this.#until(untilMs, () =>
-      this.#once((etcd, endpoint, timeoutMs) => etcd.keepLeaseAlive(endpoint, id, timeoutMs)),
+      this.#once((endpoint, timeoutMs) => this.#options.etcd.keepLeaseAlive(endpoint, id, timeoutMs)),
     );
   }
 
   /** Asks one endpoint once. */
   revokeLease(id: string): Promise<void> {
-    return this.#once((etcd, endpoint, timeoutMs) => etcd.revokeLease(endpoint, id, timeoutMs));
+    return this.#once((endpoint, timeoutMs) => this.#options.etcd.revokeLease(endpoint, id, timeoutMs));
   }
 
   /** Waits before a retry, the longer the more failures there were. */
@@ -110,28 +124,35 @@ export class Endpoints {
     return pause(clock, backoffMs(random, failures, BACKOFF));
   }
 
-  #endpoint(): Endpoint {
-    return this.#options.endpoints[this.#present] ?? '';
+  /** Moves on from the endpoint with this index, unless another request has already done so. */
+  #leave(index: number): void {
+    if (index === this.#current) this.#current = (index + 1) % this.#options.endpoints.length;
   }
 
-  /** Moves to the next endpoint, unless another request already has. */
-  #leave(at: number): void {
-    if (at === this.#present) this.#present = (at + 1) % this.#options.endpoints.length;
-  }
-
-  async #once<T>(ask: (etcd: Etcd, endpoint: Endpoint, timeoutMs: number) => Promise<T>): Promise<T> {
-    const { etcd, timeoutMs } = this.#options;
-    const at = this.#present;
+  async #once<T>(request: (endpoint: Endpoint, timeoutMs: number) => Promise<T>): Promise<T> {
+    const { etcd, endpoints, timeoutMs } = this.#options;
+    const index = this.#current;
+    const endpoint = endpoints[index];
+    assert(endpoint !== undefined, 'the current endpoint is in the list');
     try {
-      const result = await loggedIn(etcd, this.#endpoint(), timeoutMs, ask);
+      const result = await this.#logins.send(endpoint, () => request(endpoint, timeoutMs));
       this.#failures = 0;
+      this.#rejecting.clear();
       return result;
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
-      if (isIndefinite(error)) this.#failures++;
-      // An error does not say what cluster it is from, and another has other users.
-      if (isIndefinite(error) || error.code === 'unauthenticated') this.#leave(at);
-      throw error;
+      if (isIndefinite(error)) {
+        this.#failures++;
+        this.#leave(index);
+      }
+      if (error.code !== 'unauthenticated') throw error;
+      // The rejection may come from another cluster that has other users. The request was not executed, so it is safe
+      // to send it again. We only report the error when we come back to this endpoint without any success in between.
+      this.#leave(index);
+      if (this.#rejecting.has(endpoint)) throw error;
+      this.#rejecting.add(endpoint);
+      etcd.closeIdleConnections();
+      return this.#once(request);
     }
   }
 
@@ -144,30 +165,6 @@ export class Endpoints {
         if (isLasting || this.#options.clock.nowMs() >= untilMs) throw error;
         await this.pause(Math.max(0, this.#failures - 1));
       }
-    }
-  }
-}
-
-/** Users and roles can change again during a login. */
-const MAX_LOGINS = 3;
-
-/** Asks an endpoint, and logs in if it wants that. */
-export async function loggedIn<T>(
-  etcd: Etcd,
-  endpoint: Endpoint,
-  timeoutMs: number,
-  ask: (etcd: Etcd, endpoint: Endpoint, timeoutMs: number) => Promise<T>,
-): Promise<T> {
-  for (let logins = 0; ; logins++) {
-    try {
-      return await ask(etcd, endpoint, timeoutMs);
-    } catch (error) {
-      if (!(error instanceof EtcdError)) throw error;
-      // etcd holds a request back until it has reached the Raft index in its token. After a restore, that can be never.
-      if (isIndefinite(error)) etcd.logOut();
-      if (error.code !== 'expired') throw error;
-      if (logins === MAX_LOGINS) throw new EtcdError('unavailable', error.message);
-      await etcd.logIn(endpoint, timeoutMs);
     }
   }
 }

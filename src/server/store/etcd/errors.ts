@@ -77,6 +77,12 @@ export function apiErrorOf(error: EtcdError): ApiError {
 export const asApiError = (error: unknown): unknown =>
   error instanceof EtcdError ? apiErrorOf(error) : error;
 
+/** Returns an EtcdError as a value, for use with `catch`. Any other error is thrown again. */
+export function asEtcdError(error: unknown): EtcdError {
+  if (error instanceof EtcdError) return error;
+  throw error;
+}
+
 interface Saying {
   readonly says: RegExp;
   readonly code: EtcdErrorCode;

@@ -34,6 +34,7 @@ export class EtcdHealth {
   /** Tries one member after the other. */
   #ask(untilMs: number): Promise<Fault | undefined> {
     let fault: Fault = { code: 'etcd-unavailable', message: 'etcd does not answer' };
+    let isUnusable = false;
     const asked = async (): Promise<Fault | undefined> => {
       for (let failures = 0; ; failures++) {
         try {
@@ -41,7 +42,9 @@ export class EtcdHealth {
           return undefined;
         } catch (error) {
           if (!(error instanceof EtcdError)) throw error;
-          fault = faultOf(error);
+          // The reason why an etcd cannot be used helps an operator more than the silence of another address.
+          if (!isUnusable || !isIndefinite(error)) fault = faultOf(error);
+          isUnusable ||= error.code === 'unusable';
           if (!isIndefinite(error) || this.#clock.nowMs() >= untilMs) return fault;
           await this.#endpoints.pause(failures);
         }

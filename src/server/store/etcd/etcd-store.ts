@@ -7,9 +7,8 @@
  */
 import { LOWER_BOUND, zero } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
-import { type Clock, within } from '../../../common/runtime/clock.ts';
+import { within } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
-import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
@@ -30,11 +29,10 @@ import type {
   StoreLimits,
   ValidOwners,
 } from '../store.ts';
-import { type Connection, Endpoints } from './endpoints.ts';
+import { type Connection, Endpoints, type EndpointsOptions } from './endpoints.ts';
 import type { EntryHead, IncrementRequest } from './entry.ts';
 import { asApiError, unavailable } from './errors.ts';
 import { EtcdHealth, HEALTH_PATIENCE_MS } from './etcd-health.ts';
-import type { Endpoint, Etcd } from './etcd.ts';
 import { UPGRADING } from './fence.ts';
 import { Keyspace } from './keys.ts';
 import { type LogState, NODE_ID } from './log-state.ts';
@@ -43,13 +41,7 @@ import { Preparation } from './preparation.ts';
 import { SharedLog } from './shared-log.ts';
 import { Slots } from './slots.ts';
 
-export interface EtcdStoreOptions {
-  readonly etcd: Etcd;
-  readonly endpoints: readonly Endpoint[];
-  /** The prefix of all keys of the store; empty or ending in `/`. */
-  readonly prefix: string;
-  /** How long to wait for an endpoint before trying the next. */
-  readonly timeoutMs: number;
+export interface EtcdStoreOptions extends EndpointsOptions {
   /** How long a request waits before it gets an error. */
   readonly patienceMs?: number;
   /** The log is cut only from this length on. */
@@ -60,12 +52,9 @@ export interface EtcdStoreOptions {
   readonly at: string;
   /** They hold for all servers, until one starts with others. */
   readonly limits: StoreLimits;
-  readonly clock: Clock;
-  readonly random: Random;
   /** Runs a task after all received requests have been handled. */
   readonly afterThisTurn: (task: () => void) => void;
   readonly info: Log;
-  readonly warn: Log;
   /** Called after each commit, with its number of increments and its duration. */
   readonly onCommit: (increments: number, durationMs: number) => void;
   /** Called with an error that ends the store once it is open. */
@@ -117,7 +106,7 @@ export class EtcdStore implements Store {
    * the log cannot be read.
    */
   static async open(options: EtcdStoreOptions): Promise<EtcdStore> {
-    const store = new EtcdStore(options);
+    const store = new EtcdStore(options, await Endpoints.connect(options));
     try {
       await new Promise<void>((resolve, reject) => {
         store.#onFailure = reject;
@@ -131,10 +120,9 @@ export class EtcdStore implements Store {
     return store;
   }
 
-  private constructor(options: EtcdStoreOptions) {
+  private constructor(options: EtcdStoreOptions, endpoints: Endpoints) {
     const { clock, afterThisTurn, patienceMs = PATIENCE_MS } = options;
     this.#options = options;
-    const endpoints = new Endpoints(options);
     const keys = new Keyspace(options.prefix);
     const connection: Connection = { endpoints, keys, untilMs: () => clock.nowMs() + patienceMs };
     const shared = { ...options, ...connection, onFailure: this.#fail };

@@ -32,10 +32,12 @@ export interface Etcd {
   keepLeaseAlive(endpoint: Endpoint, id: string, timeoutMs: number): Promise<Lease>;
   /** Ends a lease. One that has already ended is `not_found`. */
   revokeLease(endpoint: Endpoint, id: string, timeoutMs: number): Promise<void>;
-  /** Logs in. The requests that follow use this login. */
+  /** Logs in at an endpoint. Requests keep using the previous token until the new one has arrived. */
   logIn(endpoint: Endpoint, timeoutMs: number): Promise<void>;
-  /** Forgets the login. */
-  logOut(): void;
+  /** Returns whether requests to this endpoint carry a token from a login. */
+  hasToken(endpoint: Endpoint): boolean;
+  /** Closes the connections that are not in use, so that the next request opens a new one. */
+  closeIdleConnections(): void;
   /** Returns a member's status, without asking the others. Some versions permit it to administrators only. */
   status(endpoint: Endpoint, timeoutMs: number): Promise<Status>;
 }

@@ -33,13 +33,16 @@ interface GatewayTls {
 /** Ranges can exceed etcd's own `--max-request-bytes`. */
 const MAX_RESPONSE_BYTES = 64 * 2 ** 20;
 const MAX_CONNECTIONS = 16;
+const LOGIN_PATH = '/v3/auth/authenticate';
 
 export class Gateway implements Etcd {
   readonly #latest: () => GatewayOptions;
   #options: GatewayOptions;
   #agent: Agent;
-  #token: string | undefined;
-  #loggingIn: Promise<void> | undefined;
+  /** The token from the latest login at each endpoint. It is undefined if that etcd has authentication turned off. */
+  readonly #tokens = new Map<Endpoint, string | undefined>();
+  /** The token for endpoints without a login of their own. A token is valid at every member of its cluster. */
+  #latestToken: string | undefined;
 
   /** `latest` returns the present options, for each login. */
   constructor(options: GatewayOptions, latest: () => GatewayOptions = () => options) {
@@ -52,7 +55,10 @@ export class Gateway implements Etcd {
   use(options: GatewayOptions): void {
     // Requests under way keep the old agent, whose idle connections end by themselves.
     if (!isDeepStrictEqual(options.tls, this.#options.tls)) this.#agent = agentFor(options);
-    if (!isDeepStrictEqual(options.user, this.#options.user)) this.#token = undefined;
+    if (options.user?.name !== this.#options.user?.name) {
+      this.#tokens.clear();
+      this.#latestToken = undefined;
+    }
     this.#options = options;
   }
 
@@ -82,13 +88,33 @@ export class Gateway implements Etcd {
     return read(statusFrom, await this.#post(endpoint, '/v3/maintenance/status', {}, timeoutMs));
   }
 
-  logIn(endpoint: Endpoint, timeoutMs: number): Promise<void> {
-    this.#loggingIn ??= this.#logIn(endpoint, timeoutMs).finally(() => (this.#loggingIn = undefined));
-    return this.#loggingIn;
+  async logIn(endpoint: Endpoint, timeoutMs: number): Promise<void> {
+    this.#readAgain();
+    const { user } = this.#options;
+    if (user === undefined) throw errorOf('authentication failed: etcd requires a user and a password');
+    try {
+      const credentials = { name: user.name, password: user.password };
+      const answer = await this.#post(endpoint, LOGIN_PATH, credentials, timeoutMs);
+      this.#latestToken = read((json) => text(members(json)['token']), answer);
+      this.#tokens.set(endpoint, this.#latestToken);
+    } catch (error) {
+      if (!(error instanceof EtcdError)) throw error;
+      if (error.code === 'unauthenticated') {
+        // Requests share a login, and some of them may have arrived after the password file was updated.
+        this.#readAgain();
+        if (!isDeepStrictEqual(user, this.#options.user)) return this.logIn(endpoint, timeoutMs);
+      }
+      if (!error.message.includes('authentication is not enabled')) throw error;
+      this.#tokens.set(endpoint, undefined);
+    }
   }
 
-  logOut(): void {
-    this.#token = undefined;
+  hasToken(endpoint: Endpoint): boolean {
+    return this.#tokenFor(endpoint) !== undefined;
+  }
+
+  closeIdleConnections(): void {
+    for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
   }
 
   /** The quota of a member's database, from its metrics; undefined if they are not available. Never rejects. */
@@ -117,32 +143,13 @@ export class Gateway implements Etcd {
     }
   }
 
-  async #logIn(endpoint: Endpoint, timeoutMs: number): Promise<void> {
-    this.#readAgain();
-    this.#token = undefined;
-    const { user } = this.#options;
-    if (user === undefined) throw errorOf('authentication failed: no user is given');
-    try {
-      const answer = await this.#post(
-        endpoint,
-        '/v3/auth/authenticate',
-        { name: user.name, password: user.password },
-        timeoutMs,
-      );
-      this.#token = read((json) => text(members(json)['token']), answer);
-    } catch (error) {
-      if (error instanceof EtcdError && error.code === 'unauthenticated') {
-        // Requests share a login, and some of them may have come after a new password.
-        this.#readAgain();
-        if (!isDeepStrictEqual(user, this.#options.user)) return this.#logIn(endpoint, timeoutMs);
-      }
-      // Then etcd asks for no user.
-      if (!(error instanceof EtcdError && error.message.includes('authentication is not enabled')))
-        throw error;
-    }
+  #tokenFor(endpoint: Endpoint): string | undefined {
+    return this.#tokens.has(endpoint) ? this.#tokens.get(endpoint) : this.#latestToken;
   }
 
   #request(endpoint: Endpoint, method: 'GET' | 'POST', path: string): Parameters<typeof exchange>[0] {
+    // A login must not carry the old token, because etcd would check that token first.
+    const token = path === LOGIN_PATH ? undefined : this.#tokenFor(endpoint);
     return {
       ...(parseAuthority(endpoint) ?? { host: endpoint }),
       method,
@@ -151,7 +158,7 @@ export class Gateway implements Etcd {
       headers: {
         // Without it, etcd takes the name in its own certificate for the user.
         accept: 'application/json',
-        ...(this.#token !== undefined && { authorization: this.#token }),
+        ...(token !== undefined && { authorization: token }),
       },
     };
   }

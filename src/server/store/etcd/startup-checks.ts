@@ -4,11 +4,9 @@
  * Fatal findings: the members belong to different clusters, are too old, or refuse access, or a new store would lie within another. Warnings report problems
  * that get worse later, while they are cheap to fix.
  */
-import { loggedIn } from './endpoints.ts';
-import { apiErrorOf } from './errors.ts';
+import { apiErrorOf, asEtcdError } from './errors.ts';
 import {
   type Endpoint,
-  type Etcd,
   EtcdError,
   isIndefinite,
   MAX_OPERATIONS,
@@ -20,10 +18,12 @@ import {
 } from './etcd.ts';
 import { writeProbe } from './etcd-health.ts';
 import { Keyspace, KINDS } from './keys.ts';
+import { Logins } from './logins.ts';
+import type { LocationOptions } from './store-location.ts';
 
 export interface Finding {
-  /** A server must not start after a fatal finding, and waits as long as no member can be asked. */
-  readonly is: 'fatal' | 'absence' | 'warning';
+  /** A fatal finding prevents the start. A warning is only logged. */
+  readonly is: 'fatal' | 'warning';
   readonly message: string;
 }
 
@@ -35,71 +35,45 @@ const NEARLY_FULL = 0.8;
 const MANY_REVISIONS = 100_000;
 
 /**
- * Checks the members of etcd. Resolves with the findings. `quotaBytes` resolves with a member's quota, if it is known.
+ * Checks the members at `options.endpoints`, which must belong to one cluster, and resolves with the findings.
+ * `quotaBytes` resolves with a member's storage quota, or with undefined if the quota is unknown.
  */
 export async function checkEtcd(
-  etcd: Etcd,
-  endpoints: readonly Endpoint[],
-  prefix: string,
-  timeoutMs: number,
+  options: Omit<LocationOptions, 'warn'>,
   quotaBytes: (endpoint: Endpoint) => Promise<number | undefined>,
 ): Promise<Finding[]> {
+  const { etcd, endpoints, prefix, timeoutMs } = options;
   const findings: Finding[] = [];
   const warn = (message: string): void => void findings.push({ is: 'warning', message });
   const refuse = (message: string): void => void findings.push({ is: 'fatal', message });
-  const errors = new Map<Endpoint, EtcdError>();
+  const logins = new Logins(options);
   const statuses = new Map<Endpoint, Status>();
-  const ask = async (endpoint: Endpoint): Promise<void> => {
-    const status = await loggedIn(etcd, endpoint, timeoutMs, () => etcd.status(endpoint, timeoutMs)).catch(
-      asEtcdError,
-    );
+  const readStatus = async (endpoint: Endpoint): Promise<void> => {
+    const status = await logins.send(endpoint, () => etcd.status(endpoint, timeoutMs)).catch(asEtcdError);
+    // Some versions of etcd only give a status to administrators. The checks that need it are then skipped.
     if (!(status instanceof EtcdError)) statuses.set(endpoint, status);
-    // Any other error is an answer: some versions tell a status to administrators only.
-    else if (isIndefinite(status)) errors.set(endpoint, status);
   };
-  await Promise.all(endpoints.map(ask));
-  const present = endpoints.filter((endpoint) => !errors.has(endpoint));
-  if (present.length === 0) return [absenceOf(errors)];
-  for (const [endpoint, { code, message }] of errors) {
-    warn(`etcd at ${endpoint} ${code === 'unusable' ? 'cannot be used' : 'does not answer'}: ${message}`);
-  }
+  await Promise.all(endpoints.map(readStatus));
   const keys = new Keyspace(prefix);
-  const send: Send = (txn) => answerOf(etcd, present, txn, timeoutMs);
+  const send: Send = (txn) =>
+    firstAnswer(endpoints, (endpoint) => logins.send(endpoint, () => etcd.txn(endpoint, txn, timeoutMs)));
   const { refusal, endpoint: refuser } = await send(writeProbe(keys));
   if (refusal?.code === 'unauthenticated') refuse(`etcd at ${refuser} refuses: ${refusal.message}`);
   else if (refusal !== undefined) warn(apiErrorOf(refusal).message);
   else findings.push(...(await tightLimits(send, keys)), ...(await nesting(send, prefix)));
-  const [first] = statuses;
-  if (first === undefined) return findings;
-  const [endpoint, { clusterId, revision }] = first;
-  for (const [other, status] of statuses) {
-    if (status.clusterId !== clusterId)
-      refuse(`etcd at ${endpoint} and etcd at ${other} are not members of one cluster`);
+  for (const [endpoint, status] of statuses) {
     if (isOlder(status.version))
-      refuse(`etcd at ${other} is version ${status.version}: 3.4 or later is needed`);
+      refuse(`etcd at ${endpoint} is version ${status.version}: 3.4 or later is needed`);
   }
   const full = refusal === undefined ? await fullnessOf([...statuses], quotaBytes) : undefined;
   if (full !== undefined) warn(full);
-  if (revision > MANY_REVISIONS && (await keepsEverything(etcd, endpoint, keys, timeoutMs))) {
+  const revision = Math.max(0, ...Array.from(statuses.values(), (status) => status.revision));
+  if (revision > MANY_REVISIONS && (await keepsEverything(send, keys))) {
     warn(
       `etcd has kept all of its ${revision} revisions, and fills its quota with them: start its members with --auto-compaction-retention=1m`,
     );
   }
   return findings;
-}
-
-function asEtcdError(error: unknown): EtcdError {
-  if (error instanceof EtcdError) return error;
-  throw error;
-}
-
-/** What it means that no member can be asked: a wrong setting does not heal by itself. */
-function absenceOf(errors: ReadonlyMap<Endpoint, EtcdError>): Finding {
-  const isHopeless = [...errors.values()].every(({ code }) => code === 'unusable');
-  const [[endpoint, { message }] = ['', { message: '' }]] = errors;
-  return isHopeless
-    ? { is: 'fatal', message: `etcd at ${endpoint} cannot be used: ${message}` }
-    : { is: 'absence', message: `etcd does not answer at ${[...errors.keys()].join(', ')} (${message})` };
 }
 
 /** Empty if no member has answered. */
@@ -113,15 +87,12 @@ interface Answer {
 type Send = (txn: Txn) => Promise<Answer>;
 
 /** One member speaks for all. */
-async function answerOf(
-  etcd: Etcd,
+async function firstAnswer(
   endpoints: readonly Endpoint[],
-  txn: Txn,
-  timeoutMs: number,
+  request: (endpoint: Endpoint) => Promise<TxnResult>,
 ): Promise<Answer> {
   for (const endpoint of endpoints) {
-    const ask = (): Promise<TxnResult> => etcd.txn(endpoint, txn, timeoutMs);
-    const result = await loggedIn(etcd, endpoint, timeoutMs, ask).catch(asEtcdError);
+    const result = await request(endpoint).catch(asEtcdError);
     if (!(result instanceof EtcdError)) return { endpoint, result };
     // A learner, for example, leaves the answer to others.
     if (!isIndefinite(result)) return { endpoint, refusal: result };
@@ -191,18 +162,7 @@ async function fullnessOf(
 }
 
 /** Whether etcd still has the first revisions. */
-async function keepsEverything(
-  etcd: Etcd,
-  endpoint: Endpoint,
-  keys: Keyspace,
-  timeoutMs: number,
-): Promise<boolean> {
-  const success = [{ range: keys.head, revision: 2 }];
-  try {
-    await etcd.txn(endpoint, { compare: [], success, failure: [] }, timeoutMs);
-    return true;
-  } catch (error) {
-    if (error instanceof EtcdError) return false;
-    throw error;
-  }
+async function keepsEverything(send: Send, keys: Keyspace): Promise<boolean> {
+  const { result } = await send({ compare: [], success: [{ range: keys.head, revision: 2 }], failure: [] });
+  return result !== undefined;
 }

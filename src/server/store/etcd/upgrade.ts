@@ -20,6 +20,9 @@ const PAGE = 20_000;
 /** The time that etcd has for such a page. */
 const PAGE_TIMEOUT_MS = 10_000;
 
+/** How many names one transaction retires. This leaves room for the reads that store-location.ts adds. */
+const NAMES_AT_ONCE = MAX_OPERATIONS - 8;
+
 const EarlierRecord = object({ fingerprint: as('f', text), values: as('v', text), nodeId: as('s', text) });
 
 /**
@@ -91,9 +94,9 @@ export async function retire(
   { endpoints, keys, untilMs }: Connection,
   names: readonly string[],
 ): Promise<void> {
-  for (let from = 0; from < names.length; from += MAX_OPERATIONS) {
+  for (let from = 0; from < names.length; from += NAMES_AT_ONCE) {
     const success = names
-      .slice(from, from + MAX_OPERATIONS)
+      .slice(from, from + NAMES_AT_ONCE)
       .map((name) => ({ put: keys.of('retired', name), value: '' }));
     await endpoints.txnUntil({ compare: [], success, failure: [] }, untilMs());
   }

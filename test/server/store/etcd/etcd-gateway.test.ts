@@ -2,9 +2,10 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { systemClock } from '../../../../src/common/runtime/system.ts';
 import { serverOptionsFrom } from '../../../../src/server/commands/server-options.ts';
-import { loggedIn } from '../../../../src/server/store/etcd/endpoints.ts';
 import { Gateway, type GatewayOptions } from '../../../../src/server/store/etcd/gateway.ts';
+import { Logins } from '../../../../src/server/store/etcd/logins.ts';
 import { EtcdAccess, securedArguments, securedWay } from '../../../support/etcd/etcd-access.ts';
 import { Client, codeOf } from '../../../support/etcd/etcd-client.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
@@ -45,7 +46,8 @@ describe.skipIf(!hasEtcd)(`a real etcd${etcdSuffix}`, () => {
       const [endpoint = ''] = etcd.endpoints;
       await new EtcdAccess(etcd.endpoints).enable();
       const put = { compare: [], success: [{ put: 'counters/a', value: '1' }], failure: [] };
-      const asked = loggedIn(gateway, endpoint, 5000, (to, at) => to.txn(at, put, 5000));
+      const logins = new Logins({ etcd: gateway, timeoutMs: 5000, clock: systemClock });
+      const asked = logins.send(endpoint, () => gateway.txn(endpoint, put, 5000));
       expect(await codeOf(asked)).toBeUndefined();
     } finally {
       gateway.close();

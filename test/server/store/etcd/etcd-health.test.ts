@@ -11,18 +11,22 @@ import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 const clock = new VirtualClock();
 
 /** The health of an etcd whose members a, b and c refuse transactions with these errors, or none. */
-function healthOf(errorAt: (endpoint: string) => Promise<EtcdErrorCode | undefined>): EtcdHealth {
+async function healthOf(
+  errorAt: (endpoint: string) => Promise<EtcdErrorCode | undefined>,
+): Promise<EtcdHealth> {
+  let isConnected = false;
   const model = modelEtcd(new EtcdModel({ nowMs: () => 0 }));
   const etcd: typeof model = {
     ...model,
     txn: async (endpoint, txn, timeoutMs) => {
-      const code = await errorAt(endpoint);
+      const code = isConnected ? await errorAt(endpoint) : undefined;
       if (code !== undefined) throw new EtcdError(code, `${endpoint}: ${code}`);
       return model.txn(endpoint, txn, timeoutMs);
     },
   };
   const random = streams(1)('endpoints');
-  const endpoints = new Endpoints({
+  const endpoints = await Endpoints.connect({
+    prefix: 'counters/',
     etcd,
     endpoints: ['a', 'b', 'c'],
     timeoutMs: 1000,
@@ -30,18 +34,21 @@ function healthOf(errorAt: (endpoint: string) => Promise<EtcdErrorCode | undefin
     random,
     warn: () => {},
   });
+  isConnected = true;
   return new EtcdHealth(endpoints, new Keyspace('counters/'), clock);
 }
 
 test('the health of etcd is told within two seconds, however long its members take', async () => {
-  const health = healthOf(() => new Promise((resolve) => void clock.after(1900, () => resolve('timeout'))));
+  const health = await healthOf(
+    () => new Promise((resolve) => void clock.after(1900, () => resolve('timeout'))),
+  );
   const startMs = clock.nowMs();
   expect(await clock.run(health.fault())).toMatchObject({ code: 'etcd-unavailable' });
   expect(clock.nowMs() - startMs).toBe(2000);
 });
 
 test('etcd is well if a member counts, even if others cannot', async () => {
-  const health = healthOf(async (endpoint) => (endpoint === 'b' ? undefined : 'unavailable'));
+  const health = await healthOf(async (endpoint) => (endpoint === 'b' ? undefined : 'unavailable'));
   expect(await clock.run(health.fault())).toBeUndefined();
 });
 
@@ -51,6 +58,6 @@ test.each([
   ['corrupt', 'etcd-unavailable', /CORRUPT.*disarm/],
   ['unauthenticated', 'etcd-unavailable', /unauthenticated/],
 ] as const)('etcd that refuses to count with %s is %s, and says why', async (error, code, message) => {
-  const health = healthOf(async () => error);
+  const health = await healthOf(async () => error);
   expect(await clock.run(health.fault())).toEqual({ code, message: expect.stringMatching(message) });
 });

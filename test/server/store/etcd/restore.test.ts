@@ -1,10 +1,6 @@
-/** Servers whose etcd is restored from a backup, or replaced by another, in virtual time. */
+/** Servers whose etcd is restored from a backup, in virtual time. */
 import { expect, test } from 'vitest';
-import { pause } from '../../../../src/common/runtime/clock.ts';
-import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
-import { type Etcd, EtcdError } from '../../../../src/server/store/etcd/etcd.ts';
 import { appends, EtcdSite, type SiteServer } from '../../../support/etcd/etcd-site.ts';
-import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
 /** A snapshot after every entry. */
 const SNAPSHOTS = { minLogBytes: 1 };
@@ -83,8 +79,13 @@ test('an entry that is sent again after a restore does not pass for its first at
 
 test('an increment without an answer counts once, although its lane is gone', async () => {
   const site = new EtcdSite();
-  const restore = site.model.backUp();
   const [first, second] = [await site.open(), await site.open()];
+  const restore = site.model.backUp();
+  // The first server keeps lane 0 busy, so the second opens lane 1 and then has to move on to lane 2.
+  await first.client.add('gone');
+  await second.client.value('gone');
+  await second.client.add('gone');
+  site.put({ 'log/01/0000000000000001': 'skipped', 'skip/01/0000000000000001': 'yes' });
   await first.client.add('gone');
   await second.client.value('gone');
   second.fate = (txn) => {
@@ -131,51 +132,4 @@ test.each([2, 3, 4])('a restore before entry %d of a takeover loses no total', a
   });
   await site.clock.run(store.served);
   expect(await client.largest('', 2000)).toHaveLength(1200);
-});
-
-/** A server with three addresses. Each leads to the model in `at`, or nowhere. */
-async function withThreeAddresses() {
-  const site = new EtcdSite();
-  const other = new EtcdModel({ nowMs: () => site.clock.nowMs() });
-  other.clusterId = '2';
-  const at: Record<string, EtcdModel | undefined> = { a: site.model, b: site.model, c: site.model };
-  const etcd: Etcd = {
-    ...modelEtcd(site.model),
-    txn: async (endpoint, txn) => {
-      await pause(site.clock, 1);
-      return at[endpoint]?.txn(txn) ?? Promise.reject(new EtcdError('unreachable', 'no connection'));
-    },
-  };
-  const server = await site.open({ etcd, endpoints: ['a', 'b', 'c'] });
-  await server.client.add('likes');
-  return { site, other, at, ...server };
-}
-
-test.each([
-  ['one address for a minute', ['a'], 60_000],
-  ['two addresses for a moment', ['a', 'b'], 2000],
-])('another cluster at %s is not counted on', async (_, addresses, awayMs) => {
-  const { site, other, at, client, store, said } = await withThreeAddresses();
-  Object.assign(at, { a: undefined, b: undefined, c: undefined });
-  for (const address of addresses) at[address] = other;
-  const during = store.increment([{ key: 'likes', amount: 1 }]).then(
-    () => 1,
-    () => 0,
-  );
-  await site.pass(awayMs);
-  at['c'] = site.model;
-  expect(await client.add('likes')).toBe(2 + (await during));
-  expect(other.revision).toBe(1);
-  expect(said.filter((line) => line.endsWith('and is not used'))).toHaveLength(addresses.length);
-});
-
-test('a restore with another cluster id is counted on once most members have it', async () => {
-  const { site, at, client } = await withThreeAddresses();
-  const restore = site.model.backUp();
-  await client.add('likes', 10);
-  restore();
-  site.model.clusterId = '3';
-  at['c'] = undefined;
-  expect(await client.value('likes')).toBe(1);
-  expect(await client.add('likes')).toBe(2);
 });

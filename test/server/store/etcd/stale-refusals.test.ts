@@ -16,16 +16,11 @@ async function refusedStore() {
   const { etcd, endpoint } = modelUnderTest();
   const rule: { isRefused: (txn: Txn) => boolean } = { isRefused: () => false };
   const guarded: Etcd = {
+    ...etcd,
     txn: (to, txn, timeoutMs) =>
       rule.isRefused(txn)
         ? Promise.reject(new EtcdError('unauthenticated', 'authentication failed'))
         : etcd.txn(to, txn, timeoutMs),
-    grantLease: (...request) => etcd.grantLease(...request),
-    keepLeaseAlive: (...request) => etcd.keepLeaseAlive(...request),
-    revokeLease: (...request) => etcd.revokeLease(...request),
-    status: (...request) => etcd.status(...request),
-    logIn: (...request) => etcd.logIn(...request),
-    logOut: () => etcd.logOut(),
   };
   const store = await openEtcdStore({ etcd: guarded, endpoints: [endpoint] });
   const add = async () => (await store.increment([{ key: 'likes', amount: 1 }])).values;
@@ -46,7 +41,10 @@ test('an increment does not get the refusal of an earlier one', async () => {
 test('an increment does not get the refusal of a transaction that began before it', async () => {
   const { rule, add } = await refusedStore();
   const added = new Promise((resolve) => {
+    // A server reports a rejected user the second time in a row.
+    let refusals = 0;
     rule.isRefused = () => {
+      if (++refusals === 1) return true;
       rule.isRefused = () => false;
       resolve(add());
       return true;
@@ -70,6 +68,6 @@ test('a refused login is repeated only if the password has changed since it bega
   await expect(gateway.logIn(address, 60_000)).rejects.toThrow('authentication failed');
   const first = gateway.logIn(address, 60_000);
   password = 'right';
-  await Promise.all([first, gateway.logIn(address, 60_000)]);
+  await first;
   expect(passwords).toEqual(['wrong', 'wrong', 'right']);
 });

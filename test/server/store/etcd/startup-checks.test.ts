@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
 import { type Etcd, EtcdError, type Txn } from '../../../../src/server/store/etcd/etcd.ts';
 import { checkEtcd, type Finding } from '../../../../src/server/store/etcd/startup-checks.ts';
 import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
@@ -8,9 +9,12 @@ import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
 const model = new EtcdModel({ nowMs: () => 0 });
 
+const OPTIONS = { endpoints: ['a', 'b'], timeoutMs: 1000, clock: new VirtualClock() };
+
 const check = (etcd: Partial<Etcd>): Promise<Finding[]> =>
-  checkEtcd({ ...modelEtcd(model), ...etcd }, ['a', 'b'], 'counters/', 1000, () =>
-    Promise.resolve(undefined),
+  checkEtcd(
+    { ...OPTIONS, etcd: { ...modelEtcd(model), ...etcd }, prefix: 'counters/' },
+    async () => undefined,
   );
 
 test('to look at etcd changes nothing', async () => {
@@ -56,6 +60,9 @@ test.each([
 ])('the prefix %s beside the stores %j is %s', async (prefix, stores, is) => {
   const site = new EtcdSite();
   for (const store of stores) site.put({ [new Keyspace(store).entry(0, 0)]: '' });
-  const findings = await checkEtcd(modelEtcd(site.model), ['a'], prefix, 1000, async () => undefined);
+  const findings = await checkEtcd(
+    { ...OPTIONS, etcd: modelEtcd(site.model), prefix },
+    async () => undefined,
+  );
   expect(findings[0]?.is).toBe(is);
 });

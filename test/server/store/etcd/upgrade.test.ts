@@ -29,8 +29,10 @@ test('totals keep their names, whatever the limits, and a retry gets the answer 
 
 test('a record of an earlier version answers a retry that comes with a restricted token', async () => {
   const { client, store } = await siteWith({ 'c/a\0node-2': '7', 'idem/old': record('same', 7) }).open();
+  const validOwners = { owners: new Set(['token']), lastRemovalMs: -Infinity };
   const add = async (id: string): Promise<unknown> =>
-    (await client.run(store.increment([{ key: 'a', amount: 1 }], { id, fingerprint: 'same' }))).values;
+    (await client.run(store.increment([{ key: 'a', amount: 1 }], { id, fingerprint: 'same', validOwners })))
+      .values;
   expect([await add('token\told'), await add('token\tnew')]).toEqual([[7], [8]]);
 });
 
