@@ -1,4 +1,4 @@
-/** Shares options and connections between the commands `import` and `export`. */
+/** Provides the etcd flags and the etcd connection that the commands `import` and `export` have in common. */
 import { afterThisTurn, systemClock, systemRandom } from '../../common/runtime/system.ts';
 import { type Connection, Endpoints } from '../store/etcd/endpoints.ts';
 import { Gateway } from '../store/etcd/gateway.ts';
@@ -9,7 +9,7 @@ import type { Settings } from '../../common/cli/settings.ts';
 import { endpointsOptionsFor } from './etcd-engine.ts';
 import { type EtcdCliOptions, etcdFlags, etcdOptionsFrom, storeFlag } from './etcd-options.ts';
 
-/** Returns the flags of a command that copies counters from etcd, or to it. */
+/** Returns the etcd flags for a command that copies counters 'from' etcd (export) or 'to' etcd (import). */
 export const etcdCommandFlags = (where: 'from' | 'to') => ({
   store: {
     ...storeFlag,
@@ -21,7 +21,9 @@ export const etcdCommandFlags = (where: 'from' | 'to') => ({
 /** The time for which a command waits for an unavailable etcd. */
 const PATIENCE_MS = 60_000;
 
-/** Reads the flags about etcd. Throws a UsageError. */
+/**
+ * Reads the etcd flags of a command. Throws a UsageError if they are invalid, or if `--store` does not name an etcd.
+ */
 export function etcdCommandFrom(command: string, settings: Settings): EtcdCliOptions {
   const options = etcdOptionsFrom(settings);
   if (options !== undefined) return options;
@@ -33,7 +35,10 @@ export interface ConnectedEtcd extends Connection {
   close(): Promise<void>;
 }
 
-/** Connects to etcd and checks it, and waits if it does not answer. Rejects with an Error that says what to do. */
+/**
+ * Connects to etcd and runs the startup checks. Waits up to a minute for etcd, and rejects with a StartError if it
+ * cannot be used.
+ */
 export async function connectEtcd(options: EtcdCliOptions): Promise<ConnectedEtcd> {
   const { prefix, gateway, readGateway } = options;
   const etcd = new Gateway(gateway, readGateway);
@@ -51,5 +56,5 @@ export async function connectEtcd(options: EtcdCliOptions): Promise<ConnectedEtc
   return { ...connection, log, close: () => log.close().finally(() => etcd.close()) };
 }
 
-/** Prints a message for a person at a terminal. */
+/** Prints a message to stderr as plain text, prefixed with the program's name. */
 export const say = (message: string): void => void process.stderr.write(`g-counter-server: ${message}\n`);

@@ -1,4 +1,4 @@
-/** Checks etcd and starts the etcd store of a server. */
+/** Starts the storage engine of a server whose counters are in etcd. */
 import { hostname } from 'node:os';
 import { formatAddress } from '../cluster/address.ts';
 import { asError } from '../../common/runtime/error.ts';
@@ -15,7 +15,10 @@ import type { StoreLimits } from '../store/store.ts';
 import type { Engine, EngineOptions } from './engine.ts';
 import type { EtcdCliOptions } from './etcd-options.ts';
 
-/** Opens the store, and waits until a member of etcd answers. Rejects with an error that says what to do. */
+/**
+ * Opens the store on etcd, and waits for as long as etcd does not answer. Rejects with an error that tells the operator
+ * what to do.
+ */
 export async function startEtcdEngine(
   options: EtcdCliOptions,
   nodeId: string | undefined,

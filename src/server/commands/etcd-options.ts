@@ -39,22 +39,25 @@ export const etcdFlags = {
 
 /** The location of counters in etcd. */
 interface EtcdPlace {
-  /** At least one. */
+  /** The addresses of etcd's members. There is at least one. */
   readonly endpoints: readonly Endpoint[];
-  /** Ends in a slash. */
+  /** The prefix of all of the store's keys in etcd. It ends in a slash. */
   readonly prefix: string;
   readonly isTls: boolean;
 }
 
 export interface EtcdCliOptions extends EtcdPlace {
   readonly gateway: GatewayOptions;
-  /** Reads the files again. Throws a UsageError. Undefined without files. */
+  /**
+   * Reads the user and certificate files again, and throws a UsageError if they are invalid. This is undefined if
+   * neither a user nor a certificate is configured.
+   */
   readonly readGateway: (() => GatewayOptions) | undefined;
   /** The time after which a request goes to another endpoint. */
   readonly timeoutMs: number;
 }
 
-/** Reads the flags. Returns undefined if the store is a disk. Throws a UsageError. */
+/** Reads the etcd flags. Returns undefined if `--store` selects a disk. Throws a UsageError if a flag is invalid. */
 export function etcdOptionsFrom(settings: Settings): EtcdCliOptions | undefined {
   const { store } = settings.valuesOf({ store: storeFlag });
   if (store === undefined) return undefined;
@@ -73,7 +76,7 @@ function gatewayFrom(settings: Settings, isTls: boolean): GatewayOptions {
   return { tls: isTls ? { ca: ca && certificatesIn(ca).pem, ...own } : undefined, user };
 }
 
-/** Returns undefined for a disk. */
+/** Parses the value of `--store`. Returns undefined for `disk`, and throws a UsageError if the value is invalid. */
 function storeFrom(store: string, name: string): EtcdPlace | undefined {
   if (store === 'disk') return undefined;
   const [, scheme, authorities = '', path = ''] = /^(etcds?):\/\/([^/]*)(?:\/(.*))?$/is.exec(store) ?? [];

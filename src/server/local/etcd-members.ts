@@ -5,13 +5,16 @@ import { HOST } from './ports.ts';
 import type { LocalProcess } from './supervisor.ts';
 
 interface EtcdMembersOptions {
-  /** One for each member. */
+  /** The port on which each member serves clients. The length of this list is the number of members. */
   readonly clientPorts: readonly number[];
   readonly peerPorts: readonly number[];
   readonly dataDir: string;
 }
 
-/** Without compaction, etcd keeps every deleted entry until its quota is full. By default, it also keeps 100,000 in memory. */
+/**
+ * The flags that limit etcd's history. Without compaction, etcd keeps every deleted log entry until its quota is full.
+ * By default, it also keeps up to 100,000 Raft entries in memory.
+ */
 const FORGETTING = [
   '--auto-compaction-mode=periodic',
   '--auto-compaction-retention=1m',
@@ -19,7 +22,7 @@ const FORGETTING = [
 ];
 const QUOTA_BYTES = 2 * 1024 ** 3;
 
-/** Contains little besides PATH, because etcd would read variables such as ETCD_NAME. */
+/** The environment for etcd. Other variables are not inherited, because etcd would read settings such as ETCD_NAME. */
 const environment = {
   PATH: process.env['PATH'] ?? '',
   // Without this, some versions refuse to run on untested architectures such as arm64.
@@ -47,7 +50,8 @@ export function etcdMembers({ clientPorts, peerPorts, dataDir }: EtcdMembersOpti
       `--initial-cluster-token=${cluster}`,
       ...FORGETTING,
       `--quota-backend-bytes=${QUOTA_BYTES}`,
-      // Newer versions log with zap by default. Warnings would repeat for as long as a member is down.
+      // Make etcd 3.4 log JSON, as later versions do. Only errors are shown, because warnings repeat while a member is
+      // down.
       '--logger=zap',
       '--log-level=error',
     ];

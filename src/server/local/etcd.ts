@@ -9,7 +9,7 @@ import { supervise } from './supervisor.ts';
 
 const SERVERS = 2;
 const MEMBERS = 3;
-/** A member has one port for clients and one for the other members. */
+/** The number of ports needed: one for each server, and two for each etcd member (for clients and for its peers). */
 const PORTS = SERVERS + 2 * MEMBERS;
 
 async function main({ portsFor, dataDir }: ValuesOf<typeof etcdFlags>): Promise<number | string> {
@@ -29,7 +29,8 @@ async function main({ portsFor, dataDir }: ValuesOf<typeof etcdFlags>): Promise<
   const store = `etcd://${clientPorts.map((port) => `${HOST}:${port}`).join(',')}`;
   introduce(serverPorts, store);
   const servers = serverPorts.map((port, i) => serverProcess(`server-${i + 1}`, port, ['--store', store]));
-  // Members stop one after the other: a leader waits for seconds if the member that takes over stops at the same time.
+  // Each member is a group of its own, so they stop one at a time. A leader that is stopping waits for several seconds
+  // if its successor stops at the same moment.
   return supervise([...members.map((member) => [member]), servers], say);
 }
 

@@ -1,17 +1,21 @@
 /**
- * Checks the history of simulated servers on etcd.
+ * Checks that the history of a simulated run on etcd is linearizable.
  *
- * For each counter, one order of all operations must exist, whichever server they went to:
- *   1. an answer includes everything that any client had been told before the operation was invoked;
- *   2. no two increments cover the same range of values, and no read is from within such a range;
- *   3. no value exceeds the sum of all requests so far;
- *   4. in the end all servers agree on the acknowledged increments, plus any subset of those with an unknown outcome.
- * clients.ts checks that repeated idempotent requests always get the same answer, and that visitors count once.
+ * For each counter, the operations at all servers must fit into a single order:
+ *
+ *   1. A response includes everything that any client had seen before the operation began.
+ *   2. No two increments cover the same values (an increment by 3 that returns 10 covers 8 to 10), and no read returns a
+ *      value from the middle of an increment.
+ *   3. No value exceeds the sum of all requests so far.
+ *   4. At the end, all servers agree on a value. It is the sum of the acknowledged increments and of any subset of the
+ *      increments whose outcome is unknown.
+ *
+ * In addition, clients.ts checks that retries always get the same response, and that each visitor counts once.
  */
 import { formatRanges, includes, subsetSums } from '../../../common/sim/ranges.ts';
 import type { FinalValues } from '../server-run.ts';
 
-/** Returns the problems, one sentence each. */
+/** Checks a history, and returns one sentence for each problem. An empty list means that the run is valid. */
 export function judgeEtcd({ operations, final, problems }: EtcdHistory): string[] {
   const byKey = new Map<string, EtcdOperation[]>();
   for (const operation of operations) {
@@ -29,11 +33,13 @@ export function judgeEtcd({ operations, final, problems }: EtcdHistory): string[
   ];
 }
 
-/** An operation that was answered. */
+/** An operation that got a response with a value. */
 interface Told {
   readonly operation: EtcdOperation;
   readonly answeredMs: number;
-  /** The counter's value before it, as far as the answer tells, and after it. */
+  /**
+   * The counter's value before the operation, as far as the response shows it. `after` is the value in the response.
+   */
   readonly before: number;
   readonly after: number;
 }
@@ -47,7 +53,10 @@ function* told(operations: readonly EtcdOperation[]): Generator<Told> {
   }
 }
 
-/** Walks through the history once, in the order of its events. Of those at the same moment, answers come last. */
+/**
+ * Checks that no response is smaller than a value that was seen before its request began, or larger than the sum of all
+ * requests. Events are processed in time order, with requests before responses at the same instant.
+ */
 function judgeOrder(operations: readonly EtcdOperation[]): string[] {
   const problems: string[] = [];
   let shown = 0;
@@ -136,7 +145,10 @@ function judgeSum(key: string, value: number, increments: readonly IncrementOper
   return includes(sums, value) ? [] : [`${key} is ${value} in the end; acceptable is ${formatRanges(sums)}`];
 }
 
-/** Merged and raised totals may contain increments, so only bounds are known. */
+/**
+ * Checks the final value of a counter that had merges or raises. Those can overlap with increments, so only a lower
+ * bound is checked.
+ */
 function judgeBounds(
   key: string,
   value: number,
@@ -155,40 +167,40 @@ const sumOf = (increments: readonly IncrementOperation[]): number =>
   increments.reduce((sum, { amount }) => sum + amount, 0);
 
 /**
- * A client's operation on one counter. A batch is an operation for each of its increments. Times are in ms on the
- * run's clock.
+ * One client operation on one counter. A batch is recorded as one operation for each of its increments. Times are in
+ * milliseconds of virtual time.
  */
 export type EtcdOperation = IncrementOperation | OtherOperation;
 
 interface Common {
   readonly key: string;
   readonly invokedMs: number;
-  /** When it was answered with a value; undefined if it never was. */
+  /** The time of the successful response, or undefined if there was none. */
   answeredMs: number | undefined;
-  /** The counter's value then. */
+  /** The counter's value in the response, or undefined if there was no successful response. */
   value: number | undefined;
 }
 
 export interface IncrementOperation extends Common {
   readonly f: 'increment';
   readonly amount: number;
-  /** Whether it was refused with an error that means "not counted". */
+  /** Whether the increment failed with an error that guarantees that it did not count. */
   isRefused: boolean;
 }
 
-/** A read; a merge of the total of a name; or a raise to `total`. */
+/** A read, a merge of one replica's total, or a request that raises the counter to at least `total`. */
 export interface OtherOperation extends Common {
   readonly f: 'read' | 'merge' | 'raise';
-  /** 0 for reads. */
+  /** The total that is merged, or the value that the counter is raised to. It is 0 for a read. */
   readonly total: number;
-  /** Whose total it is; empty for reads and raises. */
+  /** The name of the replica whose total is merged. It is empty for reads and raises. */
   readonly name: string;
 }
 
 /** The record of a run, which the checker judges. */
 export interface EtcdHistory {
   readonly operations: readonly EtcdOperation[];
-  /** The values that each server shows at the end, by counter; undefined if it did not answer. */
+  /** The counter values that each server returned at the end of the run. */
   readonly final: readonly FinalValues[];
   /** The problems seen during the run, one sentence each. */
   readonly problems: readonly string[];

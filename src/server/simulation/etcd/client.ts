@@ -1,7 +1,6 @@
 /**
- * Connects one simulated server to the simulated etcd.
- *
- * It implements the port that the shipped store uses, over the simulated network.
+ * Connects one simulated server to the simulated etcd. It implements the same `Etcd` interface as the real gateway, but
+ * sends requests over the simulated network.
  */
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import {
@@ -22,7 +21,10 @@ interface EtcdClientOptions {
   readonly members: Members;
   /** The server's own clock, which stands still while it is paused. */
   readonly clock: Clock;
-  /** Whether the member that is asked answers reads by itself, from the changes that have reached it. */
+  /**
+   * If true, a member answers reads from its own data, which may be stale. Only deliberately buggy servers in tests use
+   * this.
+   */
   readonly isSerializable: boolean;
 }
 
@@ -37,7 +39,7 @@ export class EtcdClient implements Etcd {
     this.#options = options;
   }
 
-  /** Ends the process: it asks nothing more, and no answer reaches it. */
+  /** Call this when the server is killed. The client then sends no more requests and ignores all responses. */
   end(): void {
     this.#hasEnded = true;
   }

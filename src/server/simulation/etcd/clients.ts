@@ -1,8 +1,8 @@
 /**
  * Simulates the clients of servers on etcd.
  *
- * They ask any server, and repeat idempotent requests until there is an answer: after a while, at another server, at
- * two at once, and now and then once more after the answer.
+ * Each request goes to a random server. A request with an idempotency key is retried until it gets a response. Retries
+ * can go to another server or to two servers at once, and some are sent even after the response has arrived.
  */
 import type { Clock } from '../../../common/runtime/clock.ts';
 import type { Random } from '../../../common/runtime/random.ts';
@@ -12,12 +12,13 @@ import { below, pick, type Streams } from '../../../common/sim/random.ts';
 import type { EtcdOperation, IncrementOperation, OtherOperation } from './checker.ts';
 import type { Host } from './host.ts';
 
-/** Counters that are only incremented, one that is raised, one that is merged, one that visitors like, one that is large, and some that reach 2^53 - 1. */
+/** The counters that only get ordinary increments. Each of the other keys below exercises one special case. */
 const PLAIN_KEYS = ['likes', 'views', 'plays'];
 const RAISED_KEY = 'raised';
 const MERGED_KEY = 'merged';
 const LIKED_KEY = 'liked';
 const LARGE_KEY = 'large';
+/** Counters that clients drive toward the maximum value of 2^53 - 1, to provoke overflow errors. */
 const FULL_KEYS = ['full-1', 'full-2', 'full-3'];
 export const KEYS: readonly string[] = [
   ...PLAIN_KEYS,
@@ -32,16 +33,16 @@ const VISITORS = 30;
 const MAX_AMOUNT = 5;
 const MAX_TOTAL = 300;
 const LARGE_AMOUNT = 2 ** 49;
-/** How long a client waits for an answer before it asks again, at most. */
+/** The longest time that a client waits for a response before it retries. */
 const MAX_RETRY_MS = 4000;
 /** The share of answers to idempotent requests that are lost. */
 const LOST_ANSWERS = 0.1;
-/** The share of them that are sent again after the answer. */
+/** The fraction of requests with an idempotency key that are sent once more after they have succeeded. */
 const REPEATED = 0.2;
 
 interface ClientsOptions {
   readonly hosts: readonly Host[];
-  /** Whether servers remember idempotency keys for long enough. Otherwise each request is sent once. */
+  /** Whether the idempotency window is long enough for retries to be safe. If not, each request is sent only once. */
   readonly retries: boolean;
   readonly clock: Clock;
   readonly streams: Streams;
@@ -52,11 +53,14 @@ export class Clients {
   readonly problems: string[] = [];
   readonly #options: ClientsOptions;
   readonly #random: Random;
-  /** The request that has counted for each visitor. */
+  /** For each visitor, the request in which that visitor's like was counted. */
   readonly #likes = new Map<string, { readonly id: string; readonly operations: readonly EtcdOperation[] }>();
-  /** When requests with several copies were refused. */
+  /**
+   * The time at which each retried increment was rejected. A restore to an earlier time makes its outcome unknown
+   * again.
+   */
   readonly #refusedMs = new Map<IncrementOperation, number>();
-  /** The times from each backup to its restore. */
+  /** The periods whose changes were lost in a restore. Each runs from a backup to the restore of that backup. */
   readonly #undone: { readonly fromMs: number; readonly toMs: number }[] = [];
   #requests = 0;
   #claimed = 0;
@@ -73,7 +77,10 @@ export class Clients {
     return this.#open === 0;
   }
 
-  /** etcd has lost what happened since a time. The operations of that time may count or not. */
+  /**
+   * Call this when etcd is restored from a backup taken at `backupMs`. All operations since then get an unknown
+   * outcome.
+   */
   onRestore(backupMs: number): void {
     this.#undone.push({ fromMs: backupMs, toMs: this.#options.clock.nowMs() });
     for (const operation of this.operations) {
@@ -89,7 +96,7 @@ export class Clients {
     return this.#undone.some(({ fromMs, toMs }) => invokedMs <= toMs && answeredMs >= fromMs);
   }
 
-  /** Does something at random. */
+  /** Starts one randomly chosen operation: an increment, a read, a merge or a raise. */
   operate(): void {
     const random = this.#random;
     const choice = random.next();
@@ -108,7 +115,7 @@ export class Clients {
     else this.#incrementOnce([[LARGE_KEY, LARGE_AMOUNT + amount]]);
   }
 
-  /** Takes a counter a step towards the largest value that it can have. */
+  /** Increments, raises or merges one of `FULL_KEYS`, to bring it close to the maximum value or past it. */
   #fill(amount: number): void {
     const rest = below(this.#random, 3 * MAX_AMOUNT);
     const key = pick(this.#random, FULL_KEYS);
@@ -118,7 +125,10 @@ export class Clients {
     else this.#change(key, 'merge', LARGE_AMOUNT * (1 + rest), 'elsewhere');
   }
 
-  /** Merges more than the store has counted under its own replica id, which makes it take another. */
+  /**
+   * Merges a total under the store's own replica id that is larger than the real one, which makes the store take a new
+   * replica id.
+   */
   #claimMore(host: Host): void {
     host.whenServing((store) => {
       const claim = ({ nodes }: NamedCounter): void => {
@@ -130,7 +140,9 @@ export class Clients {
     });
   }
 
-  /** Increments under an idempotency key until there is an answer. */
+  /**
+   * Sends increments with an idempotency key, and retries them until they succeed or overflow. `once` is a visitor id.
+   */
   #incrementOnce(entries: readonly (readonly [key: string, amount: number])[], once?: string): void {
     const random = this.#random;
     const id = `request ${this.#requests++}`;
@@ -195,7 +207,8 @@ export class Clients {
     this.#anyHost().whenServing((store) => {
       const operations = this.#invoke(entries);
       const increments = entries.map(([key, amount]) => ({ key, amount }));
-      // Among many unknown outcomes, a sum would hide a request that counts twice. A counter of its own does not.
+      // When many outcomes are unknown, the final sum cannot reveal a request that counted twice. So each request also
+      // increments a counter of its own, which must not exceed 1.
       if (idempotency !== undefined) increments.push({ key: `~${idempotency.id}`, amount: 1 });
       return store.increment(increments, idempotency).then(
         ({ values }) => {
@@ -253,7 +266,10 @@ export class Clients {
     operation.value = value;
   }
 
-  /** Another copy of a request can still count, if a restore undoes the reason. */
+  /**
+   * Records that an increment was rejected. If a restore may have undone the cause, a retry can still count, so the
+   * outcome stays unknown.
+   */
   #refuse(operation: IncrementOperation): void {
     operation.isRefused = !this.#mayBeUndone(operation);
     this.#refusedMs.set(operation, this.#options.clock.nowMs());
@@ -266,7 +282,7 @@ export class Clients {
 
 const text = ({ nodeId, values }: Counted): string => `${values.join(', ')} by ${nodeId}`;
 
-/** Anything but an ApiError is a bug. */
+/** Returns the code of an ApiError. Any other error is a bug in the server, and is thrown again. */
 function codeOf(error: unknown): string {
   if (error instanceof ApiError) return error.code;
   throw error;

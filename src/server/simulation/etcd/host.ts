@@ -1,8 +1,4 @@
-/**
- * Simulates a machine and the server process on it, without a disk.
- *
- * The process is killed, paused and restarted.
- */
+/** Simulates a machine that runs one server on etcd. Faults can kill, pause and restart the server's process. */
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import { asError } from '../../../common/runtime/error.ts';
 import { silent } from '../../../common/runtime/log.ts';
@@ -28,24 +24,24 @@ interface HostOptions extends Pick<FrontEndPorts, 'windowMs' | 'onApplied'> {
   readonly network: Network;
   readonly clock: Clock;
   readonly streams: Streams;
-  /** Called with each process that serves. */
+  /** Called each time a newly started server process is ready for requests. */
   readonly onServing: (process: Process) => void;
-  /** Called with a sentence when the engine of one has failed. */
+  /** Called with a description of the problem when the server fails or misbehaves. */
   readonly onFailure: (problem: string) => void;
 }
 
-/** A server that runs. */
+/** A server process that has started and accepts requests. */
 interface Process {
   readonly store: EtcdStore;
   readonly clock: Clock;
-  /** The number of tasks that wait for the store. */
+  /** The number of client requests that are waiting for a response from this process. */
   open: number;
 }
 
 export class Host {
   readonly name: string;
   readonly #options: HostOptions;
-  /** Holds the process up while it is paused. Each process has its own. */
+  /** Delays the process's timers and messages while it is paused. Each restart gets a new gate. */
   #gate = new Gate();
   #isPaused = false;
   #boots = 0;
@@ -57,13 +53,16 @@ export class Host {
     this.name = options.name;
   }
 
-  /** Runs a task as soon as the process is not paused, if one serves now and still does then. */
+  /**
+   * Runs a task against the server's store, waiting first if the process is paused. The task is dropped if the server
+   * is down, or is killed before it resumes.
+   */
   whenServing(task: (store: Store) => Promise<unknown>): void {
     const asked = this.#process;
     this.#gate.pass(() => {
       if (asked === undefined || this.#process !== asked) return;
       const { waiting } = asked.store.statistics;
-      // A server appends one request of its own at a time.
+      // Besides the clients' requests, a server has at most one write of its own waiting, such as its limits.
       if (waiting > asked.open + 1)
         this.#options.onFailure(`${this.name} keeps writes in memory that nobody waits for`);
       asked.open++;
@@ -128,10 +127,13 @@ export class Host {
   }
 }
 
-/** The ports of a front end, a simulated server on etcd. */
+/** The dependencies that the simulator provides to a front end, which is a simulated server on etcd. */
 interface FrontEndPorts {
   readonly etcd: Etcd;
-  /** The same, but the member that is asked answers reads by itself, from the changes that have reached it. */
+  /**
+   * A second etcd client whose reads can be stale, because members answer them from their own data. Only deliberately
+   * buggy servers in tests use it.
+   */
   readonly serializable: Etcd;
   readonly endpoints: readonly Endpoint[];
   readonly clock: Clock;
@@ -139,7 +141,7 @@ interface FrontEndPorts {
   /** How long idempotency keys are remembered. */
   readonly windowMs: number;
   readonly onApplied: (entry: EntryHead, state: LogState) => void;
-  /** Called with an error of the engine itself. */
+  /** Called when a fatal error stops the server's store. */
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -151,11 +153,14 @@ export const PREFIX = 'simulated/';
 
 const TIMEOUT_MS = 1000;
 const RESTART_MS = 1000;
-/** About ten entries, so that every run has snapshots, and servers that fall behind them. */
+/**
+ * The snapshot interval, which is about ten log entries. It is small so that every run has snapshots, and servers that
+ * fall behind them.
+ */
 const MIN_LOG_BYTES = 10_000;
 const LIMITS = { maxCounters: 100_000, maxNodes: 1000, maxIdempotencyRecords: 100_000 };
 
-/** The shipped server. */
+/** Starts a simulated server with the real `EtcdStore`, as opposed to the deliberately buggy variants in the tests. */
 export const shippedFrontEnd: CreateFrontEnd = ({
   etcd,
   endpoints,
@@ -185,18 +190,18 @@ export const shippedFrontEnd: CreateFrontEnd = ({
     onFailure,
   });
 
-/** Is incremented often. */
+/** The counter that `Watcher` compares with reads. Clients increment it often. */
 const CHECKED_KEY = 'likes';
 const POLL_MS = 200;
 const MOST = 100;
 
-/** How often a watcher's server may read a larger value, once a second, before the watcher knows it. */
+/** A watcher is reported as stuck if it still has not seen a value after this many checks, which run once a second. */
 const MAX_BEHIND = 10;
 const READ_MS = 1000;
 
 /**
- * A watcher of one simulated server: asks for changes again and again, as the server's stream does, and keeps them.
- * It must never be far behind what the server reads, and know everything in the end.
+ * Simulates a client that watches all counters at one server. It polls for changes, as the server's event stream does.
+ * It must never lag far behind what reads return, and must have seen the final values when the run ends.
  */
 export class Watcher {
   readonly values = new Map<string, number>();

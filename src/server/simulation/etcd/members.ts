@@ -1,8 +1,9 @@
 /**
  * Simulates the members of an etcd cluster.
  *
- * They share one model, which stands for the state that they have agreed on. Each can be down, cut off from the
- * others, or without a leader. A request to it then waits, is refused, or is refused and takes effect all the same.
+ * The members share one `EtcdModel`, which stands for their replicated state. A member can be down, cut off from the
+ * others, or without a leader. A request to a member without a leader either waits for the next leader, fails, or fails
+ * and later takes effect anyway.
  */
 import type { Message } from '../../../common/message.ts';
 import type { Clock } from '../../../common/runtime/clock.ts';
@@ -13,9 +14,9 @@ import type { Network } from '../../../common/sim/network.ts';
 import { pick } from '../../../common/sim/random.ts';
 import { EtcdModel } from './model.ts';
 
-/** A request, and how a member answers it. */
+/** A request from a server, with the functions that a member calls to execute or reject it. */
 interface Call {
-  /** Whether a member answers it by itself. */
+  /** Whether a member can answer this request from its own data, without a leader. */
   readonly isLocal: boolean;
   /** Applies the request at a member. Returns a function that delivers the answer. */
   readonly apply: (member: Member) => () => void;
@@ -26,9 +27,9 @@ interface Call {
 export class Member {
   readonly name: string;
   isUp = true;
-  /** Whether it is cut off from the other members. */
+  /** Whether this member is cut off from the other members. Servers can still reach it. */
   isCut = false;
-  /** The latest revision that has reached it. */
+  /** The latest revision that has been replicated to this member. */
   revision = 1;
   /** The data that this member serves. All members share one model, except for a stray. */
   model: EtcdModel;
@@ -45,7 +46,10 @@ export class Member {
 
 /** The result of a login. */
 export interface Token {
-  /** How often all logins had ended. */
+  /**
+   * The number of times that all tokens had been invalidated when this token was issued. Only the latest generation is
+   * valid.
+   */
   readonly generation: number;
   readonly raftIndex: number;
 }
@@ -57,12 +61,12 @@ interface MembersOptions {
   readonly random: Random;
 }
 
-/** How long an election takes, at least, and how much longer it may. */
+/** The minimum duration of a leader election. A random delay of up to `MORE_ELECTION_MS` is added. */
 const ELECTION_MS = 1000;
 const MORE_ELECTION_MS = 1500;
-/** How often leases are checked for their end, as in etcd. */
+/** How often the leader looks for expired leases. This is the same interval as in etcd. */
 const EXPIRY_MS = 500;
-/** How late changes may reach a member. */
+/** The longest delay before a change is replicated to a member. */
 const MAX_BEHIND_MS = 300;
 
 export class Members {
@@ -76,9 +80,9 @@ export class Members {
   readonly #calls = new Map<number, Call>();
   readonly #answers = new Map<number, () => void>();
   #ids = 0;
-  /** How often all logins have ended. Until the first time, etcd has no users. */
+  /** The number of times that all tokens have been invalidated. While it is 0, the simulated etcd requires no login. */
   #generation = 0;
-  /** The revision at which Raft's log began. */
+  /** The revision at the latest restore, or 0. A restore starts a new Raft log, so the Raft index counts from here. */
   #firstRevision = 0;
   /** Requests that wait for a leader. */
   #waiting: (() => void)[] = [];
@@ -128,7 +132,10 @@ export class Members {
     return this.#generation === 0 || token?.generation === this.#generation;
   }
 
-  /** Before etcd looks at a token, it waits until it has applied the index in it. */
+  /**
+   * Returns whether a request with this token hangs. etcd waits until it has reached the Raft index in a token before
+   * it checks the token, and a restore resets that index.
+   */
   holdsBack(token: Token | undefined): boolean {
     return token !== undefined && token.raftIndex > this.#raftIndex;
   }
@@ -149,7 +156,8 @@ export class Members {
       }
       this.#firstRevision = this.model.revision;
       if (this.#generation > 0) this.endLogins();
-      // Requests end with the old processes. Answers can still be on their way.
+      // A restore restarts all members, so requests in flight are dropped. Responses that were already sent can still
+      // arrive.
       this.#calls.clear();
       this.#waiting = [];
       for (const member of this.#members.values()) member.revision = member.model.revision;
@@ -229,14 +237,16 @@ export class Members {
     };
     const apply = (): (() => void) => {
       this.model.expireLeases();
-      // Nobody repeats a request that an alarm has refused, except the server itself.
+      // Drop network duplicates of a request that arrives during an alarm. On a real connection, a rejected request is
+      // never executed later.
       if (this.model.isCorrupt || this.model.isOutOfSpace) this.#calls.delete(Number(id));
       return call.apply(member);
     };
     if (call.isLocal || member.isStray) return answer(call.apply(member));
     if (this.#hasLeader(member)) return answer(apply());
     const choice = this.#options.random.next();
-    // The next leader may apply a request that reached the others before the last one was lost.
+    // Without a leader, the request fails, waits, or fails but is still applied by the next leader. The last case
+    // happens in etcd when the request was replicated just before the old leader was lost.
     if (choice < 0.3) answer(call.refuse(noLeader()));
     else if (choice < 0.6) {
       answer(call.refuse(noLeader()));
@@ -249,7 +259,7 @@ export class Members {
     }
   }
 
-  /** Brings a member up to date, sooner or later. */
+  /** Replicates the latest revision to a member again and again, at random intervals. */
   #follow(member: Member): void {
     const { clock, random } = this.#options;
     if (member.isUp && !member.isCut) member.revision = member.model.revision;

@@ -1,9 +1,8 @@
 /**
- * Models the state that the members of an etcd cluster replicate.
+ * Models the replicated state of an etcd cluster, as a synchronous in-memory database.
  *
- * It does what etcd 3.4 does with each request, at once and in the order of the calls, down to the errors. Callers
- * simulate endpoints, delays and faults, and tell it the time. It passes the conformance suite together with a real
- * etcd (test/server/store/etcd/conformance.ts).
+ * It handles each request as etcd 3.4 does, including the errors. Endpoints, delays and faults are simulated by the
+ * callers. The model and a real etcd pass the same conformance suite (test/server/store/etcd/conformance.ts).
  */
 import {
   type Compare,
@@ -19,17 +18,20 @@ import { bytesOf, checkForm, costOf, invalid, isReadOnly } from './requests.ts';
 import { Leases, Revisions } from './revisions.ts';
 
 export interface EtcdModelOptions {
-  /** The clock of the leases. */
+  /** Returns the current time, which determines when leases expire. */
   readonly nowMs: () => number;
-  /** `--max-txn-ops`. */
+  /** The maximum number of operations in a transaction, like etcd's `--max-txn-ops`. */
   readonly maxTxnOps?: number;
-  /** `--max-request-bytes`. */
+  /** The maximum size of a request, like etcd's `--max-request-bytes`. */
   readonly maxRequestBytes?: number;
-  /** `--quota-backend-bytes`. */
+  /** The database size at which the NOSPACE alarm is raised, like etcd's `--quota-backend-bytes`. */
   readonly quotaBytes?: number;
 }
 
-/** gRPC accepts requests that are larger by this than members can agree on, so large ones can only read. */
+/**
+ * etcd's gRPC layer accepts requests that exceed `--max-request-bytes` by this much. Only writes are held to the lower
+ * limit.
+ */
 const GRPC_OVERHEAD_BYTES = 512 * 2 ** 10;
 const MAX_TTL_SECONDS = 9_000_000_000;
 
@@ -40,7 +42,10 @@ export class EtcdModel {
   readonly #quotaBytes: number;
   #revisions = new Revisions();
   readonly #leases = new Leases();
-  /** Whether the alarm NOSPACE is on. It comes back with the next put, if there is still no space. */
+  /**
+   * Whether the NOSPACE alarm is raised. If it is cleared while the database is still full, the next put raises it
+   * again.
+   */
   isOutOfSpace = false;
   /** Whether the alarm CORRUPT is on. */
   isCorrupt = false;
@@ -67,7 +72,7 @@ export class EtcdModel {
     return this.#revisions.compactRevision;
   }
 
-  /** The size of the backend's file, about. It shrinks only when it is defragmented. */
+  /** The approximate size of etcd's database file. It only shrinks when the database is defragmented. */
   get dbBytes(): number {
     return this.#fileBytes;
   }
@@ -83,14 +88,15 @@ export class EtcdModel {
     if (this.isCorrupt && !isReadOnly(txn)) throw corrupt();
     const result = this.#apply(this.#choose(txn, this.revision));
     if (!isTooMuch) return result;
-    // etcd may notice only after its members have agreed on the transaction. It then applies it, and reports an error.
+    // etcd may only notice that it is full after the members have agreed on the transaction. It then applies the
+    // transaction, but still returns an error.
     this.isOutOfSpace = true;
     throw noSpace();
   }
 
   /**
-   * Returns the result of a transaction that only reads, from a member that no change after `revision` has reached.
-   * Throws an EtcdError.
+   * Executes a read-only transaction as a lagging member would, which has seen nothing after `revision`. Throws an
+   * EtcdError.
    */
   staleTxn(txn: Txn, revision: number): TxnResult {
     if (!isReadOnly(txn)) throw new Error('only reads can be stale');
@@ -114,7 +120,7 @@ export class EtcdModel {
     return this.#leases.grant(ttlSeconds, this.#nowMs());
   }
 
-  /** Renews a lease. `ttlSeconds` is 0 if it has ended, or its time is over. */
+  /** Renews a lease. In the result, `ttlSeconds` is 0 if the lease has expired or been revoked. */
   keepLeaseAlive(id: string): Lease {
     return this.#leases.renew(id, this.#nowMs());
   }
@@ -125,7 +131,7 @@ export class EtcdModel {
     if (!this.endLease(id)) throw leaseNotFound();
   }
 
-  /** Ends a lease, as when its time is over. Returns whether there was one. */
+  /** Removes a lease and deletes its keys, as if it had expired. Returns false if there is no such lease. */
   endLease(id: string): boolean {
     const keys = this.#leases.end(id);
     for (const key of keys ?? []) this.#delete(key);
@@ -133,7 +139,7 @@ export class EtcdModel {
     return keys !== undefined;
   }
 
-  /** Ends the leases whose time is over, each at a revision of its own. */
+  /** Removes all expired leases. The keys of each lease are deleted in a separate revision. */
   expireLeases(): void {
     if (this.isCorrupt) return;
     for (const id of this.#leases.expired(this.#nowMs())) this.endLease(id);
@@ -144,7 +150,9 @@ export class EtcdModel {
     return this.#leases.nextExpiryMs;
   }
 
-  /** Forgets the states before a revision. Throws an EtcdError. */
+  /**
+   * Discards the history before a revision. Throws an EtcdError if that revision is already compacted or in the future.
+   */
   compact(revision: number): void {
     if (revision <= this.compactRevision) throw compacted();
     if (revision > this.revision) throw futureRevision();
@@ -199,7 +207,10 @@ export class EtcdModel {
       : (pair?.modRevision ?? 0) === compare.modRevision;
   }
 
-  /** Throws an EtcdError if an operation is impossible. As in etcd, a put's error goes before a range's. */
+  /**
+   * Throws an EtcdError if a put names a missing lease, or a read names an unavailable revision. As in etcd, puts are
+   * checked first.
+   */
   #check({ operations: all }: Chosen, latest: number): void {
     for (const operation of all) {
       if (!('put' in operation) || leaseOf(operation.lease) === undefined) continue;
@@ -216,7 +227,10 @@ export class EtcdModel {
     if (revision < this.compactRevision) throw compacted();
   }
 
-  /** Applies the chosen branch. `now` returns the revision that ranges read, unless they name one. */
+  /**
+   * Executes the operations of the chosen branch. `now` returns the revision to read at, for reads that do not specify
+   * one.
+   */
   #results({ succeeded, operations }: Chosen, now: () => number): TxnResult {
     const results = operations.map((operation): OperationResult => {
       if ('range' in operation) {
@@ -243,7 +257,7 @@ export class EtcdModel {
     this.#hasChanged = true;
   }
 
-  /** Ends a revision, if anything has changed. */
+  /** Advances to the next revision, if the current request has changed any key. */
   #commit(): void {
     if (!this.#hasChanged) return;
     this.#hasChanged = false;
@@ -252,7 +266,7 @@ export class EtcdModel {
   }
 }
 
-/** The chosen branch of a transaction. */
+/** The branch of a transaction that its comparisons selected: either the `success` or the `failure` operations. */
 interface Chosen {
   readonly succeeded: boolean;
   readonly operations: readonly Operation[];
@@ -260,10 +274,10 @@ interface Chosen {
 
 const nothing: OperationResult = { found: [], more: false };
 
-/** The revision that a range names, if any. On the wire, 0 is none. */
+/** Returns the revision that a read asks for, or undefined for the latest. etcd treats 0 as the latest. */
 const revisionOf = ({ revision }: Range): number | undefined => (revision === 0 ? undefined : revision);
 
-/** The lease of a put, if any. On the wire, 0 is none. */
+/** Returns the lease id of a put, or undefined if it has no lease. etcd treats the id '0' as no lease. */
 const leaseOf = (lease: string | undefined): string | undefined => (lease === '0' ? undefined : lease);
 
 const compacted = (): EtcdError =>

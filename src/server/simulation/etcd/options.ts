@@ -1,4 +1,7 @@
-/** Declares, draws and shrinks the options of simulated etcd clusters. */
+/**
+ * Defines the faults and options of a simulated run on etcd, chooses random options from a seed, and simplifies a
+ * failing run.
+ */
 import { kill, pause } from '../../../common/sim/faults/crash.ts';
 import {
   type ActiveFault,
@@ -110,7 +113,7 @@ export const etcdFaults = {
 } satisfies FaultTable<EtcdTargets>;
 type EtcdFault = keyof typeof etcdFaults;
 
-/** Cuts each server off from some members, in one direction or both. */
+/** Cuts some servers off from some etcd members, in one direction or both. */
 function cutLinks({ random, nodeIds, etcd: { memberNames } }: FaultContext<EtcdTargets>): ActiveFault {
   const lost = new Set<string>();
   const some = (names: readonly string[]): string[] =>
@@ -128,7 +131,10 @@ function cutLinks({ random, nodeIds, etcd: { memberNames } }: FaultContext<EtcdT
   };
 }
 
-/** Cuts a server off while it finds out what has become of a request. */
+/**
+ * Drops one response to a server, lets up to two more through, and then cuts the server off from etcd. The outage thus
+ * begins while the server is trying to find out whether its request took effect.
+ */
 function loseEtcd({ random, nodeIds }: FaultContext<EtcdTargets>): ActiveFault {
   const server = pick(random, nodeIds);
   const more = below(random, 3);
@@ -151,10 +157,16 @@ function strayMember({ random, etcd }: FaultContext<EtcdTargets>): ActiveFault {
   return { description: `${name} is an empty cluster of its own`, end: () => etcd.setStray(name, false) };
 }
 
-/** Mostly so young that a quiet log has few entries after it, whose keys and revisions are then used again. */
+/**
+ * The possible times between a backup and its restore. Most are short, so that only a few entries are lost. New entries
+ * then reuse the same keys and revisions, which makes the restore hard to detect.
+ */
 const BACKUP_AGES_MS = [100, 500, 1000, 3000];
 
-/** Backs etcd up, and restores it if the fault lasts long enough. From then on, some servers are cut off. */
+/**
+ * Takes a backup of etcd, and restores it a little later unless the fault has ended by then. After the restore, some
+ * servers are cut off, so they notice it later than the others.
+ */
 function restore({ random, clock, nodeIds, etcd }: FaultContext<EtcdTargets>): ActiveFault {
   // Running servers refuse a backup that does not contain their store, until an operator restarts them.
   if (!etcd.hasStore) return { description: 'no backup, because the store does not exist yet' };
@@ -175,7 +187,7 @@ function restore({ random, clock, nodeIds, etcd }: FaultContext<EtcdTargets>): A
   };
 }
 
-/** Draws mostly the leader, sometimes up to half of the members, seldom all. */
+/** Chooses the members that a fault hits: usually the leader, sometimes a minority, and rarely all of them. */
 function someMembers({ random, etcd: { memberNames, leader } }: FaultContext<EtcdTargets>): string[] {
   const choice = random.next();
   if (choice < 0.5 && leader !== undefined) return [leader];

@@ -1,12 +1,8 @@
-/**
- * Checks a transaction's form and size, as etcd does first.
- *
- * The words of the errors are etcd's.
- */
+/** Validates and measures transactions for the model of etcd, with the same error messages as etcd. */
 import { errorOf } from '../../store/etcd/errors.ts';
 import type { Compare, EtcdError, Operation, Txn } from '../../store/etcd/etcd.ts';
 
-/** Throws an `invalid` EtcdError unless a transaction has the form that etcd takes. */
+/** Throws an `invalid` EtcdError if a transaction has too many operations, an empty key, or two writes to one key. */
 export function checkForm(txn: Txn, maxTxnOps: number): void {
   const { compare, success, failure } = txn;
   const comparisons = compare.length + compare.filter((each) => 'startsWith' in each).length;
@@ -18,7 +14,7 @@ export function checkForm(txn: Txn, maxTxnOps: number): void {
   checkKeys(failure);
 }
 
-/** A code of gRPC. */
+/** The gRPC status code that etcd returns for a malformed request. */
 const INVALID_ARGUMENT = 3;
 
 export const invalid = (message: string): EtcdError => errorOf(`etcdserver: ${message}`, INVALID_ARGUMENT);
@@ -26,7 +22,7 @@ export const invalid = (message: string): EtcdError => errorOf(`etcdserver: ${me
 const keyOf = (operation: Operation): string =>
   'put' in operation ? operation.put : 'delete' in operation ? operation.delete : operation.range;
 
-/** No key may be put twice, or put and deleted. */
+/** Throws an EtcdError if the operations put the same key twice, or both put and delete a key. */
 function checkKeys(operations: readonly Operation[]): void {
   const puts = operations.flatMap((operation) => ('put' in operation ? [operation.put] : []));
   const isDeleted = (key: string): boolean =>
@@ -62,11 +58,13 @@ const bytesOfOperation = (operation: Operation): number =>
 
 const bytesOfText = (text: string): number => Buffer.byteLength(text);
 
-/** The share of the quota that etcd expects a transaction to use. Only puts count. */
+/**
+ * Returns the number of bytes that etcd charges against its quota before it executes a transaction. Only puts count.
+ */
 export const costOf = ({ success, failure }: Txn): number =>
   Math.max(costOfOperations(success), costOfOperations(failure));
 
-/** etcd adds this for each put, whatever it really uses. */
+/** The fixed overhead that etcd charges against its quota for each put. */
 const PUT_BYTES = 256;
 
 const costOfOperations = (operations: readonly Operation[]): number =>

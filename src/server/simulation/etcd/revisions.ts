@@ -1,15 +1,15 @@
 /**
- * Keeps the versions and leases of etcd's model.
+ * Stores the keys, with their history, and the leases for the model of etcd.
  *
  * A key can be read as it was at any revision since the last compaction.
  */
 import type { KeyValue, Lease, Range } from '../../store/etcd/etcd.ts';
 import { firstIndex, SortedByKey } from '../../store/sorted-by-key.ts';
 
-/** The state of a key from a revision on. */
+/** One version of a key, which is current from `modRevision` until the key changes again. */
 interface Version {
   readonly modRevision: number;
-  /** Undefined where it was deleted. */
+  /** The key and its value, or undefined if this version is a deletion. */
   readonly pair: KeyValue | undefined;
 }
 
@@ -17,13 +17,15 @@ interface Version {
 const VERSION_BYTES = 100;
 
 export class Revisions {
-  /** The latest revision. etcd's first is 1, with nothing in it. */
+  /** The latest revision. A new, empty etcd is at revision 1. */
   revision = 1;
   /** The oldest revision that can still be read; 0 before the first compaction. */
   compactRevision = 0;
   /** The approximate size of all versions in the backend's file. */
   bytes = 0;
-  /** Oldest first. A key without versions is in neither. */
+  /**
+   * The versions of each key, oldest first. A key that has no versions left is removed from this map and from `#keys`.
+   */
   readonly #versions = new Map<string, Version[]>();
   #keys = new SortedByKey<{ readonly key: string }>();
 
@@ -37,7 +39,7 @@ export class Revisions {
     return versions[firstLater(versions, revision) - 1]?.pair;
   }
 
-  /** Reads a range at `revision`, whatever revision the range names. */
+  /** Reads a range as of the `revision` argument. The range's own `revision` field is ignored. */
   range(
     { range, rangeEnd, limit = 0, keysOnly = false }: Range,
     revision: number,
@@ -50,7 +52,7 @@ export class Revisions {
     return { found, more: false };
   }
 
-  /** The keys from `key` up to, and without, `rangeEnd` that existed at a revision, in order. */
+  /** Yields, in order, the keys from `key` up to but not including `rangeEnd` that existed at a revision. */
   *pairs(key: string, rangeEnd: string | undefined, revision: number): Generator<KeyValue> {
     if (isSingle(rangeEnd)) {
       const pair = this.at(key, revision);
@@ -92,7 +94,7 @@ export class Revisions {
     let hasGone = false;
     for (const [key, versions] of this.#versions) {
       const first = firstLater(versions, revision) - 1;
-      // A deletion at that very revision goes too: reads find nothing with or without it.
+      // Keep the version that is current at `revision`, unless it is a deletion, which no read needs.
       const dropped = versions.splice(0, versions[first]?.pair === undefined ? first + 1 : first);
       for (const version of dropped) this.bytes -= bytesOf(key, version);
       if (versions.length > 0) continue;
@@ -114,18 +116,18 @@ export class Revisions {
   }
 }
 
-/** Where the versions after a revision begin. */
+/** Returns the index of the first version that is newer than `revision`. */
 const firstLater = (versions: readonly Version[], revision: number): number =>
   firstIndex(versions.length, (index) => (versions[index]?.modRevision ?? 0) > revision);
 
 const bytesOf = (key: string, { pair }: Version): number =>
   key.length + (pair?.value.length ?? 0) + VERSION_BYTES;
 
-/** Whether a range is of one key. */
+/** Returns whether a range covers only a single key, which is the case if it has no end. */
 const isSingle = (rangeEnd: string | undefined): rangeEnd is undefined | '' =>
   rangeEnd === undefined || rangeEnd === '';
 
-/** Whether a key is before the end of a range. To etcd, an end of one zero byte is none. */
+/** Returns whether a key is before the end of a range. In etcd, an end of a single zero byte means no upper bound. */
 const isBefore = (key: string, rangeEnd: string): boolean => rangeEnd === '\0' || key < rangeEnd;
 
 /** A lease that has not ended. */
@@ -135,12 +137,11 @@ interface Held {
   readonly keys: Set<string>;
 }
 
-/** etcd extends shorter leases to this, with its default election timeout. */
+/** The shortest lease that etcd grants with its default election timeout. Shorter requests are rounded up. */
 const LEAST_TTL_SECONDS = 2;
 
 /**
- * The leases of the model, with the keys and the time of each. The model ends a lease whose time is over, as the
- * leader does in a cluster.
+ * Tracks the keys and the expiry time of each lease. `EtcdModel` removes expired leases, as the leader does in etcd.
  */
 export class Leases {
   readonly #held = new Map<string, Held>();
@@ -156,7 +157,7 @@ export class Leases {
     return { id, ttlSeconds: ttl };
   }
 
-  /** Renews a lease, unless its time is over. */
+  /** Renews a lease. If the lease has expired or does not exist, the result has a `ttlSeconds` of 0. */
   renew(id: string, nowMs: number): Lease {
     const held = this.#held.get(id);
     if (held === undefined || held.expiresAtMs <= nowMs) return { id, ttlSeconds: 0 };
@@ -164,7 +165,9 @@ export class Leases {
     return { id, ttlSeconds: held.ttlSeconds };
   }
 
-  /** Returns a function that brings the present leases back, each with its whole time. Ids never repeat. */
+  /**
+   * Saves the current leases, and returns a function that restores them into `target`, each with its full time to live.
+   */
   backUp(target: Leases): (nowMs: number) => void {
     const saved = Array.from(this.#held, ([id, { ttlSeconds, keys }]) => ({
       id,
@@ -186,7 +189,7 @@ export class Leases {
     return this.#held.has(id);
   }
 
-  /** Attaches a key to a lease, or to none, instead of the one that it had. */
+  /** Detaches a key from its current lease, and attaches it to the lease `id` unless that is undefined. */
   attach(key: string, id: string | undefined): void {
     this.#ofKeys.get(key)?.keys.delete(key);
     this.#ofKeys.delete(key);
@@ -196,7 +199,7 @@ export class Leases {
     this.#ofKeys.set(key, held);
   }
 
-  /** Ends a lease. Returns the keys that go with it, in order; undefined if there is no such lease. */
+  /** Removes a lease. Returns its keys in sorted order, or undefined if there is no such lease. */
   end(id: string): readonly string[] | undefined {
     const held = this.#held.get(id);
     this.#held.delete(id);

@@ -1,7 +1,7 @@
 /**
- * Simulates one run of servers on etcd, and judges it.
+ * Simulates one run of servers on etcd, and checks the result.
  *
- * Clients work under faults; then everything heals, and the final reads follow.
+ * Clients send requests while faults are injected. Then all faults end, and every server is asked for its final values.
  */
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import { ApiError } from '../../store/api-error.ts';
@@ -27,7 +27,7 @@ import { type CreateFrontEnd, Host, PREFIX, Watcher } from './host.ts';
 import { Members } from './members.ts';
 import { etcdFaults, type EtcdOptions } from './options.ts';
 
-/** Runs servers on etcd in virtual time. The options, the seed among them, determine everything. */
+/** Runs servers on etcd in virtual time. The same options, which include the seed, always give the same run. */
 export async function simulateEtcd(
   options: EtcdOptions,
   createFrontEnd: CreateFrontEnd,
@@ -47,10 +47,10 @@ class EtcdRun implements EtcdControl {
   readonly #hosts: ReadonlyMap<string, Host>;
   readonly #clients: Clients;
   readonly #failures = new Set<string>();
-  /** The state after each entry, at the first server that has applied it. */
+  /** For each log entry, a summary of the state after it, as computed by the first server that applied the entry. */
   readonly #states = new Map<string, string>();
   readonly #watchers = new Map<string, Watcher>();
-  /** By server or member, for how many reasons it is down, or paused. */
+  /** Counts the active faults that keep each server or member down. It only restarts when the last of them ends. */
   readonly #down = new Reasons();
   readonly #paused = new Reasons();
 
@@ -109,7 +109,7 @@ class EtcdRun implements EtcdControl {
     await operateAtRate(this.#clock, pace, rate, timeLimitMs, () => this.#clients.operate());
     this.#nemesis.heal();
     const isContent = await this.#within(recoveryTimeMs, () => this.#clients.areContent);
-    // Requests that are not idempotent may still be under way.
+    // Requests without an idempotency key may still be in flight, so wait until they must have finished.
     await pause(this.#clock, LAST_MS);
     const final = await Promise.all([...this.#hosts.values()].map((host) => this.#finalValues(host)));
     await this.#within(recoveryTimeMs, () => this.#blind(final).length === 0);
@@ -224,7 +224,10 @@ class EtcdRun implements EtcdControl {
     this.#members.model.isOutOfSpace = isFull;
   }
 
-  /** Servers have one state after one entry. A revision alone would not name it: a restore uses revisions again. */
+  /**
+   * Checks that all servers have the same state after the same entry. Entries are identified by writer and serial
+   * number, because revisions are reused after a restore.
+   */
   #compareState(name: string, { writer, serial }: EntryHead, state: LogState): void {
     const { place, counters, records, replicaId, nowMs } = state;
     const entry = `${writer} ${serial}`;
@@ -240,7 +243,7 @@ class EtcdRun implements EtcdControl {
     return host;
   }
 
-  /** Waits until something holds, for `mostMs` at most. Resolves with whether it does. */
+  /** Waits up to `mostMs` for `holds` to return true, and resolves with whether it did. */
   async #within(mostMs: number, holds: () => boolean): Promise<boolean> {
     for (let ms = 0; ms < mostMs && !holds(); ms += STEP_MS) await pause(this.#clock, STEP_MS);
     return holds();
@@ -264,7 +267,7 @@ class EtcdRun implements EtcdControl {
     return { node: host.name, ...final };
   }
 
-  /** Watchers that have missed what their server shows, one sentence for each counter. */
+  /** Returns one problem for each counter whose final value at a server was never sent to that server's watcher. */
   #blind(final: readonly FinalValues[]): string[] {
     return final.flatMap(({ node, values = new Map<string, number>() }) => {
       const seen = this.#watchers.get(node)?.values;
@@ -278,12 +281,14 @@ class EtcdRun implements EtcdControl {
 }
 
 const keys = new Keyspace(PREFIX);
-/** Longer than a run. */
+/** An idempotency window that is longer than a whole run, so that no key expires. */
 const LONG_WINDOW_MS = 600_000;
-/** How long idempotency keys are remembered: in some runs, for less than a server works on a request. */
+/**
+ * The idempotency windows that a run chooses from. The short one makes keys expire while requests are still waiting.
+ */
 const WINDOWS_MS = [LONG_WINDOW_MS, LONG_WINDOW_MS, LONG_WINDOW_MS, 1000];
 const STEP_MS = 500;
-/** Longer than a server works on a request. */
+/** How long to wait for the last requests to finish. This is longer than the server's timeout for a request. */
 const LAST_MS = 15_000;
 /** How long a server has for the final reads before they are sent again. */
 const ASK_MS = 5000;

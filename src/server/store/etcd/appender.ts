@@ -1,9 +1,23 @@
 /**
- * Turns a server's writes into entries of the log, and answers them.
+ * Collects this server's writes into log entries, and settles each write when its outcome is known. This file sends
+ * nothing itself: shared-log.ts sends the transactions and reports what happened.
  *
- * One entry is pending at a time, and writes that arrive meanwhile share the next. An entry is sent until its place is seen
- * to be taken: by itself, which answers its writes, or by another, after which they go into a new entry. So each write is in
- * the log at most once. This file sends nothing: shared-log.ts tells it what has happened.
+ * Only one entry is pending at a time, and writes that arrive in the meantime go into the next entry. The pending entry
+ * is aimed at one key of the log, and is only written if that key does not exist. It is sent to the same key again and
+ * again until the log shows that the key is taken. If our entry took the key, its writes get their results. If another
+ * server's entry took it, our writes go into a new entry. A write is therefore in the log at most once.
+ *
+ * When does a failed write get `unknown_outcome`, and when `unavailable`? It gets `unknown_outcome` exactly if it was
+ * sent to etcd and we could not find out whether it is in the log. That happens in three ways:
+ *
+ *   - The write is in the pending entry when its timeout expires or the server stops (`#giveUp`).
+ *   - etcd did not answer, and the entry may not be sent again, for example because its idempotency keys are too old.
+ *   - The entry may be part of a snapshot that this server had to load, and a snapshot does not record results.
+ *
+ * In the last two cases (`#abandon`), a write with an idempotency key still gets its result if the state has a record
+ * of it. Every other failure is definite, and the write gets `unavailable` or a more specific error such as `no_space`:
+ * the write was never sent, etcd rejected it, or its key was taken by an entry that does not contain it. One case is
+ * decided elsewhere: merges.ts reports `unknown_outcome` if a merge fails after its first entry has counted.
  */
 import assert from 'node:assert';
 import type { Clock } from '../../../common/runtime/clock.ts';
@@ -19,25 +33,30 @@ import { Task } from './reads.ts';
 interface AppenderOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** How long a request waits before it gets an error. */
+  /** How long a request may wait for etcd in total, including retries, before it fails. */
   readonly patienceMs: number;
-  /** Returns the name that increments are answered with. */
+  /** Returns this server's slot name, which responses to increments report as the node id. */
   readonly slot?: () => string;
-  /** Called after each commit, with its number of increments and its duration. */
+  /** Called after each of this server's entries is applied, with its number of increments and how long it took. */
   readonly onCommit?: (increments: number, durationMs: number) => void;
 }
 
+/** The size limit for an entry. A single request that is larger still gets an entry of its own. */
 const MAX_ENTRY_BYTES = 256 * 1024;
-/** How long a lane is left to the server that has used it. */
+/** A lane counts as being in use for this long after another server has written to it. */
 const LANE_MS = 1000;
-/** However short the window of idempotency keys, a request with one can wait for a slow commit before it. */
+/**
+ * The minimum time that a request with an idempotency key may wait before it is sent. Without this minimum, a very
+ * short idempotency window would make requests fail whenever the previous commit is slow.
+ */
 const MIN_KEYED_WAIT_MS = 1000;
 
+/** The result of a write that succeeded. */
 export type Answer = Exclude<Outcome, ApiError>;
 
 class Write extends Task<Answer> {
   readonly request: Request;
-  /** It is not sent after this time. */
+  /** The deadline for sending this write to etcd. It is Infinity for a write without an idempotency key. */
   readonly sendByMs: number;
 
   constructor(request: Request, sendByMs: number) {
@@ -51,16 +70,16 @@ class Write extends Task<Answer> {
   }
 }
 
-/** An entry that may be in the log. Its writes are the oldest unanswered ones. */
+/** The entry that is being appended, and that may already be in the log. It holds the oldest unanswered writes. */
 interface Pending {
   /**
-   * `sent`: it is in the log by the time that etcd answers the attempt, or never.
-   * `in doubt`: an attempt has had no answer, and can still take effect while the place is free.
+   * `sent` means that etcd's response to the current attempt will show whether the entry is in the log. `in doubt`
+   * means that an attempt got no response, so it can still take effect at any time until the entry's key is taken.
    */
   status: 'sent' | 'in doubt';
   readonly lane: number;
   readonly number: number;
-  /** The serial of its first attempt. */
+  /** The serial number of the first attempt to append this entry. Each retry gets a higher serial number. */
   readonly serial: number;
   readonly writes: readonly Write[];
   /** The encoded request of each write. */
@@ -70,7 +89,7 @@ interface Pending {
   readonly startMs: number;
 }
 
-/** A value for one place of the log. */
+/** An encoded entry, and the lane and number of the log key that it should be written to. */
 export interface Attempt {
   readonly lane: number;
   readonly number: number;
@@ -78,21 +97,21 @@ export interface Attempt {
 }
 
 export class Appender {
-  /** How many entries were in the log although an attempt had no answer. */
+  /** The number of entries that were later found in the log although etcd's response to an attempt was lost. */
   answersRecovered = 0;
-  /** The number of writes so far, which is the ticket of the next. */
+  /** The number of writes that have been added so far. Writes are numbered from 0, so this is the next `ticket`. */
   arrivals = 0;
   readonly #options: AppenderOptions;
   readonly #log: Pick<Follower, 'state' | 'hasReachedEnd'>;
   readonly #writer: string;
-  /** The only list of writes, so one that has expired is gone, whatever etcd does. */
+  /** The writes that have no result yet. No other queue holds them, so a write that times out frees its memory. */
   readonly #unanswered: TimeoutQueue<Write>;
   #pending: Pending | undefined;
   #serial = 0;
   #lane = 0;
-  /** When other servers were last seen in each lane. */
+  /** For each lane, the time at which this server last saw another server's entry in it. */
   readonly #usedMs: number[] = [];
-  /** How far the log's time is ahead of this process's clock. */
+  /** The offset to add to this process's clock to estimate the log's time (see `LogState.nowMs`). */
   #aheadMs = -Infinity;
 
   constructor(options: AppenderOptions, log: Pick<Follower, 'state' | 'hasReachedEnd'>) {
@@ -114,7 +133,10 @@ export class Appender {
     return Math.max(this.#log.state.nowMs, Math.floor(this.#options.clock.nowMs() + this.#aheadMs));
   }
 
-  /** `arrivedMs` is for a request that has waited elsewhere. */
+  /**
+   * Queues a request for the log, and resolves with its result. Rejects with an ApiError. If the request has already
+   * waited elsewhere in this server, pass its original arrival time as `arrivedMs`.
+   */
   add(request: Request, arrivedMs?: number): Promise<Answer> {
     if (this.#unanswered.size >= MAX_REQUESTS) {
       return Promise.reject(
@@ -127,7 +149,7 @@ export class Appender {
     return write.done;
   }
 
-  /** Resolves when all present writes are answered. */
+  /** Resolves when every write that is queued now has succeeded or failed. */
   async answered(): Promise<void> {
     await Promise.allSettled(Array.from(this.#unanswered, ({ done }) => done));
   }
@@ -136,17 +158,22 @@ export class Appender {
     for (const write of this.#unanswered.drain()) this.#giveUp(write, error);
   }
 
-  /** Refuses those of the chosen writes that cannot be in the log. Returns how many. */
+  /**
+   * Fails the writes that match `isChosen` with `error`, and returns their number. Writes in the pending entry are left
+   * alone, because they may be in the log.
+   */
   refuse(isChosen: (write: Write) => boolean, error: ApiError): number {
     const refused = [...this.#unanswered].filter((write) => !this.#isPending(write) && isChosen(write));
-    // A refusal means "not counted", so a retry gets its answer.
+    // The error would tell the client that the request did not count, so a retry of a request that did count gets its
+    // original result instead.
     for (const write of refused) this.#answer(write, this.#log.state.answerTo(write.request) ?? error);
     return refused.length;
   }
 
   /**
-   * Returns what to send next, if anything. Each attempt has a serial of its own, so a writer and a serial occur in only one
-   * history of etcd, and servers can recognize their log by its last entry.
+   * Returns the entry to send to etcd next, or undefined if there is nothing to write. Every attempt, even a retry,
+   * gets a new serial number. The pair of writer and serial therefore identifies an entry even across a restore of
+   * etcd, which `Follower` relies on to detect a restore.
    */
   nextAttempt(): Attempt | undefined {
     const { clock, slot } = this.#options;
@@ -183,23 +210,32 @@ export class Appender {
     };
   }
 
-  /** etcd has not answered the latest attempt. */
+  /** Call this when etcd did not respond to the latest attempt, so the entry may or may not be in the log. */
   onNoAnswer(): void {
     if (this.#pending !== undefined) this.#pending.status = 'in doubt';
   }
 
-  /** etcd has not executed the latest attempt. */
+  /**
+   * Call this when etcd rejected the latest attempt. The entry stays pending if an earlier attempt is still in doubt.
+   */
   onRefused(): void {
     if (this.#pending?.status === 'sent') this.#pending = undefined;
   }
 
-  /** The log has been read to its end without the pending entry. `isFenced`: no attempt so far can take effect. */
+  /**
+   * Call this when the log has been read to its end and the pending entry was not in it. The entry's writes go back
+   * into the queue, unless an unanswered attempt can still take effect. `isFenced` is true if the fence (see fence.ts)
+   * has been crossed, which makes etcd reject all earlier attempts.
+   */
   onEnd({ isFenced }: { readonly isFenced: boolean }): void {
     const own = this.#pending;
     if (own?.status !== 'in doubt' || isFenced || !this.#isNext(own)) this.#pending = undefined;
   }
 
-  /** An entry has been applied; undefined if it was skipped. Returns whether it is the pending one. */
+  /**
+   * Call this after each log entry is applied; `entry` is undefined if it was skipped. If the entry is this server's
+   * pending entry, settles its writes with `outcomes` and returns true.
+   */
   onEntry(entry: EntryHead | undefined, outcomes: readonly Outcome[]): boolean {
     const { clock, onCommit } = this.#options;
     const { lane, next } = this.#log.state.place;
@@ -224,7 +260,10 @@ export class Appender {
     return true;
   }
 
-  /** The state has been replaced. If the new one includes the pending entry, its outcomes are gone. */
+  /**
+   * Call this after the state was replaced by a snapshot. If the snapshot may include the pending entry, the results of
+   * that entry cannot be recovered, so the entry is abandoned.
+   */
   onLoaded(): void {
     const { state } = this.#log;
     this.#followTime();
@@ -233,14 +272,16 @@ export class Appender {
       if (state.mayInclude({ writer: this.#writer, serial: own.serial })) this.#abandon(own);
       else this.#pending = undefined;
     }
-    // After a restore, the log can lack the totals that such a write vouches for.
+    // An `upgraded` request declares that all old totals are in the log. After a restore that may be false, so the
+    // request must not be sent.
     if (this.#pending?.writes.some(endsUpgrade) === true) this.#abandon(this.#pending);
     this.refuse(endsUpgrade, unavailable('the log was loaded anew during the upgrade'));
   }
 
   /**
-   * Another copy of a request with a key may have counted, and its record must still be there when this one is applied. The
-   * client leaves the last quarter of the window for that.
+   * Returns the deadline for sending a request to etcd. A request with an idempotency key may be a retry of one that
+   * has already counted, so it must be applied before the record of that key expires. Clients do not retry in the last
+   * quarter of the idempotency window, so the server may take that long. Other requests have no deadline.
    */
   #sendByMs(request: Request, arrivedMs: number | undefined): number {
     if (request.type !== 'increment' || request.idempotency === undefined) return Infinity;
@@ -252,7 +293,10 @@ export class Appender {
     return writes.some(({ ticket, sendByMs }) => this.#unanswered.has(ticket) && nowMs <= sendByMs);
   }
 
-  /** Ends an entry that may count or not. Its writes are never sent again: their records may have expired. */
+  /**
+   * Gives up on an entry that may or may not be in the log. Its writes are never sent again, because they could count
+   * twice: even a write with an idempotency key is unsafe, since its record may have expired.
+   */
   #abandon({ writes }: Pending): void {
     this.#pending = undefined;
     for (const write of writes)
@@ -281,7 +325,10 @@ export class Appender {
     return { status: 'sent', lane, number, serial, writes, texts, attempts: new Map(), startMs: nowMs };
   }
 
-  /** The same lane as before, or the lowest that no other server is using. A wrong guess costs two transactions. */
+  /**
+   * Returns the lane for the next entry: the same lane as before, unless another server is using it, and then the
+   * lowest unused lane. A collision with another server is harmless, and only costs two more transactions.
+   */
   #chooseLane(nowMs: number): number {
     const isUsed = (lane: number): boolean => nowMs - (this.#usedMs[lane] ?? -Infinity) < LANE_MS;
     if (isUsed(this.#lane)) {
@@ -291,7 +338,10 @@ export class Appender {
     return (this.#lane = Math.min(this.#lane, this.#log.state.place.next.length));
   }
 
-  /** After a restore, the log can end before the place of an entry, or have too few lanes for it. */
+  /**
+   * Returns whether the entry's key is still the next key of its lane. After a restore of etcd, the lane can be shorter
+   * than it was, or the lanes before it may no longer exist.
+   */
   #isNext({ lane, number }: Pending): boolean {
     const { next } = this.#log.state.place;
     return lane <= next.length && number === (next[lane] ?? 0);
@@ -312,8 +362,9 @@ export class Appender {
   }
 
   /**
-   * Sets this server's estimate of the log's time after another has written. It must not be far ahead: that server may have
-   * started since, from the time of the last entry, and its records would expire early.
+   * Adjusts this server's estimate of the log's time after another server has written an entry. The estimate must not
+   * run far ahead of that entry's time. A server that has just started continues from the time of the last entry, and a
+   * large jump forward would make its new idempotency records expire early.
    */
   #followTime(): void {
     const aheadMs = this.#log.state.nowMs - this.#options.clock.nowMs();

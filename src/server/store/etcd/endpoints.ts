@@ -1,8 +1,8 @@
 /**
- * Sends requests to the endpoints of an etcd cluster, with retries.
+ * Sends requests to an etcd cluster, with failover and retries.
  *
- * Requests go to the present endpoint. When it does not respond, the next one takes its place, after a wait that
- * grows with each failure in a row.
+ * All requests go to the current endpoint. If it does not respond, or leads to an etcd that this server must not use
+ * (see store-location.ts), the next endpoint in the list becomes the current one. Retries use exponential backoff.
  */
 import assert from 'node:assert';
 import { type BackoffBounds, backoffMs } from '../../../common/runtime/backoff.ts';
@@ -23,7 +23,7 @@ import type { Keyspace } from './keys.ts';
 import { Logins } from './logins.ts';
 import { type LocationOptions, StoreLocation } from './store-location.ts';
 
-/** The way to the keys of one store. */
+/** Everything that is needed to read and write the keys of one store in etcd. */
 export interface Connection {
   readonly endpoints: Endpoints;
   readonly keys: Keyspace;
@@ -45,6 +45,7 @@ export class Endpoints {
   readonly #logins: Logins;
   /** The index of the endpoint that requests go to. */
   #current = 0;
+  /** The number of requests in a row that got no usable response. It determines the backoff. */
   #failures = 0;
   /** The endpoints that have rejected the user since the last successful request. */
   readonly #rejecting = new Set<Endpoint>();
@@ -80,14 +81,15 @@ export class Endpoints {
   }
 
   /**
-   * Tries one endpoint after the other until one responds. Only for transactions that are safe to repeat. Rejects
-   * with the last EtcdError after `untilMs`, and at once with an error that every endpoint would give.
+   * Sends a transaction to one endpoint after another until one responds. Use this only for transactions that are safe
+   * to repeat. Rejects with the last EtcdError after the deadline `untilMs`, or immediately if etcd rejects the
+   * transaction.
    */
   async txnUntil(txn: Txn, untilMs: number, leastMs = 0): Promise<TxnResult> {
     return this.#until(untilMs, () => this.txn(txn, leastMs));
   }
 
-  /** Reads ranges at one revision. Tries and rejects like `txnUntil`. */
+  /** Reads several ranges at a single revision. Retries until `untilMs`, and then rejects with an EtcdError. */
   async ranges(
     ranges: readonly Range[],
     untilMs: number,
@@ -96,7 +98,7 @@ export class Endpoints {
     return this.txnUntil({ compare: [], success: ranges, failure: [] }, untilMs, leastMs);
   }
 
-  /** Reads one range. Tries and rejects like `txnUntil`. */
+  /** Reads one range of keys. Retries until `untilMs`, and then rejects with an EtcdError. */
   async range(range: Range, untilMs: number): Promise<readonly KeyValue[]> {
     return (await this.ranges([range], untilMs)).results[0]?.found ?? [];
   }
@@ -113,12 +115,12 @@ export class Endpoints {
     );
   }
 
-  /** Asks one endpoint once. */
+  /** Revokes a lease. This is not retried after a timeout, because the lease expires by itself anyway. */
   revokeLease(id: string): Promise<void> {
     return this.#once((endpoint, timeoutMs) => this.#options.etcd.revokeLease(endpoint, id, timeoutMs));
   }
 
-  /** Waits before a retry, the longer the more failures there were. */
+  /** Waits before a retry. The delay grows with `failures`, the number of consecutive failures so far. */
   pause(failures: number): Promise<void> {
     const { clock, random } = this.#options;
     return pause(clock, backoffMs(random, failures, BACKOFF));

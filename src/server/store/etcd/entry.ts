@@ -1,9 +1,10 @@
 /**
  * Encodes and decodes the entries of the log in etcd.
  *
- * An entry is JSON: `[format, writer, serial, slot, timeMs, position, checksum, [request, …]]`. Increments are an array,
- * `[[increment, …], id, fingerprint, formerId]`, and other requests an object with a `type`. A number in the place of a
- * request repeats the one before so many times.
+ * An entry is the JSON array `[format, writer, serial, slot, timeMs, position, checksum, [request, …]]`. A request for
+ * increments is the array `[[increment, …], id, fingerprint, formerId]`, in which the last three elements are optional.
+ * Any other request is an object with a `type`. A number N in place of a request means that the previous request is
+ * repeated N more times.
  */
 import { type Codec, encode, exact, listOf, oneOf, pairOf } from '../../../common/runtime/codec.ts';
 import {
@@ -18,8 +19,8 @@ import type { Idempotency, Increment, StoreLimits } from '../store.ts';
 import { VISITOR_HASH } from '../visitors.ts';
 
 /**
- * The format of entries and snapshots. It also stands for the outcome of every request, since servers must agree on those.
- * A server stops at a later format.
+ * The version of the format of entries and snapshots. All servers must compute the same result for each request, so a
+ * change in how requests are applied also needs a new version. A server stops when it reads a newer version.
  */
 export const FORMAT = 1;
 
@@ -30,7 +31,10 @@ export function format(json: unknown): number {
   throw new NewerVersionError(`it is of format ${number} and this version knows ${FORMAT}: use a newer one`);
 }
 
-/** The flags that decide outcomes. */
+/**
+ * The settings that affect the results of requests. They are stored in the log, so that all servers use the same
+ * values.
+ */
 export const Limits = exact('the limits', {
   maxCounters: integer,
   maxNodes: integer,
@@ -42,7 +46,7 @@ export const Limits = exact('the limits', {
 });
 export type Limits = ReturnType<typeof Limits>;
 
-/** JSON has no Infinity. */
+/** Replaces a missing or infinite limit with the largest safe integer, because JSON cannot represent Infinity. */
 const finite = (limit = Infinity): number => Math.min(limit, Number.MAX_SAFE_INTEGER);
 
 export const limitsFrom = (limits: Partial<StoreLimits>): Limits => ({
@@ -55,6 +59,7 @@ export const limitsFrom = (limits: Partial<StoreLimits>): Limits => ({
   viewsPrefixes: limits.viewsPrefixes ?? [],
 });
 
+/** One replica's share of a counter: the counter's key, the replica's name, and the amount that it has counted. */
 export type Total = readonly [key: string, name: string, total: number];
 
 const total: Codec<Total> = (json) => {
@@ -65,36 +70,43 @@ const total: Codec<Total> = (json) => {
 const OtherRequest = oneOf('request', {
   merge: { type: 'merge', key: text, parts: listOf(pairOf(text, integer)) },
   limits: { type: 'limits', limits: Limits },
-  /** Totals that were acknowledged elsewhere, so no limit applies. */
+  /** Totals from an import or an upgrade. They have already been acknowledged, so the store's limits do not apply. */
   totals: { type: 'totals', totals: listOf(total) },
-  /** Idempotency records of earlier versions. */
+  /** Idempotency records that an upgrade copies from the old layout (see upgrade.ts). */
   records: {
     type: 'records',
     records: listOf(exact('a record', { id: text, fingerprint: text, values: text, nodeId: text })),
   },
-  /** The log has all that earlier versions had stored at this revision, and none of their servers held a slot then. */
+  /**
+   * Marks the end of an upgrade: the log contains everything that the old layout held at this etcd revision, and no old
+   * server was running at that time.
+   */
   upgraded: { type: 'upgraded', revision: integer },
 });
 
 export interface IncrementRequest {
   readonly type: 'increment';
-  /** With the hashes of visitors. */
+  /** The increments. In each one, `once` holds the hash of the visitor id instead of the id itself. */
   readonly increments: readonly Increment[];
-  /** Only version 0.2.0 writes a `formerId`: the same key without its owner. */
+  /**
+   * The idempotency key and fingerprint, if the request has a key. `formerId` only appears in entries that version
+   * 0.2.0 wrote. It is the same key without the prefix that identifies the token.
+   */
   readonly idempotency: (Idempotency & { readonly formerId?: string | undefined }) | undefined;
 }
 
 export type Request = IncrementRequest | ReturnType<typeof OtherRequest>;
 
+/** The fields of a log entry other than its requests. */
 export interface EntryHead {
-  /** Random for each run of a process. */
+  /** A random name for the process that wrote the entry. A server gets a new name each time it starts. */
   readonly writer: string;
-  /** Counts the writer's attempts to append. */
+  /** A number that the writer increases with every attempt to append an entry. */
   readonly serial: number;
   readonly slot: string;
-  /** The writer's estimate of the log's time. */
+  /** The writer's estimate of the log's time, which is the clock by which idempotency records and visitors expire. */
   readonly timeMs: number;
-  /** How many entries the writer had applied, and the checksum of their outcomes. */
+  /** The number of entries that the writer had applied. `checksum` covers the results of those entries. */
   readonly position: number;
   readonly checksum: number;
 }
@@ -103,7 +115,9 @@ export interface Entry extends EntryHead {
   readonly requests: readonly Request[];
 }
 
-/** Bounds the work of an entry, however short its repeated requests make it. */
+/**
+ * The maximum number of requests in an entry. Repeated requests take almost no space, so a size limit is not enough.
+ */
 export const MAX_REQUESTS = 20_000;
 
 export function encodeRequest(request: Request): string {
@@ -120,7 +134,7 @@ function incrementJson({ key, amount, once, maxAmount }: Increment): unknown {
   return amount === 1 ? key : [key, amount];
 }
 
-/** `requests` are from `encodeRequest`. */
+/** Encodes an entry from requests that `encodeRequest` has encoded. Runs of identical requests are compressed. */
 export function encodeEntry(head: EntryHead, requests: readonly string[]): string {
   const { writer, serial, slot, timeMs, position, checksum } = head;
   const parts: (string | number)[] = [];
@@ -134,10 +148,13 @@ export function encodeEntry(head: EntryHead, requests: readonly string[]): strin
   return `${start},[${parts.join()}]]`;
 }
 
-/** The beginning of an entry, up to its serial. No other entry has the same. Undefined if the value is no entry. */
+/**
+ * Returns the start of an encoded entry, up to and including its writer and serial number. This prefix identifies the
+ * entry uniquely. Returns undefined if the value does not look like an entry.
+ */
 export const signatureOf = (value: string): string | undefined => /^\[\d+,"\w+",\d+,(?=")/.exec(value)?.[0];
 
-/** Throws a DecodeError for anything that no server writes. */
+/** Decodes an entry. Throws a DecodeError if the value is malformed or in a newer format. */
 export function decodeEntry(value: string): Entry {
   const json = decodeJson(value);
   format(list(json)[0]);
@@ -190,10 +207,15 @@ function incrementFrom(json: unknown): Increment {
   };
 }
 
-/** Even with three bytes for each character, a group is far below etcd's 1.5 MiB for a request. */
+/**
+ * The target size of a group, in characters. Even at three bytes each, it is far below etcd's request limit of 1.5 MiB.
+ */
 const GROUP_CHARS = 128 * 1024;
 
-/** Cuts items into groups that fit into a value of etcd. `charsOf` is about the length of an item as JSON. */
+/**
+ * Splits items into groups that each fit into one etcd value. A group ends once it has reached `most` characters.
+ * `charsOf` estimates the length of an item as JSON.
+ */
 export function* groupsOf<Item>(
   items: Iterable<Item>,
   charsOf: (item: Item) => number,
@@ -213,14 +235,18 @@ export function* groupsOf<Item>(
 
 type Part = readonly [name: string, total: number];
 
-/** Cuts the parts of a counter, which can be 100,000, into groups. */
+/**
+ * Splits a counter's per-replica totals, of which there can be 100,000, into groups that each fit into one etcd value.
+ */
 export const groupsOfParts = (parts: Iterable<Part>): Generator<Part[]> =>
   groupsOf(parts, ([name]) => name.length + 20);
 
-/** Has room for any merge within the default of `--max-nodes`. */
+/** The size limit for one merge request. It is large enough for any merge that the default `--max-nodes` allows. */
 const MERGE_BYTES = 768 * 1024;
 
-/** Cuts a merge into as few requests as possible: only one request counts as a whole, or not at all. */
+/**
+ * Splits the totals of a merge into as few requests as possible, because only a single request is applied atomically.
+ */
 export const groupsOfMerge = (parts: Iterable<Part>): Part[][] => [
   ...groupsOf(parts, (part) => Buffer.byteLength(JSON.stringify(part)) + 1, MERGE_BYTES),
 ];

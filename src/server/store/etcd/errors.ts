@@ -1,26 +1,33 @@
 /**
- * Lists etcd's errors, their meanings, and what we do about them.
+ * Classifies the errors of etcd, and converts them into errors for clients.
  *
- * etcd's words are the same in versions 3.4 to 3.6; the gRPC codes and HTTP statuses around them are not.
+ * Errors are recognized mainly by their message text, which is the same in etcd 3.4 to 3.6, while the gRPC codes and
+ * HTTP statuses differ between versions. appender.ts explains when a write fails with `unknown_outcome`.
  */
 import { ApiError } from '../api-error.ts';
 
 /**
- * What we do after each error. Having asked another member, we do not know whether the first request has taken effect,
- * or will. After the other errors it has not, except after `no_space`: then it may have, but no longer can.
+ * How the server reacts to each kind of error. After an error marked 'ask another member', the request may have taken
+ * effect, or may still do so. After any other error it has not taken effect, with one exception: after `no_space`, it
+ * may already have taken effect, but cannot do so later.
  */
 const REACTIONS = {
-  /** No answer in time. */
+  /** The member did not respond before the timeout. */
   timeout: 'ask another member',
   /** The connection failed or broke. */
   unreachable: 'ask another member',
   /** The member has no leader, is too busy, stopping, or a learner. */
   unavailable: 'ask another member',
-  /** The member's settings and this server's do not fit. A server that starts stops if all members say so. */
+  /**
+   * This server cannot use the endpoint: their TLS or gateway settings do not match, or the endpoint leads to the wrong
+   * cluster. A starting server exits if all endpoints have mismatched settings.
+   */
   unusable: 'ask another member',
-  /** There was no login yet, it has ended, or etcd's users or roles have changed since. */
+  /**
+   * The request had no valid token: the server has not logged in, the token has expired, or etcd's users have changed.
+   */
   expired: 'log in and repeat',
-  /** The user or the password is wrong, or lacks a permission. */
+  /** The user name or password is wrong, or the user lacks a permission. */
   unauthenticated: 'refuse',
   /** The lease does not exist. */
   not_found: 'refuse',
@@ -47,7 +54,7 @@ export class EtcdError extends Error {
   }
 }
 
-/** Whether to ask another member. The request can still take effect, so its outcome is open. */
+/** Returns whether the failed request may still take effect. Such a request should be retried at another member. */
 export const isIndefinite = ({ code }: EtcdError): boolean => REACTIONS[code] === 'ask another member';
 
 const NO_SPACE =
@@ -66,14 +73,14 @@ export const unknownOutcome = (): ApiError =>
     `${LATE}: this may count or not; with an Idempotency-Key, a retry settles it`,
   );
 
-/** The ApiError for a request that etcd has not executed. */
+/** Returns the error to send to a client whose request definitely did not take effect because of `error`. */
 export function apiErrorOf(error: EtcdError): ApiError {
   if (error.code === 'no_space') return new ApiError('no_space', NO_SPACE);
   if (error.code === 'corrupt') return unavailable(CORRUPT);
   return unavailable(isIndefinite(error) ? LATE : `etcd refuses: ${error.message}`);
 }
 
-/** The same for an EtcdError; any other error as it is. */
+/** Converts an EtcdError into an ApiError for a client. Any other error is returned unchanged. */
 export const asApiError = (error: unknown): unknown =>
   error instanceof EtcdError ? apiErrorOf(error) : error;
 
@@ -86,11 +93,11 @@ export function asEtcdError(error: unknown): EtcdError {
 interface Saying {
   readonly says: RegExp;
   readonly code: EtcdErrorCode;
-  /** What an operator can do. */
+  /** Advice for the operator, which is appended to the error message. */
   readonly remedy?: string;
 }
 
-/** etcd's words. The first that fit count. */
+/** Patterns for the error messages of etcd. The first pattern that matches determines the error code. */
 const SAYINGS: readonly Saying[] = [
   { says: /invalid auth token|revision of auth store is old|revision in header is old/, code: 'expired' },
   { says: /user name is empty/, code: 'expired', remedy: 'see --etcd-user-file' },
@@ -104,7 +111,7 @@ const SAYINGS: readonly Saying[] = [
   { says: /database space exceeded/, code: 'no_space' },
   { says: /corrupt cluster/, code: 'corrupt' },
   { says: /has been compacted/, code: 'compacted' },
-  // A retry would be just as large.
+  // These errors are not retried, because the retry would be just as large.
   {
     says: /request is too large|message larger than max/,
     code: 'invalid',
@@ -128,7 +135,9 @@ const SAYINGS: readonly Saying[] = [
   },
 ];
 
-/** gRPC codes (https://grpc.io/docs/guides/status-codes) that mean something whatever the words. */
+/**
+ * The error codes for messages that match no pattern, by gRPC status code (https://grpc.io/docs/guides/status-codes).
+ */
 const BY_GRPC_CODE: ReadonlyMap<number, EtcdErrorCode> = new Map([
   [3, 'invalid'],
   [5, 'not_found'],
@@ -139,7 +148,7 @@ const BY_GRPC_CODE: ReadonlyMap<number, EtcdErrorCode> = new Map([
   [16, 'unauthenticated'],
 ]);
 
-/** Node.js's codes for connections that fail. */
+/** Patterns for the `code` of the errors that Node.js reports when a connection to etcd fails. */
 const CONNECTION_FAULTS: readonly Saying[] = [
   {
     says: /^HPE_/,
@@ -159,13 +168,15 @@ const CONNECTION_FAULTS: readonly Saying[] = [
   },
 ];
 
-/** The error for what etcd says. */
+/** Converts an error message from etcd, and its gRPC status code if there is one, into an EtcdError. */
 export function errorOf(text: string, grpcCode = 2): EtcdError {
   const saying = SAYINGS.find(({ says }) => says.test(text));
   return errorFrom(text, saying ?? { code: BY_GRPC_CODE.get(grpcCode) ?? 'unavailable' });
 }
 
-/** The error for a connection to etcd that fails. */
+/**
+ * Converts the error of a failed connection into an EtcdError, with advice if the cause is probably a wrong setting.
+ */
 export function connectionError(endpoint: string, error: Error): EtcdError {
   const code = 'code' in error ? String(error.code) : '';
   const text = 'reason' in error ? String(error.reason) : error.message;

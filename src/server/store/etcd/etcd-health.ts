@@ -1,4 +1,4 @@
-/** Checks whether etcd would count, at most once a second. */
+/** Checks for `/health` whether etcd would accept a write. etcd is asked at most once a second. */
 import { type Clock, within } from '../../../common/runtime/clock.ts';
 import type { Fault } from '../store.ts';
 import type { Endpoints } from './endpoints.ts';
@@ -7,7 +7,7 @@ import type { Txn } from './etcd.ts';
 import type { Keyspace } from './keys.ts';
 
 const KEPT_MS = 1000;
-/** Load balancers wait only a few seconds. */
+/** The time limit for a health check. It is short because load balancers only wait a few seconds for `/health`. */
 export const HEALTH_PATIENCE_MS = 2000;
 
 export class EtcdHealth {
@@ -22,7 +22,10 @@ export class EtcdHealth {
     this.#clock = clock;
   }
 
-  /** The error that increments would meet, if any; at most a second old. */
+  /**
+   * Resolves with the reason why increments would fail, or with undefined if etcd is healthy. A result is reused for a
+   * second.
+   */
   fault(): Promise<Fault | undefined> {
     const nowMs = this.#clock.nowMs();
     if (this.#latest === undefined || nowMs - this.#latest.atMs >= KEPT_MS) {
@@ -31,7 +34,9 @@ export class EtcdHealth {
     return this.#latest.fault;
   }
 
-  /** Tries one member after the other. */
+  /**
+   * Sends the probe to one member after another, until a member gives a definite answer or the time limit is reached.
+   */
   #ask(untilMs: number): Promise<Fault | undefined> {
     let fault: Fault = { code: 'etcd-unavailable', message: 'etcd does not answer' };
     let isUnusable = false;
@@ -60,8 +65,8 @@ const faultOf = (error: EtcdError): Fault => ({
 });
 
 /**
- * A transaction that needs all that increments need: a leader, space, and the permission to read and write. It changes
- * nothing, because its comparisons contradict each other.
+ * Returns a transaction that tests everything that an increment needs from etcd: a leader, free space, and permission
+ * to read and write. It never changes anything, because its two conditions contradict each other.
  */
 export function writeProbe(keys: Keyspace): Txn {
   const key = keys.of('slot', '');

@@ -1,9 +1,13 @@
 /**
- * Implements the etcd engine: counters in memory, over a log that servers share.
+ * Implements the `Store` interface on etcd. The counters are in memory, and are computed from a log that all servers
+ * share.
  *
- * Each server appends its requests to a log in etcd, and applies the entries of all in the same order, as in Tango and
- * Delos. An acknowledged increment is on a majority of etcd's members. A read first catches up with the log, so it
- * includes everything that any server acknowledged before it began.
+ * Each server appends its requests to the log in etcd, and applies the entries of all servers in the same order, as in
+ * the Tango and Delos systems. An increment is acknowledged only after its entry is on a majority of etcd's members. A
+ * read first catches up with the log, so it includes everything that any server acknowledged before the read began.
+ *
+ * follower.ts has the design note on the log and its lanes. appender.ts explains how writes succeed and fail, and
+ * store-location.ts explains which etcd cluster a server uses.
  */
 import { LOWER_BOUND, zero } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
@@ -42,38 +46,46 @@ import { SharedLog } from './shared-log.ts';
 import { Slots } from './slots.ts';
 
 export interface EtcdStoreOptions extends EndpointsOptions {
-  /** How long a request waits before it gets an error. */
+  /** How long a request may wait for etcd in total, including retries, before it fails. */
   readonly patienceMs?: number;
-  /** The log is cut only from this length on. */
+  /** The minimum growth of the log, in bytes, before a new snapshot is written and old entries are deleted. */
   readonly minLogBytes?: number;
-  /** The slot to hold, without a `~`; undefined for the lowest free one. */
+  /**
+   * The slot name that this server should claim, or undefined to claim the lowest free one. It must not contain `~`.
+   */
   readonly nodeId: string | undefined;
   /** This server's address, such as HOST:PORT, which `GET /slots` shows. */
   readonly at: string;
-  /** They hold for all servers, until one starts with others. */
+  /**
+   * The limits that this server writes to the log at startup. They apply to all servers until another server replaces
+   * them.
+   */
   readonly limits: StoreLimits;
-  /** Runs a task after all received requests have been handled. */
+  /**
+   * Runs a task after the requests that have already arrived have been handled, so that they can share one transaction.
+   */
   readonly afterThisTurn: (task: () => void) => void;
   readonly info: Log;
-  /** Called after each commit, with its number of increments and its duration. */
+  /** Called after each of this server's entries is applied, with its number of increments and how long it took. */
   readonly onCommit: (increments: number, durationMs: number) => void;
-  /** Called with an error that ends the store once it is open. */
+  /** Called when a fatal error stops the store after `open` has resolved. */
   readonly onFailure: (error: unknown) => void;
   /** Called after each transaction that reads have waited for, with its duration. */
   readonly onRead: (durationMs: number) => void;
-  /** Called with each entry of the log, and the state after it. */
+  /** Called after each log entry is applied, with the resulting state. The simulator uses this to compare servers. */
   readonly onApplied?: (entry: EntryHead, state: LogState) => void;
 }
 
-/** Figures for operators, besides the health. */
+/** The values behind the etcd-specific metrics of a server. */
 export interface EtcdStatistics {
   readonly slot: string | undefined;
   /** The time left on the slot's lease. */
   readonly leaseLeftMs: number;
+  /** How often the lease of this server's slot has expired, so that the server had to claim a slot again. */
   readonly claimsLost: number;
-  /** How many commits turned out to be done although an attempt had no answer. */
+  /** The number of entries that were later found in the log although etcd's response to an attempt was lost. */
   readonly answersRecovered: number;
-  /** Unanswered writes. */
+  /** The number of writes that are waiting for etcd. */
   readonly waiting: number;
 }
 
@@ -91,7 +103,9 @@ export class EtcdStore implements Store {
   readonly #largest: Store['largest'];
   /** The increments that wait for the log and can be retried with another token, by the ids of their future records. */
   readonly #unanswered = new Map<string, Idempotency>();
-  /** The records in the log, and those that the unanswered increments will have. */
+  /**
+   * A view of the idempotency records in the log, plus the records that this server's waiting increments will create.
+   */
   readonly #owners: OwnerView = {
     fingerprintOf: (id) =>
       (this.#log.state.records.get(id, this.#log.timeMs) ?? this.#unanswered.get(id))?.fingerprint,
@@ -102,8 +116,9 @@ export class EtcdStore implements Store {
   #onFailure: (error: unknown) => void = () => {};
 
   /**
-   * Resolves when the server has read the log, and either counts or knows what it has to wait for, which it logs. Rejects if
-   * the log cannot be read.
+   * Opens the store. Resolves when the server has read the log and can serve reads. It can usually accept increments by
+   * then too; if it has to wait for something, such as a free slot, it logs the reason and keeps trying in the
+   * background. Rejects if the store cannot be located or its log cannot be read.
    */
   static async open(options: EtcdStoreOptions): Promise<EtcdStore> {
     const store = new EtcdStore(options, await Endpoints.connect(options));
@@ -217,7 +232,7 @@ export class EtcdStore implements Store {
   }
 
   async health(): Promise<Health> {
-    // The probe says what is wrong with etcd.
+    // An error from catching up is ignored here, because the health probe below reports what is wrong with etcd.
     const caughtUp = within(
       this.#options.clock,
       HEALTH_PATIENCE_MS,
@@ -247,19 +262,24 @@ export class EtcdStore implements Store {
     await this.#slots.release();
   }
 
-  /** The counters with all that was acknowledged before the call. */
+  /**
+   * Catches up with the log, and resolves with counters that include everything that was acknowledged before the call.
+   */
   async #present(): Promise<Counters> {
     await this.#log.catchUp();
     this.#checkUpgraded();
     return this.#log.state.counters;
   }
 
-  /** Until then, the log lacks increments and idempotency keys that clients know of. */
+  /**
+   * Throws an ApiError while an upgrade from the old layout is incomplete, because the log does not yet contain all
+   * increments and idempotency keys that clients have seen.
+   */
   #checkUpgraded(): void {
     if (this.#log.needsUpgrade) throw this.#refusal;
   }
 
-  /** Why this server does not try to write. */
+  /** The error for writes while this server is starting or upgrading, or undefined if it accepts writes. */
   get #refusal(): ApiError | undefined {
     const { obstacle, isComplete } = this.#preparation;
     if (this.#log.needsUpgrade) return unavailable(obstacle?.message ?? UPGRADING);
@@ -278,7 +298,8 @@ export class EtcdStore implements Store {
   #append(request: IncrementRequest, arrivedMs?: number): Promise<Counted> {
     const refusal = this.#refusal;
     if (refusal === undefined) return this.#log.append(request, arrivedMs);
-    // A refusal means "not counted", so a retry gets its answer.
+    // The error would tell the client that the request did not count, so a retry of a request that did count gets its
+    // original result instead.
     return this.#present().then(() => this.#log.state.answerTo(request) ?? Promise.reject(refusal));
   }
 

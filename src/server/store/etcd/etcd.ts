@@ -1,12 +1,12 @@
 /**
- * Defines the port to etcd: requests to one of its endpoints.
+ * Defines the interface through which the store sends requests to a single etcd endpoint.
  *
- * The gateway sends them over HTTP; the simulator answers from a model. Both pass one conformance suite
- * (test/server/store/etcd/conformance.ts).
+ * gateway.ts implements it over HTTP, and the simulator implements it with a model of etcd. Both pass the same
+ * conformance suite (test/server/store/etcd/conformance.ts).
  *
- * Keys are strings sorted by their UTF-16 code units, as everywhere in this project. On the wire they are CESU-8 (see
- * cesu8.ts), whose bytes have the same order. Revisions are numbers: etcd would have to write for a century to pass
- * 2^53.
+ * Keys are strings sorted by their UTF-16 code units, as everywhere in this project. On the wire they are encoded as
+ * CESU-8 (see cesu8.ts), whose bytes sort in the same order. Revisions are plain numbers, because etcd would have to
+ * write for a century to exceed 2^53.
  */
 
 export { EtcdError, type EtcdErrorCode, isIndefinite } from './errors.ts';
@@ -14,23 +14,26 @@ export { EtcdError, type EtcdErrorCode, isIndefinite } from './errors.ts';
 /** An endpoint's host and port. */
 export type Endpoint = string;
 
-/** The most comparisons and the most operations of a transaction: the default of etcd's `--max-txn-ops`. */
+/**
+ * The maximum number of comparisons, and of operations, in a transaction. This is the default of etcd's
+ * `--max-txn-ops`.
+ */
 export const MAX_OPERATIONS = 128;
 
-/** No transaction is larger. The default of etcd's `--max-request-bytes` is half as much again. */
+/** An upper bound on the size of the transactions that a server sends. etcd's default limit is 1.5 MiB. */
 export const MAX_TXN_BYTES = 1000 * 1024;
 
 export interface Etcd {
   /**
-   * Executes `success` if all comparisons hold, and otherwise `failure`, at one revision. Linearizable. At most 128
-   * comparisons and 128 operations, no key put twice, 1.5 MiB.
+   * Atomically executes `success` if all comparisons hold, and `failure` otherwise. Transactions are linearizable. By
+   * default, etcd allows 128 comparisons, 128 operations and 1.5 MiB. A transaction must not put the same key twice.
    */
   txn(endpoint: Endpoint, txn: Txn, timeoutMs: number): Promise<TxnResult>;
   /** Grants a lease. Its keys are deleted when it ends. */
   grantLease(endpoint: Endpoint, ttlSeconds: number, timeoutMs: number): Promise<Lease>;
-  /** Renews a lease. `ttlSeconds` is 0 if it has ended. */
+  /** Renews a lease. In the result, `ttlSeconds` is 0 if the lease has already expired or been revoked. */
   keepLeaseAlive(endpoint: Endpoint, id: string, timeoutMs: number): Promise<Lease>;
-  /** Ends a lease. One that has already ended is `not_found`. */
+  /** Revokes a lease, which deletes its keys. Rejects with the code `not_found` if the lease no longer exists. */
   revokeLease(endpoint: Endpoint, id: string, timeoutMs: number): Promise<void>;
   /** Logs in at an endpoint. Requests keep using the previous token until the new one has arrived. */
   logIn(endpoint: Endpoint, timeoutMs: number): Promise<void>;
@@ -38,7 +41,10 @@ export interface Etcd {
   hasToken(endpoint: Endpoint): boolean;
   /** Closes the connections that are not in use, so that the next request opens a new one. */
   closeIdleConnections(): void;
-  /** Returns a member's status, without asking the others. Some versions permit it to administrators only. */
+  /**
+   * Returns one member's own status, which works even without a leader. Some versions of etcd require a login for this,
+   * or even an administrator.
+   */
   status(endpoint: Endpoint, timeoutMs: number): Promise<Status>;
 }
 
@@ -48,11 +54,11 @@ export interface Txn {
   readonly failure: readonly Operation[];
 }
 
-/** A comparison. A key that does not exist has the modification revision 0. */
+/** A condition of a transaction. A key that does not exist has the modification revision 0. */
 export type Compare =
   | { readonly key: string; readonly isAbsent: true }
   | { readonly key: string; readonly value: string }
-  /** Holds if the value begins with this text, and is longer. It counts as two comparisons. */
+  /** Holds if the value starts with this text and is longer than it. etcd receives this as two comparisons. */
   | { readonly key: string; readonly startsWith: string }
   | { readonly key: string; readonly modRevision: number }
   /** Holds if no key from `key` to `rangeEnd` was put after that revision. Does not notice deletions. */
@@ -60,34 +66,37 @@ export type Compare =
 
 export type Operation =
   | { readonly put: string; readonly value: string; readonly lease?: string }
-  /** With `rangeEnd`, all keys up to that one. */
+  /** Deletes one key or, if `rangeEnd` is given, all keys from `delete` up to but not including `rangeEnd`. */
   | { readonly delete: string; readonly rangeEnd?: string }
   | Range;
 
 export interface Range {
   readonly range: string;
-  /** The first key after the range; undefined for the key `range` alone. */
+  /** The exclusive end of the range. If it is undefined, only the single key `range` is read. */
   readonly rangeEnd?: string;
-  /** The most keys to return, from the first on. */
+  /** The maximum number of keys to return, starting with the lowest key. */
   readonly limit?: number;
-  /** Reads the state at this revision. `compacted` if etcd no longer has it. */
+  /**
+   * Reads the keys as they were at this revision. The request fails with `compacted` if etcd has discarded the
+   * revision.
+   */
   readonly revision?: number;
-  /** Returns empty values. */
+  /** If true, etcd returns only the keys, and every value is an empty string. */
   readonly keysOnly?: boolean;
 }
 
 export interface TxnResult {
   readonly succeeded: boolean;
-  /** Of the member that has answered. */
+  /** The id of the etcd cluster that answered. */
   readonly clusterId: string;
-  /** The store's revision after the transaction. */
+  /** etcd's revision after the transaction. */
   readonly revision: number;
-  /** One for each operation of the executed branch. */
+  /** One result for each operation of the branch that was executed, either `success` or `failure`. */
   readonly results: readonly OperationResult[];
 }
 
 export interface OperationResult {
-  /** The entries of a range; empty for other operations. */
+  /** The keys and values that a range operation found. This is empty for puts and deletes. */
   readonly found: readonly KeyValue[];
   /** Whether a range with a limit left keys out. */
   readonly more: boolean;
@@ -97,7 +106,7 @@ export interface KeyValue {
   readonly key: string;
   readonly value: string;
   readonly modRevision: number;
-  /** The id of its lease; undefined without one. */
+  /** The id of the lease that the key is attached to, or undefined if it has none. */
   readonly lease: string | undefined;
 }
 
@@ -108,11 +117,11 @@ export interface Lease {
 
 export interface Status {
   readonly version: string;
-  /** The store's revision, as known to the member. */
+  /** The latest etcd revision that this member has applied. */
   readonly revision: number;
   readonly dbBytes: number;
   readonly clusterId: string;
-  /** The member's id and its leader's; the leader's is `0` if it knows none. */
+  /** The id of this member. `leaderId` is the id of its leader, or '0' if it has no leader. */
   readonly memberId: string;
   readonly leaderId: string;
 }

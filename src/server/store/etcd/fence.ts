@@ -1,8 +1,9 @@
 /**
- * Notices when a version without the log has written to etcd.
+ * Detects writes by old servers, which use the layout from before the log (one etcd key per total; see upgrade.ts).
  *
- * Each of its claims, commits and merges puts a key below `seq/` or `created/`. The log says up to which revision it has
- * taken those over (upgrade.ts), and no request of a client may follow a later one.
+ * Whenever an old server claims a slot, commits or merges, it puts a key below `seq/` or `created/`. The log records
+ * the etcd revision up to which the old data has been copied into it. If one of those keys is newer, the fence has been
+ * crossed: the log is missing counts, and no client request may be appended until they have been copied too.
  */
 import type { Compare, OperationResult, Range } from './etcd.ts';
 import type { Keyspace } from './keys.ts';
@@ -11,7 +12,7 @@ import type { LogState } from './log-state.ts';
 export const UPGRADING = 'a server of an earlier version has used this etcd: its counts are being taken over';
 
 export class Fence {
-  /** Whether such a version has written something that the log lacks. */
+  /** Whether an old server has written something that has not been copied into the log yet. */
   isCrossed = false;
   readonly #folders: readonly Required<Pick<Range, 'range' | 'rangeEnd'>>[];
 
@@ -19,7 +20,10 @@ export class Fence {
     this.#folders = [keys.all('seq'), keys.all('created')];
   }
 
-  /** The comparisons that fail once it is crossed. After that there are none, since only the takeover appends. */
+  /**
+   * Returns transaction conditions that fail as soon as an old server has written. While the fence is known to be
+   * crossed, there are no conditions, because only the upgrade appends to the log then.
+   */
   holds({ upgradedRevision }: LogState): Compare[] {
     if (this.isCrossed) return [];
     return this.#folders.map(({ range, rangeEnd }) => ({
@@ -33,7 +37,10 @@ export class Fence {
     return this.#folders.map((folder) => ({ ...folder, keysOnly: true }));
   }
 
-  /** Takes the results of `ranges`, and the state at the same revision. */
+  /**
+   * Updates `isCrossed` from what etcd returned for `ranges()`. The state must be up to date as of the same
+   * transaction.
+   */
   learn(results: readonly OperationResult[], { upgradedRevision }: LogState): void {
     this.isCrossed = results.some(({ found }) =>
       found.some(({ modRevision }) => modRevision > upgradedRevision),

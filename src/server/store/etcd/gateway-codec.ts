@@ -1,8 +1,8 @@
 /**
- * Encodes requests to etcd's JSON gateway and decodes its responses.
+ * Encodes requests for etcd's JSON gateway, and decodes its responses.
  *
- * The gateway writes bytes in Base64 and 64-bit numbers as strings, and omits members that are zero, false or empty. Responses
- * are untrusted.
+ * The gateway represents bytes in Base64 and 64-bit numbers as strings, and it omits fields that are zero, false or
+ * empty. Every response is validated, because the address may not lead to etcd at all.
  */
 import { DecodeError, decodeJson, list, members, text } from '../../../common/runtime/decode.ts';
 import { isObject } from '../../../common/runtime/json.ts';
@@ -23,7 +23,8 @@ function compareJson(compare: Compare): object | object[] {
   if ('isAbsent' in compare) return { key, target: 'CREATE', result: 'EQUAL', create_revision: '0' };
   if ('value' in compare) return { key, target: 'VALUE', result: 'EQUAL', value: valueText(compare.value) };
   if ('startsWith' in compare) {
-    // No text in UTF-8 has the byte 0xff.
+    // etcd has no prefix comparison, so compare with a lower and an upper bound. The byte 0xff never occurs in UTF-8,
+    // which makes the prefix followed by 0xff greater than every value with that prefix.
     const end = Buffer.concat([Buffer.from(compare.startsWith), Buffer.of(0xff)]).toString('base64');
     return [
       { key, target: 'VALUE', result: 'GREATER', value: valueText(compare.startsWith) },
@@ -116,7 +117,7 @@ export function faultIn(json: unknown): { code: number; message: string } {
   return { code: number(code ?? grpc_code ?? 2), message: String(message || inner) };
 }
 
-/** Decodes a number or a string of digits; undefined means 0. */
+/** Decodes a non-negative integer from a JSON number or a string of digits. A missing field means 0. */
 export function number(json: unknown): number {
   const value = json === undefined ? 0 : Number(json);
   if (Number.isSafeInteger(value) && value >= 0) return value;

@@ -1,7 +1,7 @@
 /**
- * Talks to etcd over its JSON gateway.
+ * Sends requests to a real etcd through its JSON gateway, over HTTP connections that are kept alive.
  *
- * Every version from 3.4 on has the gateway at its client port. Connections are reused.
+ * Every version of etcd from 3.4 on serves the gateway on its client port.
  */
 import { Agent } from 'node:http';
 import { Agent as TlsAgent } from 'node:https';
@@ -15,22 +15,27 @@ import type { Endpoint, Etcd, Lease, Status, Txn, TxnResult } from './etcd.ts';
 import { faultFrom, faultIn, number, statusFrom, txnJson, txnResultFrom } from './gateway-codec.ts';
 
 export interface GatewayOptions {
-  /** Undefined for plain HTTP. */
+  /** The TLS settings, or undefined for plain HTTP. */
   readonly tls?: GatewayTls | undefined;
-  /** Undefined if etcd needs no authentication. */
+  /** The etcd user to log in as, or undefined if none was configured. */
   readonly user?: { readonly name: string; readonly password: string } | undefined;
 }
 
-/** In PEM. */
+/** The certificates and the key for TLS connections to etcd, all in PEM format. */
 interface GatewayTls {
-  /** The CAs that must have issued etcd's certificates, instead of Node.js's own. */
+  /**
+   * The CA certificates that etcd's certificate is verified against. If undefined, the default CAs of Node.js are used.
+   */
   readonly ca: string | undefined;
-  /** The certificate and key to show to etcd. */
+  /** The client certificate to present to etcd. `key` is its private key. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
 }
 
-/** Ranges can exceed etcd's own `--max-request-bytes`. */
+/**
+ * The size limit for a response. It is far above etcd's `--max-request-bytes`, which does not limit what a read
+ * returns.
+ */
 const MAX_RESPONSE_BYTES = 64 * 2 ** 20;
 const MAX_CONNECTIONS = 16;
 const LOGIN_PATH = '/v3/auth/authenticate';
@@ -44,16 +49,16 @@ export class Gateway implements Etcd {
   /** The token for endpoints without a login of their own. A token is valid at every member of its cluster. */
   #latestToken: string | undefined;
 
-  /** `latest` returns the present options, for each login. */
+  /** `latest` reads the options again from their files. It is called before each login and after a TLS error. */
   constructor(options: GatewayOptions, latest: () => GatewayOptions = () => options) {
     this.#latest = latest;
     this.#options = options;
     this.#agent = agentFor(options);
   }
 
-  /** Uses other options for the requests that follow. */
+  /** Replaces the user and the TLS settings for all later requests. */
   use(options: GatewayOptions): void {
-    // Requests under way keep the old agent, whose idle connections end by themselves.
+    // Requests in flight keep using the old agent, so its connections are not closed here.
     if (!isDeepStrictEqual(options.tls, this.#options.tls)) this.#agent = agentFor(options);
     if (options.user?.name !== this.#options.user?.name) {
       this.#tokens.clear();
@@ -117,7 +122,10 @@ export class Gateway implements Etcd {
     for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
   }
 
-  /** The quota of a member's database, from its metrics; undefined if they are not available. Never rejects. */
+  /**
+   * Reads a member's storage quota from its metrics. Resolves with undefined if they are unavailable, and never
+   * rejects.
+   */
   async quotaBytes(endpoint: Endpoint, timeoutMs: number): Promise<number | undefined> {
     const metrics = await this.#exchange(endpoint, 'GET', '/metrics', timeoutMs).catch(() => '');
     const [, bytes] = /^etcd_server_quota_backend_bytes (\S+)$/m.exec(metrics) ?? [];
@@ -139,7 +147,7 @@ export class Gateway implements Etcd {
     try {
       this.use(this.#latest());
     } catch {
-      // Somebody may be writing the files. The next failure reads them again.
+      // The files may be half written at this moment. Keep the old options; the next failure reads the files again.
     }
   }
 
@@ -156,7 +164,7 @@ export class Gateway implements Etcd {
       path,
       agent: this.#agent,
       headers: {
-        // Without it, etcd takes the name in its own certificate for the user.
+        // Without this header, etcd would treat the common name in its own certificate as the user of the request.
         accept: 'application/json',
         ...(token !== undefined && { authorization: token }),
       },
@@ -192,7 +200,7 @@ const leaseFrom = (json: unknown): Lease => {
   return { id: text(id), ttlSeconds: number(ttl) };
 };
 
-/** Decodes a response. Throws an EtcdError if etcd would not send it. */
+/** Decodes a response with the function `from`. Throws an EtcdError if the response is not what etcd would send. */
 function read<Input, T>(from: (input: Input) => T, input: Input): T {
   try {
     return from(input);

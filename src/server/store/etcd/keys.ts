@@ -1,12 +1,12 @@
 /** Names the keys of a store in etcd. */
 
-/** Keys from `range` up to, not including, `rangeEnd`. */
+/** The keys from `range` up to, but not including, `rangeEnd`. */
 interface KeyRange {
   readonly range: string;
   readonly rangeEnd: string;
 }
 
-/** The folders below a prefix. */
+/** The kinds of keys in a store. Each kind has a folder below the store's prefix, such as `likes/log/`. */
 export const KINDS = [
   'log',
   'skip',
@@ -24,23 +24,23 @@ export const KINDS = [
 type Kind = (typeof KINDS)[number];
 
 /**
- * The keys below a prefix, which the servers of one store share:
+ * Builds the etcd keys of one store. All of them are below the store's prefix:
  *
- *   log/LANE/N        an entry of the log. N counts up without gaps; etcd's revisions order the lanes
- *   skip/LANE/N       put by an operator: if that entry cannot be decoded, it has no effect
- *   snapshot/ID/N     a piece of the state at one position of the log
- *   head              names the latest snapshot
- *   slot/NAME         a slot that a server has held
- *   holder/NAME       CLAIM WHERE, of the server that holds it, under a lease
- *   imported/NAME     whether the data directory that counts as NAME had no peers at its first import
+ *   log/LANE/N        an entry of the log; N counts up from 0 without gaps (see follower.ts)
+ *   skip/LANE/N       created by an operator, to make servers skip that entry if they cannot decode it
+ *   snapshot/ID/N     piece N of a snapshot of the state
+ *   head              describes the latest complete snapshot
+ *   slot/NAME         records that a server has held this slot at some time
+ *   holder/NAME       a random claim id and the address of the server that holds the slot, under a lease
+ *   imported/NAME     whether the data directory with this replica id had no peers when it was first imported
  *
- * Versions without the log have these (see upgrade.ts):
+ * The old layout, which servers used before there was a log, has these keys (see upgrade.ts):
  *
- *   live/SLOT         CLAIM WHERE, of the server that holds the slot. It commits only while this key exists
- *   seq/SLOT          put by each claim and each commit
- *   created/NAME      put by each merge and each import
- *   retired/NAME      none of them claims this slot
- *   c/KEY\0NAME       a total of a counter; without a name, a mark that is no total
+ *   live/SLOT         a claim id and the address of the old server that holds the slot and may commit under it
+ *   seq/SLOT          written by every claim and every commit of an old server
+ *   created/NAME      written by every merge and every import of an old server
+ *   retired/NAME      prevents old servers from claiming this slot
+ *   c/KEY\0NAME       the total of replica NAME in counter KEY; if NAME is empty, it is only a marker
  *   idem/ID           an idempotency record, under a lease
  */
 export class Keyspace {
@@ -65,16 +65,16 @@ export class Keyspace {
     return `${this.#prefix}${kind}/${name}`;
   }
 
-  /** All keys of a kind. */
+  /** Returns the range that contains all keys of one kind. */
   all(kind: Kind): KeyRange {
     return { range: this.of(kind, ''), rangeEnd: `${this.#prefix}${kind}0` };
   }
 
-  /** The name in a key of any kind. */
+  /** Returns the part of a key after the prefix and the kind, such as `node-1` for `likes/slot/node-1`. */
   nameIn(key: string): string {
     return key.slice(key.indexOf('/', this.#prefix.length) + 1);
   }
 }
 
-/** A number as a text that sorts like it. */
+/** Pads a number with leading zeros, so that keys sort in numeric order. */
 export const digits = (number: number, width = 16): string => String(number).padStart(width, '0');

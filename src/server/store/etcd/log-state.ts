@@ -1,8 +1,8 @@
 /**
- * Holds the state that follows from the log in etcd.
+ * Holds the counters, idempotency records and visitors that result from applying the log in etcd.
  *
- * It is a function of the entries alone: no clock, no randomness, no flags. So all servers give the same answers, and so
- * does a state that is loaded from a snapshot.
+ * The state depends only on the log entries, and never on a server's clock, randomness or flags. All servers therefore
+ * compute the same results, whether they replay the whole log or start from a snapshot.
  */
 import assert from 'node:assert';
 import { hash as digest } from 'node:crypto';
@@ -33,15 +33,22 @@ import {
   type Total,
 } from './entry.ts';
 
-/** All servers count under one replica id, `etcd~k3f9qz`. The first entry decides its suffix. */
+/**
+ * The node id in the replica id that all servers share, such as `etcd~k3f9qz`. The first log entry determines the
+ * suffix.
+ */
 export const NODE_ID = 'etcd';
 
-/** How far the log's time can jump past an entry that the writer of the next had not seen. */
+/** The most that an entry can advance the log's time if its writer had not yet seen the entry before it. */
 export const TIME_SLACK_MS = 250;
-/** How many of the latest checksums can be compared, and how many writers are remembered. */
+/** The number of recent log positions whose checksums are kept, to compare them with the checksums in new entries. */
 const CHECKSUMS = 4096;
+/** The number of recent writers (server processes) whose latest serial number the state remembers. */
 const WRITERS = 256;
-/** What an entry costs etcd and a starting server, besides its length. */
+/**
+ * A fixed cost that is added to each entry's length when measuring the log, so that many small entries also trigger a
+ * snapshot.
+ */
 const ENTRY_BYTES = 1024;
 const NO_LIMITS = limitsFrom({});
 
@@ -49,26 +56,28 @@ const NO_LIMITS = limitsFrom({});
 export interface Stored {
   /** The number of new counters. */
   readonly created: number;
-  /** Why totals were left out. */
+  /** One error for each total that could not be stored. */
   readonly errors: readonly ApiError[];
 }
 
 export type Outcome = Counted | NamedCounter | Stored | ApiError;
 
-/** Where the log has got to. */
+/** A point in the log: how much of the log has been applied, and where each lane continues. */
 export const Place = exact('a place in the log', {
-  /** The number of entries so far, and their size. */
+  /**
+   * The number of entries that have been applied. `bytes` is their total size, including a fixed cost for each entry.
+   */
   position: integer,
   bytes: integer,
   /** The number of the next entry of each lane. */
   next: listOf(integer),
-  /** The lane and the revision of the last entry. */
+  /** The lane of the last applied entry. `revision` is the etcd revision of that entry. */
   lane: integer,
   revision: integer,
 });
 export type Place = ReturnType<typeof Place>;
 
-/** The first piece of a snapshot. */
+/** The first piece of a snapshot. It holds all of the state except the counters, idempotency records and visitors. */
 const Basics = exact('a snapshot', {
   place: Place,
   limits: Limits,
@@ -85,14 +94,19 @@ export class LogState {
   readonly visitors = new Visitors(NO_LIMITS);
   place: Place = { position: 0, bytes: 0, next: [], lane: 0, revision: 0 };
   limits = NO_LIMITS;
-  /** The time that records and visitors age by. It stands still while no server runs. */
+  /**
+   * The log's time, by which idempotency records and visitors expire. It only advances with the timestamps of entries,
+   * and it does not count the time during which no server was running.
+   */
   nowMs = 0;
-  /** Of all outcomes so far. */
+  /** A running checksum of the results of all requests so far. Servers compare it to detect that they disagree. */
   checksum = 0;
-  /** The log has all that earlier versions had stored at this revision. */
+  /**
+   * The etcd revision up to which data in the old layout has been copied into the log, or 0 if there was no upgrade.
+   */
   upgradedRevision = 0;
   #identity = firstIdentity(NODE_ID);
-  /** The largest serial of each of the latest writers, the latest last. */
+  /** The highest serial number of each recent writer, ordered from the least to the most recently seen writer. */
   #writers = new Map<string, number>();
   readonly #checksums = new Map<number, number>();
 
@@ -107,26 +121,36 @@ export class LogState {
     hasRoomForRecord: () => this.records.hasRoomFor(1, this.nowMs),
   };
 
-  /** Watchers of the state that this one replaces must start over. */
+  /**
+   * Creates an empty state. If it replaces another state, pass that one as `replaced`: change positions then continue
+   * after those of the old state, so that clients that watch counters are told to start over.
+   */
   constructor(replaced?: LogState) {
     const start = replaced === undefined ? 0 : replaced.counters.position + 1;
-    // Each server applies the increments of all, and has to catch up with them when it starts.
+    // Every server applies the increments of all servers, and replays them at startup, so fast lookups are worth the
+    // memory for an index of all keys.
     this.counters = new Counters({ start, indexesAll: true });
   }
 
-  /** The name of the totals that all servers add to. */
+  /** The replica id under which all servers of this store count their increments. */
   get replicaId(): string {
     return replicaIdOf(NODE_ID, this.#identity.suffix);
   }
 
-  /** Whether the writer of the next entry had the same outcomes, as far as this state can tell. */
+  /**
+   * Returns whether the checksum in an entry matches this state's checksum at the same log position. Returns true if
+   * that position is too old to check.
+   */
   agreesWith({ position, checksum }: EntryHead): boolean {
     if (position >= this.place.position)
       return position === this.place.position && checksum === this.checksum;
     return (this.#checksums.get(position) ?? checksum) === checksum;
   }
 
-  /** Whether an entry of a writer, with this serial or a later one, can be among those so far. */
+  /**
+   * Returns whether this state may include an entry of `writer` with this serial number or a higher one. It also
+   * returns true if the writer is unknown but may have been forgotten.
+   */
   mayInclude({ writer, serial }: Pick<EntryHead, 'writer' | 'serial'>): boolean {
     const latest = this.#writers.get(writer);
     return latest === undefined ? this.#writers.size === WRITERS : latest >= serial;
@@ -145,7 +169,10 @@ export class LogState {
     return [...other.#writers.keys()].some((writer) => this.#writers.has(writer));
   }
 
-  /** Applies the next entry of a lane, which is undefined if it is skipped. Returns the outcome of each request. */
+  /**
+   * Applies the next entry of a lane, and returns the outcome of each of its requests. `entry` is undefined for an
+   * entry that is skipped. `length` is the length of the encoded entry.
+   */
   apply(entry: Entry | undefined, lane: number, revision: number, length: number): Outcome[] {
     const { position, bytes, next } = this.place;
     assert(revision > this.place.revision, 'entries are applied in the order of their revisions');
@@ -157,19 +184,24 @@ export class LogState {
     return outcomes;
   }
 
-  /** The answer that a request has had, if it is a retry. Changes nothing. */
+  /**
+   * Returns the original result if the request is a retry of one that has counted, or else undefined. Changes nothing.
+   */
   answerTo(request: Request): Counted | undefined {
     if (request.type !== 'increment') return undefined;
     const answer = orError(() => this.#retry(request));
     return answer instanceof ApiError ? undefined : answer;
   }
 
-  /** Throws the ApiError that a merge would get as the next request. Changes nothing. */
+  /** Throws the ApiError that this merge would fail with if it were applied now. Changes nothing. */
   checkMerge(key: string, parts: GCounter): void {
     merge(this.#view, key, parts, this.limits, () => this.#nextIdentity(''));
   }
 
-  /** Merges totals without limits. Only the log and an export, which has a state of its own, may call this. */
+  /**
+   * Merges totals into the counters, ignoring the store's limits. Call this only while applying a log entry, or on a
+   * private copy of the state, as an export does. Any other call would make this server disagree with the others.
+   */
   addTotals(totals: readonly Total[], writer = ''): Stored {
     const before = this.counters.size;
     const errors: ApiError[] = [];
@@ -186,7 +218,8 @@ export class LogState {
     if (decideReplicaId({ kind: 'share', identity: this.#identity }) === 'renew') {
       this.#identity = this.#nextIdentity(writer);
     }
-    // A writer that was idle for an hour must not make a record that it has not seen an hour old.
+    // If the writer had not seen the previous entry, its clock may be far ahead of that entry's time. Limit the jump,
+    // or an idempotency record that was just created could expire immediately.
     const latestMs = position === this.place.position ? Infinity : this.nowMs + TIME_SLACK_MS;
     this.nowMs = Math.max(this.nowMs, Math.min(timeMs, latestMs));
     this.#forget();
@@ -230,7 +263,8 @@ export class LogState {
   #retry({ increments, idempotency }: IncrementRequest): Counted | undefined {
     if (idempotency === undefined) return undefined;
     const { id, formerId = id, fingerprint } = idempotency;
-    // Under the former id, only a record that was taken over answers.
+    // An entry from version 0.2.0 can have a second id, `formerId`. That id only matches records that were copied from
+    // the old layout.
     const former = formerId === id || this.#view.recordOf(id) ? undefined : this.#view.recordOf(formerId);
     const isTakenOver = former?.isEarlier === true && former.fingerprint === fingerprint;
     const retry = retryOf(this.#view, increments, { id: isTakenOver ? formerId : id, fingerprint });
@@ -261,7 +295,10 @@ export class LogState {
     return namedCounter(NODE_ID, key, state);
   }
 
-  /** The writer's random name makes the suffix random, and the same on every server. */
+  /**
+   * Derives a new replica id from the writer's random name, so that the id is unique but every server computes the same
+   * one.
+   */
   #nextIdentity(writer: string): Identity {
     const bytes = digest('sha256', `${writer} ${this.place.position} ${this.#identity.suffix}`, 'buffer');
     return firstIdentity(NODE_ID, randomSuffix(bytes.readUInt32BE() / 2 ** 32));
@@ -278,7 +315,10 @@ export class LogState {
     this.visitors.trim(this.nowMs);
   }
 
-  /** Yields the pieces of a snapshot, each `[kind, content]` in JSON. All show the state at the first call of `next`. */
+  /**
+   * Yields the pieces of a snapshot, each a JSON array `[kind, content]`. All pieces show the state as it was when
+   * iteration began, even if more entries are applied in the meantime.
+   */
   *pieces(): Generator<string, void, void> {
     const { place, limits, nowMs, checksum, upgradedRevision } = this;
     const { suffix } = this.#identity;
@@ -371,7 +411,10 @@ export class LogState {
 
 const pairs = listOf(pairOf(text, integer));
 
-/** A counter in a snapshot: `key, value` if it has only the store's own total, and otherwise `key, parts`. */
+/**
+ * Encodes a counter for a snapshot. The result is `key,value` if the counter only has a total under the store's own
+ * replica id. Otherwise it is one or more rows of the form `key,[[name,total],…]`.
+ */
 function rowsOf(counter: Counter, suffix: number): string | string[] {
   const key = JSON.stringify(counter.key);
   const isPlain = counter.suffix === suffix && counter.own === counter.value && counter.lowerBound === 0;
@@ -395,6 +438,6 @@ function checksumWith(checksum: number, outcome: Outcome): number {
   return mix(checksum, 'value' in outcome ? outcome.value : outcome.created);
 }
 
-/** A step of FNV-1a, with both halves of an integer as the byte. */
+/** Mixes an integer into a checksum with one step of the FNV-1a hash, using both 32-bit halves of the integer. */
 const mix = (checksum: number, value: number): number =>
   Math.imul(checksum ^ value ^ (value / 2 ** 32), 0x0100_0193) >>> 0;

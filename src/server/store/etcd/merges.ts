@@ -1,8 +1,9 @@
 /**
- * Appends the merges of clients to the log in etcd.
+ * Appends clients' merge requests to the log in etcd.
  *
- * A refused merge changes no counter and leaves no key. So it is one request wherever it fits into an entry, and its names
- * are retired only after it has counted.
+ * A rejected merge must not change any counter or leave any key in etcd. For that reason, a merge is a single log
+ * request whenever it fits into one entry, and its replica names are retired (see upgrade.ts) only after it has been
+ * applied.
  */
 import { LOWER_BOUND } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
@@ -15,13 +16,19 @@ import type { LogState } from './log-state.ts';
 import type { SharedLog } from './shared-log.ts';
 import { retire } from './upgrade.ts';
 
-/** A merge with more totals is tried on the state first: even a refused request takes its room in the log. */
+/**
+ * A merge with more totals than this is validated before it is appended, because even a rejected request takes up space
+ * in the log.
+ */
 const MAX_UNCHECKED_TOTALS = 100;
 
 export class Merges {
   readonly #connection: Connection;
   readonly #log: SharedLog;
-  /** The names that this server has retired. After a restore, etcd can lack them, and the state is another. */
+  /**
+   * The replica names that this server has already retired in etcd. They are cached per state object, because a restore
+   * of etcd can undo the retirement, and a restore always replaces the state.
+   */
   readonly #retired = new WeakMap<LogState, Set<string>>();
 
   constructor(connection: Connection, log: SharedLog) {
@@ -29,7 +36,7 @@ export class Merges {
     this.#log = log;
   }
 
-  /** Like `Store.merge`. */
+  /** Merges per-replica totals into a counter, and resolves with the resulting counter. Rejects with an ApiError. */
   async merge(key: string, parts: GCounter): Promise<NamedCounter> {
     const log = this.#log;
     if (parts.size > MAX_UNCHECKED_TOTALS) {
@@ -56,7 +63,7 @@ export class Merges {
     const { state } = this.#log;
     const retired = this.#retired.get(state) ?? new Set();
     this.#retired.set(state, retired);
-    // A server of an earlier version can claim any name without a `~`.
+    // An old server could claim any name without a `~` as its slot, so only those names have to be retired.
     const names = [...parts]
       .filter(
         ([name, total]) => total > 0 && name !== LOWER_BOUND && !name.includes('~') && !retired.has(name),

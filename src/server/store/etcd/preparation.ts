@@ -1,8 +1,8 @@
 /**
- * Prepares a server on etcd for counting.
+ * Runs the steps that a server on etcd must complete before it accepts increments.
  *
- * It reads the log, claims a slot, takes over what earlier versions have stored, and sets the limits. Only the first step
- * is needed for reads, and only that works while etcd is full.
+ * The server reads the log, claims a slot, copies any data from the old layout, and writes its limits to the log. Reads
+ * only need the first step, which is also the only one that works while etcd is full.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
@@ -23,11 +23,11 @@ interface PreparationOptions extends Connection {
   readonly warn: Log;
 }
 
-/** How often a step is tried again. */
+/** The delay before a failed step is retried. */
 const RETRY_MS = 200;
 
 export class Preparation {
-  /** What the present step waits for, if it has had to. */
+  /** The reason why the current step cannot complete yet, or undefined if nothing is blocking it. */
   obstacle: ApiError | undefined;
   /** Whether all steps have been done once. */
   isComplete = false;
@@ -43,12 +43,18 @@ export class Preparation {
     this.#slots = slots;
   }
 
-  /** Those of the log, or those that this server is about to set. */
+  /**
+   * The limits in effect: this server's own limits while it still has to write them to the log, and afterward the
+   * log's.
+   */
   get limits(): Limits {
     return this.#needsLimits ? limitsFrom(this.#options.limits) : this.#log.state.limits;
   }
 
-  /** Resolves when all steps are done, or it is stopped. Calls `onWait` whenever a step after the first has to wait. */
+  /**
+   * Runs all steps, and resolves when they are done or `stop` is called. Once the log has been read, calls `onWait`
+   * whenever a step has to wait.
+   */
   async run(onWait: () => void): Promise<void> {
     await this.#until(() => this.#log.catchUp());
     await this.#slots.claim((why) => {
@@ -59,7 +65,9 @@ export class Preparation {
     this.isComplete = this.#status !== 'stopped';
   }
 
-  /** Repeats the steps that an earlier version, or a restore of etcd, has undone. */
+  /**
+   * Runs the upgrade again after an old server has written to etcd, or writes the limits again after etcd was restored.
+   */
   async repeat(need: 'upgrade' | 'limits'): Promise<void> {
     this.#needsLimits ||= need === 'limits';
     if (this.#status !== 'idle') return;
@@ -84,7 +92,9 @@ export class Preparation {
     if (this.#status === 'running') this.#status = 'idle';
   }
 
-  /** Tries a step until it succeeds. A step can resolve with why it has to wait. */
+  /**
+   * Retries a step until it succeeds. A step that has to wait either rejects, or resolves with a message that says why.
+   */
   async #until(step: () => Promise<string | void>, onWait?: () => void): Promise<void> {
     const { clock, warn } = this.#options;
     const isStopped = (): boolean => this.#status === 'stopped';
@@ -126,7 +136,7 @@ const FLAGS: readonly (readonly [keyof Limits, string])[] = [
   ['viewsPrefixes', '--count-views'],
 ];
 
-/** Throws any error but an ApiError or an EtcdError. */
+/** Converts an EtcdError into an ApiError, and returns an ApiError unchanged. Any other error is thrown again. */
 function refusalFrom(error: unknown): ApiError {
   const refusal = asApiError(error);
   if (refusal instanceof ApiError) return refusal;

@@ -1,13 +1,17 @@
 /**
- * Holds reads until the state has caught up with the log.
+ * Queues reads until this server has caught up with the log.
  *
- * A read may only use a transaction that began after it arrived. All reads that wait for the same one share a promise.
+ * To be linearizable, a read must wait for a transaction that began after the read arrived. All reads that wait for the
+ * same transaction share one promise.
  */
 import type { Clock } from '../../../common/runtime/clock.ts';
 import { TimeoutQueue } from '../../../common/runtime/timeout-queue.ts';
 import { LATE, unavailable } from './errors.ts';
 
-/** A request, or the reads that share a transaction, until the answer. */
+/**
+ * A promise together with the functions that settle it. It stands for one waiting write, or for a group of waiting
+ * reads.
+ */
 export class Task<Result> {
   resolve: (result: Result) => void = () => {};
   reject: (error: unknown) => void = () => {};
@@ -15,7 +19,7 @@ export class Task<Result> {
     this.resolve = resolve;
     this.reject = reject;
   });
-  /** Its ticket in the queue of the unanswered. */
+  /** The number that identifies this task in its `TimeoutQueue`. */
   ticket = -1;
 }
 

@@ -1,8 +1,11 @@
 /**
- * Sends the transactions that read the log in etcd and append to it.
+ * Sends the transactions that read the log in etcd and append to it. Only one transaction is in flight at a time.
  *
- * One is under way at a time. follower.ts applies what it reads, appender.ts decides what it appends, reads.ts holds the
- * reads that wait for it, and fence.ts notices versions without the log.
+ * Normally, a single transaction both reads the new entries and appends this server's next entry. After anything
+ * unexpected, the server only reads until it has reached the end of the log again (see `Mode`).
+ *
+ * follower.ts applies the entries that are read, and has the design note on the log. appender.ts decides what to
+ * append, reads.ts queues the reads that wait for a transaction, and fence.ts detects writes by old servers.
  */
 import { type Clock, type Timer, within } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
@@ -22,38 +25,51 @@ import { Snapshotter } from './snapshots.ts';
 interface SharedLogOptions extends Connection {
   readonly clock: Clock;
   readonly random: Random;
-  /** Runs a task after all received requests have been handled. */
+  /**
+   * Runs a task after the requests that have already arrived have been handled, so that they can share one transaction.
+   */
   readonly afterThisTurn: (task: () => void) => void;
-  /** How long a request waits before it gets an error. */
+  /** How long a request may wait for etcd in total, including retries, before it fails. */
   readonly patienceMs: number;
-  /** The log is cut only from this length on. */
+  /** The minimum growth of the log, in bytes, before a new snapshot is written and old entries are deleted. */
   readonly minLogBytes?: number | undefined;
   readonly warn: Log;
-  /** Returns the name that increments are answered with. */
+  /** Returns this server's slot name, which responses to increments report as the node id. */
   readonly slot?: () => string;
-  /** Called after each commit, with its number of increments and its duration. */
+  /** Called after each of this server's entries is applied, with its number of increments and how long it took. */
   readonly onCommit?: (increments: number, durationMs: number) => void;
   /** Called after each transaction that reads have waited for, with its duration. */
   readonly onRead?: (durationMs: number) => void;
-  /** Called with each entry, and the state after it. */
+  /** Called after each log entry is applied, with the resulting state. */
   readonly onApplied?: ((entry: EntryHead, state: LogState) => void) | undefined;
-  /** Called while an upgrade is needed, and when etcd has gone back to an earlier state. */
+  /**
+   * Called with 'upgrade' while the old layout has data that must be copied into the log, and with 'limits' after etcd
+   * was restored, because the restored log may have other limits.
+   */
   readonly onNeed?: (need: 'upgrade' | 'limits') => void;
-  /** Called with the error that has ended the log. */
+  /** Called with a fatal error, after which this server no longer reads or writes the log. */
   readonly onFailure?: (error: unknown) => void;
 }
 
-/** How often an idle server reads the log, which feeds its watchers. */
+/** How often an idle server reads the log, so that clients that watch counters see the increments of other servers. */
 const POLL_MS = 100;
 
 /** What the next transaction does. */
 type Mode =
-  /** It reads what is new and appends an entry, if the log goes on from the state. Whatever else happens leads to `inspect`. */
+  /**
+   * The normal mode: read the new entries and append this server's next entry, if there is one. Any unexpected result
+   * switches to `inspect`.
+   */
   | { readonly kind: 'exchange' }
-  /** It only reads, and loads a snapshot if it must. The end of the log leads to `exchange`. */
+  /**
+   * The recovery mode: only read, and load a snapshot if necessary. Reaching the end of the log switches to `exchange`.
+   */
   | { readonly kind: 'inspect'; readonly refusal?: Refusal };
 
-/** An error of etcd, which holds for the writes that had arrived when its transaction began. */
+/**
+ * An error from etcd, and the number of writes that had arrived when the failed transaction began. Only those writes
+ * fail with the error.
+ */
 interface Refusal {
   readonly error: EtcdError;
   readonly arrivals: number;
@@ -71,7 +87,7 @@ export class SharedLog {
   #poll: Timer | undefined;
   #isRunning = false;
   #isClosing = false;
-  /** What requests are rejected with once the log has ended. */
+  /** The error for all requests after the log was closed or has failed. It is undefined while the log is running. */
   #end: ApiError | undefined;
 
   constructor(options: SharedLogOptions) {
@@ -95,17 +111,19 @@ export class SharedLog {
     });
   }
 
-  /** The state as far as this server has read the log. Another object can take its place. */
+  /** The state after the entries that this server has read so far. Loading a snapshot replaces it with a new object. */
   get state(): LogState {
     return this.#follower.state;
   }
 
-  /** Whether the log lacks what earlier versions have stored, or may store. It then refuses increments and merges. */
+  /**
+   * Whether the old layout has data that is not in the log yet. Increments and merges are rejected while this is true.
+   */
   get needsUpgrade(): boolean {
     return this.#fence.isCrossed;
   }
 
-  /** The length of the log after the latest snapshot. */
+  /** The size in bytes of the entries since the latest snapshot. */
   get bytes(): number {
     return Math.max(0, this.state.place.bytes - (this.#follower.head?.place.bytes ?? 0));
   }
@@ -130,14 +148,18 @@ export class SharedLog {
     return this.#appender.add(request, arrivedMs);
   }
 
-  /** Resolves when the state has all entries from before the call. Rejects with an ApiError. */
+  /**
+   * Resolves when the state includes every entry that was in the log at the time of the call. Rejects with an ApiError.
+   */
   catchUp(): Promise<void> {
     if (this.#end !== undefined) return Promise.reject(this.#end);
     this.#wake();
     return this.#reads.add();
   }
 
-  /** Resolves when all requests are answered, and a snapshot is written or has taken too long. */
+  /**
+   * Stops accepting writes, waits for the queued ones, and gives a snapshot that is being written up to 5 s to finish.
+   */
   async close(): Promise<void> {
     const { clock, patienceMs } = this.#options;
     this.#isClosing = true;
@@ -167,7 +189,7 @@ export class SharedLog {
     this.#options.afterThisTurn(() => void this.#run().catch(this.#fail));
   }
 
-  /** Sends transactions until the state is at the end of the log, and nobody waits. */
+  /** Sends transactions until this server has reached the end of the log and no read or write is waiting. */
   async #run(): Promise<void> {
     const { endpoints, clock, afterThisTurn, patienceMs, warn } = this.#options;
     let failures = 0;
@@ -224,15 +246,16 @@ export class SharedLog {
       success: own ? [...ranges, { put: own.key, value: own.value }] : ranges,
       failure: [],
     });
-    // The place can be taken by this very attempt, if a proxy has sent it twice.
+    // A failed condition does not prove that our entry is absent. If a proxy sent the request twice, our own entry has
+    // taken the key, so read the log to find out.
     if (!succeeded) return { kind: 'inspect' };
-    // Behind more than a page, the inspection will come to the own entry too.
+    // This server is more than one page behind. It will reach the entry that it has just written while it catches up.
     if (!(await this.#follower.follow(results.slice(0, ranges.length)))) return { kind: 'inspect' };
     if (own !== undefined) {
       await this.#follower.apply(own.lane, { ...own, modRevision: revision });
       this.#lastWarning = '';
     }
-    // Only an inspection tells whether the upgrade is complete.
+    // Only the `inspect` mode reads the fence's keys, which show whether the upgrade is complete.
     return { kind: this.needsUpgrade ? 'inspect' : 'exchange' };
   }
 
@@ -261,21 +284,26 @@ export class SharedLog {
     this.#follower.askForLess();
     if (isIndefinite(error)) {
       if (attempt !== undefined) this.#appender.onNoAnswer();
-      // The entry may be in the log. And writes that are not sent during an outage can be told that they do not count.
+      // Only read until etcd answers again. Our entry may be in the log already, and writes that are not sent during
+      // the outage can get a definite error instead of `unknown_outcome`.
       if (this.#mode.kind === 'exchange') this.#mode = { kind: 'inspect' };
     } else if (attempt === undefined) {
-      // Without the log, only a refusal of the entry itself shows that it is not there.
+      // We cannot read the log, so we only know that the entry is absent if etcd rejected the put.
       const before = this.#mode.kind === 'inspect' ? this.#mode.refusal : undefined;
       if (before !== undefined && before.error.code !== 'no_space') this.#appender.onRefused();
       for (const reads of this.#reads.takeDue()) reads.reject(apiErrorOf(error));
       this.#refuseWrites(refusal);
     } else {
-      // After `no_space`, etcd may have put the entry all the same. Only the log tells.
+      // etcd rejected the entry, but after `no_space` it may have stored it anyway, so read the log before failing the
+      // writes.
       this.#mode = { kind: 'inspect', refusal };
     }
   }
 
-  /** Later writes get an attempt of their own: an operator may have removed the reason meanwhile. */
+  /**
+   * Fails the writes that had arrived before the rejected transaction began. Later writes get an attempt of their own,
+   * because an operator may have fixed the cause in the meantime.
+   */
   #refuseWrites({ error: cause, arrivals }: Refusal): void {
     const error = apiErrorOf(cause);
     const refused = this.#appender.refuse(({ ticket }) => ticket < arrivals, error);

@@ -1,8 +1,8 @@
 /**
- * Holds a slot, the name of a server on etcd, under a lease.
+ * Claims a slot and keeps it under an etcd lease. A slot is a name for a server, such as `node-1`.
  *
- * Slots tell people and clients which servers there are. They decide nothing: a server whose lease has ended counts on,
- * and claims a slot again.
+ * Slots only show operators and clients which servers exist. Counting does not depend on them: a server whose lease has
+ * expired keeps counting, and claims a slot again.
  */
 import { type Clock, pause, type Timer } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
@@ -26,14 +26,14 @@ interface SlotsOptions extends Connection {
 }
 
 const LEASE_SECONDS = 10;
-/** Between attempts to claim a slot. */
+/** The delay between attempts to claim a slot. */
 const RETRY_MS = 500;
 
-/** The address in the value of a holder's key. */
+/** Returns the server's address from the value of a `holder/` or `live/` key, which has the form `CLAIM_ID ADDRESS`. */
 export const addressIn = (value: string): string => value.replace(/^\S* /, '');
 
 export class Slots {
-  /** The slot that this server holds or held last; empty before the first. */
+  /** The slot that this server holds, or held most recently. It is empty until the first claim succeeds. */
   name = '';
   claimsLost = 0;
   readonly #options: SlotsOptions;
@@ -58,7 +58,10 @@ export class Slots {
     return Math.max(0, renewedMs + durationMs - this.#options.clock.nowMs());
   }
 
-  /** Resolves when the server holds a slot. Logs what it is waiting for, and calls `onWait` with that. */
+  /**
+   * Tries to claim a slot until it succeeds or `release` is called. After each failed attempt, calls `onWait` with the
+   * reason.
+   */
   async claim(onWait: (why: ApiError) => void = () => {}): Promise<void> {
     const { clock, nodeId } = this.#options;
     while (!this.#isReleased) {
@@ -69,7 +72,8 @@ export class Slots {
         onWait(new ApiError('starting', text));
       } catch (error) {
         if (!(error instanceof EtcdError)) throw error;
-        // While etcd does not respond, the message can change with each attempt.
+        // While etcd does not respond, the message can differ for each attempt, so all such errors count as one
+        // warning.
         const text = isIndefinite(error) ? error.message : apiErrorOf(error).message;
         this.#warnOnce(
           `no slot can be claimed, trying again: ${text}`,
@@ -81,7 +85,7 @@ export class Slots {
     }
   }
 
-  /** All slots that were ever held, also by earlier versions. Rejects with an EtcdError. */
+  /** Lists every slot that a server has ever held, including slots in the old layout. Rejects with an EtcdError. */
   async list(): Promise<Slot[]> {
     const { endpoints, keys, untilMs } = this.#options;
     const kinds = (['slot', 'holder', 'live', 'retired'] as const).map((kind) => keys.all(kind));

@@ -1,8 +1,10 @@
 /**
- * Writes and loads the snapshots that cut the log in etcd.
+ * Writes snapshots of the state to etcd, so that old log entries can be deleted, and loads them again.
  *
- * A snapshot counts once `head` names it. That transaction deletes what lies before the previous snapshot, so a server
- * can lag, or take long to load, by a whole interval. Nothing depends on etcd's history.
+ * A snapshot is written in pieces, and becomes valid when the `head` key points to it. The transaction that updates
+ * `head` only deletes what is older than the previous snapshot. A server that lags behind, or that is still loading the
+ * previous snapshot, therefore has a whole snapshot interval to catch up. Nothing here reads old etcd revisions, so
+ * etcd can be compacted at any time.
  */
 import { crc32 } from 'node:zlib';
 import { encode, exact } from '../../../common/runtime/codec.ts';
@@ -22,36 +24,40 @@ const HeadValue = exact('the head', {
   place: Place,
 });
 
-/** The latest snapshot, and the revision at which it became that. */
+/** The description of the latest snapshot from the `head` key, and the etcd revision at which that key was written. */
 export type Head = ReturnType<typeof HeadValue> & { readonly revision: number };
 
-/** Throws a DecodeError. */
+/** Decodes the `head` key. Throws a DecodeError if its value is malformed or in a newer format. */
 export function headFrom({ value, modRevision }: KeyValue): Head {
   const json = decodeJson(value);
-  // A later format can have other members.
+  // Check the format first, because a newer format may have other fields and must not be reported as damage.
   format(members(json)['format']);
   return { ...HeadValue(json), revision: modRevision };
 }
 
-/** A log as far as a server has read it. */
+/** The parts of `Follower` that are needed to write a snapshot. */
 interface Followed {
   readonly state: LogState;
   readonly head: Head | undefined;
-  /** The comparisons that hold while the log goes on from the state. */
+  /** The transaction conditions that hold as long as the log in etcd is a continuation of `state`. */
   readonly continues: readonly Compare[];
 }
 
 interface SnapshotterOptions extends Connection {
-  /** The log is cut only from this length on. */
+  /** The minimum growth of the log, in bytes, before a new snapshot is written and old entries are deleted. */
   readonly minLogBytes?: number | undefined;
 }
 
 const MIN_LOG_BYTES = 8 * 2 ** 20;
 
-/** The writer of the entry that fills the log writes the snapshot. If it dies, the log fills once more. */
+/**
+ * Decides when this server writes a snapshot. The server whose entry takes the log across a multiple of the snapshot
+ * interval writes it, so servers need no coordination. If that server dies, the next multiple triggers another
+ * snapshot.
+ */
 export class Snapshotter {
   written = 0;
-  /** Resolves when the snapshot under way has ended. */
+  /** While a snapshot is being written, a promise that resolves when the attempt has ended. Otherwise undefined. */
   writing: Promise<void> | undefined;
   readonly #options: SnapshotterOptions;
   readonly #onError: (error: unknown) => void;
@@ -61,10 +67,14 @@ export class Snapshotter {
     this.#onError = onError;
   }
 
-  /** Call it after each own entry, with the place before that. */
+  /**
+   * Starts a snapshot if one is due. Call this after applying one of this server's own entries; `before` is the place
+   * in the log just before that entry.
+   */
   writeIfDue(log: Followed, before: Place): void {
     const { state, head } = log;
-    // So snapshots at most double what is written, and a start replays no more than it loads.
+    // The interval is at least the size of the last snapshot. Snapshots then at most double the amount written to etcd,
+    // and a starting server replays no more log than the snapshot that it loads.
     const interval = Math.max(this.#options.minLogBytes ?? MIN_LOG_BYTES, head?.bytes ?? 0);
     const filled = ({ bytes }: Place): number =>
       Math.max(0, Math.floor((bytes - (head?.place.bytes ?? 0)) / interval));
@@ -76,15 +86,15 @@ export class Snapshotter {
 }
 
 /**
- * Writes a snapshot of the state as it is at the call, while the state goes on. Resolves with false if the head has changed
- * meanwhile, or etcd was restored. Rejects with an EtcdError.
+ * Writes a snapshot of the state as it is at the time of the call, while further entries are applied. Resolves with
+ * false if another snapshot was completed first, or if etcd was restored. Rejects with an EtcdError.
  */
 async function writeSnapshot(
   { endpoints, keys, untilMs }: Connection,
   { state, head: before, continues }: Followed,
 ): Promise<boolean> {
   const { place } = state;
-  // Only the writer of the last entry writes this snapshot, so its position names it.
+  // Only the server that wrote the last entry writes a snapshot at this position, so the position is a unique id.
   const id = digits(place.position);
   const compare = [{ key: keys.head, modRevision: before?.revision ?? 0 }, ...continues];
   const send = async (success: readonly Operation[], ...more: readonly Compare[]): Promise<boolean> =>
@@ -95,7 +105,7 @@ async function writeSnapshot(
     head.bytes += value.length;
     head.crc32 = crc32(value, head.crc32);
   }
-  // etcd may have been restored meanwhile, to a state with only some of the pieces.
+  // Check that all pieces still exist, because etcd may have been restored to a backup that has only some of them.
   const all = { range: keys.piece(id, 0), rangeEnd: keys.piece(id, head.pieces), keysOnly: true };
   const pieces = await endpoints.range(all, untilMs());
   if (pieces.length < head.pieces) return false;
@@ -104,7 +114,10 @@ async function writeSnapshot(
   return send([{ put: keys.head, value: encode(HeadValue, head) }, ...cut], { key, modRevision });
 }
 
-/** Leaves the snapshot and its last entry, from which a server that is loading it goes on. */
+/**
+ * Returns the operations that delete everything older than the given snapshot. The snapshot itself and the last entry
+ * that it includes are kept, because a server that is loading the snapshot needs that entry to continue.
+ */
 function deletionsBefore(keys: Keyspace, { id, place }: Head): Operation[] {
   const entries = place.next.map((next, lane) => ({
     delete: keys.entry(lane, 0),
@@ -113,7 +126,10 @@ function deletionsBefore(keys: Keyspace, { id, place }: Head): Operation[] {
   return [{ delete: keys.of('snapshot', ''), rangeEnd: keys.of('snapshot', id) }, ...entries];
 }
 
-/** Loads a snapshot into a state that replaces another. Rejects with an EtcdError or a DecodeError. */
+/**
+ * Loads the snapshot that `head` describes into a new state, which will take the place of `replaced`. Rejects with an
+ * EtcdError, or with a DecodeError if the snapshot is incomplete or damaged.
+ */
 export async function loadSnapshot(
   { endpoints, keys, untilMs }: Connection,
   head: Head,

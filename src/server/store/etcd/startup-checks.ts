@@ -1,8 +1,8 @@
 /**
- * Checks etcd before a server counts on it.
+ * Checks the settings of etcd when a server starts, after store-location.ts has chosen the cluster.
  *
- * Fatal findings: the members belong to different clusters, are too old, or refuse access, or a new store would lie within another. Warnings report problems
- * that get worse later, while they are cheap to fix.
+ * The server does not start if etcd is too old, if it denies write access, or if the keys of a new store would mix with
+ * those of another store. Warnings report problems that would get worse later, while they are still easy to fix.
  */
 import { apiErrorOf, asEtcdError } from './errors.ts';
 import {
@@ -27,11 +27,14 @@ export interface Finding {
   readonly message: string;
 }
 
-/** The first version whose gateway has the paths that this project uses. */
+/** The oldest supported etcd version, as major and minor number. Older gateways use different URL paths. */
 const OLDEST = [3, 4] as const;
-/** The share of the quota from which on an operator is warned. */
+/** A starting server warns if a member's database has reached this fraction of its quota. */
 const NEARLY_FULL = 0.8;
-/** A few minutes of work. An etcd that compacts automatically does not keep more for long. */
+/**
+ * Above this many revisions, a starting server warns if etcd has never been compacted. A busy store writes this many in
+ * a few minutes.
+ */
 const MANY_REVISIONS = 100_000;
 
 /**
@@ -76,17 +79,17 @@ export async function checkEtcd(
   return findings;
 }
 
-/** Empty if no member has answered. */
+/** The first definite response to a transaction. All fields are undefined if no member responded. */
 interface Answer {
   readonly endpoint?: Endpoint;
   readonly result?: TxnResult;
-  /** An error that does not pass by itself. */
+  /** The error with which etcd rejected the transaction. Retrying would not help. */
   readonly refusal?: EtcdError;
 }
 
 type Send = (txn: Txn) => Promise<Answer>;
 
-/** One member speaks for all. */
+/** Sends a request to one member after another, and resolves with the first result or definite rejection. */
 async function firstAnswer(
   endpoints: readonly Endpoint[],
   request: (endpoint: Endpoint) => Promise<TxnResult>,
@@ -94,16 +97,19 @@ async function firstAnswer(
   for (const endpoint of endpoints) {
     const result = await request(endpoint).catch(asEtcdError);
     if (!(result instanceof EtcdError)) return { endpoint, result };
-    // A learner, for example, leaves the answer to others.
+    // After an indefinite error, such as one from a learner (a non-voting member), try the next member.
     if (!isIndefinite(result)) return { endpoint, refusal: result };
   }
   return {};
 }
 
-/** etcd does not tell its limits, so this tries the largest and the longest transaction that a server sends. */
+/**
+ * Returns warnings if etcd's request limits are too low. etcd does not report these limits, so this sends a transaction
+ * of the maximum size and one with the maximum number of operations.
+ */
 async function tightLimits(send: Send, keys: Keyspace): Promise<Finding[]> {
   const probe = writeProbe(keys);
-  // Unlike a put, a comparison does not count against the quota.
+  // The padding is in a comparison because, unlike a put, a comparison does not count against etcd's quota.
   const largest = [{ key: keys.head, value: 'x'.repeat(MAX_TXN_BYTES) }, ...probe.compare];
   const longest = Array.from({ length: MAX_OPERATIONS }, () => ({ range: keys.head }));
   const answers = [await send({ ...probe, compare: largest }), await send({ ...probe, failure: longest })];
@@ -114,12 +120,15 @@ async function tightLimits(send: Send, keys: Keyspace): Promise<Finding[]> {
   );
 }
 
-/** The folders that a server reads as a whole. They have few keys of their own. */
+/**
+ * The kinds of keys whose folders a server lists completely, and in which another store's keys would therefore do harm.
+ */
 const LISTED = ['seq', 'created', 'live', 'slot', 'holder', 'retired'] as const;
 
 /**
- * Finds a store in a folder of this one, such as `likes/created` in `likes`, or the reverse. The outer store takes the keys
- * of the inner for its own. A store that has counted already can still start, so that its counters can be moved.
+ * Checks whether another store lies inside one of this store's folders, such as `likes/created` inside `likes`, or the
+ * other way round. The outer store would mistake the inner store's keys for its own. This is fatal for a new store, but
+ * only a warning for an existing one, so that its counters can still be moved.
  */
 async function nesting(send: Send, prefix: string): Promise<Finding[]> {
   const keysIn = async (ranges: readonly Range[]): Promise<string[]> => {
@@ -161,7 +170,7 @@ async function fullnessOf(
   return undefined;
 }
 
-/** Whether etcd still has the first revisions. */
+/** Resolves with true if etcd can still read its earliest revision, which means that it has never been compacted. */
 async function keepsEverything(send: Send, keys: Keyspace): Promise<boolean> {
   const { result } = await send({ compare: [], success: [{ range: keys.head, revision: 2 }], failure: [] });
   return result !== undefined;

@@ -1,8 +1,10 @@
 /**
- * Takes over what versions without the log have stored in etcd.
+ * Copies data from the old layout into the log. Servers before 0.2.0 ("old servers") had no log, and stored each total
+ * of each counter in an etcd key of its own (see keys.ts).
  *
- * Their totals merge into the log under the same names, so this can be repeated, by several servers at once, after an
- * interruption, or after such a server has run again. Their keys stay: only an operator deletes counts.
+ * The totals are merged into the log under the same replica names, and merging is idempotent. The upgrade can therefore
+ * be repeated safely: by several servers at once, after an interruption, or after an old server has run again. The old
+ * keys are left in place, and only an operator deletes them.
  */
 import { nodesOf, zero } from '../../../common/crdt/counter-state.ts';
 import { as, object } from '../../../common/runtime/codec.ts';
@@ -15,9 +17,12 @@ import { NODE_ID, type Stored } from './log-state.ts';
 import type { SharedLog } from './shared-log.ts';
 import { addressIn } from './slots.ts';
 
-/** For each page, etcd walks through all keys that follow, so few large pages are faster. */
+/**
+ * The number of keys to read at once. For every page, etcd scans all remaining keys of the range, so large pages are
+ * faster.
+ */
 const PAGE = 20_000;
-/** The time that etcd has for such a page. */
+/** The timeout for reading one page of keys, which can take much longer than an ordinary request. */
 const PAGE_TIMEOUT_MS = 10_000;
 
 /** How many names one transaction retires. This leaves room for the reads that store-location.ts adds. */
@@ -26,8 +31,9 @@ const NAMES_AT_ONCE = MAX_OPERATIONS - 8;
 const EarlierRecord = object({ fingerprint: as('f', text), values: as('v', text), nodeId: as('s', text) });
 
 /**
- * Brings the log up to date with what earlier versions have stored. Resolves with why it cannot, while one of their servers
- * holds a slot. Rejects with an EtcdError or an ApiError.
+ * Copies the totals and idempotency records of the old layout into the log, if that is needed. Resolves with undefined
+ * when the log is up to date, or with a message for the operator if an old server is still running. Rejects with an
+ * EtcdError or an ApiError.
  */
 export async function upgrade(
   connection: Connection,
@@ -37,7 +43,8 @@ export async function upgrade(
   const { endpoints, keys, untilMs } = connection;
   for (await log.catchUp(); log.needsUpgrade; await log.catchUp()) {
     const { state } = log;
-    // Whatever they write after this revision keeps `needsUpgrade` set, so the pages need not be of one moment.
+    // If an old server writes after this revision, `needsUpgrade` stays true and the loop runs again. The pages below
+    // therefore do not have to be read at a single revision.
     const { results, revision } = await endpoints.ranges([keys.all('live'), keys.all('seq')], untilMs());
     const [holders = [], slots = []] = results.map(({ found }) => found);
     if (holders.length > 0) {
@@ -69,7 +76,7 @@ export async function upgrade(
           return [];
         }
       });
-      // JSON takes up to six characters for each of the packed values.
+      // The size estimate allows for JSON escapes, which take up to six characters for each character of `values`.
       for (const group of groupsOf(
         found,
         ({ id, values, nodeId }) => id.length + 6 * values.length + nodeId.length + 80,
@@ -78,7 +85,7 @@ export async function upgrade(
       }
       records += found.length;
     }
-    // After a restore, the log can lack what has been appended so far.
+    // The state was replaced, possibly by a restore that removed the entries we have just appended, so start again.
     if (log.state !== state) continue;
     await log.append({ type: 'upgraded', revision });
     info(`taken over: ${totals} totals and ${records} idempotency keys`);
@@ -87,8 +94,9 @@ export async function upgrade(
 }
 
 /**
- * Keeps servers of earlier versions from counting under names whose totals are in the log. If the log has a larger total
- * than they see, it would swallow their increments. Rejects with an EtcdError.
+ * Retires replica names, which prevents old servers from claiming them as slots. This is needed for every name that has
+ * totals in the log: an old server would count up from a smaller total, and its increments would be lost when the
+ * larger total wins the merge. Rejects with an EtcdError.
  */
 export async function retire(
   { endpoints, keys, untilMs }: Connection,
@@ -102,7 +110,7 @@ export async function retire(
   }
 }
 
-/** Merges totals into the log, whatever the limits. Rejects with an ApiError. */
+/** Appends totals to the log, where they are merged without regard to the store's limits. Rejects with an ApiError. */
 export async function appendTotals(log: SharedLog, all: Iterable<Total>): Promise<Stored> {
   let sum: Stored = { created: 0, errors: [] };
   for (const totals of groupsOf(all, ([key, name]) => key.length + name.length + 20)) {
@@ -112,7 +120,10 @@ export async function appendTotals(log: SharedLog, all: Iterable<Total>): Promis
   return sum;
 }
 
-/** Yields the totals of earlier versions, page by page. Calls `skip` for a value that is no total. Throws an EtcdError. */
+/**
+ * Yields the totals in the old layout, one page at a time. Calls `skip` with a message for each value that is not a
+ * valid total. With `isOfOneMoment`, all pages are read at the same revision. Throws an EtcdError.
+ */
 export async function* earlierTotals(
   connection: Connection,
   skip: (why: string) => void,
