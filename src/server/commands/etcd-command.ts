@@ -13,13 +13,13 @@ import { type EtcdCliOptions, etcdFlags, etcdOptionsFrom, storeFlag } from './et
 export const etcdCommandFlags = (where: 'from' | 'to') => ({
   store: {
     ...storeFlag,
-    help: `where ${where}: etcd://HOST:PORT,HOST:PORT,.../PREFIX; etcds:// for TLS`,
+    help: `the etcd to copy counters ${where}, as etcd://HOST:PORT,HOST:PORT,.../PREFIX; use etcds:// for TLS`,
   },
   ...etcdFlags,
 });
 
 /** The time for which a command waits for an unavailable etcd. */
-const PATIENCE_MS = 60_000;
+const REQUEST_TIMEOUT_MS = 60_000;
 
 /**
  * Reads the etcd flags of a command. Throws a UsageError if they are invalid, or if `--store` does not name an etcd.
@@ -42,7 +42,7 @@ export interface ConnectedEtcd extends Connection {
 export async function connectEtcd(options: EtcdCliOptions): Promise<ConnectedEtcd> {
   const { prefix, gateway, readGateway } = options;
   const etcd = new Gateway(gateway, readGateway);
-  const untilMs = (): number => systemClock.nowMs() + PATIENCE_MS;
+  const untilMs = (): number => systemClock.nowMs() + REQUEST_TIMEOUT_MS;
   const endpoints = await Endpoints.connect(endpointsOptionsFor(etcd, options, say), untilMs()).catch(
     (error: unknown) => {
       // Logins that are still under way would keep the command from exiting.
@@ -52,7 +52,13 @@ export async function connectEtcd(options: EtcdCliOptions): Promise<ConnectedEtc
   );
   const system = { clock: systemClock, random: systemRandom };
   const connection = { endpoints, keys: new Keyspace(prefix), untilMs };
-  const log = new SharedLog({ ...connection, ...system, afterThisTurn, patienceMs: PATIENCE_MS, warn: say });
+  const log = new SharedLog({
+    ...connection,
+    ...system,
+    afterThisTurn,
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    warn: say,
+  });
   return { ...connection, log, close: () => log.close().finally(() => etcd.close()) };
 }
 

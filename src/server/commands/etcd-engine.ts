@@ -92,25 +92,25 @@ export const etcdFigures = ({
 }: EtcdStatistics): Figure[] => [
   {
     name: 'etcd_slot',
-    help: 'The slot that this server holds, as a label; without a sample, it holds none.',
+    help: 'Always 1, with the slot (server name) that this server holds in etcd as a label. Absent if it holds none.',
     value: new Map(slot === undefined ? [] : [[labelsText({ slot }), 1]]),
   },
   {
     name: 'etcd_lease_left_seconds',
-    help: 'Seconds until the lease of its slot expires.',
+    help: 'Seconds until the etcd lease on the slot of this server expires.',
     value: leaseLeftMs / 1000,
   },
   {
     name: 'etcd_claims_lost_total',
     type: 'counter',
-    help: 'How often the lease of this server ended, so that it claimed a slot again.',
+    help: 'Number of times that the etcd lease of this server expired, so that it had to claim a slot again.',
     value: claimsLost,
   },
   {
     name: 'etcd_answers_recovered_total',
     type: 'counter',
-    help: 'Commits that turned out to be done after their answers were lost.',
+    help: 'Number of writes to etcd that turned out to have succeeded although the response was lost.',
     value: answersRecovered,
   },
-  { name: 'etcd_waiting', help: 'Writes that wait for etcd.', value: waiting },
+  { name: 'etcd_waiting', help: 'Number of writes that are waiting for etcd.', value: waiting },
 ];

@@ -10,9 +10,9 @@ import { certificateAndKey, certificatesIn } from './tls-files.ts';
 
 export const storeFlag = flag.text(
   '--store STORE',
-  'where counters are kept: disk (the default), or in etcd, by its members and a prefix that servers of the same ' +
-    'counters share: etcd://HOST:PORT,HOST:PORT,.../PREFIX; etcds:// for TLS (default port 2379, default prefix ' +
-    'g-counter)',
+  'where to store the counters: disk (the default), or etcd://HOST:PORT,HOST:PORT,.../PREFIX with the addresses of ' +
+    "etcd's members. Servers with the same prefix share their counters. Use etcds:// for TLS (default port 2379, " +
+    'default prefix g-counter)',
   storeFrom,
   'disk',
 );
@@ -20,19 +20,19 @@ export const storeFlag = flag.text(
 export const etcdFlags = {
   ca: flag.file(
     '--etcd-ca PATH',
-    "the certificates of the CAs that etcd's certificates must be from, in PEM (default: those that Node.js trusts)",
+    "a PEM file with the CA certificates for verifying etcd's certificate (default: the CAs that Node.js trusts)",
   ),
-  cert: flag.file('--etcd-cert PATH', 'the certificate to show to etcd, in PEM'),
-  key: flag.file('--etcd-key PATH', 'the key of that certificate, in PEM'),
+  cert: flag.file('--etcd-cert PATH', 'a PEM file with the client certificate to present to etcd'),
+  key: flag.file('--etcd-key PATH', 'a PEM file with the private key for --etcd-cert'),
   user: flag.secret(
     '--etcd-user-file PATH',
-    'a file with the user and password for etcd, as USER:PASSWORD; each login reads it again',
+    'a file with the user and password for etcd, as USER:PASSWORD; it is read again for each login',
     'ETCD_USER',
     userFrom,
   ),
   timeoutMs: flag.count(
     '--etcd-timeout-ms N',
-    'ask another member if one has not answered after so many milliseconds',
+    'how many milliseconds to wait for an etcd member before trying the next one',
     { default: 1000, min: 50, max: 60_000 },
   ),
 };
@@ -71,7 +71,7 @@ export function etcdOptionsFrom(settings: Settings): EtcdCliOptions | undefined 
 function gatewayFrom(settings: Settings, isTls: boolean): GatewayOptions {
   const { ca, cert, key, user } = settings.valuesOf(etcdFlags);
   const file = ca ?? cert ?? key;
-  if (file !== undefined && !isTls) throw new UsageError(`${file.name} is given with --store etcds://...`);
+  if (file !== undefined && !isTls) throw new UsageError(`${file.name} requires --store etcds://...`);
   const own = certificateAndKey(cert, key, ['--etcd-cert', '--etcd-key']);
   return { tls: isTls ? { ca: ca && certificatesIn(ca).pem, ...own } : undefined, user };
 }
@@ -82,10 +82,12 @@ function storeFrom(store: string, name: string): EtcdPlace | undefined {
   const [, scheme, authorities = '', path = ''] = /^(etcds?):\/\/([^/]*)(?:\/(.*))?$/is.exec(store) ?? [];
   if (scheme === undefined) throw notOf('disk, or etcd://HOST:PORT,.../PREFIX', store, name);
   if (authorities.includes('@')) {
-    throw new UsageError(`${name} takes no user: everybody would see the password; give --etcd-user-file`);
+    throw new UsageError(
+      `${name} must not contain a user, because other processes could see the password; use --etcd-user-file`,
+    );
   }
   const endpoints = listFrom(authorities).map((endpoint) => endpointFrom(endpoint, name));
-  if (endpoints.length === 0) throw new UsageError(`${name} names no member of etcd: '${store}'`);
+  if (endpoints.length === 0) throw new UsageError(`${name} requires at least one etcd address: '${store}'`);
   return {
     endpoints: [...new Set(endpoints)],
     prefix: `${prefixFrom(path, name)}/`,

@@ -15,7 +15,7 @@ interface EtcdMembersOptions {
  * The flags that limit etcd's history. Without compaction, etcd keeps every deleted log entry until its quota is full.
  * By default, it also keeps up to 100,000 Raft entries in memory.
  */
-const FORGETTING = [
+const COMPACTION_FLAGS = [
   '--auto-compaction-mode=periodic',
   '--auto-compaction-retention=1m',
   '--snapshot-count=10000',
@@ -48,7 +48,7 @@ export function etcdMembers({ clientPorts, peerPorts, dataDir }: EtcdMembersOpti
       `--initial-advertise-peer-urls=${peer}`,
       `--initial-cluster=${cluster}`,
       `--initial-cluster-token=${cluster}`,
-      ...FORGETTING,
+      ...COMPACTION_FLAGS,
       `--quota-backend-bytes=${QUOTA_BYTES}`,
       // Make etcd 3.4 log JSON, as later versions do. Only errors are shown, because warnings repeat while a member is
       // down.

@@ -36,11 +36,11 @@ async function main({ portsFor, dataDir }: ValuesOf<typeof etcdFlags>): Promise<
 
 function introduce(ports: readonly number[], store: string): void {
   const urls = ports.map((port) => `http://${HOST}:${port}/`);
-  say(`Two servers on etcd, which end with Ctrl-C: ${urls.join(' ')}`);
-  say(`The store is ${store}; one more server: bin/g-counter-server --store ${store}`);
-  say('Count on one, and read from the other:');
+  say(`Starting two servers on etcd (press Ctrl-C to stop): ${urls.join(' ')}`);
+  say(`The store is ${store}. To add a server, run: bin/g-counter-server --store ${store}`);
+  say('Increment at one server, and read from the other:');
   say(`  curl -X POST http://${HOST}:${ports[0]}/increment; curl http://${HOST}:${ports.at(-1)}/count`);
-  say('Then end one member of etcd or one server by kill -9 and its process id, and count on.');
+  say('Then stop one etcd member or one server with kill -9 PID, and keep counting.');
 }
 
 launch('g-counter-etcd', etcdHelp, etcdFlags, main);

@@ -81,7 +81,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
     await load.end();
     for (const server of servers) {
       for (const key of KEYS) expect((await server.read(key)).value).toBe(load.acknowledged(key));
-      expect(server.stderr).not.toContain('other outcomes');
+      expect(server.stderr).not.toContain('different results');
     }
     await stop(...servers);
   });

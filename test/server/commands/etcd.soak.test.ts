@@ -111,9 +111,12 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
 
     for (const each of [server, other]) expect(await valueOf(each, 'likes')).toBe(22);
     await until(() => saidBy(server, 'counting under ').length === 2);
-    expect(saidBy(server, 'the claim of ')).toHaveLength(1);
-    expect(saidBy(server, 'counting under ')).toEqual(['counting under node-1', 'counting under node-2']);
-    expect(saidBy(other, 'counting under ')).toEqual(['counting under node-1']);
+    expect(saidBy(server, 'the lease on the slot ')).toHaveLength(1);
+    expect(saidBy(server, 'counting under ')).toEqual([
+      'counting under the name node-1',
+      'counting under the name node-2',
+    ]);
+    expect(saidBy(other, 'counting under ')).toEqual(['counting under the name node-1']);
   });
 
   test('ends at an entry that it cannot decode, and starts after the command that it names', async () => {
@@ -144,7 +147,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
       expect((await refused.exit).status).toBe(1);
       const errors = refused.notes.filter(({ level }) => level === 'error');
       expect(errors.map(({ message }) => message)).toEqual([
-        expect.stringMatching(new RegExp(`^etcd at ${endpoint} refuses: .*; see --etcd-user-file$`)),
+        expect.stringMatching(new RegExp(`^etcd at ${endpoint} denies access: .*; see --etcd-user-file$`)),
       ]);
     }
     const server = await serverOn([endpoint], '--etcd-user-file', userFile('root:secret')).serving();
@@ -165,7 +168,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(await server.increment('likes')).toBe(1);
     expect(saidBy(server, '')).toEqual([
       expect.stringMatching(/^etcd does not answer at .*: waiting for it$/),
-      'counting under node-1',
+      'counting under the name node-1',
       expect.stringMatching(/^serving http/),
     ]);
   });

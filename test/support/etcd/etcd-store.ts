@@ -12,7 +12,7 @@ export async function openEtcdStore(
     prefix: '',
     timeoutMs: 5000,
     // No request is to fail because the machine is busy.
-    patienceMs: 240_000,
+    requestTimeoutMs: 240_000,
     nodeId: undefined,
     at: 'here:8080',
     limits: { maxCounters: 10_000, maxNodes: 1000, windowMs: 600_000, maxIdempotencyRecords: 10_000 },

@@ -27,14 +27,14 @@ export function judgeEtcd({ operations, final, problems }: EtcdHistory): string[
     ...problems,
     ...[...byKey].flatMap(([key, ofKey]) => [
       ...judgeOrder(ofKey),
-      ...judgeGround(ofKey),
+      ...judgeOverlaps(ofKey),
       ...judgeFinal(key, ofKey, final),
     ]),
   ];
 }
 
 /** An operation that got a response with a value. */
-interface Told {
+interface Answered {
   readonly operation: EtcdOperation;
   readonly answeredMs: number;
   /**
@@ -44,7 +44,7 @@ interface Told {
   readonly after: number;
 }
 
-function* told(operations: readonly EtcdOperation[]): Generator<Told> {
+function* answeredOperations(operations: readonly EtcdOperation[]): Generator<Answered> {
   for (const operation of operations) {
     const { answeredMs, value } = operation;
     if (answeredMs === undefined || value === undefined) continue;
@@ -76,7 +76,7 @@ function judgeOrder(operations: readonly EtcdOperation[]): string[] {
       },
     });
   }
-  for (const { operation, answeredMs, before, after } of told(operations)) {
+  for (const { operation, answeredMs, before, after } of answeredOperations(operations)) {
     let least = 0;
     events.push({ atMs: operation.invokedMs, order: 0, happen: () => (least = shown) });
     events.push({
@@ -84,9 +84,10 @@ function judgeOrder(operations: readonly EtcdOperation[]): string[] {
       order: 1,
       happen: () => {
         if (operation.f === 'increment' || operation.f === 'read') {
-          if (before < least) problems.push(`${described(operation)}, after ${least} had been shown`);
+          if (before < least)
+            problems.push(`${described(operation)}, after ${least} had already been returned`);
         } else if (after < Math.max(least, operation.total)) {
-          problems.push(`${described(operation)}, after ${least} had been shown`);
+          problems.push(`${described(operation)}, after ${least} had already been returned`);
         }
         const most = asked + [...mostTotals.values()].reduce((sum, total) => sum + total, 0);
         if (after > most) problems.push(`${described(operation)}, but only ${most} had been requested`);
@@ -98,10 +99,12 @@ function judgeOrder(operations: readonly EtcdOperation[]): string[] {
   return problems;
 }
 
-function judgeGround(operations: readonly EtcdOperation[]): string[] {
+function judgeOverlaps(operations: readonly EtcdOperation[]): string[] {
   const problems: string[] = [];
-  const all = [...told(operations)].toSorted((a, b) => a.before - b.before || a.after - b.after);
-  let last: Told | undefined;
+  const all = [...answeredOperations(operations)].toSorted(
+    (a, b) => a.before - b.before || a.after - b.after,
+  );
+  let last: Answered | undefined;
   for (const each of all) {
     if (last !== undefined && each.before < last.after) {
       problems.push(`${described(each.operation)}, and ${described(last.operation)}: they overlap`);
@@ -114,7 +117,7 @@ function judgeGround(operations: readonly EtcdOperation[]): string[] {
 function described(operation: EtcdOperation): string {
   const { f, key, value, invokedMs } = operation;
   const what = f === 'increment' ? `increment by ${operation.amount}` : f;
-  return `the ${what} of ${key} at ${(invokedMs / 1000).toFixed(3)} s was told ${value}`;
+  return `the ${what} of ${key} at ${(invokedMs / 1000).toFixed(3)} s returned ${value}`;
 }
 
 function judgeFinal(
@@ -123,7 +126,7 @@ function judgeFinal(
   final: readonly FinalValues[],
 ): string[] {
   const silent = final.filter(({ values }) => values === undefined);
-  if (silent.length > 0) return silent.map(({ node }) => `${node} does not answer in the end`);
+  if (silent.length > 0) return silent.map(({ node }) => `${node} did not answer the final reads`);
   const values = final.map((each) => each.values?.get(key) ?? 0);
   const [value = 0] = values;
   if (values.some((other) => other !== value))
@@ -142,7 +145,9 @@ function judgeSum(key: string, value: number, increments: readonly IncrementOper
     sumOf(acknowledged),
     unknown.map(({ amount }) => amount),
   );
-  return includes(sums, value) ? [] : [`${key} is ${value} in the end; acceptable is ${formatRanges(sums)}`];
+  return includes(sums, value)
+    ? []
+    : [`${key} is ${value} at the end, but it should be one of ${formatRanges(sums)}`];
 }
 
 /**
@@ -160,7 +165,7 @@ function judgeBounds(
     acknowledged,
     ...others.map(({ answeredMs, total }) => (answeredMs === undefined ? 0 : total)),
   );
-  return value < least ? [`${key} is ${value} in the end, and at least ${least} was acknowledged`] : [];
+  return value < least ? [`${key} is ${value} at the end, but at least ${least} was acknowledged`] : [];
 }
 
 const sumOf = (increments: readonly IncrementOperation[]): number =>
@@ -172,7 +177,7 @@ const sumOf = (increments: readonly IncrementOperation[]): number =>
  */
 export type EtcdOperation = IncrementOperation | OtherOperation;
 
-interface Common {
+interface OperationBase {
   readonly key: string;
   readonly invokedMs: number;
   /** The time of the successful response, or undefined if there was none. */
@@ -181,7 +186,7 @@ interface Common {
   value: number | undefined;
 }
 
-export interface IncrementOperation extends Common {
+export interface IncrementOperation extends OperationBase {
   readonly f: 'increment';
   readonly amount: number;
   /** Whether the increment failed with an error that guarantees that it did not count. */
@@ -189,7 +194,7 @@ export interface IncrementOperation extends Common {
 }
 
 /** A read, a merge of one replica's total, or a request that raises the counter to at least `total`. */
-export interface OtherOperation extends Common {
+export interface OtherOperation extends OperationBase {
   readonly f: 'read' | 'merge' | 'raise';
   /** The total that is merged, or the value that the counter is raised to. It is 0 for a read. */
   readonly total: number;

@@ -73,7 +73,7 @@ export class Clients {
   }
 
   /** Whether each idempotent request has been answered. */
-  get areContent(): boolean {
+  get areAllAnswered(): boolean {
     return this.#open === 0;
   }
 
@@ -161,7 +161,7 @@ export class Clients {
     };
     const answered = (counted: Counted): void => {
       if (answer !== undefined && text(answer) !== text(counted) && isCertain(operations)) {
-        this.problems.push(`${id} was answered with ${text(answer)} and with ${text(counted)}`);
+        this.problems.push(`${id} got two different responses: ${text(answer)}, and ${text(counted)}`);
       }
       if (isOver) return;
       answer ??= counted;
@@ -173,7 +173,7 @@ export class Clients {
       if (once !== undefined && counted.hasCounted?.[0] === true) {
         const earlier = this.#likes.get(once);
         if (earlier !== undefined && isCertain([...earlier.operations, ...operations]))
-          this.problems.push(`${once} counts in ${earlier.id} and in ${id}`);
+          this.problems.push(`${once} was counted twice, in ${earlier.id} and in ${id}`);
         this.#likes.set(once, { id, operations });
       }
       if (random.next() < REPEATED) this.#options.clock.after(random.next() * MAX_RETRY_MS, ask);
@@ -214,7 +214,8 @@ export class Clients {
         ({ values }) => {
           for (const [index, operation] of operations.entries()) this.#answer(operation, values[index]);
           const times = values[operations.length] ?? 1;
-          if (times > 1) this.problems.push(`${idempotency?.id} was sent once, and counts ${times} times`);
+          if (times > 1)
+            this.problems.push(`${idempotency?.id} was sent once, but was counted ${times} times`);
         },
         (error: unknown) => {
           for (const operation of operations) operation.isRefused = codeOf(error) !== 'unknown_outcome';

@@ -64,7 +64,7 @@ export class Host {
       const { waiting } = asked.store.statistics;
       // Besides the clients' requests, a server has at most one write of its own waiting, such as its limits.
       if (waiting > asked.open + 1)
-        this.#options.onFailure(`${this.name} keeps writes in memory that nobody waits for`);
+        this.#options.onFailure(`${this.name} keeps writes in memory after their requests have ended`);
       asked.open++;
       void task(asked.store).finally(() => asked.open--);
     });
@@ -225,7 +225,9 @@ export class Watcher {
         behind = 0;
         missed = value ?? 0;
       } else if (++behind === MAX_BEHIND) {
-        onProblem(`its watchers were told ${known} of ${CHECKED_KEY} for ${MAX_BEHIND} s, not ${missed}`);
+        onProblem(
+          `its watchers still saw ${CHECKED_KEY} at ${known}, ${MAX_BEHIND} s after a read had returned ${missed}`,
+        );
       }
       await pause(clock, READ_MS);
     }

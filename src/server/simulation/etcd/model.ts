@@ -177,14 +177,14 @@ export class EtcdModel {
     this.#fileBytes = this.#revisions.bytes;
   }
 
-  #apply(chosen: Chosen): TxnResult {
+  #apply(chosen: Branch): TxnResult {
     this.#check(chosen, this.revision);
     const result = this.#results(chosen, () => this.revision + Number(this.#hasChanged));
     this.#commit();
     return result;
   }
 
-  #choose({ compare, success, failure }: Txn, revision: number): Chosen {
+  #choose({ compare, success, failure }: Txn, revision: number): Branch {
     const succeeded = compare.every((each) => this.#holds(each, revision));
     return { succeeded, operations: succeeded ? success : failure };
   }
@@ -211,7 +211,7 @@ export class EtcdModel {
    * Throws an EtcdError if a put names a missing lease, or a read names an unavailable revision. As in etcd, puts are
    * checked first.
    */
-  #check({ operations: all }: Chosen, latest: number): void {
+  #check({ operations: all }: Branch, latest: number): void {
     for (const operation of all) {
       if (!('put' in operation) || leaseOf(operation.lease) === undefined) continue;
       if (!this.#leases.has(operation.lease ?? '')) throw leaseNotFound();
@@ -231,7 +231,7 @@ export class EtcdModel {
    * Executes the operations of the chosen branch. `now` returns the revision to read at, for reads that do not specify
    * one.
    */
-  #results({ succeeded, operations }: Chosen, now: () => number): TxnResult {
+  #results({ succeeded, operations }: Branch, now: () => number): TxnResult {
     const results = operations.map((operation): OperationResult => {
       if ('range' in operation) {
         return this.#revisions.range(operation, revisionOf(operation) ?? now());
@@ -267,7 +267,7 @@ export class EtcdModel {
 }
 
 /** The branch of a transaction that its comparisons selected: either the `success` or the `failure` operations. */
-interface Chosen {
+interface Branch {
   readonly succeeded: boolean;
   readonly operations: readonly Operation[];
 }

@@ -30,7 +30,7 @@ export const etcdFaults = {
   kill,
   pause,
   'kill-etcd': {
-    help: 'members are killed, mostly the leader, seldom all',
+    help: 'etcd members are killed: usually the leader, rarely all of them',
     begin: (context) => {
       const { etcd } = context;
       const killed = someMembers(context);
@@ -42,13 +42,13 @@ export const etcdFaults = {
     },
   },
   'cut-etcd': {
-    help: 'members are cut off from each other',
+    help: 'etcd members are cut off from each other',
     begin: (context) => {
       const { etcd } = context;
       const cut = someMembers(context);
       for (const name of cut) etcd.cutMember(name);
       return {
-        description: `${cut.join(' ')} without the other members`,
+        description: `${cut.join(' ')} cut off from the other members`,
         end: () => cut.forEach((name) => etcd.reconnectMember(name)),
       };
     },
@@ -62,14 +62,14 @@ export const etcdFaults = {
     },
   },
   'end-logins': {
-    help: "etcd's users change, which ends all logins",
+    help: "etcd's users change, so every server must log in again",
     begin: ({ etcd }) => {
       etcd.endLogins();
       return { description: 'all logins ended' };
     },
   },
   'slow-login': {
-    help: 'all logins end, and a new login takes longer than the timeout of a request',
+    help: 'servers must log in again, and logins take longer than the request timeout',
     begin: ({ random, etcd }) => {
       const delayMs = pick(random, LOGIN_DELAYS_MS);
       etcd.endLogins();
@@ -78,7 +78,7 @@ export const etcdFaults = {
     },
   },
   stray: {
-    help: 'a member loses its disk and runs as an empty cluster of its own',
+    help: 'an etcd member loses its disk and runs as an empty cluster of its own',
     begin: strayMember,
   },
   alarm: {
@@ -96,7 +96,7 @@ export const etcdFaults = {
     },
   },
   outage: {
-    help: 'a server loses an answer, and soon afterwards all of etcd',
+    help: 'a server loses one response, and is then cut off from etcd',
     begin: loseEtcd,
   },
   restore: {
@@ -104,7 +104,7 @@ export const etcdFaults = {
     begin: restore,
   },
   compact: {
-    help: 'etcd forgets all past revisions',
+    help: 'etcd is compacted, which discards all past revisions',
     begin: ({ etcd }) => {
       etcd.compact();
       return { description: 'etcd compacted' };

@@ -131,7 +131,7 @@ const isSingle = (rangeEnd: string | undefined): rangeEnd is undefined | '' =>
 const isBefore = (key: string, rangeEnd: string): boolean => rangeEnd === '\0' || key < rangeEnd;
 
 /** A lease that has not ended. */
-interface Held {
+interface ActiveLease {
   readonly ttlSeconds: number;
   expiresAtMs: number;
   readonly keys: Set<string>;
@@ -144,9 +144,9 @@ const LEAST_TTL_SECONDS = 2;
  * Tracks the keys and the expiry time of each lease. `EtcdModel` removes expired leases, as the leader does in etcd.
  */
 export class Leases {
-  readonly #held = new Map<string, Held>();
+  readonly #held = new Map<string, ActiveLease>();
   /** The lease of each key that has one. */
-  readonly #ofKeys = new Map<string, Held>();
+  readonly #ofKeys = new Map<string, ActiveLease>();
   #granted = 0;
 
   /** Grants a lease. */

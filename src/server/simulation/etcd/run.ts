@@ -108,11 +108,11 @@ class EtcdRun implements EtcdControl {
     const pace = this.#streams('workload');
     await operateAtRate(this.#clock, pace, rate, timeLimitMs, () => this.#clients.operate());
     this.#nemesis.heal();
-    const isContent = await this.#within(recoveryTimeMs, () => this.#clients.areContent);
+    const areAllAnswered = await this.#within(recoveryTimeMs, () => this.#clients.areAllAnswered);
     // Requests without an idempotency key may still be in flight, so wait until they must have finished.
-    await pause(this.#clock, LAST_MS);
+    await pause(this.#clock, DRAIN_MS);
     const final = await Promise.all([...this.#hosts.values()].map((host) => this.#finalValues(host)));
-    await this.#within(recoveryTimeMs, () => this.#blind(final).length === 0);
+    await this.#within(recoveryTimeMs, () => this.#missedByWatchers(final).length === 0);
     const { operations } = this.#clients;
     const history: EtcdHistory = {
       operations,
@@ -120,10 +120,10 @@ class EtcdRun implements EtcdControl {
       problems: [
         ...this.#failures,
         ...this.#clients.problems,
-        ...(isContent
+        ...(areAllAnswered
           ? []
-          : [`some requests are not answered within ${recoveryTimeMs / 1000} s after healing`]),
-        ...this.#blind(final),
+          : [`some requests were still unanswered ${recoveryTimeMs / 1000} s after all faults had ended`]),
+        ...this.#missedByWatchers(final),
       ],
     };
     this.#clock.end();
@@ -234,7 +234,7 @@ class EtcdRun implements EtcdControl {
     const values = KEYS.map((key) => counters.get(key)?.value ?? 0);
     const own = [place.position, place.revision, nowMs, replicaId, records.size, ...values].join();
     if ((this.#states.get(entry) ?? own) === own) this.#states.set(entry, own);
-    else this.#failures.add(`${name} has another state than others after the same entry`);
+    else this.#failures.add(`${name} has a different state than other servers after the same log entry`);
   }
 
   #host(name: string): Host {
@@ -268,13 +268,14 @@ class EtcdRun implements EtcdControl {
   }
 
   /** Returns one problem for each counter whose final value at a server was never sent to that server's watcher. */
-  #blind(final: readonly FinalValues[]): string[] {
+  #missedByWatchers(final: readonly FinalValues[]): string[] {
     return final.flatMap(({ node, values = new Map<string, number>() }) => {
       const seen = this.#watchers.get(node)?.values;
       return [...values]
         .filter(([key, value]) => (seen?.get(key) ?? 0) < value)
         .map(
-          ([key, value]) => `a watcher at ${node} was told ${seen?.get(key) ?? 0} of ${key}, not ${value}`,
+          ([key, value]) =>
+            `a watcher at ${node} last saw ${key} at ${seen?.get(key) ?? 0}, but its final value is ${value}`,
         );
     });
   }
@@ -289,6 +290,6 @@ const LONG_WINDOW_MS = 600_000;
 const WINDOWS_MS = [LONG_WINDOW_MS, LONG_WINDOW_MS, LONG_WINDOW_MS, 1000];
 const STEP_MS = 500;
 /** How long to wait for the last requests to finish. This is longer than the server's timeout for a request. */
-const LAST_MS = 15_000;
+const DRAIN_MS = 15_000;
 /** How long a server has for the final reads before they are sent again. */
 const ASK_MS = 5000;

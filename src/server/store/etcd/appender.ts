@@ -25,7 +25,7 @@ import { type Random, uniqueIntegers } from '../../../common/runtime/random.ts';
 import { TimeoutQueue } from '../../../common/runtime/timeout-queue.ts';
 import { ApiError } from '../api-error.ts';
 import { encodeEntry, encodeRequest, type EntryHead, MAX_REQUESTS, type Request } from './entry.ts';
-import { LATE, unavailable, unknownOutcome } from './errors.ts';
+import { TIMED_OUT, unavailable, unknownOutcome } from './errors.ts';
 import { type Follower, MAX_LANES } from './follower.ts';
 import { type Outcome, TIME_SLACK_MS } from './log-state.ts';
 import { Task } from './reads.ts';
@@ -34,7 +34,7 @@ interface AppenderOptions {
   readonly clock: Clock;
   readonly random: Random;
   /** How long a request may wait for etcd in total, including retries, before it fails. */
-  readonly patienceMs: number;
+  readonly requestTimeoutMs: number;
   /** Returns this server's slot name, which responses to increments report as the node id. */
   readonly slot?: () => string;
   /** Called after each of this server's entries is applied, with its number of increments and how long it took. */
@@ -65,7 +65,7 @@ class Write extends Task<Answer> {
     this.sendByMs = sendByMs;
   }
 
-  get isOfClient(): boolean {
+  get isFromClient(): boolean {
     return this.request.type === 'increment' || this.request.type === 'merge';
   }
 }
@@ -118,7 +118,7 @@ export class Appender {
     this.#options = options;
     this.#log = log;
     this.#writer = uniqueIntegers(options.random)().toString(36);
-    this.#unanswered = new TimeoutQueue(options.clock, options.patienceMs, (write) =>
+    this.#unanswered = new TimeoutQueue(options.clock, options.requestTimeoutMs, (write) =>
       this.#giveUp(write, tooLate()),
     );
   }
@@ -140,7 +140,7 @@ export class Appender {
   add(request: Request, arrivedMs?: number): Promise<Answer> {
     if (this.#unanswered.size >= MAX_REQUESTS) {
       return Promise.reject(
-        new ApiError('too_many_requests', 'too many requests wait for etcd; try again later'),
+        new ApiError('too_many_requests', 'too many requests are waiting for etcd; try again later'),
       );
     }
     const write = new Write(request, this.#sendByMs(request, arrivedMs));
@@ -256,7 +256,7 @@ export class Appender {
       if ('values' in outcome) increments += outcome.values.length;
       this.#answer(write, outcome);
     }
-    if (writes.some(({ isOfClient }) => isOfClient)) onCommit?.(increments, clock.nowMs() - own.startMs);
+    if (writes.some(({ isFromClient }) => isFromClient)) onCommit?.(increments, clock.nowMs() - own.startMs);
     return true;
   }
 
@@ -275,7 +275,7 @@ export class Appender {
     // An `upgraded` request declares that all old totals are in the log. After a restore that may be false, so the
     // request must not be sent.
     if (this.#pending?.writes.some(endsUpgrade) === true) this.#abandon(this.#pending);
-    this.refuse(endsUpgrade, unavailable('the log was loaded anew during the upgrade'));
+    this.refuse(endsUpgrade, unavailable('the server had to reload the log from etcd during the upgrade'));
   }
 
   /**
@@ -374,4 +374,4 @@ export class Appender {
 
 const endsUpgrade = ({ request }: Write): boolean => request.type === 'upgraded';
 
-const tooLate = (): ApiError => unavailable(`${LATE}: this does not count`);
+const tooLate = (): ApiError => unavailable(`${TIMED_OUT}, and this request was not counted; try again`);

@@ -71,12 +71,12 @@ export class Endpoints {
   }
 
   /**
-   * Sends a transaction to the current endpoint, and does not retry it if its outcome is unknown. `leastMs` raises the
+   * Sends a transaction to the current endpoint, and does not retry it if its outcome is unknown. `minTimeoutMs` raises the
    * timeout for a large request. Rejects with an EtcdError.
    */
-  txn(txn: Txn, leastMs = 0): Promise<TxnResult> {
+  txn(txn: Txn, minTimeoutMs = 0): Promise<TxnResult> {
     return this.#once((endpoint, timeoutMs) =>
-      this.location.txn(endpoint, txn, Math.max(leastMs, timeoutMs)),
+      this.location.txn(endpoint, txn, Math.max(minTimeoutMs, timeoutMs)),
     );
   }
 
@@ -85,17 +85,17 @@ export class Endpoints {
    * to repeat. Rejects with the last EtcdError after the deadline `untilMs`, or immediately if etcd rejects the
    * transaction.
    */
-  async txnUntil(txn: Txn, untilMs: number, leastMs = 0): Promise<TxnResult> {
-    return this.#until(untilMs, () => this.txn(txn, leastMs));
+  async txnUntil(txn: Txn, untilMs: number, minTimeoutMs = 0): Promise<TxnResult> {
+    return this.#until(untilMs, () => this.txn(txn, minTimeoutMs));
   }
 
   /** Reads several ranges at a single revision. Retries until `untilMs`, and then rejects with an EtcdError. */
   async ranges(
     ranges: readonly Range[],
     untilMs: number,
-    leastMs = 0,
+    minTimeoutMs = 0,
   ): Promise<{ results: readonly OperationResult[]; revision: number }> {
-    return this.txnUntil({ compare: [], success: ranges, failure: [] }, untilMs, leastMs);
+    return this.txnUntil({ compare: [], success: ranges, failure: [] }, untilMs, minTimeoutMs);
   }
 
   /** Reads one range of keys. Retries until `untilMs`, and then rejects with an EtcdError. */

@@ -27,8 +27,10 @@ export const FORMAT = 1;
 export function format(json: unknown): number {
   const number = integer(json);
   if (number === FORMAT) return number;
-  if (number < FORMAT) throw new DecodeError(`there is no format ${number}`);
-  throw new NewerVersionError(`it is of format ${number} and this version knows ${FORMAT}: use a newer one`);
+  if (number < FORMAT) throw new DecodeError(`${number} is not a valid format number`);
+  throw new NewerVersionError(
+    `it has format ${number}, but this server only supports format ${FORMAT}: upgrade the server`,
+  );
 }
 
 /**
@@ -165,7 +167,7 @@ export function decodeEntry(value: string): Entry {
     if (typeof each !== 'number')
       requests.push(Array.isArray(each) ? incrementsFrom(each) : OtherRequest(each));
     else if (last === undefined || requests.length + integer(each) > MAX_REQUESTS) {
-      throw new DecodeError('no request can be repeated so often');
+      throw new DecodeError('the entry has an invalid repeat count');
     } else for (let times = 0; times < each; times++) requests.push(last);
   }
   return {
@@ -198,7 +200,7 @@ function incrementsFrom(json: unknown): IncrementRequest {
 function incrementFrom(json: unknown): Increment {
   if (typeof json === 'string') return { key: json, amount: 1 };
   const [key, amount, once = null, maxAmount] = list(json, 4);
-  if (once !== null && !VISITOR_HASH.test(text(once))) throw new DecodeError('not the hash of a visitor');
+  if (once !== null && !VISITOR_HASH.test(text(once))) throw new DecodeError('a visitor hash is malformed');
   return {
     key: text(key),
     amount: integer(amount),

@@ -61,23 +61,23 @@ const NO_SPACE =
   'etcd has no space left (alarm NOSPACE): compact it, defragment its members, and disarm the alarm';
 
 const CORRUPT =
-  "etcd refuses changes, because its members' data differ (alarm CORRUPT): replace the member that is wrong, and disarm the alarm";
+  "etcd refuses changes, because its members' data differ (alarm CORRUPT): replace the corrupt member, and disarm the alarm";
 
-export const LATE = 'etcd did not answer in time';
+export const TIMED_OUT = 'etcd did not answer in time';
 
 export const unavailable = (message: string): ApiError => new ApiError('unavailable', message);
 
 export const unknownOutcome = (): ApiError =>
   new ApiError(
     'unknown_outcome',
-    `${LATE}: this may count or not; with an Idempotency-Key, a retry settles it`,
+    `${TIMED_OUT}, so this request may or may not have counted; if it has an Idempotency-Key, it is safe to retry`,
   );
 
 /** Returns the error to send to a client whose request definitely did not take effect because of `error`. */
 export function apiErrorOf(error: EtcdError): ApiError {
   if (error.code === 'no_space') return new ApiError('no_space', NO_SPACE);
   if (error.code === 'corrupt') return unavailable(CORRUPT);
-  return unavailable(isIndefinite(error) ? LATE : `etcd refuses: ${error.message}`);
+  return unavailable(isIndefinite(error) ? TIMED_OUT : `etcd rejected the request: ${error.message}`);
 }
 
 /** Converts an EtcdError into an ApiError for a client. Any other error is returned unchanged. */
@@ -90,48 +90,49 @@ export function asEtcdError(error: unknown): EtcdError {
   throw error;
 }
 
-interface Saying {
-  readonly says: RegExp;
+interface ErrorPattern {
+  readonly pattern: RegExp;
   readonly code: EtcdErrorCode;
   /** Advice for the operator, which is appended to the error message. */
   readonly remedy?: string;
 }
 
 /** Patterns for the error messages of etcd. The first pattern that matches determines the error code. */
-const SAYINGS: readonly Saying[] = [
-  { says: /invalid auth token|revision of auth store is old|revision in header is old/, code: 'expired' },
-  { says: /user name is empty/, code: 'expired', remedy: 'see --etcd-user-file' },
-  { says: /authentication failed/, code: 'unauthenticated', remedy: 'see --etcd-user-file' },
+const MESSAGE_PATTERNS: readonly ErrorPattern[] = [
+  { pattern: /invalid auth token|revision of auth store is old|revision in header is old/, code: 'expired' },
+  { pattern: /user name is empty/, code: 'expired', remedy: 'see --etcd-user-file' },
+  { pattern: /authentication failed/, code: 'unauthenticated', remedy: 'see --etcd-user-file' },
   {
-    says: /permission denied/,
+    pattern: /permission denied/,
     code: 'unauthenticated',
-    remedy: 'the user needs to read and write all keys that begin with the prefix; see --etcd-user-file',
+    remedy:
+      'the etcd user needs permission to read and write all keys below the prefix in --store; see --etcd-user-file',
   },
-  { says: /not supported for learner|not capable|cluster version not found/, code: 'unavailable' },
-  { says: /database space exceeded/, code: 'no_space' },
-  { says: /corrupt cluster/, code: 'corrupt' },
-  { says: /has been compacted/, code: 'compacted' },
+  { pattern: /not supported for learner|not capable|cluster version not found/, code: 'unavailable' },
+  { pattern: /database space exceeded/, code: 'no_space' },
+  { pattern: /corrupt cluster/, code: 'corrupt' },
+  { pattern: /has been compacted/, code: 'compacted' },
   // These errors are not retried, because the retry would be just as large.
   {
-    says: /request is too large|message larger than max/,
+    pattern: /request is too large|message larger than max/,
     code: 'invalid',
     remedy: "start etcd's members with --max-request-bytes of at least 1048576, or without that flag",
   },
   {
-    says: /too many operations/,
+    pattern: /too many operations/,
     code: 'invalid',
     remedy: "start etcd's members with --max-txn-ops of at least 128, or without that flag",
   },
   {
-    says: /^404 page not found/,
+    pattern: /^404 page not found/,
     code: 'unusable',
     remedy:
-      'it is older than 3.4, or its JSON gateway is off: start it with --enable-grpc-gateway, or enable-grpc-gateway: true in its configuration file',
+      'etcd is older than 3.4, or its JSON gateway is off: start it with --enable-grpc-gateway, or enable-grpc-gateway: true in its configuration file',
   },
   {
-    says: /^CommonName of client/,
+    pattern: /^CommonName of client/,
     code: 'unusable',
-    remedy: 'with users, the certificate of --etcd-cert must have no common name (CN)',
+    remedy: 'if etcd has users, the certificate in --etcd-cert must not have a common name (CN)',
   },
 ];
 
@@ -149,29 +150,29 @@ const BY_GRPC_CODE: ReadonlyMap<number, EtcdErrorCode> = new Map([
 ]);
 
 /** Patterns for the `code` of the errors that Node.js reports when a connection to etcd fails. */
-const CONNECTION_FAULTS: readonly Saying[] = [
+const CONNECTION_FAULTS: readonly ErrorPattern[] = [
   {
-    says: /^HPE_/,
+    pattern: /^HPE_/,
     code: 'unusable',
-    remedy: 'with --listen-client-http-urls, etcd has its JSON gateway at that address only',
+    remedy: 'if etcd runs with --listen-client-http-urls, use that address in --store',
   },
   {
-    says: /ALERT.*(?:CERTIFICATE|UNKNOWN_CA)/,
+    pattern: /ALERT.*(?:CERTIFICATE|UNKNOWN_CA)/,
     code: 'unusable',
-    remedy: 'it asks for a certificate that it trusts; see --etcd-cert',
+    remedy: 'etcd requires a client certificate that it trusts; see --etcd-cert',
   },
-  { says: /CERT|UNABLE_TO_VERIFY/, code: 'unusable', remedy: 'see --etcd-ca' },
+  { pattern: /CERT|UNABLE_TO_VERIFY/, code: 'unusable', remedy: 'see --etcd-ca' },
   {
-    says: /^ECONNRESET|WRONG_VERSION_NUMBER/,
+    pattern: /^ECONNRESET|WRONG_VERSION_NUMBER/,
     code: 'unreachable',
-    remedy: 'a member with TLS is named by etcds://, one without by etcd://',
+    remedy: 'check that --store begins with etcds:// if etcd uses TLS, and with etcd:// if it does not',
   },
 ];
 
 /** Converts an error message from etcd, and its gRPC status code if there is one, into an EtcdError. */
 export function errorOf(text: string, grpcCode = 2): EtcdError {
-  const saying = SAYINGS.find(({ says }) => says.test(text));
-  return errorFrom(text, saying ?? { code: BY_GRPC_CODE.get(grpcCode) ?? 'unavailable' });
+  const known = MESSAGE_PATTERNS.find(({ pattern }) => pattern.test(text));
+  return errorFrom(text, known ?? { code: BY_GRPC_CODE.get(grpcCode) ?? 'unavailable' });
 }
 
 /**
@@ -182,9 +183,9 @@ export function connectionError(endpoint: string, error: Error): EtcdError {
   const text = 'reason' in error ? String(error.reason) : error.message;
   return errorFrom(
     `${endpoint}: ${text}`,
-    CONNECTION_FAULTS.find(({ says }) => says.test(code)) ?? { code: 'unreachable' },
+    CONNECTION_FAULTS.find(({ pattern }) => pattern.test(code)) ?? { code: 'unreachable' },
   );
 }
 
-const errorFrom = (text: string, { code, remedy }: Omit<Saying, 'says'>): EtcdError =>
+const errorFrom = (text: string, { code, remedy }: Omit<ErrorPattern, 'pattern'>): EtcdError =>
   new EtcdError(code, remedy === undefined ? text.trim() : `${text.trim()}; ${remedy}`);

@@ -6,9 +6,9 @@ import { apiErrorOf, EtcdError, isIndefinite } from './errors.ts';
 import type { Txn } from './etcd.ts';
 import type { Keyspace } from './keys.ts';
 
-const KEPT_MS = 1000;
+const CACHE_MS = 1000;
 /** The time limit for a health check. It is short because load balancers only wait a few seconds for `/health`. */
-export const HEALTH_PATIENCE_MS = 2000;
+export const HEALTH_TIMEOUT_MS = 2000;
 
 export class EtcdHealth {
   readonly #endpoints: Endpoints;
@@ -28,8 +28,8 @@ export class EtcdHealth {
    */
   fault(): Promise<Fault | undefined> {
     const nowMs = this.#clock.nowMs();
-    if (this.#latest === undefined || nowMs - this.#latest.atMs >= KEPT_MS) {
-      this.#latest = { fault: this.#ask(nowMs + HEALTH_PATIENCE_MS), atMs: nowMs };
+    if (this.#latest === undefined || nowMs - this.#latest.atMs >= CACHE_MS) {
+      this.#latest = { fault: this.#ask(nowMs + HEALTH_TIMEOUT_MS), atMs: nowMs };
     }
     return this.#latest.fault;
   }
@@ -55,7 +55,7 @@ export class EtcdHealth {
         }
       }
     };
-    return within(this.#clock, HEALTH_PATIENCE_MS, asked(), () => fault);
+    return within(this.#clock, HEALTH_TIMEOUT_MS, asked(), () => fault);
   }
 }
 

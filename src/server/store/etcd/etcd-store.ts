@@ -36,7 +36,7 @@ import type {
 import { type Connection, Endpoints, type EndpointsOptions } from './endpoints.ts';
 import type { EntryHead, IncrementRequest } from './entry.ts';
 import { asApiError, unavailable } from './errors.ts';
-import { EtcdHealth, HEALTH_PATIENCE_MS } from './etcd-health.ts';
+import { EtcdHealth, HEALTH_TIMEOUT_MS } from './etcd-health.ts';
 import { UPGRADING } from './fence.ts';
 import { Keyspace } from './keys.ts';
 import { type LogState, NODE_ID } from './log-state.ts';
@@ -47,7 +47,7 @@ import { Slots } from './slots.ts';
 
 export interface EtcdStoreOptions extends EndpointsOptions {
   /** How long a request may wait for etcd in total, including retries, before it fails. */
-  readonly patienceMs?: number;
+  readonly requestTimeoutMs?: number;
   /** The minimum growth of the log, in bytes, before a new snapshot is written and old entries are deleted. */
   readonly minLogBytes?: number;
   /**
@@ -89,7 +89,7 @@ export interface EtcdStatistics {
   readonly waiting: number;
 }
 
-const PATIENCE_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 
 export class EtcdStore implements Store {
   /** Resolves when the store accepts increments for the first time. */
@@ -136,15 +136,15 @@ export class EtcdStore implements Store {
   }
 
   private constructor(options: EtcdStoreOptions, endpoints: Endpoints) {
-    const { clock, afterThisTurn, patienceMs = PATIENCE_MS } = options;
+    const { clock, afterThisTurn, requestTimeoutMs = REQUEST_TIMEOUT_MS } = options;
     this.#options = options;
     const keys = new Keyspace(options.prefix);
-    const connection: Connection = { endpoints, keys, untilMs: () => clock.nowMs() + patienceMs };
+    const connection: Connection = { endpoints, keys, untilMs: () => clock.nowMs() + requestTimeoutMs };
     const shared = { ...options, ...connection, onFailure: this.#fail };
     this.#slots = new Slots(shared);
     this.#log = new SharedLog({
       ...shared,
-      patienceMs,
+      requestTimeoutMs,
       slot: () => this.nodeId,
       onNeed: (need) => void this.#preparation.repeat(need).catch(this.#fail),
     });
@@ -235,7 +235,7 @@ export class EtcdStore implements Store {
     // An error from catching up is ignored here, because the health probe below reports what is wrong with etcd.
     const caughtUp = within(
       this.#options.clock,
-      HEALTH_PATIENCE_MS,
+      HEALTH_TIMEOUT_MS,
       this.#log.catchUp().catch(() => {}),
       () => {},
     );

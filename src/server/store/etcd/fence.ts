@@ -9,7 +9,8 @@ import type { Compare, OperationResult, Range } from './etcd.ts';
 import type { Keyspace } from './keys.ts';
 import type { LogState } from './log-state.ts';
 
-export const UPGRADING = 'a server of an earlier version has used this etcd: its counts are being taken over';
+export const UPGRADING =
+  'a server of an earlier version has used this etcd: its counts are being copied into the log; try again later';
 
 export class Fence {
   /** Whether an old server has written something that has not been copied into the log yet. */

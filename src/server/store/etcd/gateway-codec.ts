@@ -121,5 +121,5 @@ export function faultIn(json: unknown): { code: number; message: string } {
 export function number(json: unknown): number {
   const value = json === undefined ? 0 : Number(json);
   if (Number.isSafeInteger(value) && value >= 0) return value;
-  throw new DecodeError('not a number that etcd counts with');
+  throw new DecodeError('expected a non-negative integer');
 }

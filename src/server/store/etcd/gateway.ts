@@ -214,7 +214,7 @@ const errorFrom = (error: unknown): EtcdError =>
     ? error
     : new EtcdError(
         'unavailable',
-        `this is not a response of etcd: ${error instanceof DecodeError ? error.message : String(error)}`,
+        `the response does not look like one from etcd: ${error instanceof DecodeError ? error.message : String(error)}`,
       );
 
 function errorOfResponse(status = 0, body: string): EtcdError {

@@ -365,7 +365,7 @@ export class LogState {
     else if (kind === 'records') for (const row of list(content)) this.#loadRecord(list(row, 6));
     else if (kind === 'visits') for (const entries of list(content)) this.visitors.add(text(entries));
     else if (kind === 'done') for (const [name, done] of pairs(content)) this.records.restoreDone(name, done);
-    else throw new DecodeError('there is no such piece');
+    else throw new DecodeError('the snapshot has a piece of an unknown kind');
   }
 
   #loadBasics(basics: ReturnType<typeof Basics>): void {

@@ -53,7 +53,7 @@ export class Merges {
       if (!(cause instanceof ApiError)) throw error;
       throw new ApiError(
         'unknown_outcome',
-        `this merge may count in part, and is safe to repeat: ${cause.message}`,
+        `this merge may have been applied in part, and is safe to repeat: ${cause.message}`,
       );
     }
     return counter;

@@ -98,14 +98,14 @@ export class Preparation {
   async #until(step: () => Promise<string | void>, onWait?: () => void): Promise<void> {
     const { clock, warn } = this.#options;
     const isStopped = (): boolean => this.#status === 'stopped';
-    for (let said = ''; !isStopped(); await pause(clock, RETRY_MS)) {
+    for (let lastWarning = ''; !isStopped(); await pause(clock, RETRY_MS)) {
       const why = await step().catch(refusalFrom);
       this.obstacle = typeof why === 'string' ? unavailable(why) : (why ?? undefined);
       if (why === undefined || isStopped()) return;
       const text =
         typeof why === 'string' ? why : `the log in etcd is not ready, trying again: ${why.message}`;
-      if (text !== said) warn(text);
-      said = text;
+      if (text !== lastWarning) warn(text);
+      lastWarning = text;
       onWait?.();
     }
   }
@@ -120,7 +120,9 @@ export class Preparation {
       );
       const isFirst = isDeepStrictEqual(before, limitsFrom({}));
       if (!isFirst)
-        this.#options.warn(`this server's ${changed.join(', ')} now holds for all servers on this etcd`);
+        this.#options.warn(
+          `this server has changed ${changed.join(', ')} for all servers of this store; give them all the same settings`,
+        );
     }
     this.#needsLimits = false;
   }

@@ -30,7 +30,7 @@ interface SharedLogOptions extends Connection {
    */
   readonly afterThisTurn: (task: () => void) => void;
   /** How long a request may wait for etcd in total, including retries, before it fails. */
-  readonly patienceMs: number;
+  readonly requestTimeoutMs: number;
   /** The minimum growth of the log, in bytes, before a new snapshot is written and old entries are deleted. */
   readonly minLogBytes?: number | undefined;
   readonly warn: Log;
@@ -102,7 +102,7 @@ export class SharedLog {
     });
     options.endpoints.location.ownState = () => this.state;
     this.#appender = new Appender(options, this.#follower);
-    this.#reads = new Reads(options.clock, options.patienceMs);
+    this.#reads = new Reads(options.clock, options.requestTimeoutMs);
     this.#fence = new Fence(options.keys);
     this.#snapshotter = new Snapshotter(options, (error) => {
       if (!(error instanceof EtcdError)) this.#fail(error);
@@ -161,11 +161,11 @@ export class SharedLog {
    * Stops accepting writes, waits for the queued ones, and gives a snapshot that is being written up to 5 s to finish.
    */
   async close(): Promise<void> {
-    const { clock, patienceMs } = this.#options;
+    const { clock, requestTimeoutMs } = this.#options;
     this.#isClosing = true;
     await this.#appender.answered();
     const { writing } = this.#snapshotter;
-    if (writing !== undefined) await within(clock, Math.min(patienceMs, 5000), writing, () => {});
+    if (writing !== undefined) await within(clock, Math.min(requestTimeoutMs, 5000), writing, () => {});
     this.#stop(stopping());
   }
 
@@ -191,14 +191,14 @@ export class SharedLog {
 
   /** Sends transactions until this server has reached the end of the log and no read or write is waiting. */
   async #run(): Promise<void> {
-    const { endpoints, clock, afterThisTurn, patienceMs, warn } = this.#options;
+    const { endpoints, clock, afterThisTurn, requestTimeoutMs, warn } = this.#options;
     let failures = 0;
-    let warnAtMs = clock.nowMs() + patienceMs;
+    let warnAtMs = clock.nowMs() + requestTimeoutMs;
     while (this.#end === undefined) {
       try {
         await this.#step();
         failures = 0;
-        warnAtMs = clock.nowMs() + patienceMs;
+        warnAtMs = clock.nowMs() + requestTimeoutMs;
         if (this.#mode.kind === 'inspect') continue;
         if (this.#appender.size === 0 && this.#reads.isEmpty) break;
         await new Promise<void>(afterThisTurn);
@@ -221,7 +221,7 @@ export class SharedLog {
     const startMs = clock.nowMs();
     const { arrivals } = this.#appender;
     this.#reads.onTransaction();
-    if (this.needsUpgrade) this.#appender.refuse(({ isOfClient }) => isOfClient, unavailable(UPGRADING));
+    if (this.needsUpgrade) this.#appender.refuse(({ isFromClient }) => isFromClient, unavailable(UPGRADING));
     const mode = this.#mode;
     const attempt = mode.kind === 'exchange' ? this.#appender.nextAttempt() : undefined;
     try {
@@ -317,7 +317,7 @@ export class SharedLog {
     this.#appender.onLoaded();
     if (!isRestored) return;
     warn(
-      'etcd has gone back to an earlier state, as after restoring a snapshot: what was counted since then is lost, and this server goes on from there',
+      'etcd has gone back to an earlier state, as after restoring a snapshot: later increments are lost, and this server continues from the restored state',
     );
     onNeed?.('limits');
   }

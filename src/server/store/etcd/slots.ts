@@ -54,7 +54,8 @@ export class Slots {
 
   /** The time left on the lease, by this machine's clock. */
   get leaseLeftMs(): number {
-    const { renewedMs = 0, durationMs = -Infinity } = this.#lease ?? {};
+    if (this.#lease === undefined) return 0;
+    const { renewedMs, durationMs } = this.#lease;
     return Math.max(0, renewedMs + durationMs - this.#options.clock.nowMs());
   }
 
@@ -76,7 +77,7 @@ export class Slots {
         // warning.
         const text = isIndefinite(error) ? error.message : apiErrorOf(error).message;
         this.#warnOnce(
-          `no slot can be claimed, trying again: ${text}`,
+          `cannot claim a slot (a name for this server) in etcd, trying again: ${text}`,
           isIndefinite(error) ? 'no answer' : text,
         );
         onWait(apiErrorOf(error));
@@ -137,8 +138,8 @@ export class Slots {
         `etcd grants leases of at least ${ttlSeconds} s: the slot of a killed server stays taken for that long`,
       );
     }
-    info(`counting under ${slot}`);
-    this.#renewLater();
+    info(`counting under the name ${slot}`);
+    this.#renewLater(this.#lease.durationMs);
     return true;
   }
 
@@ -147,9 +148,9 @@ export class Slots {
     this.#lastWarning = reason;
   }
 
-  #renewLater(): void {
+  #renewLater(leaseMs: number): void {
     const { clock, onFailure } = this.#options;
-    this.#timer = clock.after((this.#lease?.durationMs ?? 0) / 3, () => void this.#renew().catch(onFailure));
+    this.#timer = clock.after(leaseMs / 3, () => void this.#renew().catch(onFailure));
   }
 
   async #renew(): Promise<void> {
@@ -166,10 +167,12 @@ export class Slots {
       hasEnded = error.code === 'not_found';
     }
     if (this.#isReleased) return;
-    if (!hasEnded) return this.#renewLater();
+    if (!hasEnded) return this.#renewLater(lease.durationMs);
     this.#lease = undefined;
     this.claimsLost++;
-    warn(`the claim of ${this.name} is lost: this server counts on, and claims a slot again`);
+    warn(
+      `the lease on the slot ${this.name} has expired; this server keeps counting, and will claim a slot again`,
+    );
     await this.claim();
   }
 }

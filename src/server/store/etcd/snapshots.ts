@@ -36,7 +36,7 @@ export function headFrom({ value, modRevision }: KeyValue): Head {
 }
 
 /** The parts of `Follower` that are needed to write a snapshot. */
-interface Followed {
+interface FollowedLog {
   readonly state: LogState;
   readonly head: Head | undefined;
   /** The transaction conditions that hold as long as the log in etcd is a continuation of `state`. */
@@ -71,7 +71,7 @@ export class Snapshotter {
    * Starts a snapshot if one is due. Call this after applying one of this server's own entries; `before` is the place
    * in the log just before that entry.
    */
-  writeIfDue(log: Followed, before: Place): void {
+  writeIfDue(log: FollowedLog, before: Place): void {
     const { state, head } = log;
     // The interval is at least the size of the last snapshot. Snapshots then at most double the amount written to etcd,
     // and a starting server replays no more log than the snapshot that it loads.
@@ -80,7 +80,9 @@ export class Snapshotter {
       Math.max(0, Math.floor((bytes - (head?.place.bytes ?? 0)) / interval));
     if (this.writing !== undefined || filled(state.place) === filled(before)) return;
     this.writing = writeSnapshot(this.#options, log)
-      .then((isWritten) => void (this.written += Number(isWritten)), this.#onError)
+      .then((isWritten) => {
+        if (isWritten) this.written++;
+      }, this.#onError)
       .finally(() => (this.writing = undefined));
   }
 }
@@ -91,7 +93,7 @@ export class Snapshotter {
  */
 async function writeSnapshot(
   { endpoints, keys, untilMs }: Connection,
-  { state, head: before, continues }: Followed,
+  { state, head: before, continues }: FollowedLog,
 ): Promise<boolean> {
   const { place } = state;
   // Only the server that wrote the last entry writes a snapshot at this position, so the position is a unique id.
@@ -147,7 +149,7 @@ export async function loadSnapshot(
       state.load(value);
     }
   }
-  if (checksum !== head.crc32) throw new DecodeError('it differs from what was written');
+  if (checksum !== head.crc32) throw new DecodeError('its checksum is wrong');
   return state;
 }
 

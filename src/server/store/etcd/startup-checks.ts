@@ -61,19 +61,19 @@ export async function checkEtcd(
   const send: Send = (txn) =>
     firstAnswer(endpoints, (endpoint) => logins.send(endpoint, () => etcd.txn(endpoint, txn, timeoutMs)));
   const { refusal, endpoint: refuser } = await send(writeProbe(keys));
-  if (refusal?.code === 'unauthenticated') refuse(`etcd at ${refuser} refuses: ${refusal.message}`);
+  if (refusal?.code === 'unauthenticated') refuse(`etcd at ${refuser} denies access: ${refusal.message}`);
   else if (refusal !== undefined) warn(apiErrorOf(refusal).message);
   else findings.push(...(await tightLimits(send, keys)), ...(await nesting(send, prefix)));
   for (const [endpoint, status] of statuses) {
     if (isOlder(status.version))
-      refuse(`etcd at ${endpoint} is version ${status.version}: 3.4 or later is needed`);
+      refuse(`etcd at ${endpoint} is version ${status.version}, but 3.4 or later is required`);
   }
   const full = refusal === undefined ? await fullnessOf([...statuses], quotaBytes) : undefined;
   if (full !== undefined) warn(full);
   const revision = Math.max(0, ...Array.from(statuses.values(), (status) => status.revision));
   if (revision > MANY_REVISIONS && (await keepsEverything(send, keys))) {
     warn(
-      `etcd has kept all of its ${revision} revisions, and fills its quota with them: start its members with --auto-compaction-retention=1m`,
+      `etcd has never been compacted, and its ${revision} revisions will eventually fill its quota: start its members with --auto-compaction-retention=1m`,
     );
   }
   return findings;
@@ -115,7 +115,12 @@ async function tightLimits(send: Send, keys: Keyspace): Promise<Finding[]> {
   const answers = [await send({ ...probe, compare: largest }), await send({ ...probe, failure: longest })];
   return answers.flatMap(({ refusal }): Finding[] =>
     refusal?.code === 'invalid'
-      ? [{ is: 'warning', message: `etcd can refuse snapshots and large commits: ${refusal.message}` }]
+      ? [
+          {
+            is: 'warning',
+            message: `etcd's request limits are too low, so it may reject snapshots and large batches: ${refusal.message}`,
+          },
+        ]
       : [],
   );
 }
@@ -148,7 +153,7 @@ async function nesting(send: Send, prefix: string): Promise<Finding[]> {
       other = outer;
   }
   if (other === undefined) return [];
-  const message = `the keys of the prefix ${prefix.slice(0, -1)} mix with those of the store ${other} in etcd: choose prefixes of which neither begins with the other`;
+  const message = `the keys of the prefix ${prefix.slice(0, -1)} mix with those of the store ${other} in etcd: choose a prefix in --store that is neither above nor below that one`;
   return [{ is: (await hasLog(own)) ? 'warning' : 'fatal', message }];
 }
 
@@ -165,7 +170,7 @@ async function fullnessOf(
     const quota = (await quotaBytes(endpoint)) ?? Infinity;
     if (dbBytes < quota * NEARLY_FULL) continue;
     const percent = Math.round((dbBytes / quota) * 100);
-    return `the database of etcd at ${endpoint} has ${percent} % of its quota: defragment it, or start its members with a larger --quota-backend-bytes`;
+    return `the database of etcd at ${endpoint} has reached ${percent}% of its quota: defragment it, or start its members with a larger --quota-backend-bytes`;
   }
   return undefined;
 }

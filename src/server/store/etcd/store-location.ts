@@ -159,7 +159,7 @@ export class StoreLocation {
   #checkAccess({ errors }: Survey): void {
     const unusable = [...errors.values()].filter(({ code }) => code === 'unusable');
     for (const [endpoint, { code, message }] of errors) {
-      if (code === 'unauthenticated') throw new StartError(`etcd at ${endpoint} refuses: ${message}`);
+      if (code === 'unauthenticated') throw new StartError(`etcd at ${endpoint} denies access: ${message}`);
       if (unusable.length === this.#options.endpoints.length)
         throw new StartError(`etcd at ${endpoint} cannot be used: ${message}`);
     }

@@ -51,12 +51,12 @@ export async function upgrade(
       const names = holders.map(({ key, value }) => `${keys.nameIn(key)} at ${addressIn(value)}`).join(', ');
       return `servers of an earlier version hold slots (${names}), and cannot share counters with this one: stop them`;
     }
-    info('taking over the counters of an earlier version');
+    info('upgrading: copying the counters that an earlier version stored in etcd');
     await retire(
       connection,
       slots.map(({ key }) => keys.nameIn(key)),
     );
-    const skip = (why: string): void => warn(`${why}: it is not taken over, and stays in etcd`);
+    const skip = (why: string): void => warn(`${why}: the upgrade skips it, and leaves it in etcd`);
     let [totals, records] = [0, 0];
     for await (const page of earlierTotals(connection, skip)) {
       const lacking = page.filter(
@@ -64,7 +64,8 @@ export async function upgrade(
           total > (nodesOf({ nodeId: NODE_ID }, state.counters.get(key) ?? zero).get(name) ?? 0),
       );
       for (const { message } of (await appendTotals(log, lacking)).errors) skip(message);
-      info(`taken over so far: ${(totals += page.length)} totals`);
+      totals += page.length;
+      info(`upgrading: copied ${totals} totals so far`);
     }
     for await (const page of pagesOf(connection, keys.all('idem'))) {
       const found = page.flatMap(({ key, value }) => {
@@ -72,7 +73,7 @@ export async function upgrade(
           return { id: keys.nameIn(key), ...EarlierRecord(decodeJson(value)) };
         } catch (error) {
           if (!(error instanceof DecodeError)) throw error;
-          skip(`${key} is no idempotency record`);
+          skip(`${key} is not a valid idempotency record`);
           return [];
         }
       });
@@ -88,7 +89,7 @@ export async function upgrade(
     // The state was replaced, possibly by a restore that removed the entries we have just appended, so start again.
     if (log.state !== state) continue;
     await log.append({ type: 'upgraded', revision });
-    info(`taken over: ${totals} totals and ${records} idempotency keys`);
+    info(`upgrade complete: copied ${totals} totals and ${records} idempotency keys`);
   }
   return undefined;
 }
@@ -137,7 +138,10 @@ export async function* earlierTotals(
       if (name === '') continue;
       if (/^\d+$/.test(value) && Number.isSafeInteger(Number(value)))
         totals.push([counter, name, Number(value)]);
-      else skip(`${JSON.stringify(counter)} has an entry ${JSON.stringify(name)} that is no total`);
+      else
+        skip(
+          `the total of ${JSON.stringify(name)} in the counter ${JSON.stringify(counter)} is not a valid number`,
+        );
     }
     yield totals;
   }

@@ -30,7 +30,7 @@ const judged = (operations: readonly EtcdOperation[], values: readonly number[])
 
 test('a read must include what was acknowledged before it began, wherever that was', () => {
   expect(judged([increment(1, 5, 3), read(6, 7, 0)], [3])).toEqual([
-    'the read of likes at 0.006 s was told 0, after 3 had been shown',
+    'the read of likes at 0.006 s returned 0, after 3 had already been returned',
   ]);
   for (const value of [0, 3]) expect(judged([increment(1, 5, 3), read(5, 7, value)], [3])).toEqual([]);
 });
@@ -46,7 +46,7 @@ test('a read must not show what nobody had asked for', () => {
 
 test('two increments cannot raise the counter over the same ground', () => {
   expect(judged([increment(1, 9, 3), increment(1, 9, 3)], [6])).toEqual([
-    'the increment by 3 of likes at 0.001 s was told 3, and the increment by 3 of likes at 0.001 s was told 3: they overlap',
+    'the increment by 3 of likes at 0.001 s returned 3, and the increment by 3 of likes at 0.001 s returned 3: they overlap',
   ]);
   expect(judged([increment(1, 9, 3), increment(1, 9, 6)], [6])).toEqual([]);
 });

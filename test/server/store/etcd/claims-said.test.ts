@@ -29,8 +29,8 @@ test('a server says once that it cannot claim a slot, however its endpoints put 
   const store = await clock.run(open);
   await clock.run(store.served);
   expect(said).toEqual([
-    expect.stringMatching(/^no slot can be claimed, trying again: [abc]: no connection at /),
-    'counting under node-1',
+    expect.stringMatching(/^cannot claim a slot .*, trying again: [abc]: no connection at /),
+    'counting under the name node-1',
   ]);
   await clock.run(store.close());
 });

@@ -75,7 +75,7 @@ describe('snapshots', () => {
   });
 
   test.each([
-    ['differs', '["counters",[]]', 'it differs from what was written'],
+    ['differs', '["counters",[]]', 'its checksum is wrong'],
     ['is missing', undefined, 'a piece is missing'],
   ])('whose piece %s keep a server from starting', async (_, value, why) => {
     const site = new EtcdSite();
@@ -200,7 +200,7 @@ describe('an entry', () => {
     const { client, said } = await site.open();
     site.put({ [`log/${SECOND}`]: value });
     expect(await client.add('likes')).toMatch(/^(?:unavailable|unknown_outcome)$/);
-    const remedy = `To go on without it, run: etcdctl put skip/${SECOND} yes`;
+    const remedy = `To skip this entry and lose its requests, run: etcdctl put skip/${SECOND} yes`;
     expect(said.at(-1)).toContain(remedy);
     await expect(site.open()).rejects.toThrow(remedy);
     site.put({ [`skip/${SECOND}`]: 'yes' });
@@ -211,7 +211,9 @@ describe('an entry', () => {
     const site = new EtcdSite();
     await site.open();
     site.put({ [`log/${SECOND}`]: '[2]', [`skip/${SECOND}`]: 'yes' });
-    await expect(site.open()).rejects.toThrow('it is of format 2 and this version knows 1: use a newer one');
+    await expect(site.open()).rejects.toThrow(
+      'it has format 2, but this server only supports format 1: upgrade the server',
+    );
   });
 
   test('that is missing keeps a server from starting', async () => {
@@ -221,14 +223,14 @@ describe('an entry', () => {
     await expect(site.open()).rejects.toThrow(`log/${SECOND} in etcd cannot be read: it is missing`);
   });
 
-  test('whose writer has had other outcomes stops a server that runs, and one that starts says so', async () => {
+  test('whose writer computed different results stops a server that runs, and one that starts says so', async () => {
     const site = new EtcdSite();
     const { said } = await site.open();
     site.put({ [`log/${SECOND}`]: '[1,"w",1,"node-9",0,1,12345,[[["likes"]]]]' });
     await site.pass(200);
-    expect(said.at(-1)).toMatch(/^stopped: node-9, which wrote .* other outcomes .*: restart all servers/);
+    expect(said.at(-1)).toMatch(/^stopped: node-9, which wrote .* different results .*: restart all servers/);
     const again = await site.open();
-    expect(again.said[0]).toContain('its answers may have been wrong');
+    expect(again.said[0]).toContain('its responses may have been wrong');
     expect(await again.client.add('likes')).toBe(2);
   });
 });

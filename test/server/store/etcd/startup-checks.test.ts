@@ -29,7 +29,9 @@ test('a server that may not write below its prefix must not start, although ever
     asked.push(each);
     throw new EtcdError('unauthenticated', 'permission denied');
   };
-  expect(await check({ txn })).toEqual([{ is: 'fatal', message: 'etcd at a refuses: permission denied' }]);
+  expect(await check({ txn })).toEqual([
+    { is: 'fatal', message: 'etcd at a denies access: permission denied' },
+  ]);
   expect(asked).toMatchObject([{ success: [{ put: 'counters/slot/' }] }]);
 });
 

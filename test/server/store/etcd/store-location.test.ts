@@ -247,7 +247,7 @@ describe('a starting server', () => {
     site.at['c'] = site.cluster();
     await expect(site.start()).rejects.toThrow('are not members of one cluster');
     site.at['c'] = 'other users';
-    await expect(site.start()).rejects.toThrow('etcd at c refuses: authentication failed');
+    await expect(site.start()).rejects.toThrow('etcd at c denies access: authentication failed');
     expect(site.model.revision).toBe(1);
   });
 });

@@ -100,7 +100,7 @@ test.each(['x', '', '-1', '1.5', '9007199254740991', '9007199254740992'])(
       'idem/odd': '{}',
     }).open();
     expect([await client.value('a'), await client.value('b')]).toEqual([3, 1]);
-    expect(said.filter((line) => line.endsWith('it is not taken over, and stays in etcd'))).toEqual([
+    expect(said.filter((line) => line.endsWith('the upgrade skips it, and leaves it in etcd'))).toEqual([
       expect.stringContaining('"a"'),
       expect.stringContaining('idem/odd'),
     ]);
