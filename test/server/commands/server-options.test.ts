@@ -83,15 +83,15 @@ describe('what makes no sense is refused', () => {
     [['--peer-ranges', '10.0.0.0/33'], "--peer-ranges takes ranges such as 10.0.0.0/8, not '10.0.0.0/33'"],
     [['--store', 'redis'], "--store takes disk, or etcd://HOST:PORT,.../PREFIX, not 'redis'"],
     [['--store', 'etcd:host'], "--store takes disk, or etcd://HOST:PORT,.../PREFIX, not 'etcd:host'"],
-    [['--store', 'etcd://'], "--store names no member of etcd: 'etcd://'"],
-    [['--store', 'etcd:///p'], "--store names no member of etcd: 'etcd:///p'"],
+    [['--store', 'etcd://'], "--store requires at least one etcd address: 'etcd://'"],
+    [['--store', 'etcd:///p'], "--store requires at least one etcd address: 'etcd:///p'"],
     [['--store', 'etcd://a:0'], "--store takes members of etcd as HOST:PORT, not 'a:0'"],
     [['--store', 'etcd://a,b:x/p'], "--store takes members of etcd as HOST:PORT, not 'b:x'"],
     [['--store', 'etcd://a/\n'], '--store: the prefix has control characters or halves of surrogate pairs'],
     [['--store', `etcd://a/${'p'.repeat(257)}`], '--store: the prefix is longer than 256 bytes'],
     [
       ['--store', 'etcd://root:secret@a'],
-      '--store takes no user: everybody would see the password; give --etcd-user-file',
+      '--store must not contain a user, because other processes could see the password; use --etcd-user-file',
     ],
     [
       ['--store', 'etcd://a', '--data-dir', 'd'],
@@ -99,7 +99,7 @@ describe('what makes no sense is refused', () => {
     ],
     [['--store', 'etcd://a', '--peers', 'b:1'], '--peers cannot be used with etcd: it requires --store disk'],
     [['--etcd-timeout-ms', '5'], '--etcd-timeout-ms requires --store etcd://...'],
-    [['--store', 'etcd://a', '--etcd-ca', empty], '--etcd-ca is given with --store etcds://...'],
+    [['--store', 'etcd://a', '--etcd-ca', empty], '--etcd-ca requires --store etcds://...'],
     [['--store', 'etcds://a', '--etcd-ca', empty], `--etcd-ca ${empty} is empty`],
     [
       ['--store', 'etcd://a', '--etcd-timeout-ms', '5'],

@@ -11,7 +11,15 @@ import { partsOf, zero } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { firstIdentity, type Identity, randomSuffix, replicaIdOf } from '../../../common/crdt/replica-id.ts';
 import { encode, exact, listOf, pairOf } from '../../../common/runtime/codec.ts';
-import { boolean, DecodeError, decodeJson, integer, list, text } from '../../../common/runtime/decode.ts';
+import {
+  boolean,
+  DecodeError,
+  decodeJson,
+  integer,
+  list,
+  members,
+  text,
+} from '../../../common/runtime/decode.ts';
 import { ApiError } from '../api-error.ts';
 import { type Counter, Counters } from '../counters.ts';
 import { IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
@@ -24,6 +32,7 @@ import { Visitors } from '../visitors.ts';
 import {
   type Entry,
   type EntryHead,
+  format,
   groupsOf,
   groupsOfParts,
   type IncrementRequest,
@@ -32,6 +41,7 @@ import {
   type Request,
   type Total,
 } from './entry.ts';
+import type { KeyValue } from './etcd.ts';
 
 /**
  * The node id in the replica id that all servers share, such as `etcd~k3f9qz`. The first log entry determines the
@@ -76,6 +86,27 @@ export const Place = exact('a place in the log', {
   revision: integer,
 });
 export type Place = ReturnType<typeof Place>;
+
+/** The value of the `head` key, which describes the latest snapshot (see snapshots.ts). */
+export const HeadValue = exact('the head', {
+  format,
+  id: text,
+  pieces: integer,
+  bytes: integer,
+  crc32: integer,
+  place: Place,
+});
+
+/** The description of the latest snapshot from the `head` key, and the etcd revision at which that key was written. */
+export type Head = ReturnType<typeof HeadValue> & { readonly revision: number };
+
+/** Decodes the `head` key. Throws a DecodeError if its value is malformed or in a newer format. */
+export function headFrom({ value, modRevision }: KeyValue): Head {
+  const json = decodeJson(value);
+  // Check the format first, because a newer format may have other fields and must not be reported as damage.
+  format(members(json)['format']);
+  return { ...HeadValue(json), revision: modRevision };
+}
 
 /** The first piece of a snapshot. It holds all of the state except the counters, idempotency records and visitors. */
 const Basics = exact('a snapshot', {

@@ -7,33 +7,13 @@
  * etcd can be compacted at any time.
  */
 import { crc32 } from 'node:zlib';
-import { encode, exact } from '../../../common/runtime/codec.ts';
-import { DecodeError, decodeJson, integer, members, text } from '../../../common/runtime/decode.ts';
+import { encode } from '../../../common/runtime/codec.ts';
+import { DecodeError } from '../../../common/runtime/decode.ts';
 import type { Connection } from './endpoints.ts';
-import { FORMAT, format } from './entry.ts';
-import type { Compare, KeyValue, Operation } from './etcd.ts';
+import { FORMAT } from './entry.ts';
+import type { Compare, Operation } from './etcd.ts';
 import { digits, type Keyspace } from './keys.ts';
-import { LogState, Place } from './log-state.ts';
-
-const HeadValue = exact('the head', {
-  format,
-  id: text,
-  pieces: integer,
-  bytes: integer,
-  crc32: integer,
-  place: Place,
-});
-
-/** The description of the latest snapshot from the `head` key, and the etcd revision at which that key was written. */
-export type Head = ReturnType<typeof HeadValue> & { readonly revision: number };
-
-/** Decodes the `head` key. Throws a DecodeError if its value is malformed or in a newer format. */
-export function headFrom({ value, modRevision }: KeyValue): Head {
-  const json = decodeJson(value);
-  // Check the format first, because a newer format may have other fields and must not be reported as damage.
-  format(members(json)['format']);
-  return { ...HeadValue(json), revision: modRevision };
-}
+import { type Head, HeadValue, LogState, type Place } from './log-state.ts';
 
 /** The parts of `Follower` that are needed to write a snapshot. */
 interface FollowedLog {

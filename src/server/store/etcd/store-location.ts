@@ -20,9 +20,8 @@ import { decodeEntry } from './entry.ts';
 import { asEtcdError } from './errors.ts';
 import { type Endpoint, EtcdError, type KeyValue, type Range, type Txn, type TxnResult } from './etcd.ts';
 import { Keyspace } from './keys.ts';
-import { LogState } from './log-state.ts';
+import { headFrom, LogState } from './log-state.ts';
 import type { Logins, LoginsOptions } from './logins.ts';
-import { headFrom } from './snapshots.ts';
 
 export interface LocationOptions extends LoginsOptions {
   /** The addresses in `--store`. There is at least one. */

@@ -60,7 +60,7 @@ test('in the end, what was never answered may count or not, and what was refused
   for (const value of [0, 3]) expect(judged([increment(1)], [value])).toEqual([]);
   expect(judged([increment(1)], [2])).toHaveLength(1);
   expect(judged([increment(1, undefined, undefined, true)], [3])).toEqual([
-    'likes is 3 in the end; acceptable is [0 0]',
+    'likes is 3 at the end, but it should be one of [0 0]',
   ]);
 });
 
@@ -69,7 +69,7 @@ test('in the end all servers show the same', () => {
   expect(judged([increment(1, 2, 3)], [3, 0])).toEqual(['the servers do not agree on likes: 3, 0']);
   const operations = [increment(1, 2, 3)];
   const final = [{ node: 'n0', values: undefined }];
-  expect(judgeEtcd({ operations, problems: [], final })).toEqual(['n0 does not answer in the end']);
+  expect(judgeEtcd({ operations, problems: [], final })).toEqual(['n0 did not answer the final reads']);
 });
 
 test('a merge and a raise show at least their total, and it is there in the end', () => {
