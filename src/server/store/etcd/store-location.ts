@@ -190,7 +190,7 @@ export class StoreLocation {
     if (!hasStopped) {
       throw this.#skip(
         endpoint,
-        `belongs to another cluster, which has a copy of ${this.#store}. The copy is not used until all members of the current cluster have stopped`,
+        `belongs to another cluster, which has a copy of ${this.#store}. This server switches to the copy if no member of its current cluster answers for ${SILENCE_MS / 1000} s`,
       );
     }
     this.#clusterId = clusterId;

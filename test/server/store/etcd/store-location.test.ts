@@ -174,7 +174,7 @@ describe('a running server', () => {
       site.only({ a: copy, b: site.model });
       expect(await client.value('likes')).toBe(20);
     }
-    expect(said.join()).toContain('until all members of the current cluster have stopped');
+    expect(said.join()).toContain('if no member of its current cluster answers for 5 s');
     site.only({ a: copy });
     expect(await client.value('likes')).toBe(10);
     site.only({ b: site.model, c: site.model });
