@@ -116,4 +116,4 @@ export class CorruptFile extends Error {
 
 /** Tells an operator what to do about a corrupt data directory. */
 export const ADVICE =
-  'Restore the data directory from a backup. If you have none, start a server with an empty directory and another --node-id, and import the counts from the other servers or from counters.json';
+  'Restore the data directory from a backup. If you have none, start a server with an empty directory and another --node-id, and merge the totals from the other servers and from counters.json into it (POST /counter/merge/KEY)';
