@@ -1,6 +1,7 @@
 /**
- * Divides the tests into suites, which `--mode` chooses. `npm test` is `quick`, and `npm run test:full` is `slow`, `soak`,
- * `simulation`, `api`, `browser` and `containers`. Without a mode, Vitest finds the files of `quick` and `slow`.
+ * Divides the tests into suites, which `--mode` selects. `npm test` runs `quick`, and `npm run test:full` runs `slow`,
+ * `soak`, `simulation`, `api`, `browser` and `containers`. The modes `unit` and `etcd` select subsets of those. Without
+ * a mode, Vitest finds the files of `quick` and `slow`.
  */
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
@@ -11,7 +12,10 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { inlineDocument } from '../src/build/inline-document.mjs';
 
 const SOAK = /\.soak\.test/;
-/** The soak tests in virtual time. They keep a core busy, so they are kept away from those that look at the clock. */
+/**
+ * The soak tests that use virtual time. They keep a core busy, so they run apart from the tests that depend on real
+ * time.
+ */
 const SIMULATION = [
   /^(?:operator|server\/simulation|workbench\/(?:causes|run))\//,
   /^server\/cluster\/convergence\./,
@@ -19,7 +23,7 @@ const SIMULATION = [
 const BROWSER = /\.browser\.test/;
 const CONTAINERS = /^containers\//;
 
-/** Real processes, sockets and time. */
+/** The tests that use real processes, sockets or time. */
 const REAL = [
   /^(?:common\/cli|deploy|server\/(?:commands|http|local|cluster\/(?:net|processes))|workbench\/commands)\//,
   /^node\/[^/]+$/,
@@ -28,7 +32,7 @@ const REAL = [
   /^(?:docs|smoke|transcripts)\.test/,
 ];
 
-/** Virtual time, but seconds of the processor each. */
+/** The tests that use virtual time, but need several seconds of CPU time each. */
 const HEAVY = [
   /planted-bugs\.test/,
   /^operator\//,
@@ -42,14 +46,17 @@ const HEAVY = [
   /^workbench\/explain\/(?:explain|generated)\.test/,
 ];
 
-/** What `npm test` runs of REAL: each thing that people start, the server's main routes, and the manual's links. */
+/**
+ * The tests in `REAL` that `npm test` runs anyway: a start of each program, the server's main routes, and the manual's
+ * links.
+ */
 const QUICK_REAL = [
   /^(?:smoke|docs)\.test/,
   /^server\/http\/(?:api|batch|idempotency|tokens|watchers)\.test/,
   /^server\/commands\/(?:server-options\.test|import\/counts\/)/,
 ];
 
-/** What the API promises with every store. */
+/** The tests of the HTTP API that must pass with every kind of store. */
 const API =
   /^server\/http\/(?:access|api|batch|errors|fuzz|idempotency|limits|merge-laws|merge-sync|paging|restricted|retries|tokens|watch)\.test/;
 
@@ -84,10 +91,10 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter(
   file.endsWith('.test.ts'),
 );
 
-/** The files that take longest in their suites. Vitest would guess that from their size. */
+/** The slowest files of their suites. Vitest would otherwise estimate a file's duration from its size. */
 const LONGEST = /\/(?:(?:diagnoses|import|oracle)\.soak|planted-bugs|traces|(?:client|likes)\.browser)\.test/;
 
-/** Begins with those, so that no suite ends with one file at work and the other cores idle. */
+/** Starts the slowest files first, so that a suite does not end with one file running and the other cores idle. */
 class LongestFirst extends BaseSequencer {
   override async sort(all: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number => (LONGEST.test(moduleId) ? 0 : 1);
@@ -118,7 +125,7 @@ export default defineConfig(({ mode }) => ({
     },
   ],
   test: {
-    // A failure under load may not come again, so its message says all.
+    // Do not truncate assertion messages, because a failure under load may be impossible to reproduce.
     chaiConfig: { truncateThreshold: 1000 },
     dir: 'test',
     include: files.filter(suites[mode] ?? isOrdinary),
@@ -127,7 +134,7 @@ export default defineConfig(({ mode }) => ({
       ...(['slow', 'soak', 'api', 'etcd'].includes(mode) ? ['./test/support/etcd/print-version.ts'] : []),
       ...(mode === 'api' ? ['./test/support/etcd/on-etcd.ts'] : []),
     ],
-    // Ends only what hangs. It is far more than a test needs, since no test is to fail on a machine that is busy.
+    // These timeouts only catch hangs. They are very generous, so that no test fails because the machine is busy.
     testTimeout: isLong(mode) ? 900_000 : 300_000,
     hookTimeout: 300_000,
     env: {
@@ -137,11 +144,11 @@ export default defineConfig(({ mode }) => ({
     },
     // Outside the quick suite, many tests wait for processes and timers, so two workers keep a core busy.
     maxWorkers: (mode === 'quick' ? 1 : 2) * availableParallelism(),
-    // No module keeps state from one test to the next, so that files can share a process and what it has imported: to
-    // begin anew would cost a third of a second for each.
+    // No module keeps state between tests, so test files can share a process and its imports. Isolating them would cost
+    // a third of a second per file.
     isolate: false,
     sequence: { sequencer: LongestFirst },
-    // They share images.
+    // The container tests share Docker images, so they run one at a time.
     fileParallelism: mode !== 'containers',
     // The reports are where .ci/run finds the count of tests.
     reporters: ['default', ['json', { outputFile: `dist/test/${mode}-report.json` }]],

@@ -1,6 +1,8 @@
 /**
- * What happens to etcd and to front ends. At most one fault of etcd at a time, so that there is always a majority, but for the
- * one round that takes all of etcd away; and any number of faults of different front ends.
+ * Injects faults into etcd and into the front ends (the servers on etcd).
+ *
+ * etcd has at most one fault at a time, so it keeps a majority, except in one round that stops all members. Any number
+ * of front ends can have faults at once.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { type Random, drawn } from '../../src/common/runtime/random.ts';
@@ -47,7 +49,9 @@ export class Faults {
     this.#random = random;
   }
 
-  /** Rounds of faults, with calm between them. Resolves when the time is over, and all is whole again. */
+  /**
+   * Runs rounds of faults with quiet periods between them. Resolves when the time is over and every fault has ended.
+   */
   async run(durationMs: number): Promise<void> {
     const startMs = performance.now();
     const passed = (): number => performance.now() - startMs;
@@ -113,7 +117,7 @@ export class Faults {
     });
   }
 
-  /** Its clients still reach it. */
+  /** Cuts a member off from the other members, while its clients can still reach it. */
   #isolateMember(member: EtcdMember): Promise<void> {
     const what = `the others do not reach ${member.name}`;
     return this.#figures.during('an etcd member cut off from the others', what, async () => {
@@ -123,7 +127,10 @@ export class Faults {
     });
   }
 
-  /** A member starts with a quota that its database has passed. It gets the usual one when all front ends have noticed. */
+  /**
+   * Restarts a member with a quota below the size of its database, and restores the quota once all front ends have
+   * noticed.
+   */
   #useUpQuota(member: EtcdMember): Promise<void> {
     return this.#figures.during('a full quota', `${member.name} has no space left`, async () => {
       await member.kill();
@@ -165,7 +172,10 @@ export class Faults {
     });
   }
 
-  /** Stops that are too short for anybody to leave it: what waits for it is answered by one that has missed something. */
+  /**
+   * Pauses a member so briefly that no server fails over. Waiting requests are then answered by a member that is
+   * behind.
+   */
   #stutter({ name, pid }: EtcdMember): Promise<void> {
     return this.#figures.during('an etcd member that stutters', `${name} stutters`, async () => {
       if (pid === undefined) return;
@@ -195,7 +205,7 @@ export class Faults {
     });
   }
 
-  /** One stands still until another starts anew, and may take its slot. */
+  /** Pauses one front end until its lease has expired, and restarts another, which may take the first one's slot. */
   #takeOver(one: FrontEnd, other: FrontEnd): Promise<void> {
     const what = `${one.name} stands still, until ${other.name} starts anew`;
     return this.#figures.during('a front end that stands still until another starts anew', what, async () => {

@@ -1,10 +1,10 @@
-/** What is told of a run: how much was acknowledged and how fast, and with which faults nothing was for how long. */
+/** Collects the statistics of a chaos run: throughput, latency, and how long each kind of fault stalled increments. */
 
 import { latencies } from '../bench/measure.ts';
 
 const TIMER_MS = 20;
 
-/** Latencies, and how many of them. */
+/** A collection of latency measurements. */
 class Latencies {
   readonly #allMs: number[] = [];
   #told = 0;
@@ -23,7 +23,7 @@ class Latencies {
     return this.#longestMs;
   }
 
-  /** Those since the last call of this. */
+  /** The latencies since the last progress report. */
   latest(): number[] {
     const latest = this.#allMs.slice(this.#told);
     this.#told = this.#allMs.length;
@@ -54,7 +54,9 @@ export class Figures {
   #acknowledgedMs = this.#startMs;
   #toldMs = this.#startMs;
   #stall = { durationMs: 0, with: 'no fault' };
-  /** How late a timer was, at most: what this machine has too little of, servers have too little of as well. */
+  /**
+   * The longest delay of a timer in this process. It shows how busy the machine is, which slows the servers down too.
+   */
   #latestTimerMs = 0;
 
   acknowledged(durationMs: number): void {
@@ -77,7 +79,7 @@ export class Figures {
     this.#counts.set(what, (this.#counts.get(what) ?? 0) + 1);
   }
 
-  /** Notes a fault as long as it goes on. */
+  /** Records a fault as active for as long as it runs. */
   async during(kind: string, what: string, work: () => Promise<void>): Promise<void> {
     const fault = this.#faults.get(kind) ?? { count: 0, stallMs: 0 };
     fault.count++;
@@ -89,7 +91,7 @@ export class Figures {
     this.#active.delete(active);
   }
 
-  /** Looks how busy this machine is, until it is told to stop. */
+  /** Measures how busy this machine is, until it is stopped. */
   watchMachine(): () => void {
     let dueMs = performance.now() + TIMER_MS;
     const timer = setInterval(() => {
@@ -99,7 +101,7 @@ export class Figures {
     return () => clearInterval(timer);
   }
 
-  /** What has been since this was asked the last time. */
+  /** Summarizes the period since the previous call. */
   progress(): string {
     const nowMs = performance.now();
     const latest = this.#increments.latest();
@@ -146,6 +148,6 @@ export class Figures {
 const byName = ([one]: readonly [string, number], [other]: readonly [string, number]): number =>
   one < other ? -1 : 1;
 
-/** There is no latency of nothing. */
+/** A period without acknowledged increments has no latency to show. */
 const millis = (durationMs: number): string =>
   Number.isNaN(durationMs) ? '-' : `${Math.round(durationMs)} ms`;

@@ -1,19 +1,22 @@
-/** A front end that crashes, stands still and is cut off. It comes back to its port, and reaches each member of etcd by a link. */
+/**
+ * A server on etcd that can be killed, paused and cut off. It keeps its port across restarts, and reaches each etcd
+ * member through a `Link`.
+ */
 import type { EtcdAccess } from '../support/etcd/etcd-access.ts';
 import type { EtcdCluster } from '../support/etcd/etcd-cluster.ts';
 import { Link, type LinkState, portOf } from '../support/http/proxy.ts';
 import { ServerProcess } from '../support/process/server-process.ts';
 import { freePort } from '../support/process/servers.ts';
 
-/** Answers are asked for again within seconds: etcd need not keep all of them for ten minutes. */
+/** Clients retry within seconds, so a short idempotency window is enough and keeps the state small. */
 const ARGUMENTS = ['--idempotency-window-s', '120'];
 
 export class FrontEnd {
   readonly name: string;
   readonly port: number;
-  /** To each member of etcd. */
+  /** One link to each etcd member. */
   readonly links: readonly Link[];
-  /** How often it has said what. */
+  /** How often the server has logged each message. */
   readonly said = new Map<string, number>();
   readonly #access: EtcdAccess;
   /** The members of etcd that it does not reach. */
@@ -43,7 +46,10 @@ export class FrontEnd {
     this.#process = this.#spawn();
   }
 
-  /** What there was of kills and stops: whoever asks it something and finds this unchanged had a fair chance of an answer. */
+  /**
+   * A value that changes with every kill and pause. If it is the same before and after a request, the server was able
+   * to answer.
+   */
   get interruptions(): number {
     return this.#interruptions;
   }
@@ -53,7 +59,7 @@ export class FrontEnd {
     return this.#process.isRunning && !this.#isStopped;
   }
 
-  /** Whether it could hear of increments at the others. */
+  /** Whether the server is in a position to learn of increments at other servers. */
   get canHear(): boolean {
     return this.#isServing && !this.#isStopped && this.#unreached.size < this.links.length;
   }
@@ -91,7 +97,7 @@ export class FrontEnd {
     }
   }
 
-  /** Ends it as an operator does. */
+  /** Stops the server cleanly. */
   async end(): Promise<void> {
     await this.#process.kill('SIGTERM');
     this.#hear();

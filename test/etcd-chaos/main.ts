@@ -1,10 +1,14 @@
 /**
- * Runs servers on etcd in chaos: `npm run prove -- etcd [SECONDS] [SEED]`, 60 s and a new seed by default.
+ * Runs a chaos test of servers on etcd: `npm run prove -- etcd [SECONDS] [SEED]`. The defaults are 60 s and a random
+ * seed.
  *
- * Three members of etcd and three front ends, as processes, serve 64 clients, while members and front ends are killed, stand
- * still, and are cut off from each other, while passwords change and the quota is used up. etcd demands certificates and logins, which soon expire.
- * Each read must show all that was acknowledged before it and nothing that was not asked for, a retry must get the answer
- * that there was, and in the end each counter must be exact, also after etcd is restored from a snapshot. Exits with 0 if so, and with 1 as soon as it is not.
+ * Three etcd members and three servers run as processes and serve 64 clients. Meanwhile, members and servers are
+ * killed, paused and cut off from each other, passwords change, and the quota fills up. etcd requires certificates and
+ * logins, and its tokens expire quickly.
+ *
+ * Every read must include all increments that were acknowledged before it, and none that were never sent. A retry must
+ * get the original response. At the end, and again after etcd is restored from a snapshot, every counter must be exact.
+ * The program exits with 0 if all of this holds, and with 1 at the first violation.
  */
 import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
@@ -24,7 +28,7 @@ const CLIENTS = 64;
 const PROGRESS_MS = 5000;
 /** How long clients may wait for their last answers when all is whole again. */
 const PATIENCE_MS = 60_000;
-/** As operators are told to start it. */
+/** The etcd flags that the manual recommends. */
 const ETCD_ARGUMENTS = [
   '--auto-compaction-retention=1m',
   '--snapshot-count=10000',
@@ -64,7 +68,7 @@ async function restore(etcd: EtcdCluster, frontEnds: readonly FrontEnd[]): Promi
   await count();
   await Promise.all(etcd.members.map((member) => member.kill()));
   await Promise.all(etcd.members.map((member) => member.restore(snapshot)));
-  // The same counters and idempotency keys begin anew.
+  // Count again with the same counters and idempotency keys.
   const again = await count();
   for (const frontEnd of frontEnds) await again.check(frontEnd);
 }
@@ -84,7 +88,7 @@ async function chaos(etcd: EtcdCluster, durationMs: number, seed: number): Promi
   try {
     const work = Promise.all([load.work, watchdog.run(() => load.isOver)]);
     const faults = new Faults(etcd, access, frontEnds, figures, random('faults')).run(durationMs);
-    // Clients end before the faults only by a violation.
+    // The clients only finish before the faults do if they have found a violation.
     await Promise.race([faults, work]);
     void load.end();
     await within(work, PATIENCE_MS, 'there is no answer to some requests, although all is whole again');

@@ -1,6 +1,6 @@
 /**
- * Asks front ends for their health and metrics all the time, as load balancers and monitoring do, and watches their counters.
- * They should answer within a few seconds whatever etcd does, and tell of increments that are acknowledged elsewhere.
+ * Polls the servers' health and metrics, as load balancers and monitoring do, and watches their counters. The servers
+ * must answer within a few seconds whatever happens to etcd, and must report increments that other servers acknowledge.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { CounterClient } from '../../src/client/client.ts';

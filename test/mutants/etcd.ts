@@ -1,6 +1,6 @@
 /**
- * Planted bugs in servers on etcd: designs that look as if they would do. Each is the shipped engine with etcd, or the
- * store, seen through something that does one thing in another way.
+ * Plausible but incorrect designs for a server on etcd, which the simulation must detect. Each one is the real engine
+ * with a wrapper around etcd or the store that changes one behavior.
  */
 import { pause } from '../../src/common/runtime/clock.ts';
 import { type CreateFrontEnd, PREFIX, shippedFrontEnd } from '../../src/server/simulation/etcd/host.ts';
@@ -12,7 +12,7 @@ const LOG = `${PREFIX}log/`;
 
 type Change = (txn: Txn, ask: (txn: Txn) => Promise<TxnResult>) => Promise<TxnResult>;
 
-/** Etcd whose transactions are asked for in another way. */
+/** Wraps an etcd so that every transaction passes through `change`. */
 const asking = (etcd: Etcd, change: Change): Etcd => ({
   txn: (endpoint, txn, timeoutMs) => change(txn, (changed) => etcd.txn(endpoint, changed, timeoutMs)),
   grantLease: (...request) => etcd.grantLease(...request),
@@ -32,7 +32,7 @@ const withTxns =
 const without = (isDropped: (compare: Compare) => boolean): CreateFrontEnd =>
   withTxns((txn, ask) => ask({ ...txn, compare: txn.compare.filter((each) => !isDropped(each)) }));
 
-/** A store that increments in another way. */
+/** Creates a server whose `increment` method is replaced. */
 const withIncrement =
   (change: (increment: Store['increment'], store: Store) => Store['increment']): CreateFrontEnd =>
   async (ports) => {
@@ -41,10 +41,12 @@ const withIncrement =
     return store;
   };
 
-/** Does not compare whether the place of an entry is free: it overwrites another, or moves its own to the end. */
+/**
+ * Does not check that an entry's key is free, so it overwrites another entry or moves its own to the end of the log.
+ */
 const placeNotCompared = without((compare) => 'isAbsent' in compare && compare.key.startsWith(LOG));
 
-/** Does not compare whether its last entry is still there: behind a snapshot, it takes the cut for the end of the log. */
+/** Does not check that its last entry still exists, so it mistakes deleted entries for the end of the log. */
 const cutNotNoticed = without((compare) => !('isAbsent' in compare) && compare.key.startsWith(LOG));
 
 /** Recognizes its last entry by key and revision alone: after a restore, another entry can have both. */
@@ -83,7 +85,7 @@ const keepsToken: CreateFrontEnd = (ports) =>
     etcd: { ...asking(ports.etcd, (txn, ask) => ask(txn)), hasToken: () => false },
   });
 
-/** Takes any etcd that answers for its own, whatever that etcd contains. */
+/** Uses any etcd that answers, even one that does not contain its store. */
 const trustsStray = withTxns(async (txn, ask) => {
   const result = await ask(txn);
   const marker = { found: [{ key: '', value: '', modRevision: 1, lease: undefined }], more: false };
@@ -94,13 +96,15 @@ const trustsStray = withTxns(async (txn, ask) => {
   return { ...result, clusterId: '1', results };
 });
 
-/** Reads from whichever member it asks. Each request takes time: at once, the engine would ask a stale member for ever. */
+/**
+ * Reads possibly stale data from any member. The delay lets virtual time pass while the engine polls a stale member.
+ */
 const serializableReads: CreateFrontEnd = (ports) => {
   const etcd = asking(ports.serializable, (txn, ask) => pause(ports.clock, 1).then(() => ask(txn)));
   return shippedFrontEnd({ ...ports, etcd });
 };
 
-/** Takes an unknown outcome for a refusal. */
+/** Reports an unknown outcome as a definite failure. */
 const unknownIsRefused = withIncrement(
   (increment) => (increments, idempotency) =>
     increment(increments, idempotency).catch((error: unknown) => {
@@ -124,7 +128,7 @@ const keysOfItsOwn = withIncrement(
     increment(increments, idempotency && { ...idempotency, id: `${store.nodeId} ${idempotency.id}` }),
 );
 
-/** Answers with what the counters are by now, also to a retry. */
+/** Responds with the current values of the counters, even to a retry. */
 const answersAnew = withIncrement((increment, store) => async (increments, idempotency) => {
   const counted = await increment(increments, idempotency);
   const counters = await Promise.all(increments.map(({ key }) => store.read(key)));

@@ -1,4 +1,4 @@
-/** The access to an etcd that demands certificates and has users, whose logins soon expire. */
+/** Sets up an etcd that requires client certificates and has users, whose tokens expire after a few seconds. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
 import type { IncomingMessage } from 'node:http';
@@ -14,10 +14,10 @@ const KEY = 'test/support/etcd/etcd-tls.key';
 const PREFIX = 'counters/';
 const [cert = '', key] = [CERTIFICATE, KEY].map((path) => readFileSync(path, 'utf8'));
 
-/** The way to such an etcd. */
+/** The gateway options for connecting to such an etcd. */
 export const securedWay: GatewayOptions = { tls: { ca: cert, cert, key } };
 
-/** What its members are started with. */
+/** The flags that make etcd require certificates and issue short-lived tokens. */
 export const securedArguments: readonly string[] = [
   '--client-cert-auth',
   `--trusted-ca-file=${CERTIFICATE}`,
@@ -27,7 +27,7 @@ export const securedArguments: readonly string[] = [
   '--bcrypt-cost=4',
 ];
 
-/** The flags with which etcdctl is its administrator. */
+/** The flags that make etcdctl connect as etcd's administrator. */
 export const rootFlags: readonly string[] = [
   `--cacert=${CERTIFICATE}`,
   `--cert=${CERTIFICATE}`,
@@ -37,9 +37,9 @@ export const rootFlags: readonly string[] = [
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-/** Changes the users of etcd, and has the file with the user of the servers. */
+/** Manages etcd's users, and the file from which servers read their user and password. */
 export class EtcdAccess {
-  /** For servers, besides the members. */
+  /** The flags that a server needs in addition to `--store`. */
   readonly arguments: readonly string[];
   readonly #endpoints: readonly string[];
   readonly #userFile = join(temporaryDirectory(), 'user');
@@ -52,7 +52,7 @@ export class EtcdAccess {
     this.arguments = Object.entries(files).flatMap(([name, path]) => [`--etcd-${name}`, path]);
   }
 
-  /** The location of the counters, by the addresses of members. */
+  /** Returns the value of `--store` for the given member addresses. */
   storeAt = (members: readonly string[]): string => `etcds://${members.join()}/${PREFIX}`;
 
   /** Adds the users, and demands logins from then on. */
@@ -68,7 +68,9 @@ export class EtcdAccess {
     this.#write('first');
   }
 
-  /** Adds a user and changes the password of the servers. Resolves with what tells them the new one. */
+  /**
+   * Adds a user and changes the servers' password. Resolves with a function that writes the new password to their file.
+   */
   async change(): Promise<() => void> {
     const password = `password ${++this.#changes}`;
     try {
@@ -97,7 +99,7 @@ export class EtcdAccess {
     return this.#ask(path, body, { authorization: String(token) });
   }
 
-  /** Asks the first member. */
+  /** Sends a request to the first member, and rejects unless the status is 200. */
   async #ask(path: string, body: object, headers = {}): Promise<Readonly<Record<string, unknown>>> {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const url = `https://${this.#endpoints[0]}/v3/${path}`;

@@ -1,4 +1,4 @@
-/** What a test asks of an etcd, by keys below a prefix. */
+/** A small etcd client for tests, which logs in when needed and keeps its keys below a prefix. */
 import { systemClock } from '../../../src/common/runtime/system.ts';
 import {
   type Compare,
@@ -19,14 +19,13 @@ import type { EtcdUnderTest } from './etcd-under-test.ts';
 
 const TIMEOUT_MS = 10_000;
 
-/** The code of the error with which something is refused; undefined if it is not. */
+/** Resolves with the code of the EtcdError that `work` rejects with, or with undefined if it succeeds. */
 export const codeOf = (work: Promise<unknown>): Promise<string | undefined> =>
   work.then(
     () => undefined,
     (error: unknown) => (error instanceof EtcdError ? error.code : `no EtcdError: ${String(error)}`),
   );
 
-/** An etcd, by keys below a prefix. */
 export class Client {
   readonly #etcd: EtcdUnderTest;
   readonly #prefix: string;
@@ -71,7 +70,7 @@ export class Client {
     return results[0] ?? { found: [], more: false };
   }
 
-  /** What a range finds, without the prefix. */
+  /** Reads a range, and resolves with `key=value` for each key, without the prefix. */
   async texts(range: Range): Promise<string[]> {
     const { found } = await this.range(range);
     return found.map(({ key, value }) => `${key.slice(this.#prefix.length)}=${value}`);

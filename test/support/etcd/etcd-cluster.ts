@@ -34,7 +34,7 @@ export class EtcdMember {
   /** Where clients reach it: host and port. */
   readonly endpoint: string;
   readonly #args: readonly string[];
-  /** The way to it, for a look whether it is ready. */
+  /** The gateway options with which `ready` connects to this member. */
   readonly #gateway: GatewayOptions;
   #program: Program | undefined;
 
@@ -55,13 +55,16 @@ export class EtcdMember {
     this.#program = new Program('etcd', [...this.#args, ...more]);
   }
 
-  /** Starts it after a kill. Resolves when it knows a leader, which takes a majority. */
+  /**
+   * Starts the member again after it was killed. Resolves when it has a leader, which requires a majority of the
+   * members.
+   */
   async start(...more: readonly string[]): Promise<void> {
     this.spawn(...more);
     await this.ready();
   }
 
-  /** Resolves when it knows a leader. Rejects if its process ends before. */
+  /** Resolves when the member has a leader. Rejects if its process exits first. */
   async ready(): Promise<void> {
     const gateway = new Gateway(this.#gateway);
     try {
@@ -102,13 +105,13 @@ export class EtcdMember {
   /** Saves a snapshot of its data. `access` are the flags of etcdctl for certificates and a user. */
   async save(snapshot: string, access: readonly string[] = []): Promise<void> {
     const url = `${this.#gateway.tls === undefined ? 'http' : 'https'}://${this.endpoint}`;
-    // The ways between members lead through this process, which must not block.
+    // This must not block, because the connections between members pass through proxies in this process.
     await promisify(execFile)('etcdctl', ['--endpoints', url, ...access, 'snapshot', 'save', snapshot], {
       env: ETCDCTL,
     });
   }
 
-  /** Ends its process. SIGKILL is a crash: etcd has no chance to say good-bye. */
+  /** Stops the member's process. The default signal, SIGKILL, simulates a crash. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     await this.#program?.kill(signal);
   }
@@ -116,18 +119,18 @@ export class EtcdMember {
 
 export class EtcdCluster {
   readonly members: readonly EtcdMember[];
-  /** The way to them. */
+  /** The gateway options for connecting to the members. */
   readonly gateway: GatewayOptions;
   readonly #peers: Peers;
   readonly #memberIds: string[] = [];
   readonly #peerPorts: readonly number[];
 
-  /** Starts so many members with more arguments. Resolves when all of them know the leader. */
+  /** Starts a cluster, passing `args` to each member. Resolves when all members have a leader. */
   static start(members: number, ...args: readonly string[]): Promise<EtcdCluster> {
     return EtcdCluster.startWith(members, args, {});
   }
 
-  /** Starts members that speak TLS if the way to them does. */
+  /** Like `start`, but the members serve TLS if `gateway` has TLS settings. */
   static async startWith(
     members: number,
     args: readonly string[],
@@ -203,7 +206,7 @@ export class EtcdCluster {
   }
 }
 
-/** Members say who they are in the first lines of each connection. */
+/** Matches the header in which a member sends its id at the start of each connection to a peer. */
 const FROM = /^x-server-from: ([\da-f]+)\r$/im;
 
 /** A connection between members: the port that it leads to, and the id of the member that has opened it. */
@@ -212,12 +215,14 @@ interface Way {
   readonly from: string;
 }
 
-/** The ways between members. Unlike a Link, they are cut by who has opened a connection, too. */
+/**
+ * Proxies the connections between members. Unlike a `Link`, it can also cut connections by the member that opened them.
+ */
 class Peers {
   readonly #ways = new Map<Socket, Way>();
   #isolated: Way | undefined;
 
-  /** Opens the way to a member that listens for the others at a port. Resolves with the address of the way. */
+  /** Starts a proxy for the member whose peer port is `to`, and resolves with the proxy's address. */
   open(to: number): Promise<string> {
     const server = createServer((socket) => {
       const onward = connect(to, '127.0.0.1');
@@ -238,7 +243,7 @@ class Peers {
     return listen(server);
   }
 
-  /** Cuts a member off from the others: all that leads to it, and all that it has opened. */
+  /** Cuts all peer connections to and from a member. Passing undefined reconnects it. */
   isolate(member: Way | undefined): void {
     this.#isolated = member;
     for (const [socket, way] of this.#ways) if (this.#isCut(way)) socket.destroy();

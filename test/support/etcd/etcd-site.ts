@@ -17,13 +17,15 @@ export const LIMITS: StoreLimits = {
   maxIdempotencyRecords: 1000,
 };
 
-/** What becomes of a transaction. */
+/**
+ * Decides whether a transaction works normally, is lost before it reaches etcd, or is executed but loses its response.
+ */
 export type Fate = (txn: Txn) => 'whole' | 'no request' | 'no answer';
 
 export interface SiteServer {
   readonly store: EtcdStore;
   readonly client: StoreClient;
-  /** Its log lines, and what it has stopped with. */
+  /** The server's log lines, including the error that stopped it, if any. */
   readonly said: string[];
   fate: Fate;
 }

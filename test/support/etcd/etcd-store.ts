@@ -4,14 +4,14 @@ import { afterThisTurn, systemClock, systemRandom } from '../../../src/common/ru
 import { EtcdStore, type EtcdStoreOptions } from '../../../src/server/store/etcd/etcd-store.ts';
 import { atEnd } from '../process/program.ts';
 
-/** Opens a store, which is not to fail, until the test file ends. */
+/** Opens a store that stays open until the test file ends. A fatal error in the store fails the tests. */
 export async function openEtcdStore(
   settings: Pick<EtcdStoreOptions, 'etcd' | 'endpoints'> & Partial<EtcdStoreOptions>,
 ): Promise<EtcdStore> {
   const store = await EtcdStore.open({
     prefix: '',
     timeoutMs: 5000,
-    // No request is to fail because the machine is busy.
+    // The timeout is long so that no request fails just because the machine is busy.
     requestTimeoutMs: 240_000,
     nodeId: undefined,
     at: 'here:8080',

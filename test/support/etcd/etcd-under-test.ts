@@ -5,13 +5,13 @@ import { EtcdModel, type EtcdModelOptions } from '../../../src/server/simulation
 import { EtcdCluster } from './etcd-cluster.ts';
 import { atEnd } from '../process/program.ts';
 
-/** What a test may set. */
+/** The etcd limits that a test can set. */
 export type EtcdSettings = Pick<EtcdModelOptions, 'maxTxnOps' | 'quotaBytes'>;
 
 export interface EtcdUnderTest {
   readonly etcd: Etcd;
   readonly endpoint: Endpoint;
-  /** Forgets what was before a revision. */
+  /** Discards etcd's history before a revision. */
   compact(revision: number): Promise<void>;
   defragment(): Promise<void>;
   /** Ends the alarm NOSPACE. */
@@ -20,7 +20,7 @@ export interface EtcdUnderTest {
   setCorrupt(isCorrupt: boolean): Promise<void>;
 }
 
-/** The model, at a time that stands still. */
+/** Returns the model of etcd with a stopped clock, so that leases never expire. */
 export function modelUnderTest(settings: EtcdSettings = {}): EtcdUnderTest {
   const model = new EtcdModel({ nowMs: () => 0, ...settings });
   return {
@@ -52,7 +52,7 @@ export const modelEtcd = (model: EtcdModel): Etcd => ({
   }),
 });
 
-/** A real etcd of its own. */
+/** Starts a new real etcd with a single member. */
 export async function realEtcdUnderTest({
   maxTxnOps,
   quotaBytes,
@@ -80,7 +80,7 @@ export async function realEtcdUnderTest({
   };
 }
 
-/** Asks what the port has no words for. Rejects if etcd refuses. */
+/** Sends a maintenance request that the `Etcd` interface has no method for. Rejects if etcd returns an error. */
 export async function maintain(endpoint: Endpoint, path: string, body: object): Promise<void> {
   const options = { method: 'POST', body: JSON.stringify(body) };
   const response = await fetch(`http://${endpoint}/v3/${path}`, options);

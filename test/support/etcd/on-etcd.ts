@@ -1,5 +1,6 @@
 /**
- * Starts an etcd for the tests of the HTTP API that run a second time, with servers whose store it is.
+ * Starts an etcd for the `api` suite, which repeats the tests of the HTTP API with servers that use etcd as their
+ * store.
  */
 import type { TestProject } from 'vitest/node';
 import { EtcdCluster } from './etcd-cluster.ts';

@@ -220,7 +220,8 @@ export class Watcher {
     for (;;) {
       const value = await this.#process.store.read(CHECKED_KEY).then((counter) => counter.value, asUndefined);
       const known = this.values.get(CHECKED_KEY) ?? 0;
-      // After a restore, the value can be smaller than the one that was missed.
+      // `missed` is the value that the watcher has to reach. A restore can lower the counter below it, so the current
+      // value is enough too.
       if (value === undefined || known >= Math.min(missed, value)) {
         behind = 0;
         missed = value ?? 0;

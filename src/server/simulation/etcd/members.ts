@@ -115,7 +115,7 @@ export class Members {
     this.#options.network.send({ src: from, dest: member, body: { type: 'ask', id } });
   }
 
-  /** Delivers the answer that a message carries. */
+  /** Call this when a member's response reaches a server. It settles the request that the response belongs to. */
   deliver({ body: { id } }: Message): void {
     if (typeof id === 'number') this.#answers.get(id)?.();
   }

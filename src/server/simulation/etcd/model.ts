@@ -62,7 +62,6 @@ export class EtcdModel {
     this.#quotaBytes = quotaBytes;
   }
 
-  /** The latest revision. */
   get revision(): number {
     return this.#revisions.revision;
   }

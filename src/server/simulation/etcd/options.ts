@@ -196,7 +196,7 @@ function someMembers({ random, etcd: { memberNames, leader } }: FaultContext<Etc
     : [...memberNames];
 }
 
-/** A run of `simulate -w etcd`. */
+/** The options for one run of `simulate -w etcd`. */
 export interface EtcdOptions extends ServerRunOptions<EtcdFault> {
   /** The number of etcd members. */
   readonly members: number;

@@ -33,7 +33,7 @@ export class Revisions {
   at(key: string, revision: number): KeyValue | undefined {
     const versions = this.#versions.get(key);
     if (versions === undefined) return undefined;
-    // Callers almost always want the latest.
+    // Most reads are at the latest revision, so check the newest version before searching.
     const last = versions.at(-1);
     if (last !== undefined && last.modRevision <= revision) return last.pair;
     return versions[firstLater(versions, revision) - 1]?.pair;
@@ -149,7 +149,6 @@ export class Leases {
   readonly #ofKeys = new Map<string, ActiveLease>();
   #granted = 0;
 
-  /** Grants a lease. */
   grant(ttlSeconds: number, nowMs: number): Lease {
     const id = String(++this.#granted);
     const ttl = Math.max(LEAST_TTL_SECONDS, ttlSeconds);

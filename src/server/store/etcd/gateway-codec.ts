@@ -57,7 +57,7 @@ function operationJson(operation: Operation): object {
   };
 }
 
-/** Throws a DecodeError if the response is invalid. */
+/** Decodes a parsed JSON response from etcd. Throws a DecodeError if it does not have the expected shape. */
 export function txnResultFrom(json: unknown): TxnResult {
   const { header, succeeded = false, responses = [] } = members(json);
   const { cluster_id: clusterId = '0', revision } = members(header);
@@ -86,7 +86,7 @@ function keyValueFrom(json: unknown): KeyValue {
   };
 }
 
-/** Throws a DecodeError if the response is invalid. */
+/** Decodes a parsed JSON response from etcd. Throws a DecodeError if it does not have the expected shape. */
 export function statusFrom(json: unknown): Status {
   const { header = {}, version = '', dbSize, leader = '0' } = members(json);
   const { cluster_id: clusterId = '0', member_id: memberId = '0', revision } = members(header);

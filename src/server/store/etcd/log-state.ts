@@ -64,7 +64,7 @@ const NO_LIMITS = limitsFrom({});
 
 /** The outcome of a request that is neither an increment nor a merge. */
 export interface Stored {
-  /** The number of new counters. */
+  /** The number of counters that the request created. */
   readonly created: number;
   /** One error for each total that could not be stored. */
   readonly errors: readonly ApiError[];

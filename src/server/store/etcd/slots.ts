@@ -21,7 +21,9 @@ interface SlotsOptions extends Connection {
   readonly random: Random;
   readonly info: Log;
   readonly warn: Log;
-  /** Called with an unexpected error. */
+  /**
+   * Called if renewing the lease in the background fails with anything other than an EtcdError, which indicates a bug.
+   */
   readonly onFailure: (error: unknown) => void;
 }
 
