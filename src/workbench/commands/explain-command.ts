@@ -1,4 +1,4 @@
-/** Runs `g-counter-workbench explain`: finds the smallest run in which a program does something wrong. */
+/** Implements `g-counter-workbench explain`, which finds the smallest run in which a program fails. */
 import { appendFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { notOf, splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
@@ -59,7 +59,7 @@ Exit status: 0 every program passes, 1 one is wrong, 2 a bad command line,
 
 /** Explains one program or several, and resolves with the exit status. */
 export async function explainCommand(args: string[], stop: AbortSignal): Promise<number> {
-  // The course's command line is accepted, and names the stage.
+  // Maelstrom's flags are accepted too, so that the course's command line can be used to select the stage.
   const flags = [maelstromFlags, explainFlags, { helpFlag }];
   const { own, forNode } = splitNodeArguments(withCommandApart(args, flags));
   const { values, positionals } = parseOptions(own, flags, true);
@@ -83,7 +83,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   const stages = plan === undefined ? demanded : [stageWith(plan, demanded)];
   const programs = programsIn(bin, [...others, ...forNode]);
   if (svg !== undefined && programs.length > 1) throw new UsageError('--svg draws one program, not a folder');
-  // A file that cannot be written is told before the work, not after it.
+  // Report an unwritable output file now, instead of after the search.
   for (const file of [junit, svg]) if (file !== undefined) appendFileSync(file, '');
   const all: Named[] = [];
   for (const { name: program, bin: path, nodeArguments } of programs) {
@@ -121,18 +121,23 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   return Math.max(...all.map(({ verdict, solved }) => (solved === undefined ? EXIT[verdict] : 0)));
 }
 
-/** The first challenge in which a plan means something, or the one that is demanded. */
+/**
+ * Returns the first stage in which the plan is valid, among the `demanded` stages if there are any. Throws a UsageError
+ * if there is none.
+ */
 function stageWith(plan: string, demanded: readonly Challenge[] | undefined): Challenge {
   const challenge = challengesOf(plan).find((each) => demanded?.includes(each) ?? true);
   if (challenge === undefined) throw notOf(stepsHelp(demanded?.[0] ?? counter), plan, '--plan');
   return challenge;
 }
 
-/** The program, or all executable files of a folder, each with what people call it. */
+/**
+ * Returns the program at `path` or, for a folder, all its executable files. `name` is what the output calls each one.
+ */
 function programsIn(path: string, args: readonly string[]): readonly (Command & { readonly name: string })[] {
   if (!isDirectory(path)) {
     const command = commandWith(path, args);
-    // The name of an interpreter says nothing.
+    // For a command such as `python3 x.py`, include the arguments, because "python3" does not identify the program.
     const isInterpreted = !isFile(path) && command.nodeArguments.length > 0;
     return [{ ...command, name: isInterpreted ? [path, ...args].join(' ') : command.bin }];
   }
@@ -140,7 +145,7 @@ function programsIn(path: string, args: readonly string[]): readonly (Command & 
   const programs = readdirSync(path)
     .toSorted()
     .map((name) => join(path, name))
-    // Beside sources, shell scripts build and test; they are no nodes.
+    // In a folder of source code, shell scripts are build or test scripts, not nodes.
     .filter((file) => isProgram(file) && !(build !== undefined && file.endsWith('.sh')));
   if (programs.length === 0) throw new StartError(`${path} ${build ?? 'has no executable files'}`);
   return programs.map((bin) => ({ bin, nodeArguments: args, name: bin }));

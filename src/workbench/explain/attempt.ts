@@ -241,7 +241,10 @@ function checked(trace: PlanTrace, level: Level, { challenge }: Context, settleM
   return { kind: 'passed', trace, settleMs: Math.min(settleMs, settleTimeIn(trace)) };
 }
 
-/** A cluster has settled when its servers send nothing new any more. Without timers, settling takes no real time. */
+/**
+ * Estimates how long the program needs to settle: twice the time from the last request until the last message with new
+ * content. A program without timers gets the default, because its settling takes no real time.
+ */
 function settleTimeIn({ events, operations, hasTimers }: PlanTrace): number {
   if (!hasTimers) return SETTLE_MS;
   const stepMs = operations.findLast(({ final }) => !final)?.completed.timeMs ?? 0;
@@ -254,6 +257,6 @@ function settleTimeIn({ events, operations, hasTimers }: PlanTrace): number {
     if (!known.has(content)) newsMs = event.delivery.receivedMs ?? newsMs;
     known.add(content);
   }
-  // Round numbers keep the story the same from one time to the next.
+  // Round the result, so that the story is the same in every run.
   return 100 + 100 * Math.round((2 * (newsMs - stepMs)) / 100);
 }

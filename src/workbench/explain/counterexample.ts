@@ -1,4 +1,4 @@
-/** Finds what is wrong in the trace of a plan. It looks for no cause: diagnose.ts does that afterwards. */
+/** Finds the problem in the trace of a plan, if there is one. diagnose.ts looks for its cause afterwards. */
 import type { Challenge, Level, Violation } from '../challenges/challenge.ts';
 import { dataRaceIn, hasBrokenProtocol, lossyWriteIn } from '../facts/facts.ts';
 import { isPeerMessage } from '../facts/peer-messages.ts';
@@ -10,21 +10,21 @@ import type { Operation } from '../run/trace.ts';
 import { counted } from '../run/words.ts';
 import { endOf } from './story.ts';
 
-/** A trace with a problem. */
+/** The trace of a run in which something went wrong, together with the problem. */
 export type Counterexample = {
   readonly challenge: Challenge;
   readonly trace: PlanTrace;
-  /** One sentence. */
+  /** A sentence for the user that describes the problem. The end of the node's stderr may follow on further lines. */
   readonly problem: string;
 } &
-  // The checker refuses an answer.
+  // The challenge's checker rejected an answer.
   (
     | ({ readonly kind: 'violation'; readonly level: Level } & Violation)
-    /** A request got no answer that a client understands, or never anything but errors. */
+    /** A request got no valid reply, or all requests of one kind got errors. */
     | { readonly kind: 'unanswered'; readonly level: Level; readonly operation: Operation }
-    /** A node ended, or broke the protocol so that the run stopped. */
+    /** The run could not continue, because a node exited, failed to initialize or violated the protocol. */
     | { readonly kind: 'stopped'; readonly level: Level; readonly operation?: undefined }
-    /** The answers were right, but a node broke the protocol, answered with errors, or passes messages on for ever. */
+    /** The answers were correct, but a node violated the protocol, failed a request, or sends messages forever. */
     | {
         readonly kind: 'warning';
         readonly level: 'protocol' | 'errors' | 'endless';
@@ -32,14 +32,17 @@ export type Counterexample = {
       }
   );
 
-/** The kind of problem, at its level. */
+/** Returns a key that is equal for problems of the same kind and level, such as "required lost". */
 export const anomalyOf = (found: Counterexample): string =>
   `${found.level} ${found.kind === 'violation' ? found.anomaly : found.kind}`;
 
 export const atLevel = (found: Counterexample, level: Level): Counterexample =>
   found.kind === 'warning' ? found : { ...found, level };
 
-/** Returns what is wrong at a level, if anything is. A broken run comes before the checker. */
+/**
+ * Returns the problem in a trace, or undefined if the run passes at `level`. A crash or a missing reply takes
+ * precedence over a wrong answer.
+ */
 export function counterexampleIn(
   trace: PlanTrace,
   challenge: Challenge,
@@ -47,7 +50,7 @@ export function counterexampleIn(
 ): Counterexample | undefined {
   const { stopped, plan } = trace;
   const base = { level, challenge, trace };
-  // Maelstrom accepts no run in which a program ends.
+  // A crash fails the program even in a strict plan, because Maelstrom fails any run in which a node exits.
   const broken = { ...base, kind: 'stopped', level: level === 'strict' ? 'required' : level } as const;
   if (stopped !== undefined) return { ...broken, problem: stopped.text };
   const operation = unanswered(trace, challenge) ?? onlyErrors(trace, challenge);
@@ -56,7 +59,8 @@ export function counterexampleIn(
   const [violation] = challenge.check(trace, level);
   if (violation !== undefined)
     return { ...violation, ...base, kind: 'violation', problem: `${violation.problem}${crowd(plan)}` };
-  // The answers were right only because the run dropped messages. Maelstrom drops none, so later requests would not get through.
+  // In a flood, the answers were only correct because the workbench dropped messages. Maelstrom drops none, so later
+  // requests would not get through.
   const problem = 'the nodes flood each other: their messages multiply with each hop';
   return trace.isFlooded ? { ...broken, problem } : undefined;
 }
@@ -78,7 +82,7 @@ export function levelOfProblem(found: Counterexample, level: Level): Level {
   return operation?.final && trace.plan.steps.flat().some(({ f }) => f === 'burst') ? 'clients' : level;
 }
 
-/** A few of the operations that make up a problem. If a node ended, these are its last ones. */
+/** Returns a few of the operations that are involved in a problem. For a crash, these are the node's last two. */
 export function involvedIn(found: Counterexample): readonly Operation[] {
   const {
     operation,
@@ -91,7 +95,10 @@ export function involvedIn(found: Counterexample): readonly Operation[] {
 }
 const MAX_OTHERS = 4;
 
-/** By default, Maelstrom has one client for each node, so a program can fail here and pass there. */
+/**
+ * Returns a remark for the problem's text if the plan has two clients at one node, and '' otherwise. Maelstrom has one
+ * client per node by default, so the user needs to know how to reproduce the problem there.
+ */
 function crowd(plan: Plan): string {
   const node = sharedNode(plan);
   return node === undefined ? '' : `, with two clients at ${node} (--concurrency 2n)`;
@@ -108,7 +115,10 @@ function describeFailed(operation: Operation, plan: Plan): string {
     : `${node} ${error}`;
 }
 
-/** The first operation of a kind that never succeeds. Maelstrom accepts no such run. */
+/**
+ * Returns the first operation of a kind that never succeeded, which Maelstrom treats as invalid. This only applies to
+ * the plan `afterStart`, which first gives the nodes time to get ready.
+ */
 function onlyErrors({ plan, operations }: PlanTrace, { afterStart }: Challenge): Operation | undefined {
   if (plan.text !== afterStart) return undefined;
   const succeeded = new Set(operations.filter(({ outcome }) => outcome === 'ok').map(({ f }) => f));
@@ -168,7 +178,7 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
   return [...warnings, { ...base, level: 'endless', problem }];
 }
 
-/** Whether a plan has faults that Maelstrom never injects. */
+/** Whether a run had faults that Maelstrom never injects: a kill, or lost messages to or from a store. */
 export const hasOtherFaults = (trace: PlanTrace): boolean =>
   trace.plan.steps.flat().some((step) => {
     if (step.f !== 'lose') return step.f === 'kill' || step.f === 'isolate-store';

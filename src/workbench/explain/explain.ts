@@ -1,11 +1,12 @@
 /**
- * Judges a program by the stages of each challenge that it answers.
+ * Judges a program on each challenge that it implements, stage by stage.
  *
- * A program is not judged, and its verdict is `undecided`, in three cases:
- *   - it answers a workload that the course does not have;
- *   - no plan that decides fails, but one gives no verdict (policy.ts), also when it is tried again alone, or is left over
- *     when such a plan has used up SEARCH_BUDGET_MS;
- *   - it misses a limit on latency while the machine cannot keep up.
+ * The verdict is `undecided` in three cases:
+ *
+ * - The program implements a Maelstrom workload that is not part of the course.
+ * - No plan fails, but a plan that could fail the program gives no verdict (see policy.ts). Such a plan gets a second
+ *   attempt after all other plans have finished, unless `SEARCH_BUDGET_MS` has passed.
+ * - The program misses a latency limit while the machine is overloaded.
  */
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge, Check } from '../challenges/challenge.ts';
@@ -20,17 +21,19 @@ import { recognise } from './recognise.ts';
 import { findCounterexamples, type Findings, NOTHING, searchPlan } from './search.ts';
 import { simulate } from './simulation.ts';
 
-/** How long to try a program whose time-outs are too short for this machine. */
+/**
+ * After this long, the next plan that gives no verdict ends the search for a stage, because the rest would likely too.
+ */
 const SEARCH_BUDGET_MS = 18_000;
 
 interface ExplainOptions extends Omit<Context, 'challenge'> {
   readonly check: Check;
-  /** The stages to judge by, the easiest first; undefined to find them out. */
+  /** The stages to judge the program on, easiest first. If undefined, they are detected by probing the program. */
   readonly stages: readonly Challenge[] | undefined;
-  /** Undefined for all plans. */
+  /** The text of the only plan to run. If undefined, the whole search runs. */
   readonly plan: string | undefined;
   readonly stop: AbortSignal;
-  /** Called as soon as a stage has failed, if lower ones are still to be tried. */
+  /** Called as soon as a stage has failed, if lower stages still have to be tried. */
   readonly onFailed?: (explained: Explained) => void;
   /** Called with the result of each challenge, before the next is tried. */
   readonly onJudged?: (explained: Explained) => void;
@@ -38,22 +41,28 @@ interface ExplainOptions extends Omit<Context, 'challenge'> {
 
 /**
  * The values of `verdict` in the JSON output.
- *   right: it passes; wrong: the checker refuses an answer, or it misses a limit; broken: it ends, or gives no answer that clients
- *   understand; undecided: see above.
+ *
+ * - `right`: the program passes.
+ * - `wrong`: the checker rejected an answer, or the program missed a limit.
+ * - `broken`: a node crashed, hung or violated the protocol.
+ * - `undecided`: the program could not be judged.
  */
 export type Judgement = 'right' | 'wrong' | 'broken' | 'undecided';
 
 export interface Explained extends Findings {
-  /** With its arguments. */
+  /** The program's path, followed by its arguments. */
   readonly program: readonly string[];
-  /** The highest stage, or the lowest that it does not pass. */
+  /** The lowest stage that the program does not pass, or the highest stage if it passes all of them. */
   readonly challenge: Challenge;
-  /** The highest stage that it passes. Its warnings follow the counterexample of the stage above. */
+  /**
+   * The highest stage that the program passes. In `counterexamples`, the warnings for this stage come after the failure
+   * of the next stage.
+   */
   readonly solved?: Challenge | undefined;
   readonly verdict: Judgement;
-  /** The run of the course's command, for a stage with limits. */
+  /** The result of running the course's command, if the stage has limits on messages and latency (3d and 3e). */
   readonly measured?: Checked;
-  /** The workload of Maelstrom that it answers, if the course has none such. */
+  /** Set if the program implements a Maelstrom workload that is not part of the course, such as lin-kv. */
   readonly otherWorkload?: string;
 }
 
@@ -78,7 +87,10 @@ export async function explain(
   return all;
 }
 
-/** Goes from the highest stage down to one that the program passes: a right program passes the first, and a wrong one fails early. */
+/**
+ * Tries the stages from the highest down, until the program passes one. This order is the fastest: a correct program
+ * needs only one stage, and an incorrect program usually fails a stage quickly.
+ */
 async function byStages(
   program: readonly string[],
   stages: readonly Challenge[],
@@ -98,7 +110,10 @@ async function byStages(
   return lowest === undefined ? [] : [lowest];
 }
 
-/** The run that failed the stage above also fails this one, if this one could play it too. Proving it again can take 15 s. */
+/**
+ * Reuses the failure of a higher stage for `challenge`, if the same plan and the same problem apply to both stages.
+ * Returns undefined if they do not. This saves up to 15 s.
+ */
 function failedAlike(above: Explained, challenge: Challenge): Explained | undefined {
   const [found] = above.counterexamples;
   const isShared = (plan: Plan): boolean => isFaultFree(plan) || challenge.course.hasPartitions === true;
@@ -138,7 +153,7 @@ async function byStage(
   const findings = await search.finally(() => end.cancel());
   const explained = { ...findings, program, challenge, verdict: verdictOf(findings, check) };
   if (explained.verdict !== 'right' || !challenge.hasLimits || single !== undefined) return explained;
-  // It has the machine to itself, since its times count.
+  // This run measures latency, so it starts only after all other runs have finished.
   onStatus('measuring messages and latency, for 30 s');
   const settings = { program, check, stop, stage: challenge.name, keepsMessages: true };
   const measured = await simulate(courseOptions(challenge), { hostsOn: inRealTime }, settings);
@@ -155,6 +170,6 @@ function verdictOf({ counterexamples, inconclusive }: Findings, check: Check): J
 function verdictOnLimits({ results: { verdicts, figures } }: Checked, { name }: Challenge): Judgement {
   if (verdicts.maelstrom.valid === 'crashed') return 'broken';
   if (verdicts.maelstrom.valid === true && Object(figures?.['meets'])[name] === true) return 'right';
-  // The strict check excuses a latency that the machine may be to blame for.
+  // A missed limit only fails the program if the strict check agrees, because that check allows for a busy machine.
   return verdicts.strict.valid === false ? 'wrong' : 'undecided';
 }

@@ -1,8 +1,9 @@
 /**
- * Finds out which challenges a program answers, with as few starts as its way with unknown requests allows.
+ * Detects which challenges a program implements, by sending it requests from each of them.
  *
- * Programs treat a request that they do not know in many ways: they end, send an error, stay silent, or acknowledge it. So a
- * program knows a request if it treats that one differently from a request that nobody knows.
+ * Programs handle an unknown request in many ways: they exit, return an error, stay silent, or even acknowledge it. So
+ * we first send a nonsense request. A program knows a request type if it treats that type differently. Starting a
+ * process can be slow, so one process gets all the requests unless it exits or hangs.
  */
 import type { Body, OutgoingBody } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
@@ -19,12 +20,15 @@ import { Queue } from './scheduler.ts';
 import { playStepped } from './stepped.ts';
 
 export type Recognised =
-  /** Each challenge with its stages. A program that knows none is taken for a counter. */
+  /**
+   * The challenges that the program implements, each as a list of stages. If it implements none, it is assumed to be a
+   * counter.
+   */
   | { readonly kind: 'course'; readonly challenges: readonly (readonly Challenge[])[] }
-  /** One of Maelstrom's workloads that the course does not have. */
+  /** The program implements a Maelstrom workload that is not part of the course. */
   | { readonly kind: 'other'; readonly workload: string };
 
-/** How long a program may take to show that it knows a request. */
+/** How long to wait for the reply to a probe. */
 const PROBE_TIMEOUT_MS = 1000;
 const AT_ONCE = 4;
 const NONSENSE = { type: 'no_such_request', no_such_field: 1 };
@@ -33,18 +37,21 @@ const NONSENSE = { type: 'no_such_request', no_such_field: 1 };
 interface Reaction {
   readonly request: OutgoingBody;
   readonly reply: Body | undefined;
-  /** Without a reply: it ended, perhaps saying that it has no handler, or it stayed silent. */
+  /** What happened if there was no reply: the node exited saying that it has no handler, exited, or stayed silent. */
   readonly fate: 'no handler' | 'ended' | 'silent';
 }
 
-/** Requests for one node. Those before the last set it up. */
+/** A test of whether a node knows the last of `requests`. Any earlier requests set the node up, as `topology` does. */
 interface Probe {
   readonly requests: readonly OutgoingBody[];
-  /** The field of the last reply that has the result. */
+  /** The field in which the reply to the last request should carry its result. */
   readonly returns?: Field | undefined;
 }
 
-/** Sends requests to a fresh node: each after the answer to the one before, or without waiting for that. */
+/**
+ * Starts a node and sends it the requests. If `waits` is true, each request waits for the previous reply. Resolves with
+ * undefined if the node does not answer init.
+ */
 async function reactionsTo(
   requests: readonly OutgoingBody[],
   hosts: Hosts & { readonly stop: AbortSignal },
@@ -70,14 +77,17 @@ async function reactionsTo(
   const asked = exchanges.filter(({ request }) => isClient(request.src) && request.body['type'] !== 'init');
   return requests.map((request, at) => {
     const sent = asked[at]?.request;
-    // A reply without in_reply_to shows what the program knows, too.
+    // A reply without a valid in_reply_to still shows that the program knows the request.
     const stray =
       sent && all.find((each) => each.dest === sent.src && each.id > sent.id && !replies.has(each));
     return { request, reply: (asked[at]?.replies[0] ?? stray)?.exact.body, fate };
   });
 }
 
-/** What is left of a reaction without the names and values of its request. */
+/**
+ * Summarizes a reaction without the request's own type and values, so that reactions to different requests can be
+ * compared. If `isMirror` is true, the program copies request fields into its replies, and those are ignored.
+ */
 function shapeOf({ request, reply, fate }: Reaction, isMirror: boolean): string {
   if (reply === undefined) return fate;
   if (reply['type'] === 'error') return `error ${String(reply['code'])}`;
@@ -87,7 +97,7 @@ function shapeOf({ request, reply, fate }: Reaction, isMirror: boolean): string 
   return [reply['type'] === `${request.type}_ok` ? 'ok' : reply['type'], ...fields.toSorted()].join();
 }
 
-/** The first and the last request of a stage's simplest run. One with a result comes first. */
+/** Returns a probe for each request type in the stage's simplest plan. Probes that return a result come first. */
 function probesOf(stage: Challenge): Probe[] {
   const steps = planFrom(`${stage.first[0]}, ${stage.last} n0`, stage)?.steps.flat() ?? [];
   const asks = new Map(
@@ -102,10 +112,10 @@ function probesOf(stage: Challenge): Probe[] {
     .toSorted((a, b) => Number(!a.returns) - Number(!b.returns));
 }
 
-/** What the reactions to a probe show. */
+/** Evaluates the reactions to a probe, by comparing them with `unknown`, the reaction to a nonsense request. */
 function findingOf({ requests, returns }: Probe, reactions: readonly Reaction[], unknown: Reaction) {
   const isMirror = unknown.reply?.['no_such_field'] !== undefined;
-  // A request that was never sent, since the one before it ended the node, shows nothing.
+  // Skip a request that follows an unanswered one, because the node may have exited before it was sent.
   const known = reactions
     .filter((_, at) => at === 0 || reactions[at - 1]?.reply !== undefined)
     .filter((each) => shapeOf(each, isMirror) !== shapeOf(unknown, isMirror));
@@ -113,7 +123,8 @@ function findingOf({ requests, returns }: Probe, reactions: readonly Reaction[],
   const { in_reply_to: _, msg_id: __, ...fields } = last?.reply ?? {};
   const hasResult = returns?.valueOf(fields[returns.name]) !== undefined;
   const isKnown = last !== undefined && known.includes(last);
-  // A result under another name tells a broadcast's read from a counter's.
+  // A result of the right type in the wrong field earns half a point. It distinguishes a broadcast from a counter,
+  // which both have `read`.
   const isMisnamed =
     known.length > 0 && Object.values(fields).some((value) => returns?.valueOf(value) !== undefined);
   const score = known.length + (isMisnamed ? 0.5 : 0);
@@ -125,18 +136,18 @@ export async function recognise(given: Hosts, stop: AbortSignal): Promise<Recogn
   const candidates = challenges
     .map((stages) => stages.filter(({ hasLimits }) => !hasLimits))
     .map((stages) => ({ stages, probes: probesOf(stages[0] ?? counter) }));
-  // One node gets all requests, and then all again: an answer in the second round shows that none has ended or blocked it.
+  // One node gets all the requests twice. A reply in the second round shows that no request crashed or blocked it.
   const round = [NONSENSE, ...candidates.flatMap(({ probes }) => probes.flatMap(({ requests }) => requests))];
   const together = await reactionsTo([...round, ...round], hosts, false);
   const [unknown] = together ?? [];
-  // All challenges begin with the same init, and a program that fails there may take 10 s to do so.
+  // If init fails, probing again is pointless and could take another 10 s, because init is the same in all challenges.
   if (together === undefined || unknown === undefined) return { kind: 'course', challenges: [[counter]] };
   const hasSurvived = unknown.fate === 'silent' && together.slice(round.length).some(({ reply }) => reply);
 
   const queue = new Queue(AT_ONCE);
   const alone = async (requests: readonly OutgoingBody[]): Promise<readonly Reaction[]> =>
     (await queue.run(() => reactionsTo(requests, hosts, true))) ?? [];
-  // A node that has answered nothing may have ended at a later request, or have been slower than those that followed.
+  // If the node exited, a later request may have caused that. The nonsense request is then repeated on a fresh node.
   const isClear = hasSurvived || unknown.reply !== undefined || unknown.fate === 'no handler';
   const reference = isClear ? Promise.resolve([unknown]) : alone([NONSENSE]);
   const findingsOf = (probes: readonly Probe[]) =>
@@ -159,7 +170,8 @@ export async function recognise(given: Hosts, stop: AbortSignal): Promise<Recogn
       return { stages, findings: [...first, ...(await findingsOf(isOpen ? probes.slice(1) : []))] };
     }),
   );
-  // Counters and broadcasts both have `read`, and nodes of one challenge may use the names of another among themselves.
+  // A challenge also counts if the program knows all its requests but returns no valid result. Requests that belong to
+  // a challenge with valid results are excluded, because counters and broadcasts both have `read`.
   const claimed = new Set(
     all.flatMap(({ findings }) => findings.flatMap((each) => (each.isSolved ? [each.type] : []))),
   );
@@ -183,7 +195,7 @@ export async function recognise(given: Hosts, stop: AbortSignal): Promise<Recogn
   const sure = answered.filter((each) => !isLike(each, other?.like));
   if (sure.length > 0) return { kind: 'course', challenges: sure.map(({ stages }) => stages) };
   if (other !== undefined) return { kind: 'other', workload: other.name };
-  // Some programs answer every request as they answer their own.
+  // Nothing matched clearly, so choose the closest challenge. Some programs give the same reply to every request.
   const scoreOf = ({ findings }: (typeof all)[number]): number =>
     findings.reduce((sum, { score }) => sum + score, 0);
   const [likeliest] = all.filter((each) => scoreOf(each) > 0).toSorted((a, b) => scoreOf(b) - scoreOf(a));

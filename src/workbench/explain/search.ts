@@ -1,8 +1,9 @@
 /**
- * Looks for a run in which a program does something wrong in one challenge, and shrinks it.
+ * Searches for a run in which a program fails one stage of a challenge, and shrinks that run.
  *
- * Written plans find the usual mistakes at once, and generated runs beside them find those that nobody has thought of. A program
- * passes or fails by what the course's command can cause, and Maelstrom judges. The other levels give warnings.
+ * Small written plans find the common mistakes quickly, and long generated runs find the ones that nobody anticipated.
+ * Only problems at the level `required` fail a program: those that the course's command can cause and that Maelstrom
+ * checks. Problems at the other levels are warnings.
  */
 import { type Challenge, type Level, LEVELS } from '../challenges/challenge.ts';
 import { Interrupted } from '../hosts/host.ts';
@@ -20,16 +21,16 @@ import { shrink } from './shrink.ts';
 
 /** The results of a search. */
 export interface Findings {
-  /** One of the level `required`, or else one for each level and cause, the most important first. */
+  /** The problem that fails the program or, if there is none, one warning per level and cause, most important first. */
   readonly counterexamples: readonly Diagnosed[];
   readonly passed: readonly Plan[];
   /** The plans whose attempt was inconclusive, and those that were left when the budget ended the search. */
   readonly inconclusive: readonly plans.TestCase[];
-  /** The requests in the generated runs that passed. */
+  /** The total number of requests in the generated runs that passed. */
   readonly generated: number;
-  /** How many plans that could only warn were left out, since the program starts slowly. */
+  /** How many plans were skipped because the program starts slowly. Such plans can only produce warnings. */
   readonly leftOut: number;
-  /** The plans that passed, with their runs. */
+  /** The attempts that passed, keyed by level and plan text, so that a lower stage can reuse them. */
   readonly attempts: ReadonlyMap<string, Attempt>;
 }
 
@@ -57,14 +58,17 @@ interface Scope {
 const withCause = async (found: Counterexample, context: Context): Promise<Diagnosed> =>
   context.skipsCauses ? { ...found, cause: undefined } : diagnose(found, context);
 
-/** Right programs get this too, so it must not read as a verdict. The reason comes first, since a status line is cut at its end. */
+/**
+ * Returns the status line for a suspected problem. It must not sound like a verdict, because correct programs see it
+ * too. The reason for waiting comes first, because a long line is truncated.
+ */
 const statusOf = (found: Counterexample): string =>
   `${maySettle(found) ? 'waiting up to 10 s, as timers may mend this' : 'checking whether this happens in real time'}: ${found.problem.split('\n')[0]}`;
 
-/** A race does not show in every run. */
+/** How often --plan runs a long plan that passes, because a race does not show in every run. */
 const TRIES_OF_LONG = 3;
 
-/** Plays one plan, for the last answers and for all. */
+/** Runs a single plan for --plan. If it passes what Maelstrom demands, it is also checked at the level `strict`. */
 export async function searchPlan(plan: Plan, given: Context): Promise<Findings> {
   const { challenge } = given;
   const onSuspected = (found: Counterexample): void => given.onStatus?.(statusOf(found));
@@ -91,8 +95,9 @@ export async function searchPlan(plan: Plan, given: Context): Promise<Findings> 
 }
 
 /**
- * Tries the plans of some levels, those that find most for their starts first: the simplest, the other small ones that decide,
- * the loads, those that can only warn, and the bursts. After a counterexample at `required`, the others prove nothing.
+ * Runs the plans of the given levels. Starting a process is the main cost, so the plans that find the most bugs per
+ * process go first: the simplest plan, the other small required plans, the loads, the plans that can only warn, and the
+ * bursts. Once a required plan has failed, the plans after it are cancelled.
  */
 export async function findCounterexamples(
   context: Context,
@@ -109,7 +114,7 @@ export async function findCounterexamples(
       casesOf(plans.loadsOf(challenge, simplest)),
       new Queue(Infinity),
     ));
-  // The loads take longest, so they do not wait for a simplest plan that waits for timers.
+  // The loads take longest, so they start early if the simplest plan is only waiting for timers.
   if (challenge.nodes > 1) search.onLongWait = () => void tryLoads().catch(() => {});
   try {
     const [simplest] = await search.tryAll(RANKS.first, casesOf(challenge.first.slice(0, 1)));
@@ -120,7 +125,7 @@ export async function findCounterexamples(
   return search.end();
 }
 
-/** Tries the plans that depend on what the program did in the simplest one. */
+/** Runs all plans after the simplest one. Which of them are needed depends on what the program did in `simplest`. */
 async function tryOthers(
   search: Search,
   challenge: Challenge,
@@ -156,7 +161,7 @@ async function tryOthers(
   };
   const others = levels.flatMap((level) => casesOf(level, plans.othersOf(challenge, level, simplest)));
   const warning = others.filter((each) => !isRequired(each));
-  // A burst takes all cores. It would drown in messages without end.
+  // Bursts start last, because they use all CPU cores. They are skipped if the nodes already send messages forever.
   const bursts = simplest.isEndless || challenge.hasLimits ? [] : plans.burstsOf(challenge);
   const turn = (atOnce?: number): Promise<void> => queue.run(async () => {}, atOnce);
   await search.settled([
@@ -170,7 +175,10 @@ async function tryOthers(
 
 const isRequired = ({ level }: Pick<Counterexample, 'level'>): boolean => level === 'required';
 
-/** Plans run side by side. Of those that fail, the one with the lowest rank is told, whichever ends first. */
+/**
+ * The order of the groups of plans. If several plans fail in parallel, the one with the lowest rank is reported, so the
+ * result does not depend on which finished first.
+ */
 const RANKS = {
   first: 0,
   afterStart: 100,
@@ -181,13 +189,16 @@ const RANKS = {
   bursts: 410,
 };
 
-/** A program that takes longer to start gets only one plan of each level that can only warn. */
+/** A program that takes longer than this to start gets only one small plan for each level that can only warn. */
 const SLOW_START_MS = 250;
 
-/** Timers up to this length go off early while other plans have their turn. */
+/** Timers up to this length are likely to fire early if several plans compete for the CPU. */
 const SHORT_MS = 100;
 
-/** How many plans may have something to do at once: fewer if the program has short intervals, and one if it has short time-outs. */
+/**
+ * Returns how many plans may be busy at once: four normally, two if the program has short intervals, and one if it has
+ * short timeouts.
+ */
 const atOnceAfter = ({ shortestTimerMs, hasTimers }: PlanTrace): number =>
   shortestTimerMs > SHORT_MS ? 4 : hasTimers ? 2 : 1;
 
@@ -195,7 +206,7 @@ interface Trial extends plans.TestCase {
   readonly rank: number;
   readonly abort: AbortController;
   result?: Attempt;
-  /** The problem that it is confirming. */
+  /** The problem that this trial is trying to confirm. */
   suspected?: Counterexample;
 }
 
@@ -208,12 +219,12 @@ class Search {
   readonly #scope: Scope;
   readonly #levels: readonly Level[];
   readonly #trials: Trial[] = [];
-  /** How long the program needed until its answers were right. */
+  /** The longest time to settle that a plan has needed so far. Undefined until a plan has passed. */
   #settleMs: number | undefined;
-  /** Whether a run had messages without end. */
+  /** Whether the nodes kept sending each other messages forever in some run. */
   #wasEndless = false;
   #leftOut = 0;
-  /** Ends what is left to try, without a verdict. */
+  /** Aborting this cancels the remaining plans, which then count as inconclusive. */
   readonly #givenUp = new AbortController();
 
   constructor(context: Context, levels: readonly Level[], scope: Scope) {
@@ -222,7 +233,7 @@ class Search {
     this.#levels = levels;
   }
 
-  /** Plays plans, with ranks from `rank` on. Resolves with the traces of those that did not fail. */
+  /** Runs the plans, giving them consecutive ranks from `rank`. Resolves with the traces of those that did not fail. */
   async tryAll(
     rank: number,
     testCases: readonly plans.TestCase[],
@@ -233,7 +244,7 @@ class Search {
     const trials: Trial[] = [];
     for (const [at, { level, plan }] of testCases.entries()) {
       if (!this.#levels.includes(level) || (this.#scope.isSmallOnly && isLong(plan))) continue;
-      // A burst from a crowd can fail a program, by a race.
+      // Long plans are never skipped, because a data race in a burst with extra clients can still fail the program.
       const isSpare =
         level !== 'required' && !isLong(plan) && this.#trials.some((trial) => trial.level === level);
       const trial = { level, plan, rank: rank + at, abort: new AbortController() };
@@ -247,7 +258,9 @@ class Search {
     );
   }
 
-  /** Waits for all, so that no process is left behind if one rejects. */
+  /**
+   * Waits for all the work. If one part rejects, cancels the rest and waits for it, so that no process is left running.
+   */
   async settled(work: readonly Promise<unknown>[]): Promise<void> {
     await Promise.all(work).catch(async (error: unknown) => {
       this.#givenUp.abort();
@@ -257,7 +270,7 @@ class Search {
   }
 
   async end(): Promise<Findings> {
-    // Inconclusive plans that decide get a second attempt, each with the machine to itself.
+    // An inconclusive plan that could fail the program gets a second attempt, now that nothing else is running.
     for (const trial of this.#inOrder().filter(({ level }) => decides(level, this.#context.check)))
       if (trial.result?.kind === 'inconclusive' && !this.#failure()) await this.#try(trial, new Queue(1));
     const trials = this.#inOrder();
@@ -289,7 +302,10 @@ class Search {
     return this.#inOrder().flatMap(problemIn).find(isRequired);
   }
 
-  /** Resolves with a warning for each level and cause, or with a failure alone if a shrunk run needs no more than the course has. */
+  /**
+   * Resolves with one warning for each level and cause. If a warning shrinks to a plan that the course's command could
+   * also cause, it becomes a failure, and only that failure is returned.
+   */
   async #warnings(passed: readonly Trial[]): Promise<Diagnosed[]> {
     const { challenge } = this.#context;
     const context = this.#currentContext();
@@ -363,7 +379,7 @@ class Search {
     this.#context.onStatus?.(suspected ? statusOf(suspected) : `${played} played${waits}`);
   }
 
-  /** Ends the plans that could only find what would not be told. */
+  /** Once a required plan has failed, cancels the plans whose results would not be reported. */
   #abortNeedless(): void {
     const failed = this.#inOrder().find((trial) => problemIn(trial).some(isRequired));
     if (failed === undefined) return;
@@ -372,7 +388,10 @@ class Search {
   }
 }
 
-/** Keeps the first of each level and cause. One without a cause has to be a new kind of problem. */
+/**
+ * Removes duplicates, keeping the first problem of each level and cause. A problem without a cause is kept only if no
+ * earlier problem is of the same kind.
+ */
 function distinct(all: readonly Diagnosed[]): Diagnosed[] {
   const repeats = (found: Diagnosed, other: Diagnosed): boolean =>
     found.cause

@@ -6,7 +6,7 @@ import type { Challenge, Level } from '../challenges/challenge.ts';
 import { type Plan, planFrom, sharedNode } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 
-/** A plan, and what a program is held to in it. */
+/** A plan, and the level at which its run is checked. */
 export interface TestCase {
   readonly level: Level;
   readonly plan: Plan;
@@ -23,7 +23,9 @@ export const testCasesOf = (
     return plan === undefined ? [] : [{ level: levelOf(plan, challenge, level), plan }];
   });
 
-/** The level of a plan: `clients` if it needs more clients at one node than the course has. */
+/**
+ * Returns `level`, except that a required plan becomes `clients` if it has more clients at one node than the course.
+ */
 export function levelOf(
   plan: Plan,
   { course: { clients = 1 } }: Challenge,
@@ -35,7 +37,7 @@ export function levelOf(
 
 const MAX_HITS = 4;
 
-/** The plans in which one message of a plan that has passed is hit. */
+/** Returns variations of a plan that has passed. Each variation loses or delays one of the messages in its trace. */
 export const variationsOf = (
   { variations }: Challenge,
   level: Level,
@@ -49,20 +51,32 @@ export const variationsOf = (
         .slice(0, MAX_HITS),
     );
 
-/** The further plans of a level. Faults between nodes change nothing for nodes that have sent each other no message. */
+/**
+ * Returns the challenge's additional plans for a level. Plans that delay messages between nodes are left out if the
+ * nodes sent each other nothing in the simplest plan.
+ */
 export const othersOf = ({ plans }: Challenge, level: Level, simplest: PlanTrace): readonly string[] =>
   (plans[level] ?? []).filter((plan) => simplest.events.some(isPeerMessage) || !plan.startsWith('delay'));
 
-/** Nodes that send no messages show their mistakes soon. Races between messages take some thousand requests. */
+/**
+ * The loads without partitions. The short one is enough for nodes that send no messages, whereas a race between
+ * messages can take thousands of requests to show.
+ */
 const [SHORT_LOAD, LONG_LOAD] = ['load 2000', 'load 8000'];
-/** The nodes reach each other at first. The pause at the end lets the partition lose what timers send after the last request. */
+/**
+ * A partition of 10 s, which is Maelstrom's average. It outlasts the requests, so it also drops what timers send after
+ * the last request, and no later request can repair the loss.
+ */
 const LONG_PARTITION = 'load 9000 + pause 1500 + partition n0, pause 2500';
 /** Requests continue after this partition heals, when the nodes have to cope with a backlog of 9 s. */
 const HEALED_PARTITION = 'load 11500 + pause 1000 + partition n0 + pause 9000 + heal';
-/** With so many clients at a node, it has work for all its threads while the workbench waits. */
+/** The number of clients per node in the second burst. It is enough to keep all of a node's threads busy. */
 const CROWD = 200;
 
-/** Until it has started, a program may refuse all that would show something wrong. */
+/**
+ * Returns the step `rest` as a prefix for plans if the program refused its first request, and '' otherwise. Such a
+ * program may need time to get ready, for example to elect a leader, and its errors would hide any bug.
+ */
 export const beforehandOf = (simplest: PlanTrace | undefined): string =>
   simplest === undefined || simplest.operations[0]?.outcome === 'ok' ? '' : 'rest, ';
 
@@ -86,12 +100,18 @@ export function loadsOf(challenge: Challenge, simplest: PlanTrace | undefined): 
   return loads.map((load) => `${beforehandOf(simplest)}${load}`);
 }
 
-/** Each cut lasts for a few requests of the slowest course. There are so many of single nodes at most, and of halves. */
+/**
+ * The length of each short partition. It covers a few requests even at the course's lowest rate. At most `SINGLES` of
+ * these partitions isolate one node, and `HALVES` of them split the cluster in half.
+ */
 const CUT_MS = 900;
 const SINGLES = 4;
 const HALVES = 2;
 
-/** Cuts off the nodes other than n0 in turn, and then halves. The last cut outlasts the load, so that no later request mends it. */
+/**
+ * Returns a load with a series of short partitions, which isolate single nodes other than n0 and then half of the
+ * cluster. The last partition outlasts the load, so no later request can repair a lost message.
+ */
 function changingPartitions(count: number): string[] {
   if (count < 3) return [];
   const random = streams(1)('cuts');
@@ -107,7 +127,10 @@ function changingPartitions(count: number): string[] {
   return [`load ${CUT_MS * cuts.length} + ${steps}, pause ${CUT_MS}`];
 }
 
-/** Runs with as many requests as the course has, at once: from its clients, and from a crowd. */
+/**
+ * Returns two plans that send requests as fast as possible: the course's number of requests from the course's clients,
+ * and twice as many from `CROWD` clients per node.
+ */
 export function burstsOf({ course: { rate, seconds } }: Challenge): readonly string[] {
   return [`burst ${rate * seconds}`, `burst ${2 * rate * seconds} by ${CROWD}`];
 }

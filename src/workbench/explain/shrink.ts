@@ -1,9 +1,10 @@
 /**
  * Makes a counterexample smaller.
  *
- * A long run is first written down as a small plan: the requests around its problem. If that passes, the problem needed a lucky
- * order of messages, so each message is delayed in turn. Then requests, keys, clients and faults are left out while the plan
- * fails. The verdict stands by then, so a wrong answer that lasts is enough for a candidate (policy.ts).
+ * A long run is first converted to a small plan that contains only the requests around its problem. If that plan
+ * passes, the problem needs a particular order of messages, so each message is delayed in turn. Then requests, keys,
+ * clients and faults are removed for as long as the plan still fails. The program has already failed by then, so these
+ * candidate plans need less proof than usual (see policy.ts).
  */
 import { systemClock } from '../../common/runtime/system.ts';
 import { isNode } from '../hosts/addresses.ts';
@@ -17,12 +18,12 @@ import { levelOf } from './select-plans.ts';
 import { KEY, requestsFor, slicesOf, stepsFor } from './slices.ts';
 
 /**
- * No further candidate begins after the first time, and all end at the second. In real time, one may wait for a partition twice,
- * and 10 s more.
+ * No new candidate starts after `BUDGET_MS`, and running candidates are aborted at `LIMIT_MS`. The limit is high
+ * because in real time a candidate may run twice, each time with a long partition, and then settle for 10 s.
  */
 const [BUDGET_MS, LIMIT_MS] = [6000, 38_000];
 const AT_ONCE = 3;
-/** Only the first messages of a plan are delayed. */
+/** The number of messages, from the start of a plan, that are each tried with a delay. */
 const MAX_DELAYED = 30;
 
 /** Resolves with the smallest counterexample that is found in time. `passed` has plans that need not be tried. */
@@ -33,7 +34,7 @@ export async function shrink(
 ): Promise<Counterexample> {
   const { plan } = found.trace;
   const { first, afterStart } = found.challenge;
-  // Written plans are ordered by size, so the short ones cannot shrink.
+  // Do not shrink the challenge's simplest plans, or any plan with only two requests. Smaller ones have already run.
   if (!isLong(plan) && (requestsIn(plan) <= 2 || [...first, afterStart].includes(plan.text))) return found;
   const late = new AbortController();
   const timer = systemClock.after(LIMIT_MS, () => late.abort());
@@ -43,7 +44,7 @@ export async function shrink(
     const small = isLong(plan) ? await shrinker.writtenDown() : found;
     if (small === undefined) return found;
     const smallest = await shrinker.smallest(small);
-    // What fails in a few steps with the course's clients does not need the pace of a burst.
+    // If the smallest plan needs no more clients than the course has, the warning becomes a failure.
     return found.level === 'clients'
       ? atLevel(smallest, levelOf(smallest.trace.plan, found.challenge))
       : smallest;
@@ -69,19 +70,20 @@ class Shrinker {
     return next === undefined ? found : this.smallest(next);
   }
 
-  /** Resolves with a small plan that fails as the long run did. */
+  /** Resolves with a small plan that fails like the long run, or with undefined if none is found. */
   async writtenDown(): Promise<Counterexample | undefined> {
     const { trace, challenge } = this.#found;
     const selections = slicesOf(this.#found);
     const slices = selections.map((slice) => stepsFor(slice, trace, challenge));
-    // A race needs no partition. A late message holds up all behind it, so the first operation gets a node to itself. The same
-    // request at another node comes before it, since checkers miss a gap at the very beginning.
+    // Prepare a plan for reproducing a race with a delay. A delayed message blocks all later messages on its link, so
+    // the first operation moves to n0 and the others to the last node. A copy of the first operation goes before them,
+    // because checkers cannot detect a gap at the very start of a log.
     const involved = involvedIn(this.#found).filter(({ final }) => !final);
     const apart = [...involved.slice(0, 1), ...involved].map((each, at) => ({
       ...each,
       node: trace.nodeIds.at(at === 1 ? 0 : -1) ?? each.node,
     }));
-    // In real time, a plan with the partition takes 10 s, so the few requests come first without it.
+    // Try the involved requests without the partition first, because a plan with it takes 10 s in real time.
     const few = requestsFor(selections[0] ?? [], challenge);
     return (
       (await this.firstFailing([few, ...slices.slice(0, -2).flat()])) ??
@@ -91,21 +93,23 @@ class Shrinker {
     );
   }
 
-  /** Lets requests begin one after the other, and holds up each message in turn until all have begun. */
+  /**
+   * Starts the requests at short intervals, and tries delaying each message in turn until all requests have started.
+   */
   async #withDelay(groups: Groups): Promise<Counterexample | undefined> {
     const steps = groups.flat();
     const apart = steps.flatMap((step, at) => (at === 0 ? [step] : [`pause ${SLOT_MS}`, step]));
     const undelayed =
       this.#found.trace.counted.length === 0 ? undefined : await this.#attempt([apart], undefined);
     if (undelayed?.kind === 'failed') return undelayed.counterexample;
-    // A late answer of a store does the same as the late message that follows it.
+    // Only messages from nodes are delayed. Delaying a store's reply has the same effect as delaying the next request.
     const places = (undelayed?.trace.counted ?? []).flatMap(({ src }, at) => (isNode(src) ? [at + 1] : []));
     return this.firstFailing(
       places.slice(0, MAX_DELAYED).map((place) => [[`delay ${place} by ${SLOT_MS * steps.length}`], apart]),
     );
   }
 
-  /** Tries candidates side by side, and resolves with the first in their order that fails. */
+  /** Runs the candidates in parallel, and resolves with the failure of the earliest one in the list that fails. */
   async firstFailing(candidates: Iterable<Groups>): Promise<Counterexample | undefined> {
     const queue = new Queue(AT_ONCE);
     const others = new AbortController();
@@ -134,7 +138,10 @@ class Shrinker {
     }
   }
 
-  /** Resolves with undefined if the candidate is not played to its end, or demands more than the original. */
+  /**
+   * Runs one candidate. Resolves with undefined if the candidate is invalid, is out of time or aborted, or needs more
+   * clients than the original plan.
+   */
   async #attempt(
     groups: Groups,
     needless: AbortSignal | undefined,
@@ -148,9 +155,9 @@ class Shrinker {
     const signals = [needless ?? [], stop ?? []].flat();
     const context: Context = {
       ...this.#context,
-      // A plan that fails with the course's clients turns a warning into a failure, so it needs all second runs.
+      // A candidate for a `clients` warning can turn it into a failure, so it needs the full proof.
       shrinksFor: level === 'clients' ? 'verdict' : 'example',
-      // As with --plan, so that the command of the result shows the same.
+      // Settle at least as long as --plan does, so that the printed command reproduces the result.
       settleMs: Math.max(SETTLE_MS, this.#context.settleMs ?? 0),
       onWait,
       stop: AbortSignal.any(signals),
@@ -158,7 +165,7 @@ class Shrinker {
     const result = await attempt({ level, plan }, context).catch((error: unknown) => {
       if (!(error instanceof Interrupted)) throw error;
     });
-    // A warning must not shrink to another one, which has a line of its own.
+    // A warning must not shrink into a different kind of warning, which is reported separately.
     const isOther =
       level === 'strict' &&
       result?.kind === 'failed' &&
@@ -174,7 +181,7 @@ function* smaller(groups: Groups): Generator<Groups> {
     let index = 0;
     return groups.map((group) => tidy(group.flatMap((step) => change(step, index++))));
   };
-  // One client in place of several.
+  // First try running the steps one after another instead of concurrently.
   if (groups.some((group) => group.length > 1))
     yield steps.filter((step) => step !== `pause ${SLOT_MS}`).map((step) => [step]);
   for (let size = Math.ceil(steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2))
@@ -188,7 +195,7 @@ function* smaller(groups: Groups): Generator<Groups> {
   }
 }
 
-/** Drops the pauses that no longer lie between two requests. */
+/** Removes the short pauses in a group that no longer separate two requests. */
 const tidy = (group: readonly string[]): readonly string[] =>
   group.filter(
     (step, at) => step !== `pause ${SLOT_MS}` || (at > 0 && at < group.length - 1 && group[at + 1] !== step),

@@ -1,7 +1,8 @@
 /**
- * Conducts one whole run without a record on disk, and checks it.
+ * Performs one whole run and checks it, without writing anything to disk.
  *
- * In virtual time, the options, which include the seed, determine everything. Hosts with a clock of their own run in real time.
+ * In virtual time, the options and their seed determine the run completely. If the hosts provide their own clock, the
+ * run takes place in real time.
  */
 import type { Delivery } from '../../common/sim/network.ts';
 import { VirtualClock } from '../../common/sim/virtual-clock.ts';
@@ -12,17 +13,17 @@ import { type CreateNode, type HostsOn, inMemory } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
 import { Run } from '../run/run.ts';
 
-/** The settings of a simulation besides the options of its run. */
+/** The settings of a simulation that are not part of its `RunOptions`. */
 interface SimulationSettings {
-  /** The program that results.json names. */
+  /** The program and its arguments, as recorded in the results. */
   readonly program?: readonly string[];
-  /** The check that decides. */
+  /** The check that determines whether the run is valid. The default is `strict`. */
   readonly check?: Check;
-  /** The stage that the user has named. */
+  /** The stage that the user asked for with --challenge, if any. */
   readonly stage?: string;
   readonly onDelivery?: (delivery: Delivery) => void;
   readonly keepsMessages?: boolean;
-  /** Ends the run early. */
+  /** Aborting this signal ends the run early. */
   readonly stop?: AbortSignal;
 }
 

@@ -1,19 +1,25 @@
-/** Selects requests of a long run, and writes them down as the steps of a small plan. */
+/** Selects the requests around the problem of a long run, and converts them to the steps of a small plan. */
 import type { Challenge } from '../challenges/challenge.ts';
 import { type Groups, MAX_PAUSE_MS, type Plan } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import type { Operation } from '../run/trace.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
 
-/** The numbers of earlier writes, and of earlier requests of any kind, that are tried beside those with the problem. */
+/**
+ * How much history is tried along with the failing requests: the last `FEW` or `MANY` writes, or the last `ALL`
+ * requests of any kind.
+ */
 const [FEW, MANY, ALL] = [3, 20, 60];
 
 const wordsOf = ({ f, fields }: Operation, { requests }: Challenge): readonly string[] =>
   requests[f]?.words?.(fields) ?? [];
-/** The number of a key in a word of a plan. */
+/** Matches the key's number in a word of a plan, such as the 7 in `k7` or `w7`. */
 export const KEY = /(?<=^[a-z])\d+$/;
 
-/** Growing selections of the requests of a long run: those with the problem, and ever more of those before them. */
+/**
+ * Returns increasingly large selections of a long run's requests. The first has only the requests that are involved in
+ * the problem, and each later one adds more of the requests before them.
+ */
 export function slicesOf(found: Counterexample): Operation[][] {
   const { trace, challenge } = found;
   const involved = involvedIn(found);
@@ -42,7 +48,10 @@ export function slicesOf(found: Counterexample): Operation[][] {
   );
 }
 
-/** Writes operations as steps, with keys numbered from 1. Those that overlapped begin together. */
+/**
+ * Converts operations to the steps of a plan, renumbering their keys from 1. Operations that overlapped in time start
+ * together.
+ */
 export function requestsFor(operations: readonly Operation[], challenge: Challenge): Groups {
   const keys = new Map<string, string>();
   const renamed = (key: string): string =>
@@ -60,7 +69,10 @@ export function requestsFor(operations: readonly Operation[], challenge: Challen
   );
 }
 
-/** The same in the partition that was on at the last request, and in the next one, which a timer may have met. */
+/**
+ * Converts operations to plans that include the long run's faults. There is one plan for the fault that was active at
+ * the last operation, and one for the next fault, which may have dropped a message that a timer sent later.
+ */
 export function stepsFor(operations: readonly Operation[], trace: PlanTrace, challenge: Challenge): Groups[] {
   const rest = trace.plan.steps.flat().some(({ f }) => f === 'rest') ? [['rest']] : [];
   const requests = requestsFor(operations, challenge);
@@ -68,13 +80,16 @@ export function stepsFor(operations: readonly Operation[], trace: PlanTrace, cha
   const cuts = cutsIn(trace.plan).filter(({ endMs }) => endMs > lastMs);
   if (cuts.length === 0) return [[...rest, ...requests]];
   return cuts.slice(0, 2).map(({ step, endMs }) => {
-    // It goes on for as long after the last request as it did in the long run.
+    // The fault lasts as long after the last request as it did in the long run.
     const ms = Math.min(MAX_PAUSE_MS, 1000 * Math.ceil((endMs - lastMs) / 1000));
     return [...rest, [step], ...requests, [`pause ${ms}`]];
   });
 }
 
-/** The cuts of a plan, each with the time from its first request to the next `heal`, or to its end. */
+/**
+ * Returns the partitions, store isolations and kills in a plan. `endMs` is when the fault ends, measured from the start
+ * of the plan: at the next `heal`, or when the plan ends.
+ */
 function cutsIn({ steps }: Plan): { readonly step: string; endMs: number }[] {
   const cuts: ReturnType<typeof cutsIn> = [];
   let atMs = 0;

@@ -1,4 +1,4 @@
-/** Tells people a run in which something is wrong: its story, the problem, its cause, the remedy, and how to repeat it. */
+/** Formats a failed run for the user: its story, the problem, the cause, the fix, and the command that repeats it. */
 import { wrap } from '../../common/runtime/fold.ts';
 import type { Cause } from '../causes/causes.ts';
 import { TEXT_LENGTH } from '../causes/protocol.ts';
@@ -10,21 +10,24 @@ import { linesOf } from './excerpt.ts';
 
 export const NAME = 'g-counter-workbench';
 
-/** How people reach the workbench and its manual from where they are. */
+/** How to refer to the workbench and its manual from the user's current directory. */
 export interface Reach {
-  /** The workbench as they type it. */
+  /** The command that starts the workbench. */
   readonly command: string;
-  /** The path of a section of the manual, such as `docs/diagnoses.md#stale-read`; undefined if that is not there. */
+  /**
+   * Returns the path to a section of the manual, given a name such as `docs/diagnoses.md#stale-read`. Returns undefined
+   * if the manual is not installed.
+   */
   readonly pageOf: (docs: string) => string | undefined;
 }
 
 export const reached = (command: string, reach: Reach): string => command.replace(NAME, () => reach.command);
 
-/** The run for people. `program` is the program with its arguments. */
+/** Describes a failed run for the user. `program` is the program's path followed by its arguments. */
 export function smallestRun(found: Diagnosed, program: readonly string[]): SmallestRun {
   const { challenge, trace, problem, cause } = found;
   const plan = trace.plan.text;
-  // Without a name, `explain` takes the first stage in which the plan means something.
+  // --challenge can be left out if this is the first stage in which the plan is valid, because that is the default.
   const isImplied = challengesOf(plan)[0]?.name === challenge.name;
   const command = commandToExplain(program, { plan, challenge: isImplied ? undefined : challenge.name });
   const story = linesOf(found).map(({ text }) => text);
@@ -34,7 +37,7 @@ export function smallestRun(found: Diagnosed, program: readonly string[]): Small
 
 export const diagramOf = (found: Diagnosed): Row[] => linesOf(found).flatMap(({ rows }) => rows);
 
-/** The command that finds the smallest run of a program that fails, or repeats one. */
+/** Returns the command line that runs `explain` on a program, optionally for one stage or one plan. */
 export function commandToExplain(
   [bin = '', ...args]: readonly string[],
   { challenge, plan }: { readonly challenge?: string | undefined; readonly plan?: string } = {},
@@ -49,30 +52,30 @@ export function commandToExplain(
   return `${NAME} ${commandLine(words)}`;
 }
 
-/** What happened in a small run, why, and what to change. */
+/** Returns the lines that show what happened in a failed run, why it happened, and what to change. */
 export const smallestLines = (
   { story, problem, advice, command }: SmallestRun,
   cause: Cause | undefined,
   reach: Reach,
 ): string[] => [
   ...(story.length === 0 ? [] : [...story.map((line) => `  ${line}`), '']),
-  // A breach of the protocol is the problem itself, and its cause quotes the beginning.
+  // Leave out the problem if the cause already quotes it, as it does for a protocol violation.
   ...(cause?.evidence.includes(problem.slice(0, TEXT_LENGTH)) ? [] : problemLines(problem)),
   ...(cause === undefined
     ? []
     : [...wrap(`Why: ${cause.evidence}`), ...wrap(`Try: ${cause.remedy}`), ...moreLines(cause, reach)]),
   ...(advice === undefined ? [] : wrap(`Try: ${advice}`)),
-  // Whole, since people paste it.
+  // This line is not wrapped, because users copy and paste it.
   `Again: ${reached(command, reach)}`,
 ];
 
-/** A stack trace follows some problems. Its paths stay whole, since people open them. */
+/** Wraps the first line of a problem. A stack trace after it is not wrapped, so that its file paths stay clickable. */
 function problemLines(problem: string): string[] {
   const [sentence = '', ...trace] = problem.split('\n');
   return [...wrap(sentence, ''), ...trace];
 }
 
-/** The section of the manual, if that is there. */
+/** Returns the line that points to the cause's section of the manual, or nothing if the manual is not installed. */
 export function moreLines({ docs }: Cause, { pageOf }: Reach): string[] {
   const page = pageOf(docs);
   return page === undefined ? [] : [`More: ${page}`];

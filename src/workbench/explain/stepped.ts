@@ -1,13 +1,15 @@
-/** Plays a plan in lockstep if the program allows that, and in real time otherwise. */
+/** Runs a plan in lockstep if the program allows that, and in real time otherwise. */
 import type { Hosts, HostsOn } from '../hosts/host.ts';
 import { NeverIdle } from '../hosts/lockstep.ts';
 import type { Plan } from '../run/plan.ts';
 import { type PlanOptions, type PlanTrace, runPlan } from '../run/planned-run.ts';
 
-/** A program whose node keeps one small run waiting for longer is judged sooner in real time. */
+/**
+ * If one node is busy for longer than this in a small run, the program is judged in real time, which is then faster.
+ */
 const BUDGET_MS = 2000;
 
-/** The programs that lockstep has waited for in vain. */
+/** The programs for which lockstep has already given up. Their later plans go straight to real time. */
 const neverIdle = new WeakSet<HostsOn>();
 
 export async function playStepped(plan: Plan, options: PlanOptions & Hosts): Promise<PlanTrace> {

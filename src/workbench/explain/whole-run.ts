@@ -1,4 +1,6 @@
-/** Explains a whole run: names the causes that its messages show, and adds the smallest run that fails. */
+/**
+ * Explains a whole run of `test` or `simulate`: adds the causes that its messages show, and the smallest failing run.
+ */
 import { systemClock } from '../../common/runtime/system.ts';
 import { causesFrom } from '../causes/causes.ts';
 import { protocolCauses } from '../causes/protocol.ts';
@@ -11,14 +13,15 @@ import { findCounterexamples } from './search.ts';
 import { simulate } from './simulation.ts';
 import { diagramOf, smallestRun } from './smallest-run.ts';
 
-/** Resolves with the run, the causes that its messages show, and the smallest run that fails. */
+/** Resolves with the run, after adding causes and, if anything went wrong, the smallest failing run to its results. */
 export async function explainRun(
   run: Checked,
   options: RunOptions,
   hosts: Hosts & { readonly stop?: AbortSignal },
 ): Promise<Checked> {
   const results = await withCauses(run, options);
-  // A program with a wrong answer that Maelstrom overlooks may have been lucky. A missed limit shows in no small run.
+  // Also search if only the strict check found a wrong answer, because the program may have passed Maelstrom's check by
+  // luck. Do not search if it only missed a limit, because no small run can show that.
   const isWrong =
     results.verdicts.maelstrom.valid !== true || run.problems.length + run.trace.protocolProblems.length > 0;
   return { ...run, results: isWrong ? await withSmallestRun(results, hosts, challengeOf(options)) : results };
@@ -34,10 +37,10 @@ const summaryOf = ({ trace, results }: Checked, options: RunOptions): Summary =>
 const summarised: Simulate = async (options, node) =>
   summaryOf(await simulate(options, node, { keepsMessages: true }), options);
 
-/** Resolves with the results and the causes that the messages show. */
+/** Resolves with the run's results, after adding the causes that its messages show. */
 export async function withCauses(run: Checked, options: RunOptions): Promise<Results> {
   const { wasteIn, page } = challengeOf(options);
-  // Causes that keep a node from being heard come first, then those that cost time.
+  // Protocol violations come first, followed by the causes that only make the program slower.
   const found = [
     ...protocolCauses(run.trace),
     ...((await wasteIn?.(summaryOf(run, options), summarised)) ?? []),
@@ -45,12 +48,12 @@ export async function withCauses(run: Checked, options: RunOptions): Promise<Res
   return { ...run.results, diagnoses: [...causesFrom(found, page), ...run.results.diagnoses] };
 }
 
-/** The longest that a run is kept waiting for its explanation. */
+/** The time limit for finding the smallest failing run after a whole run. */
 const SEARCH_BUDGET_MS = 10_000;
 
 /**
- * Adds the smallest run that shows what is wrong, and why, to the results of a run in which some answer was wrong. A run
- * that Maelstrom accepts can have been lucky.
+ * Searches for the smallest failing run, and adds it and its cause to the results of a run that failed the strict
+ * check. Sets `smallest` to null if the search finds nothing in time.
  */
 export async function withSmallestRun(
   results: Results,
@@ -64,7 +67,7 @@ export async function withSmallestRun(
   const signals = stop === undefined ? [late.signal] : [late.signal, stop];
   const levels: readonly Level[] = check === 'strict' ? LEVELS : ['required'];
   try {
-    // The program has just passed a long run.
+    // Skip the long plans if the program has just passed Maelstrom's check in a long run.
     const isSmallOnly = verdicts.maelstrom.valid === true;
     const context = { ...hosts, challenge, stop: AbortSignal.any(signals) };
     const { counterexamples } = await findCounterexamples(context, { levels, isSmallOnly });
@@ -73,7 +76,7 @@ export async function withSmallestRun(
       ({ level }) => level !== 'clients' || concurrency > nodeIds.length,
     );
     if (counterexample === undefined) return { ...results, smallest: null };
-    // A small run ends when its client gives up. The whole run may have seen the answer come.
+    // A small run ends at the client's timeout, so it cannot tell a late reply from none. The whole run can.
     const tooLate = results.diagnoses.find(({ id }) => id === 'answers-late');
     const cause = (counterexample.cause?.id === 'never-answers' && tooLate) || counterexample.cause;
     const known = results.diagnoses.filter(({ id }) => id !== cause?.id);

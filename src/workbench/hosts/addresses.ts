@@ -1,4 +1,4 @@
-/** Tells nodes, services and clients apart by their names. */
+/** Distinguishes nodes, services and clients by their names. */
 import type { Message } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
 
@@ -8,6 +8,6 @@ export const isService = (name: string): boolean => SERVICES.has(name);
 
 export const isNode = (name: string): boolean => !isClient(name) && !isService(name);
 
-/** Whether one node sends a message to another. */
+/** Whether a message goes from one node to a different node, as opposed to a client, a service or itself. */
 export const isBetweenNodes = ({ src, dest }: Message): boolean =>
   src !== dest && isNode(src) && isNode(dest);

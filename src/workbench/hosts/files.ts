@@ -1,8 +1,11 @@
-/** Tells what a path leads to. */
+/** Checks what kind of file a path refers to, and finds the folder for temporary files. */
 import { accessSync, constants, readFileSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 
-/** A link can lead nowhere or to itself, and an argument of a program need not be a valid path. */
+/**
+ * Runs a check on a file, and returns false if the check throws. That happens for a broken or circular symlink, and for
+ * a program argument that is not a valid path.
+ */
 function holds(isSo: () => boolean): boolean {
   try {
     return isSo();
@@ -18,5 +21,8 @@ export const isProgram = (path: string): boolean =>
 export const hasShebang = (path: string): boolean =>
   holds(() => readFileSync(path).subarray(0, 2).toString() === '#!');
 
-/** That of TMPDIR, or else `/tmp`: a shell can outlive the folder that it was given. */
+/**
+ * Returns the folder that TMPDIR names, or `/tmp` if that folder does not exist, which can happen in a long-lived
+ * shell.
+ */
 export const temporaryFolder = (): string => (isDirectory(tmpdir()) ? tmpdir() : '/tmp');

@@ -1,7 +1,8 @@
 /**
- * Declares the port to a run's nodes, and hosts them in memory.
+ * Declares the interface through which a run controls its nodes, and implements it for nodes in memory.
  *
- * A host is one incarnation of a node: a process under real time (process-host.ts), an object under virtual time.
+ * A host is one incarnation of a node: it lasts from one start of the node until the node exits or is killed. The node
+ * is either a child process (process-host.ts, lockstep.ts) or an object in this process that runs in virtual time.
  */
 import type { Message } from '../../common/message.ts';
 import type { MaelstromNode } from '../../node/message-loop.ts';
@@ -10,21 +11,21 @@ import type { Random } from '../../common/runtime/random.ts';
 import { Gate, ProcessClock } from '../../common/sim/process-clock.ts';
 import { streams } from '../../common/sim/random.ts';
 
-/** One incarnation of a node: from one start under its id to its end. */
+/** Controls one incarnation of a node, from its start until it exits or is killed. */
 export interface Host {
   deliver(message: Message): void;
-  /** Ends the node as a crash would: at once, and nothing that it was about to send is sent. */
+  /** Stops the node immediately, as a crash would. Messages that it was about to send are lost. */
   kill(): Promise<void>;
-  /** Suspends the node. Messages delivered meanwhile wait. */
+  /** Suspends the node. Messages that are delivered while it is suspended are buffered until `resume`. */
   pause(): void;
   resume(): void;
-  /** Ends its input, and most programs then end. Only processes have one. */
+  /** Closes the node's stdin, which makes most programs exit. Only processes have this method. */
   endInput?(): void;
-  /** The beginning of its last line, if that has no end yet. Only processes write lines. */
+  /** Returns the output that the node has written since its last newline, if any. Only processes have this method. */
   unfinished?(): Unfinished | undefined;
-  /** The line of its stderr that names the last error. Only processes have one. */
+  /** Returns the last line of the node's stderr that looks like an error. Only processes have this method. */
   lastError?(): string | undefined;
-  /** Whether it has read nothing since its last message was delivered. Only processes in lockstep know. */
+  /** Whether the node has read nothing since the last message was written to its stdin. Only known in lockstep. */
   hasUnread?(): boolean;
   /**
    * Returns the time on the run's clock at which the process was spawned, or Infinity while it waits in the start queue.
@@ -33,68 +34,86 @@ export interface Host {
   spawnedMs?(): number;
 }
 
-/** The beginning of a line that has not ended. */
+/** Output that a node has written without a terminating newline. */
 export interface Unfinished {
   readonly bytes: number;
-  /** Its first characters. */
+  /** The first characters of the line. */
   readonly text: string;
-  /** How long ago its first byte arrived. */
+  /** How long ago the first byte of the line arrived. */
   readonly ageMs: number;
 }
 
 export interface HostEvents {
   readonly onMessage: (message: Message) => void;
-  /** The node wrote something that is not a message. `text` completes a sentence that begins with the node. */
+  /** The node wrote a line that is not a message. `text` describes this, and is printed after the node's name. */
   readonly onGarbage: (text: string) => void;
-  /** The node wrote something that nobody reads, and its messages still count. `text` is such a text as well. */
+  /**
+   * The node wrote extra text after a valid message on the same line. The message still counts. `text` describes this,
+   * and is printed after the node's name.
+   */
   readonly onIgnored: (text: string) => void;
-  /** The node ended, or could not be started. `text` completes a sentence that begins with the node. */
+  /** The node exited or could not be started. `text` describes this, and is printed after the node's name. */
   readonly onEnd: (text: string, exit: Exit) => void;
 }
 
 export interface Exit {
-  /** Undefined if a signal ended the process, or it never started. */
+  /** The exit status, or undefined if a signal ended the process or it never started. */
   readonly status: number | undefined;
-  /** The last lines of its stderr. */
+  /** The last lines of the process's stderr. */
   readonly stderr: readonly string[];
 }
 
-/** Starts an incarnation of the node `nodeId`, not necessarily the first. */
+/** Starts the node `nodeId`. It is called again with the same id when a killed node restarts. */
 export type StartHost = (nodeId: string, events: HostEvents) => Host;
 
-/** How long Maelstrom lets a cluster settle before the final reads. A longer timer cannot help a program. */
+/**
+ * How long Maelstrom lets a cluster settle before the final reads. A timer that is longer than this fires too late to
+ * affect those reads.
+ */
 export const FULL_SETTLE_MS = 10_000;
 
-/** No planned run waits for a timer that is further away, such as that of an idle thread in a pool. */
+/**
+ * A timer that is further away than this is ignored, because no planned run lasts that long. An example is the idle
+ * timeout of a thread pool.
+ */
 export const OUT_OF_REACH_MS = 30_000;
 
-/** What a run knows of the timers of a program. */
+/** What the workbench has observed about the program's timers during a run. */
 export interface Timers {
-  /** Whether a node does something by itself when enough time has passed. */
+  /** Whether a node may act without receiving a message, because it has a pending timer. True if that is unknown. */
   readonly hasTimers: boolean;
   /** The longest pending timer that is shorter than FULL_SETTLE_MS; 0 if there is none. */
   readonly pendingMs: number;
   /** The shortest timer that a node has set; Infinity if there is none. */
   readonly shortestTimerMs: number;
-  /** Whether a node may have given up waiting for an answer too early, since the machine was slow. */
+  /**
+   * Whether a node's timeout may have fired only because the machine was slow, so that the node stopped waiting for a
+   * reply that was on its way. This is always true in real time, where timers cannot be observed.
+   */
   readonly timeoutFiredEarly: boolean;
 }
 
-/** Where the nodes of a run live. */
+/** Starts the nodes of one run, and reports what it knows about their timers. */
 export interface Hosting extends Partial<Timers> {
   readonly startHost: StartHost;
-  /** The nodes' clock in real time; undefined in lockstep and in memory. */
+  /** The clock of a run in real time. Undefined in lockstep and in memory, where the run uses its virtual clock. */
   readonly realClock?: Clock;
   readonly hasTimers: boolean;
-  /** The longest timer that a node has set by itself, not for a request; undefined if nobody looks. */
+  /**
+   * The longest periodic timer that a node has set, such as its gossip interval. Timeouts for requests do not count.
+   * Only lockstep can observe this.
+   */
   readonly intervalMs?: number;
-  /** Notes that a client sends a request, so a timer that is set from here on may be a timeout. */
+  /**
+   * Records that a client is sending a request. A timer that is set from now on may be a timeout instead of an
+   * interval.
+   */
   beginRequest?(): void;
-  /** Lets one process do what is due. Resolves with whether there was anything. */
+  /** In lockstep, lets one process handle its next message or timer. Resolves with false if nothing was due. */
   readonly takeTurn?: () => Promise<boolean>;
 }
 
-/** Called when all nodes of a run begin to wait for real time to pass, and when they go on. */
+/** Called with true when a run is only waiting for real time to pass, and with false when it continues. */
 export type OnWait = (isWaiting: boolean) => void;
 
 export interface HostingOptions {
@@ -108,16 +127,19 @@ export interface HostingOptions {
 /** Sets up the hosting for the nodes of one run. `clock` is the run's virtual clock. */
 export type HostsOn = (clock: Clock, options?: HostingOptions) => Hosting;
 
-/** Hosts a program in two ways. */
+/** The two ways to run a program: `hostsOn` is lockstep if that is available, and `inRealTime` is never lockstep. */
 export interface Hosts {
   readonly hostsOn: HostsOn;
-  /** As Maelstrom does, without steps; nodes in memory need no other way. */
+  /** Runs the nodes freely in real time, as Maelstrom does. Nodes in memory leave this out, and `hostsOn` is used. */
   readonly inRealTime?: HostsOn;
-  /** The shortest time so far from the start of a process to its first message, without its wait for a core. */
+  /**
+   * Returns the program's startup time: the shortest time so far from spawning a process to its first message, not
+   * counting time spent waiting for a CPU core. It is Infinity until a process has sent a message.
+   */
   readonly startMs?: () => number;
 }
 
-/** Builds a node from the ports it needs. */
+/** Creates an in-memory node, given its clock, its source of randomness and its function for sending messages. */
 export type CreateNode = (ports: {
   readonly clock: Clock;
   readonly random: Random;
@@ -125,8 +147,8 @@ export type CreateNode = (ports: {
 }) => MaelstromNode;
 
 /**
- * Hosts nodes as objects in this process, on `clock`: the same code as behind stdin and stdout. A killed incarnation
- * hears and sends nothing more, and its timers never fire. Each incarnation draws from a stream of its own.
+ * Hosts nodes as objects in this process, with their timers on `clock`. A killed incarnation receives and sends no more
+ * messages, and its timers never fire. Each incarnation gets its own random stream, derived from `seed`.
  */
 export function memoryHosts(clock: Clock, seed: number, createNode: CreateNode): StartHost {
   const incarnations = new Map<string, number>();
@@ -158,10 +180,10 @@ export function memoryHosts(clock: Clock, seed: number, createNode: CreateNode):
   };
 }
 
-/** No run can start, though the command line is well-formed. The message is one line for the user. */
+/** The command line is valid, but the program cannot be started. The message is one line for the user. */
 export class StartError extends Error {}
 
-/** The work was stopped before its end. */
+/** Thrown when a run or a search is aborted through its `stop` signal. */
 export class Interrupted extends Error {}
 
 export const inMemory =

@@ -1,18 +1,19 @@
 /**
- * Tells whether a process of any language has nothing to do.
+ * Uses Linux's /proc to detect whether a process is idle and when its next timer fires, in any programming language.
  *
- * It has nothing to do if all its threads sleep in system calls that wait, and none has run between two looks. Linux
- * says so in /proc, and also until when a thread sleeps at most. Waiting for silence on stdout instead would mistake a
- * program that gets no core for one that has finished.
+ * A process is idle if all its threads are blocked in system calls that wait, and none of them has run between two
+ * consecutive checks. The timeout argument of each such call shows when the thread will wake up at the latest. Waiting
+ * for silence on stdout would be simpler, but it would mistake a process that is waiting for a CPU core for one that
+ * has finished its work.
  */
 import { closeSync, openSync, readdirSync, readlinkSync, readSync } from 'node:fs';
 import { arch, platform } from 'node:os';
 import { machineMs, wallClockMs } from '../../common/runtime/system.ts';
 
-/** How a system call says how long it waits at most. */
+/** Where to find the timeout of a blocking system call. */
 type Wait =
   | { readonly kind: 'endless' }
-  /** Milliseconds in an argument, or a time to which it points. */
+  /** The argument at this index is the timeout in milliseconds, or a pointer to a `timespec` or `timeval`. */
   | { readonly kind: 'milliseconds' | 'timespec' | 'timeval'; readonly argument: number }
   | { readonly kind: 'futex' | 'sleep' | 'nanosleep' | 'signal' };
 
@@ -22,7 +23,10 @@ const futex: Wait = { kind: 'futex' };
 const sleep: Wait = { kind: 'sleep' };
 const timespec = (argument: number): Wait => ({ kind: 'timespec', argument });
 
-/** The system calls that wait, by number. Any other may end at any time. */
+/**
+ * The blocking system calls that we understand, by CPU architecture and call number. A thread in any other call may
+ * wake up at any time.
+ */
 const WAITS: Readonly<Record<string, Readonly<Record<number, Wait>>>> = {
   x64: {
     7: { kind: 'milliseconds', argument: 2 }, // poll
@@ -57,44 +61,52 @@ const WAITS: Readonly<Record<string, Readonly<Record<number, Wait>>>> = {
 };
 const READ = arch() === 'arm64' ? 63 : 0;
 const STDIN = 0;
-/** FUTEX_WAIT takes a length of time, FUTEX_WAIT_BITSET a moment, and a flag says by which clock. */
+/**
+ * Parts of the futex `op` argument. FUTEX_WAIT has a relative timeout. FUTEX_WAIT_BITSET has an absolute one, on the
+ * wall clock if FUTEX_CLOCK_REALTIME is set and on the monotonic clock otherwise.
+ */
 const [FUTEX_COMMAND, FUTEX_WAIT, FUTEX_WAIT_BITSET, FUTEX_CLOCK_REALTIME] = [0x7f, 0, 9, 0x100];
 const [TIMER_ABSTIME, CLOCK_REALTIME, CLOCK_MONOTONIC] = [1, 0, 1];
-/** Bits of the masks in `status`. */
+/** The bits for these signals in the signal masks in /proc/PID/status. */
 const [SIGALRM, SIGUSR2] = [1 << 13, 1 << 11];
-/** A timer that sends a signal. Ruby has one for itself, with SIGVTALRM. */
+/** Matches a POSIX timer in /proc/PID/timers. Signal 26 (SIGVTALRM) is excluded, because Ruby's runtime uses it. */
 const ALARM = /^signal: (?!26\/)/m;
-/** The type and the name of the note with a build id, near the start of each program of Go. */
+/** The type and name of the ELF note that holds Go's build id. It appears near the start of every Go executable. */
 const GO_NOTE = '\x04\0\0\0Go\0\0';
-/** The threads that wake at intervals to look after a JVM. Linux cuts names at 15 characters. */
+/**
+ * Matches the JVM's housekeeping threads, whose periodic wake-ups are not timers of the program. Linux truncates thread
+ * names to 15 characters.
+ */
 const JVM_THREAD =
   /^(?:VM Periodic Tas|VM Thread|G1 |C[12] CompilerThre|Monitor Deflati|Sweeper thread|Service Thread|Common-Cleaner)/;
 
-/** Whether this system says what threads do.  */
+/** Whether this system has a /proc that shows what threads are doing, on a CPU whose system calls we know. */
 export const canSeeThreads = platform() === 'linux' && arch() in WAITS;
 
 interface Thread {
-  /** How often it has run. */
+  /** How many times the thread has been scheduled. A change means that it has run since the previous check. */
   readonly runs: string;
-  /** When that was seen first. */
+  /** When this value of `runs` was first seen. */
   readonly sinceMs: number;
-  /** Until when it sleeps at most, by the machine's clock; undefined if its system call does not say. */
+  /**
+   * When the thread wakes up at the latest, on the machine's clock. Undefined if its system call does not show that.
+   */
   readonly untilMs: number | undefined;
 }
 
-/** Nobody waits for a timer that is further away. */
+/** A timer that is further away than this is treated as if it did not exist. */
 export const NEVER_MS = 3_600_000;
-/** A thread that has not run for so long sleeps, whatever it waits for. */
+/** A thread in an unknown system call counts as asleep once it has not run for this long. */
 const SURELY_ASLEEP_MS = 30;
-/** How long a program is left alone that may have timers which nobody sees. */
+/** If a program may have a timer that /proc does not show, we assume that the timer fires after this long. */
 export const UNSEEN_TIMER_MS = 50;
 
-/** The threads of a process, and of those that it has started. */
+/** Observes the threads of a process and of all its descendants. */
 export class Threads {
   readonly #pid: string;
   readonly #threads = new Map<string, Thread>();
   readonly #children = new Map<string, Threads>();
-  /** Its open files, and those of them that are timers. */
+  /** The process's open file descriptors at the previous check. `#timers` lists those that are timerfds. */
   #files = '';
   #timers: readonly string[] = [];
   #isGo: boolean | undefined;
@@ -104,8 +116,9 @@ export class Threads {
   }
 
   /**
-   * Returns until when the process sleeps at most: Infinity if only input wakes it. Undefined if it has something to do, had
-   * since the last look, or has ended.
+   * Returns the time at which the process wakes up at the latest, or Infinity if only input can wake it. Returns
+   * undefined if it is busy, has run since the previous call, or has exited. It therefore takes two calls to see that a
+   * process is idle.
    */
   sleepsUntilMs(): number | undefined {
     let hasRun = false;
@@ -114,9 +127,9 @@ export class Threads {
     for (const id of entriesOf(`/proc/${this.#pid}/task`)) {
       const folder = `/proc/${this.#pid}/task/${id}`;
       const state = stateOf(folder);
-      // Nobody has waited for its end yet.
+      // A zombie has exited and has not been reaped yet.
       if (state === 'Z') continue;
-      // `syscall` does not show yet that a thread is being woken on another core.
+      // Check the state first, because the `syscall` file still shows the old call while a thread is being woken.
       if (state !== 'S') return undefined;
       living++;
       const runs = textOf(`${folder}/schedstat`).split(' ')[2] ?? '';
@@ -149,13 +162,16 @@ export class Threads {
     return waitMs > NEVER_MS ? Infinity : untilMs;
   }
 
-  /** How many bytes it and its children have read, from any file. */
+  /** Returns how many bytes the process and its descendants have read, from any file. */
   bytesRead(): number {
     const own = Number(/^rchar: (\d+)/.exec(textOf(`/proc/${this.#pid}/io`))?.[1] ?? 0);
     return [...this.#children.values()].reduce((sum, child) => sum + child.bytesRead(), own);
   }
 
-  /** Until when a system call waits at most; undefined if it does not wait, or not for something that we know. */
+  /**
+   * Returns when a system call times out, given its number and arguments from /proc. Returns Infinity if it has no
+   * timeout, and undefined if it is not a blocking call that we understand.
+   */
   #waitsUntilMs([call = -1, ...values]: readonly number[]): number | undefined {
     if (call === READ && values[0] === STDIN) return Infinity;
     const wait = WAITS[arch()]?.[call];
@@ -164,7 +180,7 @@ export class Threads {
       case 'endless':
         return Infinity;
       case 'milliseconds': {
-        // Without an end, it is −1, which has 32 bits or 64.
+        // "No timeout" is −1, which /proc prints as a large unsigned number of 32 or 64 bits.
         const waitMs = values[wait.argument] ?? 0;
         return waitMs >= 2 ** 31 ? Infinity : machineMs() + waitMs;
       }
@@ -181,12 +197,12 @@ export class Threads {
         return (awaited & SIGALRM) === 0 ? machineMs() + this.#timeMs(third) : undefined;
       }
       case 'nanosleep':
-        // Go's monitor thread does so until all others sleep.
+        // Go's monitor thread calls nanosleep in a loop while any other thread is busy, so this is not a timer.
         return this.#isFromGo() ? undefined : machineMs() + this.#timeMs(first);
       case 'futex': {
         const command = second & FUTEX_COMMAND;
         const timeMs = this.#timeMs(fourth);
-        // Go waits for a length of time for purposes of its own: its programs' timers are in epoll.
+        // Go's runtime uses futex timeouts for its own housekeeping. The timers of a Go program show up in epoll.
         if (command === FUTEX_WAIT) return this.#isFromGo() ? Infinity : machineMs() + timeMs;
         if (command !== FUTEX_WAIT_BITSET) return undefined;
         return (second & FUTEX_CLOCK_REALTIME) === 0 ? timeMs : fromWallClock(timeMs);
@@ -196,7 +212,10 @@ export class Threads {
     }
   }
 
-  /** The time that a pointer in the process's memory leads to; Infinity if it leads nowhere. */
+  /**
+   * Reads a `timespec` or `timeval` from the process's memory, in ms. Returns Infinity for a null or unreadable
+   * pointer.
+   */
   #timeMs(pointer = 0, fractionsPerMs = 1e6): number {
     const time = this.#bytesAt(pointer, 16);
     if (time === undefined) return Infinity;
@@ -209,7 +228,9 @@ export class Threads {
     return readInto(bytes, `/proc/${this.#pid}/mem`, pointer) === length ? bytes : undefined;
   }
 
-  /** When the next timer goes off that no system call shows. */
+  /**
+   * Returns when the next timerfd or alarm signal may fire. These timers do not appear in a system call's arguments.
+   */
   #timersMs(): number {
     const folder = `/proc/${this.#pid}`;
     const files = entriesOf(`${folder}/fd`);
@@ -225,13 +246,13 @@ export class Threads {
     return this.#hasAlarm() ? Math.min(nextMs, machineMs() + UNSEEN_TIMER_MS) : nextMs;
   }
 
-  /** Whether a signal may wake it: Linux does not say when. */
+  /** Whether the process may be woken by an alarm signal. Linux does not show when that would happen. */
   #hasAlarm(): boolean {
     const folder = `/proc/${this.#pid}`;
     if (ALARM.test(textOf(`${folder}/timers`))) return true;
-    // A program blocks a signal to read it from a signalfd.
+    // Blocked signals count as well as caught ones, because a program blocks a signal to read it from a signalfd.
     const masks = [...textOf(`${folder}/status`).matchAll(/^Sig(?:Cgt|Blk):\s*\w*(\w{4})$/gm)];
-    // Go and Ruby catch both, and use neither for timers.
+    // Go and Ruby install handlers for both SIGALRM and SIGUSR2 without using them, so that combination is no timer.
     return masks.some(([, mask]) => (Number(`0x${mask}`) & (SIGALRM | SIGUSR2)) === SIGALRM);
   }
 
@@ -240,7 +261,7 @@ export class Threads {
   }
 }
 
-/** How long a process has waited for a core, by the thread that has waited most; 0 on a system that does not say. */
+/** Returns the longest time that any thread of a process has spent waiting for a CPU core, or 0 without /proc. */
 export function waitedForCoreMs(pid: string): number {
   const waitedNs = (id: string): number =>
     Number(textOf(`/proc/${pid}/task/${id}/schedstat`).split(' ')[1] ?? 0);
@@ -269,7 +290,9 @@ function linkOf(path: string): string {
   }
 }
 
-/** Returns how many bytes were read: none of a process that has ended. */
+/**
+ * Reads from a file in /proc and returns the number of bytes read. Returns 0 on any error, such as an exited process.
+ */
 function readInto(bytes: Buffer, path: string, position: number | null): number {
   let file: number | undefined;
   try {

@@ -1,9 +1,30 @@
 /**
- * Runs programs in step with virtual time.
+ * Runs real processes in lockstep with a virtual clock, so that a run is repeatable.
  *
- * A message goes to one process, and all others wait until that process sleeps. Only when nobody has anything to do does
- * time move on. So a run repeats message for message, whatever else the machine does. Timers of a program take real
- * time, and then become events of virtual time.
+ * The problem: under Maelstrom, the operating system decides which node runs when. A bug that depends on the order of
+ * messages then shows in one run and not in the next, which makes it impossible to shrink or to explain. We cannot
+ * instrument the program, because it may be written in any language.
+ *
+ * Turns. Only one process works at a time. Lockstep writes one message to that process and waits until it is idle
+ * again, which linux-idle.ts detects through /proc. Everything that the process wrote during its turn is then put on
+ * the simulated network, in a fixed order. The virtual clock stands still during a turn, and advances only when no turn
+ * is due. So the order of messages does not depend on how fast or how busy the machine is. Processes start and are
+ * killed in parallel, because that takes long and involves no messages between them.
+ *
+ * Timers. A program's timers run on the machine's clock, which we cannot change. When a process goes idle, /proc shows
+ * how long it intends to sleep, and lockstep schedules a turn for it after that much virtual time. When that turn
+ * comes, lockstep waits until the timer has really fired. For example, if n0 goes to sleep for 200 ms at virtual time
+ * 5, it gets a turn at virtual time 205, after all the messages that are due before then.
+ *
+ * Early timers. Real time keeps passing while other processes take their turns, so a timer can fire before its virtual
+ * time. Its output is then held back until the timer's turn. But its effect inside the process cannot be held back: a
+ * node may have given up on a reply that, in virtual time, arrives promptly. Lockstep reports this as
+ * `timeoutFiredEarly`. It also sees only the next timer of each process, and misses programs that check the time of
+ * day. For these reasons, a failure in lockstep is not always proof, and explain/policy.ts decides when it has to be
+ * reproduced in real time.
+ *
+ * A program that polls in a busy loop is never idle. Lockstep then throws `NeverIdle`, and `explain` runs that program
+ * in real time instead.
  */
 import assert from 'node:assert';
 import type { Message } from '../../common/message.ts';
@@ -25,45 +46,54 @@ import { Threads, UNSEEN_TIMER_MS } from './linux-idle.ts';
 import { toJson } from './node-lines.ts';
 import type { QueuedProcess, StartQueued } from './start-queue.ts';
 
-/** A program that always has something to do, so that lockstep cannot run it. */
+/** Thrown when a process does not become idle in time, so that lockstep cannot run the program. */
 export class NeverIdle extends Error {}
 
-/** How long a program may take for one message. */
+/** How long a process may stay busy in one turn before lockstep gives up. */
 const STEP_TIMEOUT_MS = 10_000;
-/** Two looks at the same timer differ by this much at most. */
+/** Two readings of a wake-up time belong to the same timer if they differ by at most this much. */
 const TOLERANCE_MS = 10;
-/** Longer time-outs hardly ever go off early. */
+/** Only timers up to this length are treated as timeouts that may fire early. Longer ones almost never do. */
 const SHORT_MS = 200;
-/** Others may use the machine during waits from this length on. */
+/** A wait for a timer of at least this length is reported through `onWait`, so that other runs can use the CPU. */
 const LONG_MS = 20;
-/** After so many timers that made it write nothing, a program that polls is left alone for longer. */
+/**
+ * A process is assumed to be polling after this many timers in a row have produced no output. Its turns are then at
+ * least `UNSEEN_TIMER_MS` apart, which speeds up the run.
+ */
 const MAX_POLLS = 20;
-/** How long a program may seem to sleep before its first output. */
+/** A process that has written nothing yet counts as still starting for up to this long, even if it looks idle. */
 export const START_MS = 5000;
-/** The same if it waits for input only. */
+/** Replaces `START_MS` for a process that has no timer and is only waiting for input. */
 const IDLE_START_MS = 500;
-/** How often to look before the program gets the core. */
+/**
+ * How many times to check for idleness without pausing. After that, checks are 1 ms apart, to leave the CPU to the
+ * process.
+ */
 const LOOKS = 30;
-/** The time between looks at a program that starts, which needs the core. Its first output ends the wait. */
+/** The time between checks on a process that is starting, and needs the CPU. Its first output ends the wait early. */
 const START_LOOK_MS = 50;
 
-/** Lets a process do something. Resolves with a function that passes its output on. */
+/** One turn of a process. It may resolve with a function that forwards the output of that turn to the network. */
 type Task = () => Promise<void | (() => void)>;
 
-/** Lets the processes of a run take turns. */
+/** Schedules the turns of the processes of one run, and collects what is known about their timers. */
 export class Lockstep implements Hosting {
   shortestTimerMs = Infinity;
   intervalMs = 0;
   timeoutFiredEarly = false;
-  /** Whether clients have begun to ask. */
+  /** Whether a client has sent a request yet. Timers that are set before that are intervals, not timeouts. */
   isAsked = false;
   readonly clock: Clock;
   readonly onWait: OnWait;
   readonly budgetMs: number;
-  /** Starts and ends go first: they take real time, in which timers of other programs run. */
+  /**
+   * Tasks that start or kill a process. They run first and in parallel, because they are slow and the timers of the
+   * other processes keep running in the meantime.
+   */
   readonly urgent: Task[] = [];
   readonly waiting: Task[] = [];
-  /** The next timer of each program that has one, with its length. */
+  /** The virtual timer that stands for each process's next wake-up, with its length in ms. */
   readonly timers = new Map<Timer, number>();
   readonly startHost: StartHost;
 
@@ -74,7 +104,7 @@ export class Lockstep implements Hosting {
     this.startHost = (nodeId, events) => new SteppedProcess(this, startProcess, nodeId, events);
   }
 
-  /** Whether a program does something by itself when enough time has passed. */
+  /** Whether any process has a pending timer that is near enough to matter. */
   get hasTimers(): boolean {
     return [...this.timers.values()].some((ms) => ms <= OUT_OF_REACH_MS);
   }
@@ -87,25 +117,28 @@ export class Lockstep implements Hosting {
     this.isAsked = true;
   }
 
-  /** Lets one process do what is due. Resolves with whether there was anything. */
+  /** Runs the next turn, or all pending starts and kills. Resolves with false if nothing was due. */
   readonly takeTurn = async (): Promise<boolean> => {
     const tasks = this.urgent.length > 0 ? this.urgent.splice(0) : this.waiting.splice(0, 1);
     const nowMs = this.clock.nowMs();
-    // Output is passed on in the order of the tasks, whichever process was quicker.
+    // Output is forwarded in the order of the tasks, regardless of which process finished first.
     for (const report of await Promise.all(tasks.map((task) => task()))) report?.();
     assert(this.clock.nowMs() === nowMs, 'virtual time stands still during a turn');
     return tasks.length > 0;
   };
 }
 
-/** Guesses a timer's full length from the time that is left. Node.js can wait a little longer than it was asked to. */
+/**
+ * Estimates a timer's full length from the time that is left, by rounding up: 187 ms becomes 200 ms. It allows 1% of
+ * slack, because Node.js can sleep slightly longer than it was asked to.
+ */
 function roundedUp(leftMs: number): number {
   const leastMs = 0.99 * leftMs;
   const step = leastMs <= 10 ? 1 : 10 ** Math.floor(Math.log10(leastMs)) / 2;
   return Math.max(1, Math.ceil(leastMs / step) * step);
 }
 
-/** One process that runs until it sleeps, each time that it has something to do. Its output is kept until then. */
+/** One process in lockstep. In each turn, it runs until it is idle, and its output is buffered until the turn ends. */
 class SteppedProcess implements Host {
   readonly #turns: Lockstep;
   readonly #host: QueuedProcess;
@@ -115,27 +148,29 @@ class SteppedProcess implements Host {
   #output: Output[] = [];
   /** Output of a timer that fired in real time before it was due in virtual time. */
   #early: Output[] = [];
-  /** Whether it is taking its turn. */
+  /** Whether the process is taking its turn. */
   #isRunning = false;
   #hasStarted = false;
   #isPaused = false;
   #isKilled = false;
   #hasInput = false;
-  /** How much it had read before its last input. */
+  /** How many bytes the process had read when the last message was written to it. */
   #bytesRead = 0;
   #hasEnded = false;
   #firstOutputMs = 0;
   #lastOutputMs = 0;
-  /** How long it has kept the run waiting since its start. */
+  /** The total time that the process has been busy since its first output. */
   #busyMs = 0;
-  /** Its next timer, by the machine's clock and by the virtual one. */
+  /** The process's next timer. It is due at `dueMs` on the machine's clock and at `virtualMs` on the virtual clock. */
   #next = { dueMs: Infinity, virtualMs: Infinity, delayMs: Infinity, isTimeout: false };
   #timer: Timer | undefined;
-  /** Ends the wait for its timer, or for its start. */
+  /**
+   * Ends the current wait early, whether that is for a timer, for the process to be spawned, or for its first output.
+   */
   #endWait: () => void = () => {};
-  /** How many of its timers in a row made it write nothing. */
+  /** How many consecutive timers have fired without producing output. */
   #polls = 0;
-  /** When all its lines were complete for the last time. */
+  /** The last virtual time at which the process's output ended with a newline. */
   #completeMs = 0;
 
   constructor(turns: Lockstep, startProcess: StartQueued, nodeId: string, events: HostEvents) {
@@ -164,7 +199,7 @@ class SteppedProcess implements Host {
       this.#host.deliver(message);
       this.#host.flush();
     };
-    // The process finds init when it starts, before a timer of its own can go off.
+    // init is written without waiting for a turn, so that the process reads it before any of its timers can fire.
     if (!this.#hasStarted) return write();
     this.#turns.waiting.push(() => {
       const { dueMs, virtualMs, isTimeout } = this.#next;
@@ -212,7 +247,10 @@ class SteppedProcess implements Host {
     return this.#hasInput && !this.#hasEnded && this.#threads?.bytesRead() === this.#bytesRead;
   }
 
-  /** Lets it run until it sleeps; if its timer is due at `timerMs`, until after that. Its next timer becomes an event. */
+  /**
+   * Takes one turn: waits until the process is idle, and schedules its next timer on the virtual clock. In a turn for a
+   * timer, `timerMs` is when that timer fires on the machine's clock, and the turn lasts at least until then.
+   */
   async #run(timerMs?: number): Promise<void | (() => void)> {
     this.#hasStarted = true;
     if (this.#isPaused) return undefined;
@@ -249,8 +287,11 @@ class SteppedProcess implements Host {
   }
 
   /**
-   * Turns the process's next wake-up, at `dueMs` on the machine's clock, into an event of the virtual clock. A timer that is
-   * known keeps its virtual time, however much real time has passed; so does one whose early output is still held back.
+   * Schedules a turn for the process's next wake-up, which is at `dueMs` on the machine's clock. `hasFired` is true if
+   * the turn that just ended was for a timer.
+   *
+   * A timer that was already seen in an earlier turn keeps its virtual time, no matter how much real time has passed.
+   * So does a timer that fired early and whose output is still held back.
    */
   #setTimer(dueMs: number, hasFired: boolean): void {
     const { clock, waiting, timers } = this.#turns;
@@ -284,7 +325,10 @@ class SteppedProcess implements Host {
     this.#timer = undefined;
   }
 
-  /** Passes on what it has written, and returns whether that was anything. */
+  /**
+   * Forwards the buffered output to the run, and returns whether there was any. `withEarly` includes the output of a
+   * timer that fired early.
+   */
   #report(withEarly: boolean): boolean {
     const output = withEarly ? [...this.#early.splice(0), ...this.#output.splice(0)] : this.#output.splice(0);
     const messages = output.flatMap((each) => ('message' in each ? [each.message] : []));
@@ -308,12 +352,12 @@ class SteppedProcess implements Host {
       const untilMs = this.#threads?.sleepsUntilMs();
       if (this.#lastOutputMs > 0) this.#busyMs += machineMs() - Math.max(lookedMs, this.#firstOutputMs);
       lookedMs = machineMs();
-      // A program that starts another one sleeps on the way to its answer to init.
+      // A launcher script can look idle while the real program is still starting, so silence at first is not idleness.
       const startMs = untilMs === Infinity ? IDLE_START_MS : START_MS;
       const isSilent = this.#lastOutputMs === 0 && this.#host.unfinished?.() === undefined;
       const isStarting = isSilent && machineMs() - startedMs < startMs;
       if (untilMs !== undefined && !isStarting) {
-        // Its output is in the pipe, and read within three turns.
+        // The process's output is already in the pipe, and Node.js reads it within three turns of the event loop.
         for (let turn = 0; turn < 3; turn++) await nextTurn();
         return untilMs;
       }
@@ -328,14 +372,15 @@ class SteppedProcess implements Host {
 
 type Output = { readonly message: Message } | { readonly report: () => void };
 
-/** Whether a program may wait for an answer to this. */
+/** Whether the output is a request to another server, for which the node may have set a timeout. */
 const isRequest = (output: Output): boolean =>
   'message' in output && !isClient(output.message.dest) && output.message.body['msg_id'] !== undefined;
 
 /**
- * Threads, and languages whose maps have no order, write the same messages in another order each time. Messages of one turn are
- * sorted by receiver, and requests of one kind to a store by key. The order of all others has a meaning, and stays. A message without
- * src is older than init.
+ * Sorts the messages of one turn, because threads and unordered maps make a program write them in a different order in
+ * each run. Messages are sorted by receiver, and consecutive requests of the same type to a store are sorted by key.
+ * Any other order may matter to the program, so it is preserved. Messages without `src` come first, because they were
+ * written before init.
  */
 function inStableOrder(messages: readonly Message[]): readonly Message[] {
   const last = new Map<string, { readonly type: unknown; readonly place: number }>();

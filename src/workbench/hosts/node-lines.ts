@@ -1,18 +1,22 @@
 /**
- * Reads and writes the lines of a node as Maelstrom does.
+ * Parses and serializes the lines that a node exchanges, by the same rules as Maelstrom.
  *
- * Maelstrom takes the first JSON document of a line, whatever follows it. It tells 5.0 from 5, and its integers have any
- * size; JavaScript would change both on their way from node to node.
+ * Maelstrom takes the first JSON document on a line and ignores whatever follows it. It also distinguishes 5.0 from 5,
+ * and supports integers of any size. `JSON.parse` followed by `JSON.stringify` would change such numbers on their way
+ * from one node to another, so they are kept as `ExactNumber`.
  */
 import type { Body, Message } from '../../common/message.ts';
 import { isObject, MAX_DEPTH, parseFirstJson, parseJson } from '../../common/runtime/json.ts';
 import type { HostEvents } from './host.ts';
 
-/** A number that JavaScript would write differently: 5.0, or an integer with more digits than it keeps. */
+/** A JSON number that would not survive a round trip through a JavaScript number, such as 5.0 or a 19-digit integer. */
 export class ExactNumber {
-  /** How many have been written as JSON, rounded. */
+  /**
+   * Counts the calls of `toJSON`, which rounds. `toJson` uses the count to detect that a value contains an
+   * `ExactNumber`.
+   */
   static written = 0;
-  /** The same for equal numbers. */
+  /** The number in canonical form, so that equal numbers have equal text. */
   readonly text: string;
 
   constructor(text: string) {
@@ -29,11 +33,11 @@ export class ExactNumber {
   }
 }
 
-/** Whether Maelstrom takes the value for an integer. */
+/** Whether Maelstrom accepts the value as an integer. It accepts very large integers, but not 5.0. */
 export const isInteger = (json: unknown): boolean =>
   Number.isSafeInteger(json) || (json instanceof ExactNumber && /^-?\d+$/.test(json.text));
 
-/** Returns a body with JavaScript's numbers only. */
+/** Returns the body with each top-level `ExactNumber` converted to the nearest JavaScript number. */
 export const rounded = (body: Body): Body =>
   Object.values(body).some((value) => value instanceof ExactNumber)
     ? Object.fromEntries(
@@ -46,7 +50,10 @@ export const rounded = (body: Body): Body =>
 
 const TEXT_LENGTH = 500;
 
-/** Tells what a line means: a message, one with more behind it, or the end of all that Maelstrom reads from the node. */
+/**
+ * Parses one line of a node's stdout and calls the matching callback: `onMessage` for a message, `onIgnored` as well if
+ * text follows the message, and `onGarbage` if the line is not a message.
+ */
 export function receiveLine(line: string, { onMessage, onIgnored, onGarbage }: HostEvents): void {
   const { json, message, rest } = readLine(line);
   if (message === undefined) {
@@ -70,11 +77,14 @@ function readLine(line: string): { json?: unknown; message?: Message | undefined
   }
 }
 
-/** A byte-order mark, which Maelstrom refuses, or perhaps a number that JavaScript would change. */
+/**
+ * Matches lines that need the slower, exact parser: those with a byte-order mark, which Maelstrom rejects, and those
+ * that may contain a number that JavaScript would change.
+ */
 const UNUSUAL = /^\ufeff|\d[.eE]|\d{16}/;
 
 function firstDocument(line: string): { json: unknown; rest: string } {
-  // What is nested too deeply is refused by the other parser.
+  // A line that may be nested too deeply also goes to the exact parser, which enforces the depth limit.
   if (!UNUSUAL.test(line) && (line.length < MAX_DEPTH || line.split(OPENING, MAX_DEPTH).length < MAX_DEPTH)) {
     try {
       return { json: parseJson(line), rest: '' };
@@ -87,7 +97,10 @@ function firstDocument(line: string): { json: unknown; rest: string } {
 
 const OPENING = /[[{]/;
 
-/** Maelstrom takes tabs and other control characters as they are in strings. NUL marks a line that is not whole. */
+/**
+ * Matches the control characters, such as tabs, that Maelstrom accepts unescaped inside strings. NUL is excluded,
+ * because it marks a line that was truncated.
+ */
 // oxlint-disable-next-line no-control-regex
 const CONTROL = /[\x01-\x1f]/;
 const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"/g;
@@ -106,7 +119,7 @@ const KEYS = new Set(['id', 'src', 'dest', 'body']);
 
 function messageFrom(json: unknown): Message | undefined {
   if (!isObject(json) || !Object.keys(json).every((key) => KEYS.has(key))) return undefined;
-  // Before init, a node does not know its name.
+  // `src` may be missing, because a node does not know its name before init.
   const { id = 0, dest } = json;
   const src = json['src'] ?? '';
   const body = bodyFrom(json['body']);
@@ -115,11 +128,14 @@ function messageFrom(json: unknown): Message | undefined {
   return fits && body !== undefined ? { src, dest, body } : undefined;
 }
 
-/** What keeps a message with a body from being one. */
+/** Returns the first top-level key that a message must not have. It is usually a field that belongs in `body`. */
 const misplacedIn = (json: unknown): string | undefined =>
   isObject(json) && isObject(json['body']) ? Object.keys(json).find((key) => !KEYS.has(key)) : undefined;
 
-/** To Maelstrom, nothing is an empty body, and so is an empty list, as PHP writes it. */
+/**
+ * Returns the body, or undefined if it is invalid. Maelstrom treats a missing body, null and '' as an empty body, and
+ * also an empty list, which is how PHP encodes an empty map.
+ */
 function bodyFrom(json: unknown = null): Body | undefined {
   if (json instanceof ExactNumber) return undefined;
   if (isObject(json)) return json;
@@ -127,10 +143,10 @@ function bodyFrom(json: unknown = null): Body | undefined {
   return isEmpty ? {} : undefined;
 }
 
-/** Marks the text of a number inside a string. */
+/** `toJson` first writes an `ExactNumber` as a string with this prefix, and then removes the prefix and the quotes. */
 const MARK = '\0';
 
-/** Returns the JSON that nodes get, with all numbers as they were written. */
+/** Serializes a value for a node. Unlike `JSON.stringify`, it writes each `ExactNumber` without rounding. */
 export function toJson(value: unknown): string {
   const before = ExactNumber.written;
   const text = JSON.stringify(value);

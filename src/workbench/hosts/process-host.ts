@@ -1,8 +1,8 @@
 /**
- * Hosts each node as a process of its own, as Maelstrom does.
+ * Runs each node as a child process, as Maelstrom does.
  *
- * Messages go through stdin and stdout, stderr into a file. SIGSTOP pauses and SIGKILL kills the whole process group,
- * and no node outlives this process.
+ * Messages go through stdin and stdout, and stderr goes into a log file. Signals are sent to the node's whole process
+ * group: SIGSTOP to pause it and SIGKILL to kill it. All nodes are killed when the workbench exits.
  */
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
 import { appendFileSync, closeSync, fstatSync, openSync, readSync } from 'node:fs';
@@ -19,30 +19,32 @@ interface ProcessHostOptions {
   /** The program, started once per node. */
   readonly bin: string;
   readonly args: readonly string[];
-  /** Where the nodes start; by default in the system's temporary directory, as under Maelstrom. */
+  /** The nodes' working directory. The default is the system's temporary directory, as under Maelstrom. */
   readonly workingDirectory?: string | undefined;
-  /** Where each node's stderr goes, as `<node id>.log`; undefined if it is not kept. */
+  /** The directory for each node's stderr, in a file named `<node id>.log`. If undefined, stderr is discarded. */
   readonly logDirectory: string | undefined;
-  /** Also gets every line of every node's stderr. */
+  /** Called with each line that a node writes to stderr. The line is still written to the log file. */
   readonly onStderr?: ((nodeId: string, line: string) => void) | undefined;
-  /** How long a program has been running when it gets its first message. */
+  /** How long to wait after spawning a process before writing the first message to it. The default is 0. */
   readonly firstMessageMs?: number;
   /** The environment of the program; by default, that of the workbench. */
   readonly environment?: NodeJS.ProcessEnv;
 }
 
-/** A node in a process of its own. */
+/** A node that runs as a child process. */
 export interface ProcessHost extends Host {
   /** Returns the process id, or undefined if no process has been spawned. */
   pid(): number | undefined;
-  /** Writes what was delivered at once, instead of at the end of the turn. */
+  /**
+   * Writes the delivered messages to stdin now. Otherwise they are written at the end of this turn of the event loop.
+   */
   flush(): void;
 }
 
 export type StartProcess = (nodeId: string, events: HostEvents) => ProcessHost;
 
 const STDERR_LINES_SHOWN = 10;
-/** How long after its exit to wait for the rest of a node's output. */
+/** How long to wait for the rest of a node's output after its process has exited. */
 const LAST_OUTPUT_MS = 200;
 
 export function processHosts(options: ProcessHostOptions): StartProcess {
@@ -54,9 +56,9 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
     const { child, wasRefused } = spawnAsOnLinux(resolve(bin), args, {
       cwd: workingDirectory ?? temporaryFolder(),
       env: environment,
-      // A group of its own: signals then reach the processes that the program has started, too.
+      // The node gets its own process group, so that signals also reach any processes that it starts.
       detached: true,
-      // Straight into the file, unless it is also to be shown.
+      // stderr goes directly to the log file, unless `onStderr` needs to see it.
       stdio: ['pipe', 'pipe', onStderr === undefined ? log : 'pipe'],
     });
     closeSync(log);
@@ -67,12 +69,13 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
     alive.add(child);
     child.once('exit', () => alive.delete(child));
 
-    // A node's end is reported when it exits; a failed write to its pipe tells nothing more.
+    // Ignore failed writes. They mean that the node has exited, which is reported below.
     stdin.on('error', () => {});
     child.once('error', (error) =>
       events.onEnd(`could not be started: ${describeError(error)}`, { status: undefined, stderr: [] }),
     );
-    // Its last output comes before its end is reported, unless another process keeps its pipes open.
+    // The exit is reported on 'close', after the node's last output has been read. A timer covers the case in which a
+    // grandchild process keeps the pipes open.
     const reportEnd = (): void => {
       if (killed) return;
       killed = true;
@@ -81,7 +84,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
     };
     child.once('close', reportEnd);
     child.once('exit', () => systemClock.after(LAST_OUTPUT_MS, reportEnd));
-    // A killed node can leave half a line behind.
+    // Ignore output after a kill, because the node may have been in the middle of a line.
     readLines(stdout, (line) => killed || receiveLine(line, events), ignore);
     const unfinished = new UnfinishedLine();
     stdout.on('data', (text) => unfinished.append(String(text)));
@@ -91,7 +94,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
         try {
           appendFileSync(logFile, `${line}\n`);
         } catch {
-          // A full disk is reported by what records the run.
+          // The disk may be full. The code that records the run reports that.
         }
       };
       readLines(child.stderr, copy, ignore);
@@ -110,7 +113,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
         killed = true;
         signal(child, 'SIGKILL');
         if (child.pid !== undefined) await ended;
-        // A process that has left the group may still hold the other ends.
+        // A grandchild that has left the process group may still hold the pipes open, so close them from this side.
         for (const stream of child.stdio) stream?.destroy();
       },
       pause: () => signal(child, 'SIGSTOP'),
@@ -133,10 +136,16 @@ export function refuseWindows(): void {
 
 const ignore = (): void => {};
 
-/** The errors of macOS for a file that it cannot run: ENOEXEC, EBADEXEC, EBADARCH and EBADMACHO. Node names only the first. */
+/**
+ * The errno values with which macOS rejects a file that it cannot execute: ENOEXEC, EBADEXEC, EBADARCH and EBADMACHO.
+ * They are numbers because Node.js only has a name for the first.
+ */
 const CANNOT_RUN = new Set<unknown>([-8, -85, -86, -88]);
 
-/** Hands a file that the system cannot run to a shell. Linux does that by itself; on macOS, `spawn` throws. */
+/**
+ * Spawns a file, and falls back to running it with `/bin/sh` if the system cannot execute it. That fallback is
+ * automatic on Linux, whereas on macOS `spawn` throws. `wasRefused` is true if the fallback here was used.
+ */
 function spawnAsOnLinux(
   file: string,
   args: readonly string[],
@@ -150,10 +159,10 @@ function spawnAsOnLinux(
   }
 }
 
-/** How much of an unfinished line is kept. */
+/** How many characters of an unterminated line are kept for the error message. */
 const START_CHARS = 100;
 
-/** Watches for output that has no line end. */
+/** Tracks the output since the last newline, to diagnose programs that forget to end their messages with one. */
 class UnfinishedLine {
   #bytes = 0;
   #start = '';
@@ -174,13 +183,13 @@ class UnfinishedLine {
   }
 }
 
-/** The running nodes, which must not outlive this process. */
+/** The node processes that are running. They are killed when the workbench exits. */
 const alive = new Set<ChildProcess>();
 process.once('exit', () => {
   for (const child of alive) signal(child, 'SIGKILL');
 });
 
-/** Signals the whole process group, which may be gone. */
+/** Sends a signal to the child's process group. Does nothing if the group no longer exists. */
 function signal({ pid, exitCode, signalCode }: ChildProcess, name: NodeJS.Signals): void {
   if (pid === undefined) return;
   try {
@@ -188,7 +197,8 @@ function signal({ pid, exitCode, signalCode }: ChildProcess, name: NodeJS.Signal
   } catch (error) {
     if (hasCode(error, 'ESRCH')) return;
     if (!hasCode(error, 'EPERM')) throw error;
-    // macOS answers EPERM for a group of zombies. Only a node that runs as another user is an error: it would never end.
+    // macOS returns EPERM for a group that contains only zombies, which is harmless. It is only an error if the node
+    // runs as another user, because then we cannot kill it.
     if (exitCode === null && signalCode === null && isOfAnotherUser(pid)) throw error;
   }
 }
@@ -205,7 +215,10 @@ function isOfAnotherUser(pid: number): boolean {
 const hasCode = (error: unknown, code: string): boolean =>
   error instanceof Error && 'code' in error && error.code === code;
 
-/** A program that exists and is not found is a script: the interpreter that its first line names is missing. */
+/**
+ * Describes an error from `spawn`. The program is known to exist, so ENOENT means that the interpreter in its `#!` line
+ * is missing.
+ */
 const describeError = (error: Error): string =>
   hasCode(error, 'ENOENT') ? 'the interpreter that its first line names is not found' : error.message;
 
@@ -213,28 +226,32 @@ function describeEnd({ exitCode, signalCode }: ChildProcess): string {
   return signalCode === null ? `exited with status ${exitCode}` : `was ended by ${signalCode}`;
 }
 
-/** How compiled programs begin on Linux, macOS and Windows. */
+/** Matches the magic bytes at the start of an executable for Linux, macOS or Windows. */
 const COMPILED = /^(?:\x7fELF|\xcf\xfa\xed\xfe|\xca\xfe\xba\xbe|MZ)/;
 
-/** The format of a compiled program and, if that is ELF, its processor. */
+/** Returns the bytes of an executable's header that identify its file format and, for ELF, its CPU architecture. */
 const targetOf = (start: Buffer): string => start.toString('latin1', 0, 4) + start.toString('latin1', 18, 20);
 
 /**
- * Whether a compiled program differs from Node in system or processor. Only Linux needs this, since it does not report that it
- * refused a file. On macOS the bytes prove nothing: a file can be universal, and Rosetta runs x86 programs.
+ * Whether an executable is built for a different operating system or CPU than the running Node.js. Only Linux needs
+ * this check, because `spawn` does not report there that a file was rejected. On macOS, the header proves nothing: a
+ * binary can be universal, and Rosetta runs x86 programs.
  */
 function isForeignOnLinux(start: Buffer): boolean {
   const own = targetOf(partOf(process.execPath, 'start'));
   return own.startsWith('\x7fELF') && targetOf(start) !== own;
 }
 
-/** Says why a program has not even begun, if its first bytes show that. */
+/**
+ * Returns a clause such as ", because it is built for another processor" if the start of the file shows why the program
+ * could not run. Otherwise returns ''.
+ */
 function mistakeIn(bin: string, wasRefused: boolean): string {
   let bytes: Buffer;
   try {
     bytes = partOf(bin, 'start');
   } catch {
-    // The program may have been deleted meanwhile, or may only be run.
+    // The file may have been deleted since it was started, or it may be executable but not readable.
     return '';
   }
   if (COMPILED.test(bytes.toString('latin1', 0, 4)))
@@ -247,7 +264,7 @@ function mistakeIn(bin: string, wasRefused: boolean): string {
     : '';
 }
 
-/** Returns the start or the end of a file of any size. */
+/** Returns the first or the last 64 KiB of a file. */
 function partOf(path: string, part: 'start' | 'end'): Buffer {
   const file = openSync(path, 'r');
   try {
@@ -260,20 +277,20 @@ function partOf(path: string, part: 'start' | 'end'): Buffer {
   }
 }
 
-/** How Go, JavaScript, Python, Java, PHP, Rust and Ruby name an error. */
+/** Matches the line that names the error when a program in Go, JavaScript, Python, Java, PHP, Rust or Ruby crashes. */
 const REASON =
   /^[\s|]*(?:(?:panic|(?:PHP )?[Ff]atal error|[\w.$]*(?:Error|Exception))\b.*:|(?:Exception in thread ".*" )?[\w.$]+(?:Error|Exception)$|thread '.*'.* panicked at|\S+:\d+:in .*\([\w:]+\)$)/;
 
 const lastLinesOf = (logFile: string): string[] => String(partOf(logFile, 'end')).trimEnd().split('\n');
 
-/** The last line that names an error. */
+/** Returns the last of the lines that names an error, such as "TypeError: x is not a function". */
 export const lastReason = (lines: readonly string[]): string | undefined =>
   lines.findLast((line) => REASON.test(line));
 
 function lastWords(logFile: string): string[] {
   const all = lastLinesOf(logFile);
   const lines = all.slice(-STDERR_LINES_SHOWN);
-  // Go and JavaScript write the reason first, and then a long trace.
+  // Go and JavaScript print the error before a long stack trace, so it may not be among the last lines.
   const reason = lastReason(all);
   if (reason !== undefined && !lines.includes(reason)) lines[0] = reason;
   return lines;

@@ -1,4 +1,4 @@
-/** Starts a program's processes for small runs, in lockstep or in real time. */
+/** Starts the processes of a program for `explain` and `simulate`, either in lockstep or in real time. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -14,8 +14,9 @@ import { canSeeThreads, NEVER_MS, Threads, waitedForCoreMs } from './linux-idle.
 import { temporaryFolder } from './files.ts';
 
 /**
- * Hosts a program, with its arguments, in step with a clock, and in real time. Where threads cannot be seen, both are real time:
- * taking silence for idleness gives the same verdicts, and is slower in all.
+ * Returns the two ways to run a program. All their processes go through one `StartQueue`.
+ *
+ * Lockstep needs Linux's /proc to see when a process is idle. On other systems, both ways run in real time.
  */
 export function programHosts(
   [bin = '', ...args]: readonly string[],
@@ -27,7 +28,7 @@ export function programHosts(
   };
   let startMs = Infinity;
   const start = (changes: NodeJS.ProcessEnv): StartProcess => {
-    // A run must not see the files of another run, nor the logs of its own nodes.
+    // Each run gets an empty working directory, so it cannot see another run's files. The logs are kept elsewhere.
     const workingDirectory = newFolder();
     const startProcess = processHosts({
       bin,
@@ -53,7 +54,7 @@ export function programHosts(
       return host;
     };
   };
-  // The variable makes Linux behave as other systems do.
+  // WORKBENCH_NO_PROC=1 makes Linux behave like a system without /proc, such as macOS.
   const isVisible = canSeeThreads && environment['WORKBENCH_NO_PROC'] !== '1';
   const queue = new StartQueue(Math.max(2, availableParallelism()), systemClock);
   const inRealTime: HostsOn = (_, { priority } = {}) =>
@@ -68,7 +69,7 @@ export function programHosts(
   };
 }
 
-/** Lets processes run as they do under Maelstrom. */
+/** Lets the processes of a run execute freely in real time, as they do under Maelstrom. */
 class FreeRun implements Hosting {
   readonly timeoutFiredEarly = true;
   readonly realClock = clockFromNow();
@@ -80,7 +81,8 @@ class FreeRun implements Hosting {
   constructor(startProcess: StartQueued, isVisible: boolean) {
     this.#isVisible = isVisible;
     this.startHost = (nodeId, events) => {
-      // A node that starts later than others would find their messages together with init, and its threads would race.
+      // Messages from other servers are held back until the node has written something. Otherwise a node that starts
+      // late would read them together with init, and its threads could handle them before init.
       const started = new Gate();
       started.close();
       const host = startProcess(nodeId, {
@@ -111,7 +113,10 @@ class FreeRun implements Hosting {
     };
   }
 
-  /** Whether a program may do something by itself. It surely does not if all have slept since the last look. */
+  /**
+   * Whether a node may act without receiving a message. This is only false if /proc shows that every node has been
+   * asleep since the previous check, with no timer that would wake it.
+   */
   get hasTimers(): boolean {
     const sleeps = [...this.#threads.values()].map(
       (threads) => this.#isVisible && (threads.sleepsUntilMs() ?? 0) > machineMs() + OUT_OF_REACH_MS,
@@ -120,7 +125,10 @@ class FreeRun implements Hosting {
   }
 }
 
-/** Starts at 0. Unlike a timer of the system, what is due at once takes no millisecond. */
+/**
+ * Returns a real-time clock that starts at 0. A task with no delay runs right after the current turn of the event loop,
+ * whereas `setTimeout` would wait for 1 ms.
+ */
 function clockFromNow(): Clock {
   const startMs = systemClock.nowMs();
   return {
@@ -135,12 +143,13 @@ function clockFromNow(): Clock {
 }
 
 /**
- * Returns an option of Node.js. V8 looks at its memory 8 s after work, which cannot be told from a timer of the program, so
- * that is put off.
+ * Returns an addition to NODE_OPTIONS for programs written for Node.js, or '' if the file that it needs cannot be
+ * written. V8 schedules a garbage collection 8 s after a period of work, and lockstep would mistake that for one of the
+ * program's timers. The option postpones that collection by hours.
  */
 function quietNode(): string {
   const folder = newFolder();
-  // Without a place to write, it takes longer.
+  // Without the option, the verdicts are the same, but they take longer.
   if (folder === undefined) return '';
   const file = join(folder, 'quiet.cjs');
   const flag = `--gc-memory-reducer-start-delay-ms=${2 * NEVER_MS}`;
@@ -157,14 +166,14 @@ function quietNode(): string {
 
 let root: string | undefined;
 let folders = 0;
-/** Returns a folder that is there until this process ends; undefined if none can be written. */
+/** Creates an empty folder that is deleted when this process exits. Returns undefined if it cannot be created. */
 function newFolder(): string | undefined {
   try {
     if (root === undefined) {
       const created = mkdtempSync(join(temporaryFolder(), 'g-counter-explain-'));
       process.once('exit', () => {
         try {
-          // A node that has just been killed may still add a file.
+          // Retry, because a node that has just been killed may still create a file.
           rmSync(created, { recursive: true, force: true, maxRetries: 2 });
         } catch {
           // A node can leave a read-only folder behind. That must not change the exit status.
