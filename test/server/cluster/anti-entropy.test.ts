@@ -250,6 +250,58 @@ test('every message is bounded, however much differs', async () => {
   }
 });
 
+describe.each([0, 200])('a counter that is too large for one message, among %i equal counters', (equal) => {
+  /** With the default --max-nodes, a counter can have 1,000 totals, and each name can have 256 bytes. */
+  const oversized = (totals: number): GCounter =>
+    new Map(Array.from({ length: totals }, (_, node) => [`${node}`.padEnd(256, '"'), 7]));
+  const pairOf = (): Pair => {
+    const pair = new Pair();
+    for (let number = 0; number < equal; number++) pair.both(`key-${number}`, totalOf(1));
+    return pair;
+  };
+  const runAndCheck = ({ a, b }: Pair) => a.antiEntropy.runAndCheck(overText(b, () => {}));
+
+  test.each([1000, 5000])('reaches the peer with all %i totals, in bounded messages', async (totals) => {
+    const pair = pairOf();
+    pair.a.replica.restore('large', oversized(totals));
+    await pair.run();
+    expectEqual(pair);
+    expect(pair.longest).toBeLessThan(MAX_MESSAGE_BYTES);
+  });
+
+  test('is reported as taken once the peer has it', async () => {
+    const pair = pairOf();
+    pair.a.replica.restore('large', oversized(1000));
+    expect(await runAndCheck(pair)).toEqual({ isAllMerged: true, isAllTaken: true });
+    expectEqual(pair);
+  });
+
+  test('is not reported as taken if the peer cannot store it', async () => {
+    const pair = pairOf();
+    pair.a.replica.restore('large', oversized(1000));
+    pair.b.replica.maxCounters = equal;
+    expect((await runAndCheck(pair)).isAllTaken).toBe(false);
+  });
+
+  test('is not sent again if the peer has it already', async () => {
+    const pair = pairOf();
+    pair.both('large', oversized(1000));
+    pair.b.replica.add('likes');
+    await pair.run();
+    expect(pair.bodies.filter(({ type }) => type === 'update')).toEqual([]);
+  });
+
+  test('shows the totals of servers at once, and the rest when its holder starts an exchange', async () => {
+    const pair = pairOf();
+    pair.b.replica.restore('large', new Map([...oversized(5000), ['node-3~k3f9qz', 60]]));
+    await pair.run();
+    expect(pair.a.replica.contents()['large']?.['node-3~k3f9qz']).toBe(60);
+    await pair.run(true);
+    expectEqual(pair);
+    expect(pair.longest).toBeLessThan(MAX_MESSAGE_BYTES);
+  });
+});
+
 describe('where most counters differ', () => {
   const differing = (): Pair => {
     const pair = new Pair();
