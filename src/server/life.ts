@@ -15,6 +15,7 @@ import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
 import { PATIENCE_MS } from './store/disk/group-commit.ts';
+import { type Decision, decideReplicaId, MAX_EARLIER_IDS, unconfirmedPeers } from './store/new-replica-id.ts';
 
 export type LifeState = 'joining' | 'serving' | 'draining' | 'out';
 
@@ -25,7 +26,10 @@ export const refusals: Readonly<Record<LifeState, ApiError | undefined>> = {
   out: new ApiError('removed', 'this server is out of its cluster and does not count: use another'),
 };
 
-interface LifeOptions extends Omit<ClusterOptions, 'remembered' | 'remember' | 'onCompared' | 'onRemoval'> {
+interface LifeOptions extends Omit<
+  ClusterOptions,
+  'remembered' | 'remember' | 'needsConfirmation' | 'onCompared' | 'onRemoval'
+> {
   readonly files: Files;
   readonly store: DiskStore;
   readonly replica: Replica;
@@ -35,8 +39,6 @@ interface LifeOptions extends Omit<ClusterOptions, 'remembered' | 'remember' | '
 
 /** How long a server waits for somebody to join. One in a split network must count. */
 const JOIN_MS = 2000;
-/** How many replica ids a disk may leave behind. Each adds a total to the counters that were incremented under it. */
-const MAX_EARLIER_IDS = 64;
 /** How long a stop may take until the store is closed. Docker kills a container after 10 s. */
 const STOP_MS = 8000;
 
@@ -71,9 +73,10 @@ export class Life {
       ...options,
       remembered,
       remember: (latest) => clusterFile.write(latest),
+      needsConfirmation: () => this.#decideReplicaId() !== 'keep',
       onCompared: () => {
         this.cluster.forgetLeftAddresses();
-        if (!this.#mayBeRolledBack) this.#joined();
+        if (this.#decideReplicaId() === 'keep') this.#joined();
       },
       onRemoval: (isOut) => this.#become(isOut ? 'out' : 'joining'),
       onDuplicate: (address) => {
@@ -148,26 +151,29 @@ export class Life {
     });
   }
 
-  /**
-   * Whether a peer can hold larger totals under the replica id than this disk. Nothing on a volume shows that it was rolled
-   * back, and new increments would hide behind those totals.
-   */
-  get #mayBeRolledBack(): boolean {
-    return !this.#hasServed && this.store.hasInheritedReplicaId && !this.cluster.hasComparedWithAll;
+  /** Decides whether the server could keep its replica id if it began to serve now. */
+  #decideReplicaId(): Decision {
+    // The disk cannot be rolled back under a running process, so the question only comes up before the first increment.
+    if (this.#hasServed) return 'keep';
+    const { identity, hasInheritedReplicaId: isInherited } = this.store;
+    return decideReplicaId({ kind: 'serve', identity, isInherited, peers: this.cluster.confirmations });
   }
 
+  /** Takes a new replica id if a peer has not confirmed the present one. Rejects if the disk fails. */
   async #makeReplicaIdSafe(): Promise<void> {
-    if (!this.#mayBeRolledBack) return;
+    const decision = this.#decideReplicaId();
+    if (decision === 'keep') return;
     const { log, warn } = this.#options;
-    const { identity, replicaId } = this.store;
-    if (identity.earlier.size >= MAX_EARLIER_IDS) {
+    const { replicaId } = this.store;
+    const reason = `not all peers answer (missing: ${unconfirmedPeers(this.cluster.confirmations).join(', ')})`;
+    if (decision === 'keep-at-limit') {
       return warn(
-        `not all peers answer, but this disk has had ${MAX_EARLIER_IDS} replica ids and keeps ${replicaId}: if it was rolled back, stop it and start it on a copy of its data directory`,
+        `${reason}, but this server keeps the replica id ${replicaId} because it has already changed its id ${MAX_EARLIER_IDS} times. If its disk was rolled back, stop the server and start it on a copy of its data directory`,
       );
     }
     await this.store.renewReplicaId();
     log(
-      `this disk counts as ${this.store.replicaId} instead of ${replicaId}: not all peers answer, so it cannot tell whether it was rolled back`,
+      `this disk counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back`,
     );
   }
 }

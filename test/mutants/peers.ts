@@ -135,9 +135,9 @@ const removalDropsTotals: CreatePeer = async (ports) => {
   const { cluster, store } = peer;
   const remove = cluster.remove.bind(cluster);
   cluster.remove = async (address) => {
-    const nodeId = await remove(address);
-    if (typeof nodeId === 'string') forget(store.counters, nodeId);
-    return nodeId;
+    const result = await remove(address);
+    if (result.kind === 'removed') forget(store.counters, result.nodeId);
+    return result;
   };
   return peer;
 };

@@ -21,6 +21,7 @@ describe('the manual', () => {
     ['replacing a lost disk', 'kill a, wipe a'],
     ['restoring a backup', 'kill a, restore a'],
     ['rolling a volume back', 'stop a, rollback a'],
+    ['rolling a volume back while addresses change hands', 'swap a, rollback-reuse b, rollback-swap c'],
     ['bringing a removed server back', 'remove a, stop a, start a, register a'],
   ])('keeps each increment exactly once while %s', async (_, steps) => {
     expect(await play(stepsFrom(steps))).toMatchObject({ problem: undefined });

@@ -1,7 +1,7 @@
 /**
  * Plays an operator's steps on three simulated servers, while clients count at each of them.
  *
- * Afterwards all disks are mended, servers that were killed start again, and everything rests. Then each acknowledged
+ * Afterwards all disks are repaired, servers that were killed start again, and everything rests. Then each acknowledged
  * increment must be there exactly once on every server of the cluster, and no other server may say that it serves. Not
  * demanded is what no disk of the cluster had when its own was lost, or left without reaching anybody.
  */
@@ -12,13 +12,23 @@ import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 import { type Disk, Host } from '../../src/server/simulation/peers/host.ts';
 import { addressOfNode, type CreatePeer, shippedPeer } from '../../src/server/simulation/peers/peer.ts';
 import { restoreBackup } from '../../src/server/store/disk/backup.ts';
-import { after, atFirst, helperOf, type Node, NODES, type Standings, type Step, textOf } from './steps.ts';
+import {
+  after,
+  atFirst,
+  helperOf,
+  type Node,
+  NODES,
+  othersOf,
+  type Standings,
+  type Step,
+  textOf,
+} from './steps.ts';
 
 const KEY = 'k';
 /** The pause of a client: short just after a step has begun or ended, long while a step waits for seconds. */
 const CLIENT_MS = { busy: 30, calm: 300 };
 /** How long a client waits for an answer. */
-const PATIENCE_MS = 1000;
+const CLIENT_TIMEOUT_MS = 1000;
 const BETWEEN_MS = 150;
 /** Long enough for a server to take its peers for dead. */
 const SEEMS_DEAD_MS = 4000;
@@ -76,6 +86,8 @@ class World {
   /** Servers that have started, but have not been seen to serve yet. */
   readonly #starting = new Set<Node>();
   #starts = 0;
+  /** Whether a server has taken the address of another, so that an address may not name the server that is meant. */
+  #hasReusedAddress = false;
   /** When a step last began or ended. */
   #stepMs = 0;
   #isCounting = true;
@@ -109,7 +121,10 @@ class World {
 
   async play(steps: readonly Step[]): Promise<Awaited<ReturnType<typeof play>>> {
     for (const node of NODES) this.#start(node);
-    await this.#until(() => NODES.every((node) => this.#isServing(node)), MAX_START_MS);
+    // A server that is rolled back can only ask the peers that it had met when the snapshot was taken.
+    const hasMetAll = (node: Node): boolean =>
+      this.#hosts[node].peer?.cluster.peers.length === NODES.length - 1;
+    await this.#until(() => NODES.every((node) => this.#isServing(node) && hasMetAll(node)), MAX_START_MS);
     this.#stepMs = this.#clock.nowMs();
     const clients = NODES.map((node) => this.#count(node));
     await pause(this.#clock, BETWEEN_MS);
@@ -178,9 +193,20 @@ class World {
         return;
       case 'move':
         await this.#leave(node, () => host.stop());
-        host.machine += '2';
-        this.#machines.push(host.machine);
+        host.machine = this.#newMachine();
         return this.#start(node);
+      case 'swap':
+      case 'reuse': {
+        const [next] = othersOf(node);
+        const running = [node, next].filter((each) => this.#standings[each].isUp);
+        for (const each of running) await this.#hosts[each].stop();
+        this.#takeAddress(node, next, kind === 'swap' ? host.machine : this.#newMachine());
+        for (const each of running) this.#start(each);
+        return;
+      }
+      case 'rollback-swap':
+      case 'rollback-reuse':
+        return this.#rollBackAmongMoves(node, kind);
       case 'kill':
         host.kill();
         if (!this.#standings[node].isRemoved) this.#killed.add(node);
@@ -211,18 +237,56 @@ class World {
     }
   }
 
+  #newMachine(): string {
+    const machine = `machine${this.#machines.length}`;
+    this.#machines.push(machine);
+    return machine;
+  }
+
+  /** Gives `taker` the address of `owner`, which moves to `machine`. Both must be down. */
+  #takeAddress(taker: Node, owner: Node, machine: string): void {
+    this.#hosts[taker].machine = this.#hosts[owner].machine;
+    this.#hosts[owner].machine = machine;
+    this.#hasReusedAddress = true;
+  }
+
+  /**
+   * Rolls a server back in a power cut after which addresses change. Only one peer, the holder, has the server's latest
+   * counts. The holder starts last, and until then another server answers at its address.
+   */
+  async #rollBackAmongMoves(node: Node, kind: 'rollback-swap' | 'rollback-reuse'): Promise<void> {
+    const host = this.#hosts[node];
+    const [holder, third] = othersOf(node);
+    this.#hosts[third].kill();
+    await pause(this.#clock, 2 * BETWEEN_MS);
+    this.#hosts[holder].kill();
+    this.#noteNames();
+    const { disk } = host;
+    host.wipe();
+    this.#lose(disk);
+    host.disk = this.#snapshots.get(node)?.snapshot() ?? host.disk;
+    if (kind === 'rollback-swap') this.#takeAddress(node, holder, host.machine);
+    else this.#takeAddress(third, holder, this.#newMachine());
+    this.#start(third);
+    await pause(this.#clock, BETWEEN_MS);
+    this.#start(node);
+    await pause(this.#clock, UNANSWERED_MS);
+    this.#start(holder);
+  }
+
   /**
    * Removes a server as an operator does, who asks again where it is not known yet, as at a server that has just started, and
    * elsewhere where only its address is.
    */
   async #remove(node: Node, helper: Node | undefined): Promise<void> {
     const addresses = new Set([this.#hosts[node].machine, node].map(addressOfNode));
+    const ids = this.#hasReusedAddress ? [node] : addresses;
     const helpers = new Set([helper, ...NODES.filter((each) => each !== node && !this.#isGone(each))]);
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-      for (const address of addresses) {
+      for (const id of ids) {
         for (const each of helpers) {
-          const removed = each && (await this.#hosts[each].peer?.cluster.remove(address));
-          if (typeof removed === 'string') return;
+          const result = each && (await this.#hosts[each].peer?.cluster.remove(id));
+          if (result?.kind === 'removed') return;
         }
       }
       await pause(this.#clock, BETWEEN_MS);
@@ -287,7 +351,7 @@ class World {
 
   async #count(node: Node): Promise<void> {
     while (this.#isCounting) {
-      await Promise.race([this.#increment(node), pause(this.#clock, PATIENCE_MS)]);
+      await Promise.race([this.#increment(node), pause(this.#clock, CLIENT_TIMEOUT_MS)]);
       await pause(
         this.#clock,
         this.#clock.nowMs() - this.#stepMs < 2 * BETWEEN_MS ? CLIENT_MS.busy : CLIENT_MS.calm,
@@ -371,8 +435,8 @@ class World {
     }
   }
 
-  async #until(isDone: () => boolean, patienceMs: number, everyMs = CHECK_MS): Promise<void> {
-    for (let ms = 0; ms < patienceMs && !isDone(); ms += everyMs) await pause(this.#clock, everyMs);
+  async #until(isDone: () => boolean, timeoutMs: number, everyMs = CHECK_MS): Promise<void> {
+    for (let ms = 0; ms < timeoutMs && !isDone(); ms += everyMs) await pause(this.#clock, everyMs);
   }
 
   /** What is wrong at this moment. */

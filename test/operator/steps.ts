@@ -22,6 +22,14 @@ export function helperOf(node: Node, standings: Standings): Node | undefined {
   return others.find((each) => !standings[each].hasFault) ?? others[0];
 }
 
+/** The two other servers, in the order a, b, c, a. Steps that involve a second server use the first of them. */
+export function othersOf(node: Node): readonly [next: Node, last: Node] {
+  return ({ a: ['b', 'c'], b: ['c', 'a'], c: ['a', 'b'] } as const)[node];
+}
+
+const areAllWell = (standings: Standings): boolean =>
+  Object.values(standings).every(({ isUp, isRemoved, hasFault }) => isUp && !isRemoved && !hasFault);
+
 /** What each kind of step does to the standing of its server; undefined where it makes no sense. */
 export const kinds = {
   /** Starts a server on its disk. */
@@ -32,12 +40,20 @@ export const kinds = {
   kill: (each) => (each.isUp ? { isUp: false } : undefined),
   /** Stops a server, and starts it with its disk at another address. */
   move: (each) => (each.isUp ? {} : undefined),
+  /** Stops a server and the next one, and starts each at the address of the other. One that was down stays down. */
+  swap: (each) => (each.isUp ? {} : undefined),
+  /** Moves the next server to a new address, and this server to the address that has become free. */
+  reuse: (each) => (each.isUp ? {} : undefined),
   /** Starts a server with an empty disk instead of its own. */
   wipe: () => ({ isUp: true, hasFault: false }),
   /** Starts a server on a backup that was made before the first step. */
   restore: () => ({ isUp: true, hasFault: false }),
   /** Starts a server on its volume as it was before the first step, while no other server answers. */
   rollback: () => ({ isUp: true, hasFault: false }),
+  /** Rolls a server back and starts it at the address of the only peer with its latest counts, which starts later. */
+  'rollback-swap': (_each, _hasHelper, standings) => (areAllWell(standings) ? {} : undefined),
+  /** Rolls a server back while the third server answers at the address of the only peer with its latest counts. */
+  'rollback-reuse': (_each, _hasHelper, standings) => (areAllWell(standings) ? {} : undefined),
   /** Ends a server with SIGTERM when it takes all others for dead. They answer again while it stops. */
   'stop-cut-off': (each) => (each.isUp ? { isUp: false } : undefined),
   /** Removes a server at another one. */
@@ -49,12 +65,12 @@ export const kinds = {
   /** Leaves no space on a disk. */
   fill: (each) => (each.isUp && !each.hasFault ? { hasFault: true } : undefined),
 } as const satisfies Readonly<
-  Record<string, (each: Standing, hasHelper: boolean) => Partial<Standing> | undefined>
+  Record<string, (each: Standing, hasHelper: boolean, standings: Standings) => Partial<Standing> | undefined>
 >;
 
 export type Kind = keyof typeof kinds;
 
-/** `heal` mends all disks. */
+/** `heal` repairs all disks. */
 export type Step =
   | { readonly kind: Kind; readonly node: Node }
   | { readonly kind: 'heal'; readonly node?: never };
@@ -92,7 +108,7 @@ export function after(standings: Standings, { kind, node }: Step): Standings | u
     const healed = (each: Node): Standing => ({ ...standings[each], hasFault: false });
     return { a: healed('a'), b: healed('b'), c: healed('c') };
   }
-  const change = kinds[kind](standings[node], helperOf(node, standings) !== undefined);
+  const change = kinds[kind](standings[node], helperOf(node, standings) !== undefined, standings);
   return change && { ...standings, [node]: { ...standings[node], ...change } };
 }
 

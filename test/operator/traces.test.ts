@@ -1,6 +1,6 @@
 /** Clean stops, starts, moves and updates among servers that answer leave no trace. */
 import { expect, test } from 'vitest';
-import { harmlessSequences, setups, tracesOf } from './traces.ts';
+import { groupSteps, harmlessSequences, setups, tracesOf } from './traces.ts';
 
 test.each(setups)(
   'harmless steps leave no trace: $servers servers, $discovery, advertised $isAdvertised, $restMs ms apart',
@@ -11,5 +11,18 @@ test.each(setups)(
       if (traces.length > 0) found.push(`${steps.join(', ')}: ${traces.join('; ')}`);
     }
     expect(found.slice(0, 3)).toEqual([]);
+  },
+);
+
+test.each(setups.filter(({ servers }) => servers > 1))(
+  'servers that take over addresses from each other leave no trace: $discovery, advertised $isAdvertised, $restMs ms apart',
+  async (setup) => {
+    const found: string[] = [];
+    for (const first of groupSteps) {
+      const steps = [first, ...groupSteps.toReversed(), 'restart c'] as const;
+      const traces = await tracesOf(setup, steps);
+      if (traces.length > 0) found.push(`${steps.join(', ')}: ${traces.join('; ')}`);
+    }
+    expect(found).toEqual([]);
   },
 );

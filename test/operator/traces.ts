@@ -30,8 +30,13 @@ export const setups: readonly Setup[] = ([1, 3] as const).flatMap((servers) =>
   ),
 );
 
-/** In an `update`, all servers move, one after the other. */
-export type HarmlessStep = `${'restart' | 'move'} ${Node}` | 'update';
+/**
+ * In an `update`, all servers move to new addresses, one after the other. A `shift` is an update in which each server but
+ * the first gets the address that the previous one has left. In a `swap`, a and b go down, and start together at each
+ * other's addresses. In a `rotate`, all three do so, and in a `reboot`, all three start together where they were.
+ */
+export type HarmlessStep = `${'restart' | 'move'} ${Node}` | 'update' | (typeof groupSteps)[number];
+export const groupSteps = ['shift', 'swap', 'rotate', 'reboot'] as const;
 
 /** Every sequence of so many steps, once of those that differ only in the names of the servers. */
 export function* harmlessSequences(
@@ -67,6 +72,7 @@ class World {
   readonly #machines: string[] = [];
   readonly #traces = new Set<string>();
   #acknowledged = 0;
+  #moves = 0;
 
   constructor(clock: VirtualClock, setup: Setup) {
     this.#clock = clock;
@@ -112,13 +118,10 @@ class World {
     await pause(this.#clock, MAX_START_MS);
     const before = this.#hosts.map((host) => this.#standingOf(host));
     for (const step of steps) {
-      const hosts = this.#hosts.filter(({ nodeId }) => step === 'update' || step.endsWith(` ${nodeId}`));
-      for (const host of hosts.toReversed()) {
-        await this.#stop(host);
-        if (!step.startsWith('restart')) this.#move(host);
-        await this.#start(host);
-        await this.#countAndRest();
-      }
+      if (step === 'swap') await this.#restartTogether(this.#hosts.slice(0, 2), 1);
+      else if (step === 'rotate') await this.#restartTogether(this.#hosts, 1);
+      else if (step === 'reboot') await this.#restartTogether(this.#hosts, 0);
+      else await this.#restartInTurn(step);
     }
     await pause(this.#clock, SETTLE_MS);
     for (const [index, host] of this.#hosts.entries()) {
@@ -132,14 +135,38 @@ class World {
     return [...this.#traces];
   }
 
+  async #restartInTurn(step: HarmlessStep): Promise<void> {
+    const isForAll = step === 'update' || step === 'shift';
+    const hosts = this.#hosts.filter(({ nodeId }) => isForAll || step.endsWith(` ${nodeId}`));
+    let freed: string | undefined;
+    for (const host of hosts.toReversed()) {
+      await this.#stop(host);
+      const { machine } = host;
+      if (!step.startsWith('restart')) this.#move(host, freed ?? `machine${++this.#moves}`);
+      if (step === 'shift') freed = machine;
+      await this.#start(host);
+      await this.#countAndRest();
+    }
+  }
+
+  /** Cuts the power of the servers, and starts each at the address of the server that is `offset` places after it. */
+  async #restartTogether(hosts: readonly Host[], offset: number): Promise<void> {
+    const machines = hosts.map(({ machine }) => machine);
+    for (const host of hosts) host.kill();
+    for (const [index, host] of hosts.entries())
+      host.machine = machines[(index + offset) % hosts.length] ?? host.machine;
+    await Promise.all(hosts.map((host) => this.#start(host)));
+    await this.#countAndRest();
+  }
+
   #resolve(address: string): string {
     const named = this.#hosts.find(({ nodeId }) => nodeAtAddress(address) === `${nodeId}.name`);
     return named === undefined ? address : addressOfNode(named.machine);
   }
 
-  #move(host: Host): void {
+  #move(host: Host, to: string): void {
     const stale = this.#setup.discovery === 'stale DNS' ? [host.machine] : [];
-    host.machine += '2';
+    host.machine = to;
     this.#machines.splice(0, Infinity, ...this.#hosts.map(({ machine }) => machine), ...stale);
   }
 

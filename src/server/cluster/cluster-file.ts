@@ -34,15 +34,23 @@ export interface Remembered {
    * server has left. Null if nobody has answered at a registered address yet.
    */
   readonly nodeIds: ReadonlyMap<Address, string | null>;
+  /** The last address, by node id, of each peer whose address another server has taken over. */
+  readonly displaced: ReadonlyMap<string, Address>;
   readonly removals: Removals;
 }
 
-const nothing: Remembered = { peers: [], nodeIds: new Map(), removals: new Map() };
+/** The state of a server that has no cluster file. */
+export const NOTHING_REMEMBERED: Remembered = {
+  peers: [],
+  nodeIds: new Map(),
+  displaced: new Map(),
+  removals: new Map(),
+};
 
 export class ClusterFile {
   readonly #files: Files;
   readonly #warn: Log;
-  #latest = nothing;
+  #latest = NOTHING_REMEMBERED;
   /** The write that waits for the current one to end. It will write `#latest`. */
   #next: Promise<void> | undefined;
   /** Resolves when all requested writes have ended. */
@@ -60,14 +68,14 @@ export class ClusterFile {
   async read(): Promise<Remembered> {
     const names = await this.#files.list();
     if (names.includes(TEMPORARY)) await this.#files.remove(TEMPORARY);
-    if (!names.includes(FILE)) return nothing;
+    if (!names.includes(FILE)) return NOTHING_REMEMBERED;
     const content = await this.#files.read(FILE);
     try {
       return rememberedFrom(content);
     } catch (error) {
       if (error instanceof NewerVersionError) throw error;
       this.#warn(`${FILE} is ignored, and the peers and removals in it forgotten: ${String(error)}`);
-      return nothing;
+      return NOTHING_REMEMBERED;
     }
   }
 
@@ -94,12 +102,13 @@ export class ClusterFile {
     await this.#ended;
   }
 
-  async #replace({ peers, nodeIds, removals }: Remembered): Promise<void> {
+  async #replace({ peers, nodeIds, displaced, removals }: Remembered): Promise<void> {
     // `open` appends, so the remains of a failed write must go first.
     if ((await this.#files.list()).includes(TEMPORARY)) await this.#files.remove(TEMPORARY);
     const file = await this.#files.open(TEMPORARY);
     const known = Array.from(nodeIds, ([address, id]) => ({ address, node_id: id }));
-    const json = { peers: [...peers, ...known], decisions: Object.fromEntries(removals) };
+    const earlier = Array.from(displaced, ([id, address]) => ({ address, node_id: id }));
+    const json = { peers: [...peers, ...earlier, ...known], decisions: Object.fromEntries(removals) };
     const text = `${JSON.stringify(json, null, 2)}\n`;
     const written = file.append(Buffer.from(text)).then(() => file.sync());
     await orClose(file, written);
@@ -132,11 +141,16 @@ function rememberedFrom(content: Buffer): Remembered {
   checkVersion(json, FILE);
   const { peers, decisions } = fields(json, FILE, ['peers', 'decisions'], ['version']);
   const nodeIds = new Map<Address, string | null>();
+  const displaced = new Map<string, Address>();
   for (const { address, node_id: id } of list(peers).filter(isObject)) {
-    if (typeof address === 'string' && (typeof id === 'string' || id === null)) nodeIds.set(address, id);
+    if (typeof address !== 'string' || (typeof id !== 'string' && id !== null)) continue;
+    const earlierId = nodeIds.get(address);
+    if (typeof earlierId === 'string') displaced.set(earlierId, address);
+    nodeIds.set(address, id);
   }
   return {
     nodeIds,
+    displaced,
     peers: list(peers).flatMap((peer) => (typeof peer === 'string' ? (normalAddress(peer) ?? []) : [])),
     removals: new Map(entries(decisions).map(([id, removal]) => [id, Removal(removal)])),
   };

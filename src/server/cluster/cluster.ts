@@ -6,6 +6,7 @@
 import { type Clock, pause, type Timer, within } from '../../common/runtime/clock.ts';
 import type { Log } from '../../common/runtime/log.ts';
 import type { Random } from '../../common/runtime/random.ts';
+import type { Confirmations } from '../store/new-replica-id.ts';
 import { type Address, addressOf } from './address.ts';
 import { type Beacon, decodeBeacon, decodeUntrusted, encodeBeacon } from './beacon.ts';
 import type { Remembered } from './cluster-file.ts';
@@ -41,6 +42,8 @@ export interface ClusterOptions {
   readonly remembered: Remembered;
   /** Saves the state for a restart; called at each change. Resolves when it is on the disk; logs a failure and rejects. */
   readonly remember: (remembered: Remembered) => Promise<void>;
+  /** Whether this server is waiting for its peers to confirm its replica id (see store/new-replica-id.ts). */
+  readonly needsConfirmation: () => boolean;
   /** Called when all counters have been compared with a peer. */
   readonly onCompared: () => void;
   /** Called when this server has been removed, and must not count any more, or has been registered again. */
@@ -52,9 +55,21 @@ export interface ClusterOptions {
 export interface HandedOver {
   /** Whether another server has all that was acknowledged here. */
   readonly isComplete: boolean;
-  /** The addresses of the servers that lack something. */
-  readonly lacking: readonly Address[];
+  /** The servers that may still lack something: their addresses, or the node ids of displaced peers. */
+  readonly lacking: readonly string[];
 }
+
+/** The result of `Cluster.remove`. */
+export type RemovalResult =
+  /** The server with this node id has been removed from the cluster. */
+  | { readonly kind: 'removed'; readonly nodeId: string }
+  /**
+   * Only the address has been deleted. No server has ever answered there, or the server that did has moved or had this
+   * server's own node id.
+   */
+  | { readonly kind: 'address-forgotten' }
+  /** Nothing has changed, because no other server of the cluster has this address or node id. */
+  | { readonly kind: 'unknown' };
 
 /** A server that has sent beacons. */
 interface Heard {
@@ -161,9 +176,22 @@ export class Cluster {
     return this.#replication.isComparing;
   }
 
-  /** Whether it has compared its counters with those of all servers that belong to the cluster. */
-  get hasComparedWithAll(): boolean {
-    return this.expected.every((member) => this.#replication.hasComparedWith(member));
+  /** Which peers have to confirm this server's replica id, and which have done so. */
+  get confirmations(): Confirmations {
+    // Versions up to 0.2.0 saved no node ids, so only the counters show who may have had an address that changed hands.
+    const counting = this.#membership.hasLostNamelessPeer ? this.#othersThatCounted() : [];
+    return {
+      known: [...new Set([...this.#membership.knownNodeIds(), ...counting])],
+      confirmed: this.#replication.comparedWith,
+      unidentified: this.expected
+        .filter(({ process }) => process === undefined)
+        .map(({ address }) => address),
+    };
+  }
+
+  /** The last address, by node id, of each peer whose address another server has taken over. */
+  get displaced(): ReadonlyMap<string, Address> {
+    return this.#membership.displaced();
   }
 
   /** The other servers that belong to the cluster, whether they answer or not. */
@@ -176,17 +204,23 @@ export class Cluster {
    * that has counted in this cluster is a peer, or has been removed.
    */
   forgetLeftAddresses(): void {
-    const { replica, log } = this.#options;
     const nameless = this.#membership.nameless();
-    const peers = this.#membership.peers();
-    if (nameless.length === 0 || !peers.some((peer) => this.#replication.hasComparedWith(peer))) return;
-    const present = new Set([replica.identity.nodeId, ...peers.map(({ process }) => process?.id)]);
-    this.#counting ??= nodeIdsIn(replica);
-    if (!this.#counting.every((id) => present.has(id) || this.#membership.isRemoved(id))) return;
+    const present = this.#membership.peers().flatMap(({ process }) => process?.id ?? []);
+    if (nameless.length === 0 || !present.some((id) => this.#replication.comparedWith.has(id))) return;
+    if (!this.#othersThatCounted().every((id) => present.includes(id))) return;
     for (const member of nameless) this.#membership.forget(member);
-    log(
+    this.#options.log(
       `${nameless.map(({ address }) => address).join(', ')} left the member table: all known servers answer elsewhere`,
     );
+  }
+
+  /** Returns the node ids of the other servers that have counted in this cluster and have not been removed. */
+  #othersThatCounted(): string[] {
+    const { replica } = this.#options;
+    const counting = this.#counting ?? nodeIdsIn(replica);
+    // The first comparison can bring counts from more servers, so an earlier result is not cached.
+    if (this.#replication.comparedWith.size > 0) this.#counting = counting;
+    return counting.filter((id) => id !== replica.identity.nodeId && !this.#membership.isRemoved(id));
   }
 
   lagMs(member: Member): number {
@@ -209,39 +243,57 @@ export class Cluster {
   }
 
   /**
-   * Removes the server at an address and takes over what it has counted. Resolves with its node id. If no server has ever answered
-   * there, or the one that did has moved or had this server's node id, it deletes the address and resolves with null. Resolves with
-   * undefined if there is nothing to remove.
+   * Removes a server from the whole cluster, and fetches its counts if it still answers. `id` is the server's address or
+   * its node id. An address names the server that answered there last, so a displaced peer can only be named by node id.
    */
-  async remove(address: Address): Promise<string | null | undefined> {
-    const member = [...this.members].find((candidate) => candidate.address === address);
-    if (member === undefined || ['self', 'duplicate', 'stranger'].includes(member.state)) return undefined;
-    // At an alias, a peer has just answered.
-    const wasPeer = (await this.#membership.isStillPeer(member)) || member.state === 'alias';
+  async remove(id: string): Promise<RemovalResult> {
+    const member = [...this.members].find(({ address }) => address === id);
+    return member === undefined ? this.#removeByNodeId(id) : this.#removeByAddress(member);
+  }
+
+  async #removeByAddress(member: Member): Promise<RemovalResult> {
+    if (['self', 'duplicate', 'stranger'].includes(member.state)) return { kind: 'unknown' };
+    // The state `alias` means that a peer has just answered at this address, although it has another one as well.
+    const isAnswering = (await this.#membership.isStillPeer(member)) || member.state === 'alias';
     const { process } = member;
     const isOurs = process?.id === this.#options.replica.identity.nodeId;
     if (process === undefined || isOurs || this.#membership.hasMoved(member)) {
       this.#membership.forget(member);
-      return null;
+      return { kind: 'address-forgotten' };
     }
     this.#membership.remove(process.id);
-    if (wasPeer) {
-      try {
-        // It answers when it has stopped counting.
-        await this.#membership.tell(member, TELL_TIMEOUT_MS);
-        const { isAllMerged } = await this.#replication.exchange(member);
-        if (!isAllMerged) {
-          this.#options.warn(
-            `${process.id} was removed, but this server cannot store all that it has counted: keep ${process.id} running until its log says that it can be stopped`,
-          );
-        }
-      } catch {
-        this.#options.warn(
-          `${process.id} was removed before it had handed over everything: if it has counts that others lack, start it once more`,
+    if (isAnswering) await this.#fetchCounts(member, process.id);
+    return { kind: 'removed', nodeId: process.id };
+  }
+
+  async #removeByNodeId(nodeId: string): Promise<RemovalResult> {
+    const isKnown = this.#membership.knownNodeIds().includes(nodeId) || this.#membership.isRemoved(nodeId);
+    if (!isKnown || nodeId === this.#options.replica.identity.nodeId) return { kind: 'unknown' };
+    const member = this.expected.find(({ process }) => process?.id === nodeId);
+    const isAnswering =
+      member !== undefined && (await this.#membership.isStillPeer(member)) && member.process?.id === nodeId;
+    this.#membership.remove(nodeId);
+    if (isAnswering) await this.#fetchCounts(member, nodeId);
+    return { kind: 'removed', nodeId };
+  }
+
+  /** Informs a server of its removal, and fetches what it has counted. Logs a warning if that fails. */
+  async #fetchCounts(member: Member, nodeId: string): Promise<void> {
+    const { warn } = this.#options;
+    try {
+      // The removed server responds once it has stopped accepting increments.
+      await this.#membership.tell(member, TELL_TIMEOUT_MS);
+      const { isAllMerged } = await this.#replication.exchange(member);
+      if (!isAllMerged) {
+        warn(
+          `${nodeId} was removed, but this server cannot store all that it has counted: keep ${nodeId} running until its log says that it can be stopped`,
         );
       }
+    } catch {
+      warn(
+        `${nodeId} was removed before it had handed over everything: if it has counts that others lack, start it once more`,
+      );
     }
-    return process.id;
   }
 
   /**
@@ -272,7 +324,11 @@ export class Cluster {
     const lacking = this.#receivers().filter(
       (member) => !served.has(member) && this.#replication.mayLack(member),
     );
-    return { isComplete: isSettled && served.size > 0, lacking: lacking.map(({ address }) => address) };
+    const displaced = this.#options.replica.counters.size === 0 ? [] : this.displaced.keys();
+    return {
+      isComplete: isSettled && served.size > 0,
+      lacking: [...lacking.map(({ address }) => address), ...displaced],
+    };
   }
 
   /** Resolves like `giving`, or with false when the server has turned up elsewhere: its earlier address may never answer. */
@@ -420,8 +476,9 @@ export class Cluster {
     const { process } = member;
     await this.#enter(`${member.address} is a peer now`);
     if (isPeer(member) && member.process?.bootId === process?.bootId) {
-      // One side compares: the one that has started later, and may lack much.
-      this.#replication.join(member, isYounger);
+      // Normally only the server that started later compares, because it may lack much. If both have just started, the
+      // older one cannot wait for the next ping to learn the result, so it compares too.
+      this.#replication.join(member, isYounger || this.#options.needsConfirmation());
     }
   }
 

@@ -45,13 +45,23 @@ const MAX_ATTEMPTS = 5;
 const MEMBERS_PER_PEER = 4;
 /** The delay before an address is identified again, in case another process has started there. */
 const RECHECK_MS = 30_000;
+/** The number of peers that are remembered by node id. Beyond it, the peer that answered longest ago is forgotten. */
+const MAX_KNOWN_PEERS = 4000;
 
 export class Membership {
   readonly #options: MembershipOptions;
   readonly #members: MemberTable;
   readonly #detector: FailureDetector;
   #removals: Removals = new Map();
+  /**
+   * The last address of every server that has been a peer and has not been removed, by node id. Unlike the member table,
+   * this keeps a peer when another server takes over its address. The peer that answered longest ago comes first.
+   */
+  readonly #lastAddresses = new Map<string, Address>();
+  /** The node id that the previous run of this server saved for each address. */
   #seenBefore: Remembered['nodeIds'] = new Map();
+  /** The addresses that the previous run saved without a node id, as versions up to 0.2.0 do. */
+  #savedWithoutNodeId: readonly Address[] = [];
   /** Whether this server has been removed. */
   #isOut = false;
   readonly #credible: ReturnType<typeof credibleRemovals>;
@@ -106,6 +116,46 @@ export class Membership {
     return [...byNodeId.values(), ...unidentified];
   }
 
+  /**
+   * Returns the displaced peers, by node id and with their last addresses. A peer is displaced if it is not in
+   * `expected()` because another server has taken over its address, or because its address was evicted from a full table.
+   */
+  displaced(): Map<string, Address> {
+    const displaced = new Map(this.#lastAddresses);
+    for (const member of this.#members) {
+      const standsForPeer = isPeer(member) || isAway(member) || member.state === 'excluded';
+      if (standsForPeer && member.process !== undefined) displaced.delete(member.process.id);
+    }
+    return displaced;
+  }
+
+  /** Returns the node ids of all other servers that belong to the cluster, whether or not they answer. */
+  knownNodeIds(): string[] {
+    const expected = this.expected().flatMap(({ process }) => process?.id ?? []);
+    return [...new Set([...expected, ...this.#lastAddresses.keys()])];
+  }
+
+  /**
+   * Whether an address that was saved without a node id now leads to this server, to a server outside the cluster, or to
+   * a peer that has another address as well. The peer that had the address may then be missing.
+   */
+  get hasLostNamelessPeer(): boolean {
+    return this.#savedWithoutNodeId.some((address) => {
+      const member = this.#members.get(address);
+      return member !== undefined && !isPeer(member) && member.process !== undefined;
+    });
+  }
+
+  /** Records that the server with this node id belongs to the cluster, and was last seen at `address`. */
+  #notePeer(nodeId: string, address: Address): void {
+    if (nodeId === this.#options.self().id || this.isRemoved(nodeId)) return;
+    this.#lastAddresses.delete(nodeId);
+    this.#lastAddresses.set(nodeId, address);
+    const [oldest] = this.#lastAddresses.keys();
+    if (this.#lastAddresses.size > MAX_KNOWN_PEERS && oldest !== undefined)
+      this.#lastAddresses.delete(oldest);
+  }
+
   /** Returns the silent addresses that an earlier version has saved without a node id. */
   nameless(): Member[] {
     return [...this.#members].filter(
@@ -130,7 +180,10 @@ export class Membership {
       if (state !== 'stranger' && (process !== undefined || isPending))
         nodeIds.set(address, process?.id ?? null);
     }
-    return { peers: peers.map(({ address }) => address), nodeIds, removals: this.#removals };
+    const displaced = this.displaced();
+    // A displaced peer may return to its address, so the next run has to look there too.
+    const addresses = new Set([...peers.map(({ address }) => address), ...displaced.values()]);
+    return { peers: [...addresses], nodeIds, displaced, removals: this.#removals };
   }
 
   isRemoved(nodeId: string): boolean {
@@ -225,9 +278,15 @@ export class Membership {
   }
 
   /** Goes on from what the previous run of this server has saved. */
-  restore({ peers, nodeIds, removals }: Remembered): void {
+  restore({ peers, nodeIds, displaced, removals }: Remembered): void {
     this.#seenBefore = nodeIds;
-    for (const address of peers) this.addCandidate(address, 'remembered');
+    this.#savedWithoutNodeId = peers.filter((address) => !nodeIds.has(address));
+    for (const [nodeId, address] of displaced) this.#notePeer(nodeId, address);
+    for (const address of peers) {
+      this.addCandidate(address, 'remembered');
+      const nodeId = nodeIds.get(address);
+      if (typeof nodeId === 'string') this.#notePeer(nodeId, address);
+    }
     this.#applyRemovals(redated(removals, this.#options.wallClockMs()));
   }
 
@@ -296,10 +355,16 @@ export class Membership {
         member.warning = answered.message;
         this.#options.warn(`${member.address} is refused: ${answered.message}`);
       }
+      if (member.state === 'stranger') {
+        // A server of another cluster has left. An unreachable member with its node id would pass for a missing peer.
+        member.process = undefined;
+        if (member.source === 'remembered') member.source = 'peer';
+      }
       const isUnknown = member.source !== 'remembered' && !isFixed(member) && member.process === undefined;
       const isLeft = this.hasMoved(member) || member.process?.id === this.#options.self().id;
       const isWorthless = isUnknown || (isLeft && member.source !== 'configured');
-      if (isWorthless && member.failures + 1 >= MAX_ATTEMPTS) this.#members.delete(member);
+      const mayReturn = [...this.displaced().values()].includes(member.address);
+      if (isWorthless && !mayReturn && member.failures + 1 >= MAX_ATTEMPTS) this.#members.delete(member);
       else this.#detector.unreachable(member, answered.message);
       return;
     }
@@ -486,6 +551,7 @@ export class Membership {
       (member) => isPeer(member) || (concerned.has(member.process?.id ?? '') && !isAway(member)),
     );
     this.#removals = removals;
+    for (const nodeId of concerned) if (this.isRemoved(nodeId)) this.#lastAddresses.delete(nodeId);
     for (const member of this.#members) {
       const { process, state } = member;
       if (process === undefined) continue;
@@ -513,6 +579,7 @@ export class Membership {
     const wasPeer = isPeer(member);
     member.state = state;
     if (wasPeer || isPeer(member)) member.peerMs = this.#options.clock.nowMs();
+    if (isPeer(member) && member.process !== undefined) this.#notePeer(member.process.id, member.address);
     member.reason = reason;
     this.#members.wake(member, delayMs);
     if (state === 'suspect') this.#checkOtherAddresses(member);

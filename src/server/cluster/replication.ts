@@ -38,11 +38,11 @@ const MAX_COMPARE_MS = 300_000;
 /** The progress of replication to one server that is, or has been, a peer. */
 interface Link {
   readonly member: Member;
+  /** The process that was at the member's address when the link was created. Another may have taken its place since. */
+  readonly process: Member['process'];
   isPeer: boolean;
   /** Whether it has had everything since it became a peer, and has merged all that the last comparison sent. */
   isComplete: boolean;
-  /** Whether this process has compared all counters with it, and so knows its totals under this disk's replica id. */
-  hasCompared: boolean;
   /** The position of all counters when it ceased to be a peer. */
   leftAt: number | undefined;
   /** The peer has accepted all changes up to this position. */
@@ -61,6 +61,7 @@ export class Replication {
   readonly #index: MerkleIndex;
   readonly #antiEntropy: AntiEntropy;
   readonly #links = new Map<Member, Link>();
+  readonly #comparedWith = new Set<string>();
   readonly #startMs: number;
   #timer: Timer | undefined;
   #pushedMs = -Infinity;
@@ -105,8 +106,12 @@ export class Replication {
     );
   }
 
-  hasComparedWith(member: Member): boolean {
-    return this.#links.get(member)?.hasCompared ?? false;
+  /**
+   * The node ids of the servers with which this process has compared all counters. It has therefore seen their totals
+   * for its own replica id.
+   */
+  get comparedWith(): ReadonlySet<string> {
+    return this.#comparedWith;
   }
 
   stop(): void {
@@ -124,9 +129,9 @@ export class Replication {
     const nowMs = this.#options.clock.nowMs();
     const link: Link = {
       member,
+      process: member.process,
       isPeer: true,
       isComplete: false,
-      hasCompared: false,
       leftAt: undefined,
       position: this.#index.changes.position,
       isPushing: false,
@@ -195,8 +200,7 @@ export class Replication {
 
   /** Notes that a peer has had everything that there was at a time. */
   #completed(link: Link, atMs: number): void {
-    link.hasCompared = true;
-    if (!link.isComplete) this.#options.onCompared();
+    this.#noteComparison(link);
     link.isComplete = true;
     link.leftAt = link.isPeer ? undefined : this.#options.replica.counters.position;
     link.behindMs =
@@ -205,10 +209,16 @@ export class Replication {
 
   /** Notes that a peer cannot merge something that there was at a time. */
   #refused(link: Link, atMs: number): void {
-    link.hasCompared = true;
-    if (!link.isComplete) this.#options.onCompared();
+    this.#noteComparison(link);
     link.isComplete = false;
     link.behindMs ??= atMs;
+  }
+
+  #noteComparison({ member, process, isComplete }: Link): void {
+    // If another process has taken over the address, then some of the responses may have come from each of the two.
+    if (isComplete || process === undefined || process.bootId !== member.process?.bootId) return;
+    this.#comparedWith.add(process.id);
+    this.#options.onCompared();
   }
 
   #changed(): void {

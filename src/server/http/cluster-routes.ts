@@ -28,19 +28,42 @@ export const peers = route('GET /peers', {
   handle: ({ cluster }) => jsonReply(JSON.stringify(cluster.peers)),
 });
 
+const invalidId = (): ApiError =>
+  new ApiError('invalid_id', 'the id must be host:port, such as 127.0.0.1:8081');
+
 const id: Shape<Address> = {
   schema: { type: 'string', description: 'Where a server is: `host:port`, an IPv6 address in brackets.' },
   errors: ['invalid_id'],
   decode(text) {
     const normal = typeof text === 'string' ? normalAddress(text) : undefined;
     if (normal !== undefined) return normal;
-    throw new ApiError('invalid_id', 'the id must be host:port, such as 127.0.0.1:8081');
+    throw invalidId();
+  },
+};
+
+/** Decodes an address into its normal form. Any other text is passed on, because it may be a node id. */
+const addressOrNodeId: Shape<string> = {
+  schema: {
+    type: 'string',
+    description:
+      'The address of the server as `host:port`, with an IPv6 address in brackets, or its node id.',
+  },
+  errors: ['invalid_id'],
+  decode(text) {
+    if (typeof text !== 'string') throw invalidId();
+    return normalAddress(text) ?? text;
   },
 };
 
 const peerRequest: RequestBody<{ readonly id: Address }> = {
   name: 'PeerRequest',
   shape: objectOf('the body', { id }),
+  example: { id: address },
+};
+
+const removalRequest: RequestBody<{ readonly id: string }> = {
+  name: 'RemovalRequest',
+  shape: objectOf('the body', { id: addressOrNodeId }),
   example: { id: address },
 };
 
@@ -107,7 +130,7 @@ export const removePeer = route('POST /remove-peer', {
   name: 'remove_peer',
   needs: 'cluster',
   access: 'local',
-  body: peerRequest,
+  body: removalRequest,
   words: {
     tag: 'Cluster',
     summary: 'Remove a server',
@@ -116,9 +139,17 @@ export const removePeer = route('POST /remove-peer', {
     errors: ['unknown_peer', 'unknown_outcome'],
   },
   async handle({ cluster }, { body }) {
-    const nodeId = await cluster.remove(body.id);
-    if (nodeId === undefined) throw new ApiError('unknown_peer', `no peer is known by ${body.id}`);
+    const result = await cluster.remove(body.id);
+    if (result.kind === 'unknown') {
+      if (normalAddress(body.id) !== undefined)
+        throw new ApiError('unknown_peer', `no peer has the address ${body.id}: see GET /discovery`);
+      throw new ApiError(
+        'invalid_id',
+        "the id must be host:port, such as 127.0.0.1:8081, or a peer's node id",
+      );
+    }
     await save(cluster);
+    const nodeId = result.kind === 'removed' ? result.nodeId : null;
     return jsonReply(JSON.stringify({ id: body.id, node_id: nodeId, peers: cluster.peers }));
   },
 });
@@ -172,18 +203,29 @@ export const discovery = route('GET /discovery', {
   handle({ store, cluster, clock }) {
     const nowMs = clock.nowMs();
     const ago = (atMs: number): number => Math.round(nowMs - atMs) / 1000;
+    const members = [...cluster.members].map((member) => ({
+      id: member.address,
+      node_id: member.process?.id ?? null,
+      state: apiWordOf(member.state),
+      reason: member.reason,
+      source: apiWordOf(member.source),
+      answered_s_ago: member.heardMs === undefined ? null : ago(member.heardMs),
+      lag_ms: isPeer(member) ? Math.round(cluster.lagMs(member)) : null,
+    }));
+    // The `id` of a displaced peer is its node id. Passing its last address to /remove-peer would remove another server.
+    const displaced = [...cluster.displaced].map(([nodeId, lastAddress]) => ({
+      id: nodeId,
+      node_id: nodeId,
+      state: 'unreachable',
+      reason: `it no longer answers at its last address, ${lastAddress}`,
+      source: 'remembered',
+      answered_s_ago: null,
+      lag_ms: null,
+    }));
     const body = {
       node_id: store.nodeId,
       peers: cluster.peers,
-      contacts: [...cluster.members].map((member) => ({
-        id: member.address,
-        node_id: member.process?.id ?? null,
-        state: apiWordOf(member.state),
-        reason: member.reason,
-        source: apiWordOf(member.source),
-        answered_s_ago: member.heardMs === undefined ? null : ago(member.heardMs),
-        lag_ms: isPeer(member) ? Math.round(cluster.lagMs(member)) : null,
-      })),
+      contacts: [...members, ...displaced],
       heard: [...cluster.heard].map((beacon) => ({
         id: beacon.address,
         node_id: beacon.id,

@@ -326,7 +326,9 @@ async function valueFigures(store: Store, keyPrefix: string | undefined): Promis
   ];
 }
 
-export function clusterFigures(cluster: Pick<Cluster, 'members' | 'expected' | 'bytes' | 'lagMs'>): Figure[] {
+export function clusterFigures(
+  cluster: Pick<Cluster, 'members' | 'expected' | 'displaced' | 'bytes' | 'lagMs'>,
+): Figure[] {
   const { expected } = cluster;
   // Do not count an unreachable address that no server is expected at, for example because its server has moved.
   const isLeft = (member: Member): boolean =>
@@ -344,6 +346,7 @@ export function clusterFigures(cluster: Pick<Cluster, 'members' | 'expected' | '
   const servers = new Map(
     members.map(({ state, process, address }) => [`${state} ${process?.id ?? address}`, state]),
   );
+  for (const nodeId of cluster.displaced.keys()) servers.set(`unreachable ${nodeId}`, 'unreachable');
   for (const state of servers.values()) {
     const label = `state="${state}"`;
     states.set(label, (states.get(label) ?? 0) + 1);

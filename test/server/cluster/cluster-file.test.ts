@@ -1,6 +1,11 @@
 /** What a server remembers of its cluster, over restarts and crashes. */
 import { expect, test } from 'vitest';
-import { ClusterFile, type Remembered } from '../../../src/server/cluster/cluster-file.ts';
+import {
+  ClusterFile,
+  hasNeverHadPeers,
+  NOTHING_REMEMBERED,
+  type Remembered,
+} from '../../../src/server/cluster/cluster-file.ts';
 import { DiskError, MemoryFiles, everything, nothing } from '../../support/store/memory-files.ts';
 
 const remembered: Remembered = {
@@ -10,12 +15,17 @@ const remembered: Remembered = {
     ['10.0.0.2:8080', 'node-3'],
     ['b:8080', null],
   ]),
+  displaced: new Map([
+    ['node-4', '10.0.0.1:8080'],
+    ['node-5', '10.0.0.1:8080'],
+    ['node-6', 'b:8080'],
+  ]),
   removals: new Map([
     ['node-2', { version: 7, removed: true }],
     ['__proto__', { version: 1, removed: false }],
   ]),
 };
-const nobody: Remembered = { peers: [], nodeIds: new Map(), removals: new Map() };
+const nobody: Remembered = NOTHING_REMEMBERED;
 
 interface Kept {
   readonly file: ClusterFile;
@@ -125,4 +135,24 @@ test('an editor may have put a byte-order mark before it', async () => {
   const file = await files.open('cluster.json');
   await file.append(Buffer.from('\ufeff{"peers":["b:8080"],"decisions":{}}'));
   expect(await keptIn(files).file.read()).toEqual({ ...nobody, peers: ['b:8080'] });
+});
+
+const SELF = '{"address":"a:1","node_id":"a"}';
+
+test.each([
+  ['no file', undefined, true],
+  ['only its own address', `{"peers":[${SELF}],"decisions":{}}`, true],
+  ['a peer', `{"peers":["b:1",${SELF}],"decisions":{}}`, false],
+  [
+    'a peer whose address it has taken',
+    `{"peers":["a:1",{"address":"a:1","node_id":"b"},${SELF}],"decisions":{}}`,
+    false,
+  ],
+  ['a removal', `{"peers":[${SELF}],"decisions":{"b":{"version":1,"removed":true}}}`, false],
+  ['an empty file', '{"peers":[],"decisions":{}}', false],
+  ['a damaged file', '{', false],
+])('whether a server has never had peers follows from %s', async (_, text, isAlone) => {
+  const files = new MemoryFiles();
+  if (text !== undefined) files.put('cluster.json', Buffer.from(text));
+  expect(await hasNeverHadPeers(files, 'a')).toBe(isAlone);
 });

@@ -91,6 +91,7 @@ test('a removal within the hour is taken, and an operator can register the node 
 describe('what a server remembers from before its clock was put right', () => {
   const remembered = (removed: boolean) => ({
     nodeIds: new Map(),
+    displaced: new Map(),
     peers: ['10.0.0.2:7000'],
     removals: about('node-2', 2 ** 47 - 1, removed),
   });

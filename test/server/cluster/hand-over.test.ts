@@ -216,7 +216,7 @@ test.each(SEEDS)('a removal by a second address takes over everything (seed %i)'
   await sim.pass(10_000);
   expect([a.stateOf(b), a.stateOf({ address: second })]).toEqual(['alive', 'alias']);
   count(b, 6);
-  expect(await sim.run(a.cluster.remove(second))).toBe('node-2');
+  expect(await sim.run(a.cluster.remove(second))).toEqual({ kind: 'removed', nodeId: 'node-2' });
   expect(a.replica.contents()).toEqual(b.replica.contents());
   expect(b.isOut).toBe(true);
 });
@@ -230,7 +230,7 @@ test('to remove the address of a server that had this node id does not remove th
   twin.die();
   await sim.pass(60_000);
   expect(a.stateOf(twin)).toBe('unreachable');
-  expect(await sim.run(a.cluster.remove(twin.address))).toBeNull();
+  expect(await sim.run(a.cluster.remove(twin.address))).toEqual({ kind: 'address-forgotten' });
   await sim.pass(10_000);
   expect([a.isOut, b.peers]).toEqual([false, [a.address]]);
 });

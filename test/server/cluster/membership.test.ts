@@ -182,7 +182,10 @@ describe('a node id that two have', () => {
 describe('a node that an operator removes', () => {
   test('is removed everywhere at once', async () => {
     const { sim, all, one } = await clusterOf(4);
-    expect(await sim.run(one(0).cluster.remove(one(3).address))).toBe('node-4');
+    expect(await sim.run(one(0).cluster.remove(one(3).address))).toEqual({
+      kind: 'removed',
+      nodeId: 'node-4',
+    });
     await sim.pass(100);
     const rest = all.slice(0, 3);
     expect(peersOf(rest)).toEqual(everybodyElse(rest));
@@ -306,7 +309,7 @@ describe('a node that an operator removes', () => {
 
   test('is undefined if the address is unknown', async () => {
     const { one } = await clusterOf(2);
-    expect(await one(0).cluster.remove('10.0.0.99:7000')).toBeUndefined();
+    expect(await one(0).cluster.remove('10.0.0.99:7000')).toEqual({ kind: 'unknown' });
   });
 });
 

@@ -4,13 +4,14 @@
  */
 import { describe, expect, test, vi } from 'vitest';
 import type { Address } from '../../../src/server/cluster/address.ts';
+import { NOTHING_REMEMBERED as NOTHING } from '../../../src/server/cluster/cluster-file.ts';
 import type { Member } from '../../../src/server/cluster/member.ts';
 import { Replication } from '../../../src/server/cluster/replication.ts';
+import { unconfirmedPeers } from '../../../src/server/store/new-replica-id.ts';
 import { type SimServer, SimCluster } from '../../support/cluster/sim-cluster.ts';
 
 const SEEDS = [1, 2, 3, 4, 5];
 const WITHIN_MS = 5000;
-const NOTHING = { peers: [], nodeIds: new Map(), removals: new Map() };
 
 async function three(seed: number, beacons: boolean) {
   const sim = new SimCluster(seed);
@@ -146,13 +147,13 @@ describe('addresses that version 0.2.0 has saved without their node ids', () => 
 
   test('are forgotten if all servers that have counted answer elsewhere', async () => {
     const { again } = await upgraded(true);
-    expect(again.cluster.hasComparedWithAll).toBe(true);
+    expect(unconfirmedPeers(again.cluster.confirmations)).toEqual([]);
     expect(again.remembered.peers).not.toContain(LEFT);
   });
 
   test('are kept while such a server is silent, since it may hold more than a rolled-back disk', async () => {
     const { again, c } = await upgraded(false);
-    expect(again.cluster.hasComparedWithAll).toBe(false);
+    expect(unconfirmedPeers(again.cluster.confirmations)).toEqual([c.address, LEFT]);
     expect(again.remembered.peers).toContain(c.address);
   });
 });

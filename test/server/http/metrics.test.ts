@@ -218,6 +218,7 @@ test('a stopped server that is known by two addresses counts once', () => {
   const [peers] = clusterFigures({
     members,
     expected: members,
+    displaced: new Map(),
     bytes: { sent: 0, received: 0 },
     lagMs: () => 0,
   });

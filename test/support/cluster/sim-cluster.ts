@@ -1,6 +1,6 @@
 import type { Address } from '../../../src/server/cluster/address.ts';
 import { Cluster } from '../../../src/server/cluster/cluster.ts';
-import type { Remembered } from '../../../src/server/cluster/cluster-file.ts';
+import { NOTHING_REMEMBERED, type Remembered } from '../../../src/server/cluster/cluster-file.ts';
 import { Keyring } from '../../../src/server/cluster/hmac.ts';
 import type { MemberState } from '../../../src/server/cluster/member.ts';
 import { KeyError, RpcError, type Transport } from '../../../src/server/cluster/peer-rpc.ts';
@@ -30,7 +30,6 @@ export interface ServerSetup {
 export const KEY = 'a key of the cluster';
 /** When the clocks start, in milliseconds since 1970. */
 export const EPOCH_MS = 1_800_000_000_000;
-const NOTHING: Remembered = { peers: [], nodeIds: new Map(), removals: new Map() };
 
 /** Several clusters in one virtual time, and a network between them that does as it is told. */
 export class SimCluster {
@@ -140,7 +139,13 @@ export class SimServer {
 
   constructor(sim: SimCluster, setup: ServerSetup, bootId: string) {
     const { nodeId = 'node-1', host = '10.0.0.1', port = 7000, cluster = 'test', keys = [KEY] } = setup;
-    const { maxPeers = 100, remembered = NOTHING, beacons = false, isFinding = true, aheadMs = 0 } = setup;
+    const {
+      maxPeers = 100,
+      remembered = NOTHING_REMEMBERED,
+      beacons = false,
+      isFinding = true,
+      aheadMs = 0,
+    } = setup;
     this.#sim = sim;
     this.#setup = setup;
     this.host = host;
@@ -168,6 +173,7 @@ export class SimServer {
         await this.beforeSaving();
         this.remembered = latest;
       },
+      needsConfirmation: () => false,
       onCompared: () => {},
       onRemoval: (isOut) => (this.isOut = isOut),
       onDuplicate: (address) => this.duplicates.push(address),

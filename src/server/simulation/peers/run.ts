@@ -157,8 +157,9 @@ class PeersRun implements PeersControl {
     this.#host(by).whenRunning(({ cluster }) => {
       // By the end of a pause the operator may have changed their mind.
       if (!this.#unwanted.has(nodeId)) return;
-      void cluster.remove(addressOfNode(nodeId)).then((id) => {
-        if (id === nodeId && this.#unwanted.has(nodeId)) this.#removed.set(nodeId, by);
+      void cluster.remove(addressOfNode(nodeId)).then((result) => {
+        const isRemoved = result.kind === 'removed' && result.nodeId === nodeId;
+        if (isRemoved && this.#unwanted.has(nodeId)) this.#removed.set(nodeId, by);
       });
     });
   }

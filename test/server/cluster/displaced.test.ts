@@ -1,0 +1,134 @@
+/** A peer is identified by its node id, so it is not forgotten when another server takes over its address. */
+import { describe, expect, test } from 'vitest';
+import { NOTHING_REMEMBERED } from '../../../src/server/cluster/cluster-file.ts';
+import { unconfirmedPeers } from '../../../src/server/store/new-replica-id.ts';
+import { type SimServer, SimCluster } from '../../support/cluster/sim-cluster.ts';
+
+interface World {
+  readonly sim: SimCluster;
+  readonly a: SimServer;
+  readonly b: SimServer;
+  readonly c: SimServer;
+}
+
+/** Three peers that have all counted. Then node-2, called b here, goes down. */
+async function withBDown(): Promise<World> {
+  const sim = new SimCluster();
+  const [a, b, c] = await sim.startAll(3);
+  if (a === undefined || b === undefined || c === undefined) throw new Error('there are three');
+  for (const { replica } of [a, b, c]) replica.add('likes');
+  await sim.pass(1000);
+  b.die();
+  return { sim, a, b, c };
+}
+
+const unconfirmedAt = ({ cluster }: SimServer): string[] => unconfirmedPeers(cluster.confirmations);
+
+/** The ways in which b's address changes hands. Each returns the process of server a that runs afterward. */
+const takeovers: Readonly<Record<string, (world: World) => SimServer>> = {
+  'this server': ({ a, b }) => a.restart({ host: b.host }),
+  'another peer': ({ a, b, c }) => {
+    c.restart({ host: b.host });
+    return a;
+  },
+  'a second address of another peer': ({ sim, a, b, c }) => {
+    sim.servers.set(b.address, c);
+    return a;
+  },
+  'a new server': ({ sim, a, b }) => {
+    sim.start({ nodeId: 'node-4', host: b.host });
+    return a;
+  },
+  'a server of another cluster with the same node id': ({ sim, a, b }) => {
+    sim.start({ nodeId: 'node-2', host: b.host, cluster: 'other' });
+    return a;
+  },
+};
+
+describe.each(Object.entries(takeovers))('a peer whose address is taken over by %s', (_, takeOver) => {
+  /** Restarts a after it has seen the takeover, so that it knows only what it has saved. */
+  async function afterRestart(): Promise<World> {
+    const world = await withBDown();
+    const running = takeOver(world);
+    await world.sim.pass(120_000);
+    const a = running.restart();
+    await world.sim.pass(2000);
+    return { ...world, a };
+  }
+
+  test('has not confirmed the replica id of a server that starts', async () => {
+    const world = await withBDown();
+    const a = takeOver(world).restart();
+    await world.sim.pass(10_000);
+    expect(unconfirmedAt(a)).toEqual(['node-2']);
+  });
+
+  test('is remembered over restarts, and is named by a server that stops', async () => {
+    const { sim, a } = await afterRestart();
+    const again = a.restart();
+    await sim.pass(2000);
+    expect(unconfirmedAt(again)).toEqual(['node-2']);
+    expect((await sim.run(again.cluster.handOver(sim.clock.nowMs() + 8000))).lacking).toHaveLength(1);
+  });
+
+  test('confirms the replica id from its new address', async () => {
+    const { sim, a, b } = await afterRestart();
+    const { replica, remembered } = b;
+    sim
+      .start({ nodeId: 'node-2', host: '10.0.0.77', replica, remembered })
+      .cluster.addConfiguredPeer(a.address);
+    await sim.pass(10_000);
+    expect([unconfirmedAt(a), a.remembered.displaced.size]).toEqual([[], 0]);
+  });
+
+  test('can be removed by its node id, which leaves the other peers alone', async () => {
+    const { sim, a } = await afterRestart();
+    const { peers } = a;
+    expect(await sim.run(a.cluster.remove('node-2'))).toEqual({ kind: 'removed', nodeId: 'node-2' });
+    const again = a.restart();
+    await sim.pass(2000);
+    expect([unconfirmedAt(again), again.peers.length]).toEqual([[], peers.length]);
+  });
+});
+
+test('a peer that was removed is not waited for when a new server gets its address', async () => {
+  const { sim, a, b } = await withBDown();
+  await sim.run(a.cluster.remove(b.address));
+  sim.start({ nodeId: 'node-4', host: b.host }).cluster.addConfiguredPeer(a.address);
+  await sim.pass(60_000);
+  const again = a.restart();
+  await sim.pass(2000);
+  expect(unconfirmedAt(again)).toEqual([]);
+});
+
+test('a server of another cluster that comes and goes does not become a missing peer', async () => {
+  const { sim, a, b } = await withBDown();
+  const stranger = sim.start({ nodeId: 'stranger', host: b.host, cluster: 'other' });
+  await sim.pass(60_000);
+  stranger.die();
+  await sim.pass(120_000);
+  expect(a.cluster.confirmations.known.toSorted()).toEqual(['node-2', 'node-3']);
+});
+
+test('a running peer that is removed by its node id hands over its counts', async () => {
+  const { sim, a, c } = await withBDown();
+  c.replica.add('views', 5);
+  expect(await sim.run(a.cluster.remove('node-3'))).toEqual({ kind: 'removed', nodeId: 'node-3' });
+  expect([a.replica.value('views'), c.isOut]).toEqual([5, true]);
+});
+
+test.each(['node-1', 'node-9', ''])(
+  '%j is not the node id of a peer, so nothing is removed',
+  async (nodeId) => {
+    const { sim, a } = await withBDown();
+    expect(await sim.run(a.cluster.remove(nodeId))).toEqual({ kind: 'unknown' });
+    expect(a.remembered.removals.size).toBe(0);
+  },
+);
+
+test('after an upgrade from 0.2.0, a peer that has counted must confirm although this server has its address', async () => {
+  const { sim, a, b } = await withBDown();
+  const again = a.restart({ host: b.host, remembered: { ...NOTHING_REMEMBERED, peers: a.remembered.peers } });
+  await sim.pass(2000);
+  expect(unconfirmedAt(again)).toEqual(['node-2']);
+});
