@@ -23,7 +23,10 @@ export const refusals: Readonly<Record<LifeState, ApiError | undefined>> = {
   joining: new ApiError('starting', 'the server is joining its cluster'),
   serving: undefined,
   draining: new ApiError('unavailable', 'the server is stopping'),
-  out: new ApiError('removed', 'this server is out of its cluster and does not count: use another'),
+  out: new ApiError(
+    'removed',
+    'this server is no longer part of its cluster: send increments to another server',
+  ),
 };
 
 interface LifeOptions extends Omit<
@@ -58,7 +61,7 @@ export class Life {
     const { files, replica, isJoining, log, warn } = options;
     const clusterFile = new ClusterFile(files, warn);
     const remembered = await clusterFile.read();
-    if (isJoining) await enterCluster(replica, 'it is set up as part of a cluster', log);
+    if (isJoining) await enterCluster(replica, 'servers in a cluster need unique replica ids', log);
     return new Life(options, clusterFile, remembered);
   }
 
@@ -102,7 +105,9 @@ export class Life {
     this.cluster.forgetLeftAddresses();
     const { lacking } = await this.cluster.handOver(untilMs);
     if (lacking.length > 0)
-      warn(`stopped before it reached ${lacking.join(', ')}: what they lack is on this disk`);
+      warn(
+        `stopped before it could send its latest counts to ${lacking.join(', ')}: keep the data directory, because it may hold counts that no other server has`,
+      );
     this.cluster.stop();
     const written = within(clock, PATIENCE_MS, this.#clusterFile.close(), () =>
       warn('stopped before the latest peers and removals were stored: the disk does not respond'),
@@ -128,7 +133,7 @@ export class Life {
     const { clock, log } = this.#options;
     while (this.#state === 'out') {
       const { isComplete } = await this.cluster.handOver(clock.nowMs() + STOP_MS);
-      if (isComplete) return log('its peers have all that this server has counted: it can be stopped');
+      if (isComplete) return log('another server now has all counts of this server, so it can be stopped');
       await pause(clock, STOP_MS);
     }
   }
@@ -173,7 +178,7 @@ export class Life {
     }
     await this.store.renewReplicaId();
     log(
-      `this disk counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back`,
+      `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back`,
     );
   }
 }

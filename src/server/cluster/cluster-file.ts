@@ -74,7 +74,9 @@ export class ClusterFile {
       return rememberedFrom(content);
     } catch (error) {
       if (error instanceof NewerVersionError) throw error;
-      this.#warn(`${FILE} is ignored, and the peers and removals in it forgotten: ${String(error)}`);
+      this.#warn(
+        `${FILE} is damaged, so the server starts without its saved peers and removals: ${String(error)}`,
+      );
       return NOTHING_REMEMBERED;
     }
   }

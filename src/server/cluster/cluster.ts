@@ -72,7 +72,7 @@ export type RemovalResult =
   | { readonly kind: 'unknown' };
 
 /** A server that has sent beacons. */
-interface Heard {
+interface BeaconSender {
   readonly id: string;
   readonly address: Address;
   readonly firstMs: number;
@@ -85,7 +85,7 @@ interface Heard {
 const BURST_MS = [100, 300, 500];
 const BEACON_MS = 4000;
 const MAX_HEARD = 1000;
-const TELL_TIMEOUT_MS = 5000;
+const GOSSIP_TIMEOUT_MS = 5000;
 /** How long a disk may take for what has been accepted already. */
 const SETTLE_MS = 2000;
 /** The delay before another attempt to hand over. */
@@ -99,7 +99,7 @@ export class Cluster {
   readonly #rpc: PeerRpc;
   readonly #membership: Membership;
   readonly #replication: Replication;
-  readonly #heard = new Map<Address, Heard>();
+  readonly #heard = new Map<Address, BeaconSender>();
   readonly #bornMs: number;
   #beacons = 0;
   #hasNamedStranger = false;
@@ -142,7 +142,7 @@ export class Cluster {
       onDuplicate: (address) => {
         if (!this.#hasTwin && mayShareReplicaId(replica)) {
           warn(
-            `what this server counted before it joined the cluster may be only on this disk, because another server has the node id '${replica.identity.nodeId}': keep its data directory`,
+            `keep this server's data directory: it may hold the only copy of the counts from before the server joined the cluster, because another server also has the node id '${replica.identity.nodeId}'`,
           );
         }
         this.#hasTwin = true;
@@ -162,7 +162,7 @@ export class Cluster {
   }
 
   /** The servers that have sent beacons. Times are in ms of the clock. */
-  get heard(): Iterable<Heard> {
+  get heard(): Iterable<BeaconSender> {
     return this.#heard.values();
   }
 
@@ -210,7 +210,7 @@ export class Cluster {
     if (!this.#othersThatCounted().every((id) => present.includes(id))) return;
     for (const member of nameless) this.#membership.forget(member);
     this.#options.log(
-      `${nameless.map(({ address }) => address).join(', ')} left the member table: all known servers answer elsewhere`,
+      `forgot the old peer addresses ${nameless.map(({ address }) => address).join(', ')}: all known servers answer at other addresses`,
     );
   }
 
@@ -282,16 +282,16 @@ export class Cluster {
     const { warn } = this.#options;
     try {
       // The removed server responds once it has stopped accepting increments.
-      await this.#membership.tell(member, TELL_TIMEOUT_MS);
+      await this.#membership.sendGossip(member, GOSSIP_TIMEOUT_MS);
       const { isAllMerged } = await this.#replication.exchange(member);
       if (!isAllMerged) {
         warn(
-          `${nodeId} was removed, but this server cannot store all that it has counted: keep ${nodeId} running until its log says that it can be stopped`,
+          `${nodeId} was removed, but this server cannot store all of its counts: keep ${nodeId} running until its log says that it can be stopped`,
         );
       }
     } catch {
       warn(
-        `${nodeId} was removed before it had handed over everything: if it has counts that others lack, start it once more`,
+        `${nodeId} was removed, but fetching its counts failed: if it may have counts that no other server has, run it until its log says that it can be stopped`,
       );
     }
   }
@@ -401,7 +401,10 @@ export class Cluster {
       const seq = this.#beacons++;
       const datagram = encodeBeacon(keyring, { cluster: name, id: this.#self().id, bootId, at, seq });
       if (datagram !== undefined) send(datagram);
-      else if (seq === 0) log('its names are too long for beacons: this server cannot be discovered');
+      else if (seq === 0)
+        log(
+          'other servers cannot discover this one, because its cluster name, node id and address do not fit in a beacon: shorten them, or use --peers',
+        );
       const delayMs = BURST_MS[seq] ?? BEACON_MS * (0.75 + random.next() / 2);
       this.#timer = clock.after(delayMs, call);
     };
@@ -474,7 +477,9 @@ export class Cluster {
 
   async #join(member: Member, isYounger: boolean): Promise<void> {
     const { process } = member;
-    await this.#enter(`${member.address} is a peer now`);
+    await this.#enter(
+      `${member.address} has become a peer, and servers in a cluster need unique replica ids`,
+    );
     if (isPeer(member) && member.process?.bootId === process?.bootId) {
       // Normally only the server that started later compares, because it may lack much. If both have just started, the
       // older one cannot wait for the next ping to learn the result, so it compares too.
@@ -485,7 +490,7 @@ export class Cluster {
   async #respond({ from, body }: Request, address: Address): Promise<ResponseBody> {
     if (body.type === 'identify') return { type: 'identity' };
     if (from.cluster !== this.#options.name) {
-      return { type: 'refused', why: 'other-boot', message: 'this is for another cluster' };
+      return { type: 'refused', why: 'other-boot', message: 'the request is meant for another cluster' };
     }
     if (body.type === 'gossip') {
       this.#membership.mergeGossip(body, address);
@@ -499,10 +504,12 @@ export class Cluster {
     if (refusal !== undefined && !isAboutCounters) return refusal;
     if (this.#membership.isRemoved(from.id) && body.type === 'compare' && body.level === 0) {
       // It may have been away when it was removed. It must know before it takes this comparison for its joining.
-      await this.#membership.tell({ address, process: from }, TELL_TIMEOUT_MS).catch(() => {});
+      await this.#membership.sendGossip({ address, process: from }, GOSSIP_TIMEOUT_MS).catch(() => {});
     }
     // Only peers send the other requests, so the sender has accepted this server into its cluster.
-    await this.#enter(`${address} has taken this server into its cluster`);
+    await this.#enter(
+      `${address} has added this server to its cluster, and servers in a cluster need unique replica ids`,
+    );
     if (body.type === 'ping') return this.#membership.ack(body);
     if (body.type === 'indirect-ping')
       return { type: 'indirect-ack', reached: await this.#membership.isReachable(body.address) };

@@ -35,7 +35,7 @@ export class DiskReplica implements Replica {
     if (this.#store.failure !== undefined) throw this.#store.failure;
     if (error !== undefined && error.message !== this.#warned) {
       this.#warned = error.message;
-      this.#warn(`cannot merge what a peer has sent: ${error.message}`);
+      this.#warn(`cannot merge the counts that a peer has sent: ${error.message}`);
     }
     return error === undefined;
   }

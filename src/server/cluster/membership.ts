@@ -196,7 +196,7 @@ export class Membership {
     this.#isOut = isOut;
     if (isOut) {
       this.#options.warn(
-        'this server has been removed from its cluster and counts no more: to bring it back, register it at a peer',
+        'this server has been removed from its cluster and refuses increments: to bring it back, send its address to POST /register on another server',
       );
     }
     this.#options.onRemoval(isOut);
@@ -362,9 +362,9 @@ export class Membership {
       }
       const isUnknown = member.source !== 'remembered' && !isFixed(member) && member.process === undefined;
       const isLeft = this.hasMoved(member) || member.process?.id === this.#options.self().id;
-      const isWorthless = isUnknown || (isLeft && member.source !== 'configured');
+      const isObsolete = isUnknown || (isLeft && member.source !== 'configured');
       const mayReturn = [...this.displaced().values()].includes(member.address);
-      if (isWorthless && !mayReturn && member.failures + 1 >= MAX_ATTEMPTS) this.#members.delete(member);
+      if (isObsolete && !mayReturn && member.failures + 1 >= MAX_ATTEMPTS) this.#members.delete(member);
       else this.#detector.unreachable(member, answered.message);
       return;
     }
@@ -383,9 +383,10 @@ export class Membership {
     if (cluster !== self.cluster)
       return this.#settle(member, 'stranger', `it belongs to the cluster '${cluster}'`, RECHECK_MS);
     if (before?.id !== id) this.#options.onChange();
-    if (bootId === self.bootId) return this.#settle(member, 'self', 'it is this server', RECHECK_MS);
+    if (bootId === self.bootId)
+      return this.#settle(member, 'self', 'this address leads to this server itself', RECHECK_MS);
     if (id === self.id) {
-      this.#settle(member, 'duplicate', `its node id is ours, '${id}'`, RECHECK_MS);
+      this.#settle(member, 'duplicate', `it has the same node id as this server, '${id}'`, RECHECK_MS);
       if (isYounger(self, { upMs, bootId })) this.#options.onDuplicate(member.address);
       return;
     }
@@ -401,7 +402,12 @@ export class Membership {
       if (!(await this.#takesOver(member, other, { upMs, bootId }))) return;
     }
     if (this.peers().length >= this.#options.maxPeers && !isPeer(member)) {
-      this.#settle(member, 'unreachable', 'there are too many peers', RECHECK_MS);
+      this.#settle(
+        member,
+        'unreachable',
+        'this server already has as many peers as --max-peers allows',
+        RECHECK_MS,
+      );
       return;
     }
     // Several processes can take turns behind one address; the delay keeps this from becoming a busy loop.
@@ -450,10 +456,10 @@ export class Membership {
       // Operators know the registered address, so it is preferred as long as it answers.
       const isPreferred = member.source === 'registered' && other.source !== 'registered';
       if (!isPreferred && other.state !== 'suspect') {
-        this.#settle(member, 'alias', `it is ${other.address}`, RECHECK_MS);
+        this.#settle(member, 'alias', `it is the same server as ${other.address}`, RECHECK_MS);
         return false;
       }
-      this.#settle(other, 'alias', `it is ${member.address}`, RECHECK_MS);
+      this.#settle(other, 'alias', `it is the same server as ${member.address}`, RECHECK_MS);
       return true;
     }
     const answered = await this.#members.busy(member, () => this.#identify(other.address));
@@ -463,7 +469,7 @@ export class Membership {
     // The member has grown older while the other was asked.
     const sinceMs = this.#options.clock.nowMs() - (member.heardMs ?? 0);
     if (isThere && !isYounger(answered.from, { upMs: upMs + sinceMs, bootId })) {
-      const reason = `its node id '${answered.from.id}' is that of ${other.address}`;
+      const reason = `its node id '${answered.from.id}' is already used by ${other.address}`;
       this.#options.log(`${member.address} is refused: ${reason}`);
       this.#settle(member, 'duplicate', reason, RECHECK_MS);
       return false;
@@ -473,7 +479,7 @@ export class Membership {
       this.#settle(member, 'unreachable', 'it has stopped', MIN_BACKOFF_MS);
       return false;
     }
-    const reason = `its node id is that of ${member.address}`;
+    const reason = `its node id is now used by ${member.address}`;
     if (isThere) this.#settle(other, 'duplicate', reason, RECHECK_MS);
     else this.#settle(other, 'unreachable', reason, answered instanceof Error ? RECHECK_MS : MIN_BACKOFF_MS);
     return true;
@@ -484,7 +490,7 @@ export class Membership {
     return !(answered instanceof Error) && answered.from.bootId === bootId;
   }
 
-  async #ping(member: Member, isTold = false): Promise<void> {
+  async #ping(member: Member, hasSentGossip = false): Promise<void> {
     const to = member.process?.bootId ?? '';
     const answered = await this.#detector.ping(member, this.summary());
     const wasPeer = isPeer(member);
@@ -505,9 +511,9 @@ export class Membership {
       this.#options.replication.compareWith(member, body.digest);
       if (body.gossip !== null) this.#exchangeGossip(member, body.gossip);
     } else if (body.type === 'refused' && body.why === 'removed') {
-      if (!isTold && this.#removals.get(this.#options.self().id)?.removed === false) {
+      if (!hasSentGossip && this.#removals.get(this.#options.self().id)?.removed === false) {
         // It may have been away when this server was registered again. If it knows of a later removal, it refuses once more.
-        await this.tell(member, PING_TIMEOUT_MS).catch(() => {});
+        await this.sendGossip(member, PING_TIMEOUT_MS).catch(() => {});
         return this.#ping(member, true);
       }
       this.#settle(member, 'excluded', 'it says that this server has been removed', RECHECK_MS);
@@ -530,15 +536,18 @@ export class Membership {
     const known = new Set([...theirs.peers, member.address]);
     const isKnown = ours.peers.every((address) => known.has(address));
     if (isKnown && sameRemovals(mergeRemovals(theirs.removals, ours.removals), theirs.removals)) return;
-    this.#sendGossip(member);
+    this.#gossipInBackground(member);
   }
 
-  #sendGossip(member: Member): void {
-    this.tell(member, PING_TIMEOUT_MS).catch(() => {});
+  #gossipInBackground(member: Member): void {
+    this.sendGossip(member, PING_TIMEOUT_MS).catch(() => {});
   }
 
   /** Sends a member our gossip. Resolves when it has acted on it; rejects if it does not respond in time. */
-  async tell({ address, process }: Pick<Member, 'address' | 'process'>, timeoutMs: number): Promise<void> {
+  async sendGossip(
+    { address, process }: Pick<Member, 'address' | 'process'>,
+    timeoutMs: number,
+  ): Promise<void> {
     await this.#options.ask(address, process?.bootId ?? '', { type: 'gossip', ...this.gossip() }, timeoutMs);
   }
 
@@ -547,7 +556,7 @@ export class Membership {
     if (sameRemovals(removals, this.#removals)) return;
     const concerned = changedNodeIds(this.#removals, removals);
     const { id } = this.#options.self();
-    const told = [...this.#members].filter(
+    const recipients = [...this.#members].filter(
       (member) => isPeer(member) || (concerned.has(member.process?.id ?? '') && !isAway(member)),
     );
     this.#removals = removals;
@@ -565,7 +574,7 @@ export class Membership {
         this.#members.wake(member, 0);
       }
     }
-    for (const member of told) this.#sendGossip(member);
+    for (const member of recipients) this.#gossipInBackground(member);
     this.#options.onChange();
     if (concerned.has(id)) this.#setOut(this.isRemoved(id));
   }
@@ -660,7 +669,7 @@ function credibleRemovals(log: Log) {
       refused.set(id, version);
       const ahead = `${Math.floor((version - nowMs) / HOUR_MS)} h ahead of the clock here`;
       log(
-        `the ${removed ? 'removal' : 'registration'} of '${id}' that ${from} sends is ignored: it is dated ${ahead}, so one of the clocks is wrong`,
+        `the ${removed ? 'removal' : 'registration'} of '${id}' that ${from} sent is ignored: it is dated ${ahead}, so one of the clocks is wrong`,
       );
     }
     return credible;

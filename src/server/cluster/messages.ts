@@ -31,7 +31,7 @@ import { MAX_REMOVALS, Removal } from './removals.ts';
 /** The largest number of nodes of the Merkle tree in a request. */
 export const MAX_NODES = 256;
 /** The largest number of addresses in a gossip message. */
-export const MAX_PEERS_TOLD = 1000;
+export const MAX_GOSSIP_PEERS = 1000;
 
 function name(json: unknown): string {
   const value = text(json);
@@ -55,20 +55,20 @@ const bootIdOrNone = matching('a boot id', /^[0-9a-z]{0,32}$/);
 function address(json: unknown): Address {
   const normal = normalAddress(text(json));
   if (normal !== undefined) return normal;
-  throw new DecodeError('this is not an address');
+  throw new DecodeError('an address must have the form host:port');
 }
 
 function addressOrPort(json: unknown): Address | number {
   if (typeof json !== 'number') return address(json);
   if (Number.isInteger(json) && json >= 1 && json <= 65_535) return json;
-  throw new DecodeError('there is no such port');
+  throw new DecodeError('a port must be a whole number from 1 to 65535');
 }
 
 /** The index of a node in its level of the Merkle tree. */
 function node(json: unknown): number {
   const index = integer(json);
   if (index < LEAVES) return index;
-  throw new DecodeError('there is no such node');
+  throw new DecodeError('the index of a Merkle tree node is out of range');
 }
 
 /** Parts of counters. They are a Map if the fast scan has decoded them already. */
@@ -107,7 +107,7 @@ const summary = {
 
 /** The peers and removals that the sender knows. */
 const gossip = {
-  peers: listOf(address, MAX_PEERS_TOLD),
+  peers: listOf(address, MAX_GOSSIP_PEERS),
   removals: as('decisions', mapOf(name, Removal, MAX_REMOVALS)),
 };
 
@@ -217,10 +217,10 @@ export const decodeResponse = (message: string): Response => decodedBy(Response,
 
 function checkCompare({ level, nodes, digests }: Message<'compare'>): void {
   if (digests.length !== nodes.length * FAN_OUT * DIGEST_CHARS || !/^[\w-]*$/.test(digests)) {
-    throw new DecodeError('the digests do not go with the nodes');
+    throw new DecodeError('the digests do not match the listed Merkle tree nodes');
   }
   if (level >= LEVELS || nodes.some((index) => index >= FAN_OUT ** level)) {
-    throw new DecodeError('there is no such node');
+    throw new DecodeError('the level or index of a Merkle tree node is out of range');
   }
 }
 

@@ -43,7 +43,7 @@ export const UNKNOWN_KEY = 'with a key of this cluster';
 /** The server at an address and this one have no cluster key in common. */
 export class KeyError extends UntrustedPeerError {
   constructor() {
-    super('its cluster key differs from that of this server: give both the same');
+    super('its cluster key differs from the key of this server: give both servers the same key');
   }
 }
 

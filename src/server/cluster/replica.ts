@@ -48,5 +48,5 @@ export async function enterCluster(
   const changed = replica.useRandomReplicaId();
   const after = replicaIdOf(replica.identity.nodeId, replica.identity.suffix);
   await changed;
-  if (after !== before) log(`this disk counts as ${after} instead of ${before}: ${reason}`);
+  if (after !== before) log(`this server now counts as ${after} instead of ${before}: ${reason}`);
 }

@@ -302,7 +302,7 @@ export class Replication {
   }
 
   #ask(member: Member, body: RequestBody): Promise<ResponseBody> {
-    if (this.#isStopped) return Promise.reject(new Error('this server has left'));
+    if (this.#isStopped) return Promise.reject(new Error('replication has stopped'));
     return this.#options.ask(member, body, UPDATE_TIMEOUT_MS);
   }
 }

@@ -57,7 +57,7 @@ export async function startDiskEngine(
     warn,
     onDuplicate: (address) => {
       error(
-        `the node id '${store.nodeId}' is taken: ${address} has run longer under it; start this server with another --node-id and --data-dir, or in another --cluster`,
+        `the node id '${store.nodeId}' is taken: ${address} uses it and started earlier; give this server another --node-id and --data-dir, or another --cluster`,
       );
       isDuplicate = true;
       stop();

@@ -32,7 +32,10 @@ const invalidId = (): ApiError =>
   new ApiError('invalid_id', 'the id must be host:port, such as 127.0.0.1:8081');
 
 const id: Shape<Address> = {
-  schema: { type: 'string', description: 'Where a server is: `host:port`, an IPv6 address in brackets.' },
+  schema: {
+    type: 'string',
+    description: 'The address of the server as `host:port`, with an IPv6 address in brackets.',
+  },
   errors: ['invalid_id'],
   decode(text) {
     const normal = typeof text === 'string' ? normalAddress(text) : undefined;
@@ -68,7 +71,7 @@ const removalRequest: RequestBody<{ readonly id: string }> = {
 };
 
 const STORED =
-  'Responds when that is on the disk. After `unknown_outcome` it is in effect, but a restart may undo it.';
+  'The server responds once the change is on its disk. After `unknown_outcome`, the change is in effect, but a restart may undo it.';
 
 export const register = route('POST /register', {
   name: 'register',
@@ -80,13 +83,13 @@ export const register = route('POST /register', {
     summary: 'Add a server',
     description: `Makes a server a peer of this one, and so of the whole cluster. ${STORED}`,
     responses: {
-      200: json('It is a peer.', 'Registration', {
+      200: json('The server is now a peer.', 'Registration', {
         id: address,
         node_id: 'node-2',
         status: 'peer',
         peers: [address],
       }),
-      202: json('It is no peer yet: it does not answer. It is tried again.', 'Registration', {
+      202: json('The server does not answer yet. It becomes a peer when it does.', 'Registration', {
         id: address,
         status: 'pending',
         reason: 'it does not answer',
@@ -98,7 +101,10 @@ export const register = route('POST /register', {
   async handle({ cluster }, { body }) {
     const member = await cluster.register(body.id);
     if (member === undefined) {
-      throw new ApiError('too_many_peers', 'too many addresses are known; see --max-peers');
+      throw new ApiError(
+        'too_many_peers',
+        'the server cannot keep track of any more addresses: remove unused peers, or raise --max-peers',
+      );
     }
     const status = statusOf(member);
     await save(cluster);
@@ -134,8 +140,10 @@ export const removePeer = route('POST /remove-peer', {
   words: {
     tag: 'Cluster',
     summary: 'Remove a server',
-    description: `Removes a server from the whole cluster until it is registered again. What it has counted stays. ${STORED}`,
-    responses: { 200: json('It is removed.', 'Removal', { id: address, node_id: 'node-2', peers: [] }) },
+    description: `Removes a server from the whole cluster until it is registered again. Its counts are kept. ${STORED}`,
+    responses: {
+      200: json('The server has been removed.', 'Removal', { id: address, node_id: 'node-2', peers: [] }),
+    },
     errors: ['unknown_peer', 'unknown_outcome'],
   },
   async handle({ cluster }, { body }) {
@@ -161,7 +169,7 @@ async function save(cluster: Cluster): Promise<void> {
   } catch {
     throw new ApiError(
       'unknown_outcome',
-      'this is in effect, but the disk failed while it was being stored: a restart may undo it',
+      'the change is in effect, but it could not be written to the disk, so a restart may undo it: repeat the request',
     );
   }
 }
@@ -178,11 +186,11 @@ export const discovery = route('GET /discovery', {
   needs: 'cluster',
   words: {
     tag: 'Cluster',
-    summary: 'See what is known of other servers',
+    summary: 'Show the state of other servers',
     description:
-      'Every known address, with what is known of the server there, and the beacons that were heard.',
+      'Lists every known address with the state of the server there, and the servers whose beacons have arrived. A peer whose address another server has taken over is listed by its node id.',
     responses: {
-      200: json('What is known.', 'Discovery', {
+      200: json('The known addresses and beacons.', 'Discovery', {
         node_id: 'node-1',
         peers: [address],
         contacts: [

@@ -64,7 +64,7 @@ test('a removed server warns once that it counts no more, and again after a rest
   void a.cluster.remove(b.address);
   await sim.pass(600_000);
   const warning =
-    'this server has been removed from its cluster and counts no more: to bring it back, register it at a peer';
+    'this server has been removed from its cluster and refuses increments: to bring it back, send its address to POST /register on another server';
   expect(b.warnings).toEqual([warning]);
   const again = b.restart();
   await sim.pass(600_000);

@@ -123,7 +123,7 @@ describe('strangers', () => {
     b = b.restart();
     await sim.pass(60_000);
     expect(a.warnings).toEqual([
-      `${b.address} is refused: its cluster key differs from that of this server: give both the same`,
+      `${b.address} is refused: its cluster key differs from the key of this server: give both servers the same key`,
     ]);
     expect(a.logs).toEqual([]);
   });

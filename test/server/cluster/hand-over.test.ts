@@ -69,7 +69,7 @@ describe.each(SEEDS)('with a peer that has room for 40 counters (seed %i)', (see
     await sim.pass(1000);
     await sim.run(b.cluster.remove(a.address));
     expect(b.warnings).toEqual([
-      'node-1 was removed, but this server cannot store all that it has counted: keep node-1 running until its log says that it can be stopped',
+      'node-1 was removed, but this server cannot store all of its counts: keep node-1 running until its log says that it can be stopped',
     ]);
     expect((await handOver(sim, a)).isComplete).toBe(false);
     const roomy = b.restart();
@@ -153,7 +153,7 @@ describe('a server that reaches nobody', () => {
 });
 
 const MAY_BE_ONLY_HERE =
-  "what this server counted before it joined the cluster may be only on this disk, because another server has the node id 'node-1': keep its data directory";
+  "keep this server's data directory: it may hold the only copy of the counts from before the server joined the cluster, because another server also has the node id 'node-1'";
 
 describe.each(SEEDS)('a server whose node id another has (seed %i)', (seed) => {
   /** An older server, and one with its node id that had counted by itself before it joined the cluster. */

@@ -6,7 +6,7 @@ import {
   encodeRequest,
   encodeResponse,
   MAX_NODES,
-  MAX_PEERS_TOLD,
+  MAX_GOSSIP_PEERS,
   type RequestBody,
   type ResponseBody,
 } from '../../../src/server/cluster/messages.ts';
@@ -156,7 +156,7 @@ test.each<readonly [string, unknown]>([
   ['a probe of no address', { type: 'probe', address: 'http://a:80' }],
   ['gossip of no address', { type: 'news', peers: ['a'], decisions: {} }],
   ['gossip as an object', { type: 'news', peers: { length: 0 }, decisions: {} }],
-  ['gossip of too many', { type: 'news', peers: Array(MAX_PEERS_TOLD + 1).fill('a:1'), decisions: {} }],
+  ['gossip of too many', { type: 'news', peers: Array(MAX_GOSSIP_PEERS + 1).fill('a:1'), decisions: {} }],
   ['a removal without a version', { type: 'news', peers: [], decisions: { a: { removed: true } } }],
   ['a removal of no node', { type: 'news', peers: [], decisions: { '': { version: 1, removed: true } } }],
   ['a removal of 1.5', { type: 'news', peers: [], decisions: { a: { version: 1.5, removed: true } } }],

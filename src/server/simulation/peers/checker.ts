@@ -33,7 +33,7 @@ function judgeReads(operations: readonly PeersOperation[]): string[] {
   const problems: string[] = [];
   const seen = new Map<string, number>();
   const acknowledged = new Map<string, number>();
-  const asked = new Map<string, number>();
+  const requested = new Map<string, number>();
   const lowerBounds = new Map<string, number>();
   const add = (sums: Map<string, number>, name: string, amount: number): void =>
     void sums.set(name, (sums.get(name) ?? 0) + amount);
@@ -45,7 +45,7 @@ function judgeReads(operations: readonly PeersOperation[]): string[] {
   ]);
   const invoked = (operation: PeersOperation): void => {
     const { key } = operation;
-    if (operation.f === 'increment') add(asked, key, operation.amount);
+    if (operation.f === 'increment') add(requested, key, operation.amount);
     if (operation.f === 'sync')
       lowerBounds.set(key, Math.max(lowerBounds.get(key) ?? 0, operation.lowerBound));
   };
@@ -58,12 +58,12 @@ function judgeReads(operations: readonly PeersOperation[]): string[] {
     const { value } = operation;
     const read = `the read of ${value} from ${key} on ${disk} at ${(operation.invokedMs / 1000).toFixed(3)} s`;
     const before = seen.get(at) ?? 0;
-    if (value < before) problems.push(`${read} goes back from ${before}`);
+    if (value < before) problems.push(`${read} is less than the earlier value ${before}`);
     seen.set(at, Math.max(before, value));
     const least = acknowledged.get(at) ?? 0;
-    if (value < least) problems.push(`${read} misses some of ${least} that was acknowledged there`);
-    const most = (lowerBounds.get(key) ?? 0) + (asked.get(key) ?? 0);
-    if (value > most) problems.push(`${read} exceeds all that had been requested, ${most}`);
+    if (value < least) problems.push(`${read} is less than the ${least} that was acknowledged there`);
+    const most = (lowerBounds.get(key) ?? 0) + (requested.get(key) ?? 0);
+    if (value > most) problems.push(`${read} is more than the ${most} that had been requested`);
   };
   for (const event of events.toSorted((a, b) => a.atMs - b.atMs || a.order - b.order)) event.happen();
   return problems;
@@ -73,7 +73,7 @@ function judgeMembership({ nodeIds, final }: PeersHistory): string[] {
   return final.flatMap(({ node, peers }) =>
     nodeIds
       .filter((other) => other !== node && !peers.includes(other))
-      .map((missing) => `${missing} is missing from the peers of ${node} for ever`)
+      .map((missing) => `${missing} is still missing from the peers of ${node} at the end of the run`)
       .concat(new Set(peers).size < peers.length ? [`${node} lists a peer twice`] : []),
   );
 }
@@ -84,8 +84,8 @@ function judgeValues({ operations, lostDisks, final }: PeersHistory): string[] {
     const values = final.map((state) => valueOf(state, key));
     const [value = 0] = values;
     if (values.some((other) => other !== value)) {
-      const told = final.map((state) => `${state.node} ${valueOf(state, key)}`);
-      return [`the nodes do not agree on ${key}: ${told.join(', ')}`];
+      const listed = final.map((state) => `${state.node} ${valueOf(state, key)}`);
+      return [`the nodes do not agree on ${key}: ${listed.join(', ')}`];
     }
     const ofKey = operations.filter((operation) => operation.key === key);
     const increments = ofKey.filter((operation) => operation.f === 'increment');

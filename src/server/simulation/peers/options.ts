@@ -15,7 +15,7 @@ export const peersFaults = {
   delay,
   kill: {
     ...kill,
-    help: 'servers are killed, every other time by a loss of power, which takes what was not synced',
+    help: 'servers are killed, half of the time by a power loss, which can destroy unsynced data',
   },
   wipe: {
     help: 'servers are killed and lose their disks',

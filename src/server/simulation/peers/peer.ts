@@ -74,7 +74,7 @@ export const openStore = ({ files, nodeId, clock, random, wallClockMs, onFailure
 export const openPeer = (ports: PeerPorts, store: DiskStore, replica: Replica): Promise<Peer> =>
   Life.start({
     onDuplicate: () => {
-      throw new Error(`${ports.nodeId} takes another for one with its node id`);
+      throw new Error(`${ports.nodeId} wrongly reports that another server has its node id`);
     },
     warn: silent,
     ...ports,

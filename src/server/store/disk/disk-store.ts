@@ -346,10 +346,10 @@ export class DiskStore implements Store {
   async close(): Promise<void> {
     await this.#groupCommit.idle();
     const entries = this.#counters.size + this.#visitors.size + this.#idempotencyRecords.size;
-    const patienceMs = PATIENCE_MS + (this.failure === undefined ? entries / CLOSED_PER_MS : 0);
-    await within(this.#options.clock, patienceMs, this.#end(), () => {
+    const timeoutMs = PATIENCE_MS + (this.failure === undefined ? entries / CLOSED_PER_MS : 0);
+    await within(this.#options.clock, timeoutMs, this.#end(), () => {
       if (this.failure !== undefined) return;
-      this.#stop(new Error(`no response for ${Math.round(patienceMs / 1000)} s`), 'does not respond');
+      this.#stop(new Error(`no response for ${Math.round(timeoutMs / 1000)} s`), 'does not respond');
     });
   }
 
@@ -380,7 +380,9 @@ export class DiskStore implements Store {
     const batch = this.#groupCommit.openBatch();
     if (identity !== undefined) {
       const [past, present] = [this.#identity, identity].map((each) => replicaIdOf(each.nodeId, each.suffix));
-      this.#options.warn(`others hold a larger total for ${past} than this disk: continuing as ${present}`);
+      this.#options.warn(
+        `received a larger total for this server's replica id ${past} than its disk holds, as happens after a rollback: continuing as ${present}`,
+      );
       this.#changeIdentity(identity, batch);
     }
     batch.set(key, state, changes);

@@ -35,7 +35,7 @@ const history = (operations: readonly PeersOperation[], value: number): PeersHis
 
 test('a read must include what was acknowledged on its disk before it', () => {
   expect(judgePeers(history([increment(1, 5), read(6, 0)], 3))).toEqual([
-    'the read of 0 from default on n0#0 at 0.006 s misses some of 3 that was acknowledged there',
+    'the read of 0 from default on n0#0 at 0.006 s is less than the 3 that was acknowledged there',
   ]);
 });
 
