@@ -1,11 +1,12 @@
 /**
- * Runs a server with a disk from its start to its stop.
+ * Manages the life cycle of a server with a disk, from its start to its stop.
  *
- * Only this file decides when a server may count:
- *   joining: it has not compared its counters with those of its peers yet;
- *   serving: it acknowledges increments;
- *   draining: all requests have ended, and its peers get what they lack;
- *   out: it has been removed from its cluster, or an older process has its node id.
+ * Only this file decides when such a server accepts increments. The server is always in one of four states:
+ *
+ * - `joining`: It refuses increments until it has compared its counters with its peers', or has given up waiting.
+ * - `serving`: It accepts increments.
+ * - `draining`: It is stopping. All requests have ended, and it sends its peers the counts that they lack.
+ * - `out`: It refuses increments, because it has been removed or because an older process has its node id.
  */
 import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
@@ -36,13 +37,15 @@ interface LifeOptions extends Omit<
   readonly files: Files;
   readonly store: DiskStore;
   readonly replica: Replica;
-  /** Whether it is set up as part of a cluster. Otherwise it is alone until an operator registers a peer. */
+  /** Whether the server's settings make it part of a cluster. If not, it stays alone until a peer is registered. */
   readonly isJoining: boolean;
 }
 
-/** How long a server waits for somebody to join. One in a split network must count. */
+/** How long a starting server waits for its peers. After that it serves anyway, so that it works during a partition. */
 const JOIN_MS = 2000;
-/** How long a stop may take until the store is closed. Docker kills a container after 10 s. */
+/**
+ * How long a stop may take before the store is closed. This leaves a margin, since Docker kills a container after 10 s.
+ */
 const STOP_MS = 8000;
 
 export class Life {
@@ -56,7 +59,7 @@ export class Life {
   #hasServed = false;
   #onServing: () => void = () => {};
 
-  /** Starts the cluster of a store, with the peers and removals of the last run. */
+  /** Starts a server on an open store, with the peers and removals that its previous run saved. */
   static async start(options: LifeOptions): Promise<Life> {
     const { files, replica, isJoining, log, warn } = options;
     const clusterFile = new ClusterFile(files, warn);
@@ -94,8 +97,9 @@ export class Life {
   }
 
   /**
-   * Stops the server when `endRequests` has resolved: the last increments are acknowledged while peers can still get them. Resolves
-   * when everything is on the disk and, if they could be reached, at the peers.
+   * Stops the server. It first awaits `endRequests`, which finishes the clients' requests, so that the handover to the
+   * peers includes the last increments. Resolves when everything is on the disk and at every peer that could be
+   * reached.
    */
   async stop(endRequests: () => Promise<void>): Promise<void> {
     const { clock, warn } = this.#options;
@@ -116,7 +120,7 @@ export class Life {
   }
 
   #become(state: LifeState): void {
-    // A server that stops does not come back.
+    // `draining` is the final state: nothing that happens during a stop may make the server serve again.
     if (this.#state === 'draining') return;
     this.#state = state;
     this.store.refusal = refusals[state];
@@ -128,7 +132,7 @@ export class Life {
     if (state === 'out') this.#options.clock.after(0, () => void this.#handOver());
   }
 
-  /** Hands over what was counted before the server was out, and says when others have it. */
+  /** Sends this server's counts to the others after it has left the cluster, and logs when it is safe to stop it. */
   async #handOver(): Promise<void> {
     const { clock, log } = this.#options;
     while (this.#state === 'out') {
@@ -142,13 +146,13 @@ export class Life {
     if (this.#state === 'joining') this.#become('serving');
   }
 
-  /** Ends joining after a while, unless a comparison is still under way. */
+  /** Starts serving after `JOIN_MS` even if some peers have not answered, but waits for comparisons in progress. */
   #joinLater(): void {
     this.#options.clock.after(JOIN_MS, () => {
       if (this.#state !== 'joining') return;
       if (this.cluster.isComparing) return this.#joinLater();
       this.cluster.forgetLeftAddresses();
-      // A disk that fails is tried again.
+      // If the disk fails to store a new replica id, try again later.
       this.#makeReplicaIdSafe().then(
         () => this.#joined(),
         () => this.#joinLater(),

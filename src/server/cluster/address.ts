@@ -16,7 +16,7 @@ interface HostAndPort {
 const MAX_HOST_CHARS = 253;
 const HOST_NAME = /^[a-z0-9_](?:[a-z0-9._-]*[a-z0-9_])?$/;
 
-/** Splits an address into host and port. Returns undefined for anything else, such as a URL with a path. */
+/** Splits `host:port` into its host and port. Returns undefined for any other text, such as a URL. */
 export function parseAddress(text: string): HostAndPort | undefined {
   const [, bracketed, plain, digits = ''] = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);
@@ -25,7 +25,8 @@ export function parseAddress(text: string): HostAndPort | undefined {
     return isIP(bracketed) === 6 ? { host: canonicalIpv6(bracketed), port } : undefined;
   const host = plain?.toLowerCase() ?? '';
   if (host.length > MAX_HOST_CHARS || !HOST_NAME.test(host)) return undefined;
-  // A name that ends in a number is an IPv4 address, and resolvers accept unusual forms of it (WHATWG URL, 3.5).
+  // Resolvers treat a name that ends in a number as an IPv4 address, even in unusual forms such as `0x7f.1` (WHATWG
+  // URL, 3.5). Accept only the usual form, so that an address has one spelling.
   return /(?:^|\.)(?:\d+|0x[\da-f]*)$/.test(host) && isIP(host) !== 4 ? undefined : { host, port };
 }
 
@@ -38,7 +39,7 @@ export function formatAddress({ host, port }: HostAndPort): Address {
   return mapped.includes(':') ? `[${mapped}]:${port}` : `${mapped}:${port}`;
 }
 
-/** Returns the address of the server that has sent a message from `host`. */
+/** Returns the address of a message's sender. `at` is its advertised address, or only its port on the source `host`. */
 export const addressOf = ({ at }: { readonly at: Address | number }, host: string): Address =>
   typeof at === 'number' ? formatAddress({ host, port: at }) : at;
 
@@ -48,7 +49,7 @@ export function normalAddress(text: string): Address | undefined {
   return parsed === undefined ? undefined : formatAddress(parsed);
 }
 
-/** Whether an IP address is in the ranges; undefined allows every address. */
+/** Whether `--peer-ranges` allows an IP address. If `ranges` is undefined, every address is allowed. */
 export function isAllowed(ranges: BlockList | undefined, ip: string): boolean {
   return ranges === undefined || ranges.check(ip, isIP(ip) === 6 ? 'ipv6' : 'ipv4');
 }

@@ -1,7 +1,8 @@
 /**
- * Encodes and decodes beacons, the datagrams that announce a server.
+ * Encodes and decodes beacons, the UDP datagrams with which a server announces itself to the local network.
  *
- * A beacon only names a candidate, which must then identify itself. It is signed like every other message.
+ * A beacon is signed like every other message. It only suggests an address: the receiver still asks the server there to
+ * identify itself before it becomes a peer.
  */
 import { encode, object } from '../../common/runtime/codec.ts';
 import { DecodeError, decodeJson, integer } from '../../common/runtime/decode.ts';
@@ -11,29 +12,29 @@ import { peerInfo } from './messages.ts';
 
 export const Beacon = object({
   ...peerInfo,
-  /** The number of the beacon among those of its boot id. */
+  /** The sequence number of the beacon, which starts from 0 in each run of the sender. */
   seq: integer,
 });
 export type Beacon = ReturnType<typeof Beacon>;
 
-/** Fits into one datagram on any network. */
+/** The maximum size of a beacon. It is small enough to fit in one UDP datagram on any network. */
 export const MAX_BEACON_BYTES = 512;
 const VERSION = 1;
 
-/** Returns undefined if the datagram would be longer than MAX_BEACON_BYTES. */
+/** Encodes and signs a beacon. Returns undefined if it would be longer than `MAX_BEACON_BYTES`. */
 export function encodeBeacon(keyring: Keyring, beacon: Beacon): string | undefined {
   const text = keyring.sign('beacon', '', `{"g-counter":${VERSION},${encode(Beacon, beacon).slice(1)}`);
   return Buffer.byteLength(text) <= MAX_BEACON_BYTES ? text : undefined;
 }
 
-/** Returns undefined if the datagram is not a beacon, or not signed with a key of the keyring. */
+/** Verifies and decodes a beacon. Returns undefined if the datagram is not a beacon, or is not signed with our keys. */
 export function decodeBeacon(keyring: Keyring, datagram: string): Beacon | undefined {
   if (datagram.length > MAX_BEACON_BYTES) return undefined;
   const text = keyring.verify('beacon', '', datagram);
   return text === undefined ? undefined : beaconIn(text);
 }
 
-/** Decodes a beacon of any cluster without checking the signature, so that anybody can have sent it. */
+/** Decodes a beacon without checking its signature. Anybody could have sent it, so use it only for hints in the log. */
 export const decodeUntrusted = (datagram: string): Beacon | undefined =>
   beaconIn(datagram.slice(datagram.indexOf('{')));
 

@@ -1,12 +1,14 @@
 /**
- * Keeps peers and removals in `cluster.json` over a restart.
+ * Reads and writes `cluster.json`, which preserves a server's peers and removals across restarts.
  *
- * The file contains `{"peers": […], "decisions": {…}}`. The list has the addresses to look at, and then
- * `{"address", "node_id"}` for each address that is known. Earlier versions skip these objects, but would ignore a file with
- * a third member.
+ * The file contains `{"peers": […], "decisions": {…}}`, where `decisions` holds the removals by node id. `peers` first
+ * lists the addresses to contact at the next start, as strings. Then it has `{"address", "node_id"}` objects that say
+ * who answered at each address. If an address has several objects, the last names the server that answered there most
+ * recently, and the others name the peers that it displaced. The objects share the list with the strings because
+ * versions up to 0.2.0 skip them there, but would ignore a file with a third top-level field.
  *
- * Each write replaces the file atomically. It holds no counts, so the server keeps running if a write fails; it logs the
- * failure, and the promise of the write rejects.
+ * Each write replaces the file atomically. The file holds no counts, so a failed write does not stop the server. The
+ * failure is logged, and the promise of the write rejects.
  */
 import { type Address, normalAddress } from './address.ts';
 import { Removal, type Removals } from './removals.ts';
@@ -25,13 +27,13 @@ import type { Log } from '../../common/runtime/log.ts';
 const FILE = 'cluster.json';
 const TEMPORARY = 'cluster.json.tmp';
 
-/** The state of a cluster that a server keeps over a restart. */
+/** What a server knows about its cluster and saves for its next start. */
 export interface Remembered {
-  /** Where each other server of the cluster was last seen. */
+  /** The addresses to contact at the next start: the last known address of every other server of the cluster. */
   readonly peers: readonly Address[];
   /**
-   * Who last answered at these addresses and at others, this server's own too: a name can still resolve to an address that a
-   * server has left. Null if nobody has answered at a registered address yet.
+   * The node id that last answered at each address, or null for a registered address at which nobody has answered yet.
+   * This includes former addresses of peers and of this server, because stale DNS records can still lead to them.
    */
   readonly nodeIds: ReadonlyMap<Address, string | null>;
   /** The last address, by node id, of each peer whose address another server has taken over. */
@@ -51,7 +53,7 @@ export class ClusterFile {
   readonly #files: Files;
   readonly #warn: Log;
   #latest = NOTHING_REMEMBERED;
-  /** The write that waits for the current one to end. It will write `#latest`. */
+  /** The queued write, if any. It starts when the current write has ended, and writes the value of `#latest` then. */
   #next: Promise<void> | undefined;
   /** Resolves when all requested writes have ended. */
   #ended: Promise<void> = Promise.resolve();
@@ -62,8 +64,8 @@ export class ClusterFile {
   }
 
   /**
-   * Reads the file. Resolves with nothing if it is missing or malformed. Rejects if it cannot be read or has a newer version: a
-   * server that ignored it would accept removed servers again.
+   * Reads the file. Resolves with an empty state if the file is missing or malformed. Rejects if the file cannot be
+   * read or has a newer version, because a server that ignored it would accept removed servers again.
    */
   async read(): Promise<Remembered> {
     const names = await this.#files.list();
@@ -82,8 +84,8 @@ export class ClusterFile {
   }
 
   /**
-   * Replaces the file; of several changes in a row, it writes only the last. Resolves when the change is on the disk. Rejects with
-   * the system's error if that fails; the next change tries again.
+   * Replaces the file. Changes that arrive during a write are combined, so that only the last is written. Resolves when
+   * the change is on the disk. Rejects with the system's error if the write fails, and the next call tries again.
    */
   write(remembered: Remembered): Promise<void> {
     this.#latest = remembered;
@@ -105,7 +107,7 @@ export class ClusterFile {
   }
 
   async #replace({ peers, nodeIds, displaced, removals }: Remembered): Promise<void> {
-    // `open` appends, so the remains of a failed write must go first.
+    // `open` appends to an existing file, so first delete a temporary file that a failed write has left behind.
     if ((await this.#files.list()).includes(TEMPORARY)) await this.#files.remove(TEMPORARY);
     const file = await this.#files.open(TEMPORARY);
     const known = Array.from(nodeIds, ([address, id]) => ({ address, node_id: id }));

@@ -1,7 +1,8 @@
 /**
- * Connects one server to its cluster: peer RPC, membership, replication and beacons.
+ * Connects one server to its cluster by combining peer RPC, membership, replication and beacons.
  *
- * It uses no sockets: it sends through ports, and its owner passes incoming messages to `receive` and `hear`.
+ * This file opens no sockets, so it also runs in simulations. It sends requests through the `Transport` that it is
+ * given, and its owner passes incoming requests to `receive` and incoming beacons to `hear`.
  */
 import { type Clock, pause, type Timer, within } from '../../common/runtime/clock.ts';
 import type { Log } from '../../common/runtime/log.ts';
@@ -19,15 +20,15 @@ import { enterCluster, mayShareReplicaId, nodeIdsIn, type Replica } from './repl
 import { Replication } from './replication.ts';
 
 export interface ClusterOptions {
-  /** The cluster ignores servers of clusters with other names. */
+  /** The name of the cluster. Servers with a different cluster name are ignored. */
   readonly name: string;
-  /** The boot id of this process: digits and small letters. */
+  /** A random id for this run of the process, made of digits and lowercase letters. */
   readonly bootId: string;
-  /** The address at which peers reach this server, or its port on the host that its messages come from. */
+  /** The address at which peers can reach this server. A bare port means that port on the sender's IP address. */
   readonly at: Address | number;
   readonly keyring: Keyring;
   readonly maxPeers: number;
-  /** Whether servers that are heard by beacon are taken in. Otherwise the log says how to join them. */
+  /** Whether to contact the servers whose beacons arrive. If false, the log only explains how to join them. */
   readonly isFinding: boolean;
   readonly replica: Replica;
   readonly transport: Transport;
@@ -40,20 +41,25 @@ export interface ClusterOptions {
   readonly warn: Log;
   /** The state that the last run saved. */
   readonly remembered: Remembered;
-  /** Saves the state for a restart; called at each change. Resolves when it is on the disk; logs a failure and rejects. */
+  /**
+   * Saves the peers and removals for the next start, and is called whenever they change. Resolves when they are on the
+   * disk. If the write fails, it logs the error and rejects.
+   */
   readonly remember: (remembered: Remembered) => Promise<void>;
   /** Whether this server is waiting for its peers to confirm its replica id (see store/new-replica-id.ts). */
   readonly needsConfirmation: () => boolean;
   /** Called when all counters have been compared with a peer. */
   readonly onCompared: () => void;
-  /** Called when this server has been removed, and must not count any more, or has been registered again. */
+  /**
+   * Called with true when this server is removed and must stop counting, and with false when it is registered again.
+   */
   readonly onRemoval: (isOut: boolean) => void;
-  /** Called if an older process with our node id is running: this one must stop. */
+  /** Called if an older process with our node id is running at `address`. This server must then stop. */
   readonly onDuplicate: (address: Address) => void;
 }
 
 export interface HandedOver {
-  /** Whether another server has all that was acknowledged here. */
+  /** Whether at least one other server has every increment that this server has acknowledged. */
   readonly isComplete: boolean;
   /** The servers that may still lack something: their addresses, or the node ids of displaced peers. */
   readonly lacking: readonly string[];
@@ -71,7 +77,7 @@ export type RemovalResult =
   /** Nothing has changed, because no other server of the cluster has this address or node id. */
   | { readonly kind: 'unknown' };
 
-/** A server that has sent beacons. */
+/** A server whose beacons have arrived here, with the times of its first and its latest beacon. */
 interface BeaconSender {
   readonly id: string;
   readonly address: Address;
@@ -86,12 +92,12 @@ const BURST_MS = [100, 300, 500];
 const BEACON_MS = 4000;
 const MAX_HEARD = 1000;
 const GOSSIP_TIMEOUT_MS = 5000;
-/** How long a disk may take for what has been accepted already. */
+/** How long a handover waits for the disk to store the increments that have already been accepted. */
 const SETTLE_MS = 2000;
 /** The delay before another attempt to hand over. */
 const HAND_OVER_RETRY_MS = 250;
 
-/** The requests that exchange counters. */
+/** The types of the requests that compare or transfer counters. */
 const COUNTERS: ReadonlySet<string> = new Set(['update', 'compare', 'exchange', 'list']);
 
 export class Cluster {
@@ -105,7 +111,9 @@ export class Cluster {
   #hasNamedStranger = false;
   /** Whether an older process has our node id. */
   #hasTwin = false;
-  /** The node ids that have counted in this cluster. Kept, because finding them reads all counters. */
+  /**
+   * The node ids of the servers that have counted in this cluster. Cached, because finding them reads every counter.
+   */
   #counting: readonly string[] | undefined;
   #timer: Timer | undefined;
 
@@ -161,7 +169,7 @@ export class Cluster {
     return this.#membership.members;
   }
 
-  /** The servers that have sent beacons. Times are in ms of the clock. */
+  /** The servers whose beacons have arrived here. Their times are values of `clock.nowMs()`. */
   get heard(): Iterable<BeaconSender> {
     return this.#heard.values();
   }
@@ -171,7 +179,7 @@ export class Cluster {
     return { sent: sentBytes, received: receivedBytes };
   }
 
-  /** Whether it is comparing its counters with those of a peer. */
+  /** Whether this server is currently comparing its counters with a peer's. */
   get isComparing(): boolean {
     return this.#replication.isComparing;
   }
@@ -194,14 +202,15 @@ export class Cluster {
     return this.#membership.displaced();
   }
 
-  /** The other servers that belong to the cluster, whether they answer or not. */
+  /** The members for the other servers of the cluster, whether or not they answer. Displaced peers have no member. */
   get expected(): Member[] {
     return this.#membership.expected();
   }
 
   /**
-   * Forgets the silent addresses that versions up to 0.2.0 have saved, if no server is missing that they could stand for: each
-   * that has counted in this cluster is a peer, or has been removed.
+   * Cleans up after an upgrade. Versions up to 0.2.0 saved the addresses of peers without their node ids, including
+   * addresses that a peer had left. This deletes those at which nobody answers, but only once every server that has
+   * counted in this cluster is a peer or has been removed, so that the addresses cannot belong to a missing server.
    */
   forgetLeftAddresses(): void {
     const nameless = this.#membership.nameless();
@@ -232,12 +241,15 @@ export class Cluster {
     this.#membership.addCandidate(address, 'configured');
   }
 
-  /** Notes that an address is not among the configured ones any more. */
+  /** Stops treating an address as configured, because no name in `--peers` resolves to it any more. */
   dropConfiguredPeer(address: Address): void {
     this.#membership.dropConfigured(address);
   }
 
-  /** Registers the server at an address. Resolves with undefined if the member table is full. */
+  /**
+   * Makes the server at an address a peer, even if it has been removed. Resolves with the member after the first
+   * attempt to reach it, or with undefined if the member table is full.
+   */
   register(address: Address): Promise<Member | undefined> {
     return this.#membership.register(address);
   }
@@ -297,8 +309,8 @@ export class Cluster {
   }
 
   /**
-   * Gives everything to all other servers, also to those that seem dead or refuse this one as a peer. Resolves when none lacks
-   * anything that it can take, at `untilMs` at the latest.
+   * Hands this server's counts over to all other servers, including those that seem to be down or that refuse this
+   * server as a peer. Resolves when each has everything that it can store, or at the time `untilMs` at the latest.
    */
   async handOver(untilMs: number): Promise<HandedOver> {
     const { clock } = this.#options;
@@ -307,9 +319,9 @@ export class Cluster {
     const giveAll = async (): Promise<void> => {
       isSettled = await this.#settled();
       const tried = new Set<Member>();
-      // A server that has just started may not have been noticed, so every address gets one attempt.
+      // A peer may have just started at a silent address without our noticing, so try every such address once.
       let others = [...this.members].filter(isAway);
-      // Meanwhile, a server can turn out to be at another address.
+      // Repeat until no receiver is left, because a server may turn up at a new address during a round.
       for (; ; others = []) {
         const receivers = this.#receivers().filter((member) => !tried.has(member) && !served.has(member));
         if (receivers.length + others.length === 0) return;
@@ -331,7 +343,10 @@ export class Cluster {
     };
   }
 
-  /** Resolves like `giving`, or with false when the server has turned up elsewhere: its earlier address may never answer. */
+  /**
+   * Waits for `giving`, a handover to `member`, and resolves with its result. Resolves early with false if the server
+   * becomes a peer at another address, because its old address may never answer.
+   */
   async #unlessMoved(member: Member, giving: Promise<boolean>): Promise<boolean> {
     for (;;) {
       const isGiven = await within(this.#options.clock, HAND_OVER_RETRY_MS, giving, () => undefined);
@@ -340,7 +355,10 @@ export class Cluster {
     }
   }
 
-  /** The servers that must get what this one has. */
+  /**
+   * Returns the members that a handover must reach: the expected servers, the servers that refuse this one as a peer,
+   * and any older process with our own node id.
+   */
   #receivers(): Member[] {
     const { nodeId } = this.#options.replica.identity;
     const isTwin = ({ process, state }: Member): boolean =>
@@ -354,7 +372,10 @@ export class Cluster {
     ];
   }
 
-  /** Tries until a server has all that it can take, or `untilMs` has passed. Resolves with whether it has everything. */
+  /**
+   * Sends our counts to one server, and retries until that succeeds or the time `untilMs` has passed. Resolves with
+   * true if the server is known to have everything.
+   */
   async #give(member: Member, untilMs: number): Promise<boolean> {
     const { clock } = this.#options;
     for (let isFirst = true; clock.nowMs() < untilMs; isFirst = false) {
@@ -368,7 +389,7 @@ export class Cluster {
             ? await this.#replication.sendOwn(member)
             : (await this.#replication.exchange(member)).isAllTaken;
         } catch {
-          // The next attempt first asks who is there.
+          // Retry below. The next attempt first checks which process is at the address.
         }
       }
       if (!isNeeded) return false;
@@ -377,7 +398,10 @@ export class Cluster {
     return false;
   }
 
-  /** Waits until the disk has what is being counted, and it will be acknowledged. Resolves with false if the disk hangs. */
+  /**
+   * Waits until the disk has finished the writes that are in progress, so that a handover includes every increment that
+   * will be acknowledged. Resolves with false if the disk does not respond within `SETTLE_MS`.
+   */
   #settled(): Promise<boolean> {
     const { clock, replica } = this.#options;
     const stored = replica.merge(new Map()).catch(() => {});
@@ -389,7 +413,7 @@ export class Cluster {
     );
   }
 
-  /** Saves the state for a restart. Resolves when it is on the disk; rejects if that fails. */
+  /** Saves the peers and removals for the next start. Resolves when they are on the disk, and rejects if that fails. */
   save(): Promise<void> {
     return this.#options.remember(this.#membership.remembered());
   }
@@ -411,7 +435,7 @@ export class Cluster {
     call();
   }
 
-  /** Handles a datagram from `host`. */
+  /** Handles a UDP datagram from `host`. If it is a beacon of this cluster, its sender becomes a candidate. */
   hear(datagram: string, host: string): void {
     const { keyring, name, bootId, clock, isFinding } = this.#options;
     const beacon = decodeBeacon(keyring, datagram);
@@ -421,7 +445,10 @@ export class Cluster {
     if (this.#note(beacon, address, clock.nowMs())) this.#membership.addCandidate(address, 'beacon', beacon);
   }
 
-  /** Says once how to join the server that a beacon is from, if this one knows no other. */
+  /**
+   * Handles a beacon from a server that this one will not join, for example because its cluster name or key differs. If
+   * this server knows no other server, it logs once which settings would let the two join.
+   */
   #nameStranger(datagram: string, host: string): void {
     const { name, isFinding, log, warn } = this.#options;
     const [known] = this.members;
@@ -436,7 +463,8 @@ export class Cluster {
         `${server} has another cluster key: to count together, give both servers the same --cluster-key-file`,
       );
     } else {
-      // Anybody can have sent it: nothing that a shell would run is shown as part of a command.
+      // The beacon is not authenticated, so only put its cluster name into a suggested command if it is safe in a
+      // shell.
       const flag = `--cluster ${/^[\w.-]+$/.test(cluster) ? cluster : 'NAME'}`;
       const key = datagram.startsWith('{') ? '' : ' and the same --cluster-key-file';
       log(
@@ -445,7 +473,10 @@ export class Cluster {
     }
   }
 
-  /** Handles a request that has come from a host. Rejects with a DecodeError if it is not from this cluster. */
+  /**
+   * Handles a signed request from the IP address `host`, and resolves with the signed response. Rejects with a
+   * DecodeError if the request is malformed or is not signed with a key of this cluster.
+   */
   async receive(signed: string, host: string): Promise<string> {
     const opened = this.#rpc.open(signed);
     const { request, refusal } = opened;
@@ -459,7 +490,7 @@ export class Cluster {
     this.#replication.stop();
   }
 
-  /** Records a beacon. Returns false if a later one of the same boot id has arrived already. */
+  /** Records a beacon. Returns false if it is stale, because the same or a later beacon of that process has arrived. */
   #note({ id, bootId, seq }: Beacon, address: Address, nowMs: number): boolean {
     const known = this.#heard.get(address);
     if (known !== undefined && known.id === id) {
@@ -494,16 +525,19 @@ export class Cluster {
     }
     if (body.type === 'gossip') {
       this.#membership.mergeGossip(body, address);
-      // If that has removed this server, others fetch what it has counted when this is answered.
+      // If the gossip has removed this server, the sender fetches our counts as soon as we respond. Finish the pending
+      // writes first, so that it gets all of them.
       if (this.#membership.isRemoved(this.#options.replica.identity.nodeId)) await this.#settled();
       return { type: 'done' };
     }
     const refusal = this.#membership.rejectionOf(from, address);
     const isAboutCounters = COUNTERS.has(body.type);
-    // A server that is out still has to hand over what it has counted.
+    // Requests about counters are accepted even from a removed or duplicate server, so that it can hand over its
+    // counts.
     if (refusal !== undefined && !isAboutCounters) return refusal;
     if (this.#membership.isRemoved(from.id) && body.type === 'compare' && body.level === 0) {
-      // It may have been away when it was removed. It must know before it takes this comparison for its joining.
+      // The sender may have been down when it was removed. Inform it first, or it would start serving after this
+      // comparison.
       await this.#membership.sendGossip({ address, process: from }, GOSSIP_TIMEOUT_MS).catch(() => {});
     }
     // Only peers send the other requests, so the sender has accepted this server into its cluster.
@@ -516,7 +550,7 @@ export class Cluster {
     return this.#replication.handle(body, from.bootId);
   }
 
-  /** Must complete before the disk exchanges any counts: it gives the disk a unique replica id. */
+  /** Gives the disk a random replica id if it has none yet. This must finish before any counts are exchanged. */
   #enter(reason: string): Promise<void> {
     const { replica, log } = this.#options;
     return enterCluster(replica, reason, log);

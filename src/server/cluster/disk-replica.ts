@@ -1,8 +1,8 @@
 /**
- * Adapts the disk store to the port `Replica` of a cluster.
+ * Adapts `DiskStore` to the `Replica` interface that the cluster uses.
  *
- * It uses the store's synchronous view, because replication needs every change in order. The port of src/server/store is for HTTP
- * handlers.
+ * The cluster does not use the asynchronous `Store` interface of the HTTP handlers, because replication has to observe
+ * every change synchronously and in order.
  */
 import type { Identity } from '../../common/crdt/replica-id.ts';
 import type { Totals } from '../../common/crdt/counter-state.ts';
@@ -14,7 +14,9 @@ import type { Replica } from './replica.ts';
 export class DiskReplica implements Replica {
   readonly #store: DiskStore;
   readonly #warn: Log;
-  /** The last warning. Every exchange repeats counters that cannot be merged, but one warning is enough. */
+  /**
+   * The last error that was logged. A counter that cannot be merged fails in every exchange, but is logged only once.
+   */
   #warned = '';
 
   constructor(store: DiskStore, warn: Log) {

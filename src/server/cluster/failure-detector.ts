@@ -1,9 +1,9 @@
 /**
  * Detects unreachable peers with direct and indirect pings.
  *
- * It follows SWIM (Das, Gupta, Motivala, DSN 2002). A peer that does not answer a ping is suspect while this server asks others
- * to ping it, and unreachable if they get no answer either. Unlike in SWIM, servers do not spread suspicions: each judges for
- * itself.
+ * This follows SWIM (Das, Gupta, Motivala, DSN 2002). A peer that misses a ping becomes suspect, and this server asks
+ * other peers to ping it. If they get no answer either, the peer becomes unreachable. Unlike in SWIM, servers do not
+ * spread their suspicions, so each server reaches its own verdict.
  */
 import { backoffMs } from '../../common/runtime/backoff.ts';
 import { type Random, drawn } from '../../common/runtime/random.ts';
@@ -25,18 +25,23 @@ interface FailureDetectorOptions {
   readonly settle: (member: Member, state: MemberState, reason: string, delayMs: number) => void;
 }
 
-/** The time between pings of a peer. It grows with the number of peers, to bound the work for pings. */
+/**
+ * The mean time between two pings of a peer. In a large cluster, it is `PING_MS_PER_PEER` for each peer instead, so
+ * that the total rate of pings stays bounded.
+ */
 const PING_MS = 3000;
 const PING_MS_PER_PEER = 100;
 export const PING_TIMEOUT_MS = 1000;
-/** Longer than PING_TIMEOUT_MS, because the ping that the other peer sends has to time out first. */
+/**
+ * The timeout for asking a peer to ping a suspect. It must exceed `PING_TIMEOUT_MS`, the timeout of that peer's ping.
+ */
 const INDIRECT_TIMEOUT_MS = 2500;
 /** The number of peers that are asked to ping a suspect. */
 const INDIRECT_PINGS = 2;
 /** The first and the longest delay before another attempt at an address that does not answer. */
 export const MIN_BACKOFF_MS = 1000;
 const MAX_BACKOFF_MS = 30_000;
-/** The longest delay for configured and registered peers. */
+/** The longest delay between two attempts at a silent address that an operator has configured or registered. */
 const MAX_CONFIGURED_BACKOFF_MS = 3000;
 
 export class FailureDetector {
@@ -46,7 +51,7 @@ export class FailureDetector {
     this.#options = options;
   }
 
-  /** Resolves with the response to a ping, or with an Error. Never rejects. */
+  /** Pings a member. Resolves with its response, or with an Error if there is none. Never rejects. */
   ping(member: Member, summary: Summary): Promise<Response | Error> {
     const { members, ask } = this.#options;
     const to = member.process?.bootId ?? '';
@@ -63,7 +68,7 @@ export class FailureDetector {
     }
   }
 
-  /** Schedules the next ping of a member that has answered. */
+  /** Sets the state of a member that has answered a ping, and schedules its next ping. */
   answered(member: Member, state: MemberState, reason: string): void {
     this.#options.settle(member, state, reason, this.#pingDelayMs());
   }
@@ -76,7 +81,10 @@ export class FailureDetector {
     settle(member, 'unreachable', reason, delayMs);
   }
 
-  /** Pings a peer that has not answered once more, directly and through others. Marks it as unreachable if all pings fail. */
+  /**
+   * Handles a missed ping. Marks the peer as suspect, and pings it again, both directly and through other peers. The
+   * peer becomes alive again if any of these pings succeeds, and unreachable otherwise.
+   */
   async suspect(member: Member, reason: string): Promise<void> {
     const { settle, members } = this.#options;
     settle(member, 'suspect', reason, Infinity);
@@ -95,7 +103,7 @@ export class FailureDetector {
     return meanMs * (0.75 + random.next() / 2);
   }
 
-  /** Asks some of `peers` to ping an address that this server does not reach. */
+  /** Asks a few randomly chosen `peers` to ping an address. Resolves with true if any of them gets an answer. */
   async #isReachedByOthers(peers: readonly Member[], address: Address): Promise<boolean> {
     const { ask, random } = this.#options;
     const attempts = drawn(random, peers, INDIRECT_PINGS).map(async (peer) => {

@@ -6,20 +6,20 @@
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
-/** A signature for one purpose is not valid for another. */
+/** The kind of message that is signed. The signature covers it, so one kind cannot be passed off as another. */
 export type Purpose = 'beacon' | 'request' | 'reply';
 
-/** Characters of an HMAC-SHA256 in base64url. */
+/** The length of an HMAC-SHA256 in base64url. */
 const MAC_CHARS = 43;
 
-/** A signed text, and the key that has signed it; undefined in a cluster without keys. */
+/** A message whose signature is valid, and the key that signed it. The key is undefined in a cluster without keys. */
 interface Verified {
   readonly text: string;
   readonly key: string | undefined;
 }
 
 export class Keyring {
-  /** The first signs and all are accepted, which lets operators change keys one member at a time. */
+  /** The first key signs, and all keys are accepted. This lets operators change the key one server at a time. */
   keys: readonly string[];
 
   constructor(keys: readonly string[]) {
@@ -30,17 +30,25 @@ export class Keyring {
     return this.keys.length > 0;
   }
 
-  /** Prepends the signature. `context` is covered by it without being sent: both sides know it. */
+  /**
+   * Returns `text` with its signature in front. The signature also covers `context`, which both sides know and which is
+   * not sent. In a cluster without keys, returns `text` unchanged.
+   */
   sign(purpose: Purpose, context: string, text: string, key = this.keys[0]): string {
     return key === undefined ? text : mac(key, purpose, context, text) + text;
   }
 
-  /** Returns the text without its signature; undefined if that is missing, wrong, or for another purpose or context. */
+  /**
+   * Checks the signature of a message, and returns the text after it. Returns undefined if the signature is missing or
+   * wrong, or was made for another purpose or context.
+   */
   verify(purpose: Purpose, context: string, signed: string): string | undefined {
     return this.open(purpose, context, signed)?.text;
   }
 
-  /** Like `verify`, with the key. */
+  /**
+   * Checks the signature of a message, and returns its text and the key that signed it, or undefined if it is invalid.
+   */
   open(purpose: Purpose, context: string, signed: string): Verified | undefined {
     if (!this.isKeyed) return signed.startsWith('{') ? { text: signed, key: undefined } : undefined;
     const presented = Buffer.from(signed.slice(0, MAC_CHARS));

@@ -1,7 +1,7 @@
 /**
- * Keeps a bounded table of members, and schedules their checks.
+ * Keeps the members, one for each known address, in a table of limited size, and schedules their checks.
  *
- * One timer serves the whole table.
+ * Each member has the time of its next check, and a single timer fires for the earliest of them.
  */
 import type { Clock, Timer } from '../../common/runtime/clock.ts';
 import { asError } from '../../common/runtime/error.ts';
@@ -11,13 +11,13 @@ import { type Member, type Source, isFixed, isPeer } from './member.ts';
 interface MemberTableOptions {
   readonly clock: Clock;
   readonly maxMembers: number;
-  /** Checks a member. */
+  /** Called when it is time to check a member, by pinging it or by asking who is at its address. */
   readonly onDue: (member: Member) => void;
-  /** Called when a member has been deleted, also to make room for another. */
+  /** Called when a member has been deleted, including when it is evicted to make room for another. */
   readonly onDelete: (member: Member) => void;
 }
 
-/** After so many failures in a row, the table can evict even a configured or registered member. */
+/** After this many consecutive failures, even a configured or registered member may be evicted from a full table. */
 const HOPELESS_FAILURES = 20;
 
 export class MemberTable {
@@ -45,8 +45,8 @@ export class MemberTable {
   }
 
   /**
-   * Adds a candidate at an address that is not in the table yet, with the node id that an earlier run has seen there. Returns
-   * undefined if the table is full.
+   * Adds a candidate for an address that is not in the table yet. `nodeId` is the server that the previous run saw
+   * there, if any. Returns undefined if the table is full.
    */
   add(address: Address, source: Source, nodeId?: string): Member | undefined {
     if (!this.#makeRoom(source)) return undefined;
@@ -81,13 +81,13 @@ export class MemberTable {
     this.#options.onDelete(member);
   }
 
-  /** Schedules the next check of a member, and cancels an earlier one. */
+  /** Schedules the next check of a member after `delayMs`, replacing the check that was scheduled before. */
   wake(member: Member, delayMs: number): void {
     member.nextMs = this.#options.clock.nowMs() + delayMs;
     this.#schedule(member.nextMs);
   }
 
-  /** Runs `work`, and delays checks of the member until it ends. Resolves with the Error if it fails. */
+  /** Runs `work`, and postpones checks of the member until it ends. If `work` rejects, this resolves with the Error. */
   async busy<T>(member: Member, work: () => Promise<T>): Promise<T | Error> {
     member.isBusy = true;
     try {

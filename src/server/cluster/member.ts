@@ -1,4 +1,4 @@
-/** Declares members: known addresses and the servers found there. */
+/** Declares `Member`, which describes one known address and the server that was last found there. */
 import type { Address } from './address.ts';
 import type { Sender } from './messages.ts';
 
@@ -6,14 +6,18 @@ import type { Sender } from './messages.ts';
 export type Source = 'configured' | 'registered' | 'remembered' | 'beacon' | 'peer' | 'request';
 
 /**
- * The state of a member:
- *   candidate: an address not yet verified;
- *   alive: it answers; suspect: it has not answered, and others are pinging it;
- *   unreachable: nothing answers there, and this server tries again at intervals;
- *   removed: an operator has removed it; excluded: it refuses this server as removed or as a duplicate;
- *   duplicate: another live server has its node id; alias: a peer answers there that has another address in the table;
- *   self: it is this server; stranger: it belongs to another cluster.
- * `GET /discovery` shows these words, with `new` for a candidate.
+ * The state of a member. Members that are `alive` or `suspect` are called peers.
+ *
+ * - `candidate`: The address has not been checked yet. `GET /discovery` shows this state as `new`.
+ * - `alive`: The server answers.
+ * - `suspect`: The server has missed a ping, and other peers are being asked to ping it.
+ * - `unreachable`: Nobody answers at the address. This server tries again at intervals.
+ * - `removed`: An operator has removed the server from the cluster.
+ * - `excluded`: The server refuses this one, because this one has been removed or is a duplicate.
+ * - `duplicate`: Another running server has the same node id.
+ * - `alias`: The address is a second address of a peer.
+ * - `self`: The address leads to this server.
+ * - `stranger`: The server belongs to another cluster.
  */
 export type MemberState =
   | 'candidate'
@@ -28,23 +32,23 @@ export type MemberState =
   | 'stranger';
 
 /**
- * The transitions: for each state, the states from which a member can enter it. Any process can turn up at an address, so the
- * states that follow from identifying it can be entered from all.
+ * For each state, the states from which a member may enter it. Any process can turn up at any address, so the states
+ * that result from identifying a process can be entered from every state.
  */
 const ENTERED_FROM: Readonly<Record<MemberState, readonly MemberState[] | 'any'>> = {
-  // Only a new member is one.
+  // A member is a candidate only when it is first added.
   candidate: [],
   // A peer has missed a ping.
   suspect: ['alive', 'suspect'],
-  // It has refused a ping, and only these are pinged.
+  // The server has refused a ping. Only members in these three states are pinged.
   excluded: ['alive', 'suspect', 'excluded'],
-  // It has identified itself, or answered a ping.
+  // The server has identified itself or answered a ping.
   alive: 'any',
   // Nothing has answered, or there is no room for another peer.
   unreachable: 'any',
-  // Its node id has a removal.
+  // An operator has removed the server's node id.
   removed: 'any',
-  // It, or another member with its node id, has identified itself.
+  // These four follow when this member, or another member with the same node id, has identified itself.
   duplicate: 'any',
   alias: 'any',
   self: 'any',
@@ -60,43 +64,53 @@ export interface Member {
   readonly address: Address;
   source: Source;
   state: MemberState;
-  /** The process that last identified itself there, if any. The boot id is empty if that was before this server started. */
+  /**
+   * The process that last identified itself at this address, if any. The boot id is empty if the node id was loaded
+   * from `cluster.json`, and the server has not answered since.
+   */
   process: Pick<Sender, 'id' | 'bootId'> | undefined;
-  /** When its state last changed while it was a peer, in ms of the clock. It tells the latest address of a node. */
+  /**
+   * The last time (by `clock.nowMs()`) at which this member was known to be a peer. If a server has several silent
+   * addresses, this shows which is the most recent.
+   */
   peerMs: number;
-  /** The time at which an operator registered it, in ms since 1970; undefined once the registration has taken effect. */
+  /**
+   * When an operator registered this address, in ms since 1970. Undefined unless that registration is still pending.
+   */
   registeredMs: number | undefined;
-  /** Explains its state to people; empty if it is alive. */
+  /** A readable explanation of the state, for logs and `GET /discovery`. Empty if the member is alive. */
   reason: string;
-  /** Why it is not trusted, as last logged; empty once it has answered. */
+  /**
+   * The last warning about this member's key, certificate or version, kept to avoid repeats. Cleared when it answers.
+   */
   warning: string;
-  /** When to check it next, in ms of the clock. */
+  /** The time of the member's next check, by `clock.nowMs()`. */
   nextMs: number;
   /** Consecutive requests without a response. */
   failures: number;
-  /** The time of its last answer, in ms of the clock. */
+  /** The time of the member's last answer, by `clock.nowMs()`. Undefined if it has not answered in this run. */
   heardMs: number | undefined;
-  /** A request to it is under way. */
+  /** Whether a check of this member is in progress. No other check is scheduled until it ends. */
   isBusy: boolean;
 }
 
-/** Whether the failure detector counts it as a peer. */
+/** Whether the member is a peer, which means that it is pinged and receives updates. */
 export const isPeer = ({ state }: Member): boolean => state === 'alive' || state === 'suspect';
 
-/** Whether nobody is known to answer at its address. */
+/** Whether the member's address is silent or has not been checked yet. */
 export const isAway = ({ state }: Member): boolean => state === 'candidate' || state === 'unreachable';
 
-/** Whether it belongs to the cluster, as far as is known, and so must get all counters. */
+/** Whether the member stands for a server that needs our counters: a peer, or a known server that is unreachable. */
 export const mayLackCounters = (member: Member): boolean =>
   isPeer(member) ||
   (member.state === 'unreachable' && (member.process !== undefined || member.source === 'remembered'));
 
-/** Whether an operator has named it. A full table keeps such members. */
+/** Whether an operator has configured or registered the member's address. A full table evicts such members last. */
 export const isFixed = ({ source }: Member): boolean => source === 'configured' || source === 'registered';
 
 /**
- * Processes that started within so long of each other are ordered by their boot ids, not their ages. Longer than a message
- * usually takes, so that both come to the same result.
+ * If the uptimes of two processes differ by at most this much, their boot ids decide which counts as younger. The
+ * margin exceeds the usual delay of a message, so that both processes reach the same result.
  */
 const SAME_AGE_MS = 50;
 

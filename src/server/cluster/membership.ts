@@ -1,9 +1,30 @@
 /**
- * Decides which servers are in the cluster.
+ * Decides which servers are in the cluster, and at which addresses.
  *
- * An address from an operator, a beacon or a peer is a candidate. This server asks the process there to identify itself; it
- * becomes a peer if it belongs to the cluster and has not been removed. Gossip spreads addresses and removals, never states: each
- * server's failure detector judges for itself. member.ts lists the states and their transitions; `#settle` makes every one.
+ * There is no coordinator and no agreed list of servers. Each server keeps a view of its own, which is enough because
+ * counters merge correctly whoever exchanges them. The view is built from three kinds of names:
+ *
+ * - An address says where to send a request. Addresses change, and one server can have several.
+ * - A node id names a server for its whole life. Removals, and confirmations of a replica id, refer to node ids.
+ * - A boot id names one run of a server's process. It distinguishes a restart from two processes with one node id.
+ *
+ * The member table has one entry, a member, for each known address. An address may come from `--peers`, `POST
+ * /register`, a beacon, an incoming request, gossip or the previous run, and none of these is trusted. The address
+ * starts as a candidate, and this server asks whoever is there to identify itself (`#verify`). `#admit` then classifies
+ * the answer. The member becomes a peer unless it is this server itself, belongs to another cluster, has been removed,
+ * or has the node id of an existing peer. In the last case, the same boot id means a second address of that peer, an
+ * alias. A different boot id means that the peer has moved or, if both processes answer, that the younger one is a
+ * duplicate and has to stop. member.ts lists all states, and `#settle` makes every transition.
+ *
+ * Peers are pinged regularly (see failure-detector.ts). A ping carries a digest of the membership, and if the digests
+ * differ, the two servers exchange gossip: the addresses of their peers, and all removals. Gossip never says that a
+ * server is down, so one server's bad network cannot evict a peer elsewhere.
+ *
+ * A server leaves the cluster only when an operator removes it (see removals.ts). A peer that is merely silent is still
+ * expected, because it may hold counts that nobody else has. That remains true when its address changes hands. Suppose
+ * that b is down, and c restarts at b's address. The member for that address now describes c, and no member describes
+ * b. Such a peer is called displaced. `#lastAddresses` remembers it by node id until it answers somewhere or is
+ * removed.
  */
 import assert from 'node:assert';
 import type { Clock } from '../../common/runtime/clock.ts';
@@ -39,11 +60,11 @@ import {
   withRemoval,
 } from './removals.ts';
 
-/** The number of attempts before a candidate that has never answered is deleted. */
+/** The number of failed attempts after which an address is deleted, unless a server is still expected there. */
 const MAX_ATTEMPTS = 5;
-/** The size of the member table for each allowed peer. */
+/** The member table holds up to this many addresses for each peer that `--max-peers` allows. */
 const MEMBERS_PER_PEER = 4;
-/** The delay before an address is identified again, in case another process has started there. */
+/** How long to wait before asking again who is at an address that is not a peer's. Another process may start there. */
 const RECHECK_MS = 30_000;
 /** The number of peers that are remembered by node id. Beyond it, the peer that answered longest ago is forgotten. */
 const MAX_KNOWN_PEERS = 4000;
@@ -96,8 +117,9 @@ export class Membership {
   }
 
   /**
-   * Returns the peers, and the servers that would be peers if they answered: each node id once, at the address where it was a
-   * peer last, and the addresses that an operator has named but that have never answered.
+   * Returns one member for each server that should be reachable: the peers, and the silent servers at the addresses
+   * where they were last peers. It also returns the configured, registered and remembered addresses at which no server
+   * has identified itself yet. Displaced peers have no member, so they are not included.
    */
   expected(): Member[] {
     const byNodeId = new Map<string, Member>();
@@ -156,7 +178,7 @@ export class Membership {
       this.#lastAddresses.delete(oldest);
   }
 
-  /** Returns the silent addresses that an earlier version has saved without a node id. */
+  /** Returns the addresses that a version up to 0.2.0 saved without a node id, and at which nobody answers. */
   nameless(): Member[] {
     return [...this.#members].filter(
       ({ address, source, state, process }) =>
@@ -167,10 +189,10 @@ export class Membership {
     );
   }
 
-  /** Returns what to keep over a restart. */
+  /** Returns the state that is saved in `cluster.json` for the next start. */
   remembered(): Remembered {
     const all = [...this.#members];
-    // A configured address that has never answered is configured again.
+    // A configured address that has never answered is not saved. If it is still wanted, `--peers` names it again.
     const peers = [...this.expected(), ...all.filter(({ state }) => state === 'excluded')].filter(
       ({ process, source }) => process !== undefined || source !== 'configured',
     );
@@ -190,7 +212,7 @@ export class Membership {
     return this.#removals.get(nodeId)?.removed ?? false;
   }
 
-  /** Notes that this server has been removed, or registered again. */
+  /** Records whether this server itself is removed from the cluster, and reports a change through `onRemoval`. */
   #setOut(isOut: boolean): void {
     if (isOut === this.#isOut) return;
     this.#isOut = isOut;
@@ -206,7 +228,10 @@ export class Membership {
     this.#members.stop();
   }
 
-  /** Adds an address and verifies it. `process` is the one that the source has seen there. */
+  /**
+   * Adds an address to the table and schedules a check of who is there. If the address is already known, it is checked
+   * again early when it was unreachable, or when `process`, the process that the source saw there, is a new one.
+   */
   addCandidate(address: Address, source: Source, process?: Pick<Sender, 'id' | 'bootId'>): void {
     const known = this.#members.get(address);
     if (known === undefined) {
@@ -223,26 +248,29 @@ export class Membership {
     }
   }
 
-  /** Notes that a name of the configured peers has stopped resolving to an address. */
+  /** Stops treating an address as configured, because no name in `--peers` resolves to it any more. */
   dropConfigured(address: Address): void {
     const member = this.#members.get(address);
     if (member?.source === 'configured') member.source = 'peer';
   }
 
-  /** Checks a member soon, but not more than once per MIN_BACKOFF_MS, because the source can be outdated. */
+  /**
+   * Schedules a check of a member as soon as `MIN_BACKOFF_MS` has passed since its last answer. The delay prevents a
+   * busy loop if outdated information keeps prompting checks.
+   */
   #wakeRested(member: Member): void {
     const restMs = (member.heardMs ?? -Infinity) + MIN_BACKOFF_MS - this.#options.clock.nowMs();
     this.#members.wake(member, Math.max(0, restMs));
   }
 
-  /** Looks for the server of a member at the other addresses where it has answered. */
+  /** Schedules checks of the other addresses at which a server with this member's node id has answered. */
   #checkOtherAddresses(member: Member): void {
     for (const other of this.#members.sharingNodeId(member)) this.#wakeRested(other);
   }
 
   /**
-   * Registers the server at an address for an operator, even if it has been removed. Resolves with the member after its first
-   * check, or with undefined if the table is full.
+   * Handles `POST /register`: makes the server at `address` a peer, and cancels its removal if it has one. Resolves
+   * with the member after the first attempt to reach it, or with undefined if the member table is full.
    */
   async register(address: Address): Promise<Member | undefined> {
     const member = this.#members.get(address) ?? this.#members.add(address, 'registered');
@@ -251,7 +279,7 @@ export class Membership {
     member.source = 'registered';
     member.registeredMs = registeredMs;
     if (!isPeer(member)) await this.#verify(member);
-    // Another server can have removed it without this one knowing yet.
+    // Record the registration even if we know of no removal, so that it overrides one that has not reached us yet.
     const { process } = member;
     if (process !== undefined && (isPeer(member) || member.state === 'unreachable')) {
       this.#applyRemovals(withRemoval(this.#removals, process.id, false, registeredMs));
@@ -265,7 +293,7 @@ export class Membership {
     this.#applyRemovals(withRemoval(this.#removals, nodeId, true, this.#hybridMs()));
   }
 
-  /** Deletes an address that stands for no other server. */
+  /** Deletes an address from the member table and from the saved state. This does not remove any server. */
   forget(member: Member): void {
     this.#members.delete(member);
     this.#options.onChange();
@@ -277,7 +305,7 @@ export class Membership {
     this.#applyRemovals(mergeRemovals(this.#removals, credible));
   }
 
-  /** Goes on from what the previous run of this server has saved. */
+  /** Loads the peers and removals that the previous run of this server saved, and starts to contact those peers. */
   restore({ peers, nodeIds, displaced, removals }: Remembered): void {
     this.#seenBefore = nodeIds;
     this.#savedWithoutNodeId = peers.filter((address) => !nodeIds.has(address));
@@ -301,7 +329,10 @@ export class Membership {
     return { digest: this.#options.replication.digest, members };
   }
 
-  /** Returns the refusal of a request from a removed or duplicate server; undefined for other senders. */
+  /**
+   * Checks the sender of a request. Returns a refusal if the sender has been removed or is a duplicate. Otherwise, adds
+   * the sender's address as a candidate and returns undefined.
+   */
   rejectionOf({ id, bootId }: Sender, address: Address): ResponseBody | undefined {
     if (this.isRemoved(id)) return { type: 'refused', why: 'removed', message: 'you have been removed' };
     const member = this.#members.get(address);
@@ -318,7 +349,7 @@ export class Membership {
     if (isPeer(member)) this.#members.wake(member, 0);
   }
 
-  /** Returns the response to a ping, with gossip if the memberships differ. */
+  /** Returns the response to a ping. It includes our gossip if the sender's membership digest differs from ours. */
   ack({ members }: Summary): ResponseBody {
     const summary = this.summary();
     return { type: 'ack', ...summary, gossip: summary.members === members ? null : this.gossip() };
@@ -329,7 +360,7 @@ export class Membership {
     return this.#detector.isReachable(address);
   }
 
-  /** Asks who is at a member's address now, before the next check. Resolves with whether that is a peer. */
+  /** Asks at once who is at a member's address, and updates the member. Resolves with whether it is now a peer. */
   async isStillPeer(member: Member): Promise<boolean> {
     await this.#verify(member);
     return isPeer(member);
@@ -344,12 +375,12 @@ export class Membership {
     return isKnown ? this.#ping(member) : this.#verify(member);
   }
 
-  /** Identifies the process at an address. */
+  /** Asks the process at a member's address to identify itself, and updates or deletes the member accordingly. */
   async #verify(member: Member): Promise<void> {
     const askedMs = this.#options.clock.nowMs();
     const answered = await this.#members.busy(member, () => this.#identify(member.address));
     if (answered instanceof Error) {
-      // It has answered another request meanwhile: it may have just started.
+      // Ignore the failure if the member answered another request in the meantime. It may have just started.
       if ((member.heardMs ?? -Infinity) > askedMs) return;
       if (answered instanceof UntrustedPeerError && member.warning !== answered.message) {
         member.warning = answered.message;
@@ -390,7 +421,7 @@ export class Membership {
       if (isYounger(self, { upMs, bootId })) this.#options.onDuplicate(member.address);
       return;
     }
-    // The state can change while another address with the same node id is being asked.
+    // `#takesOver` may wait for the network, and peers and removals can change meanwhile, so check again after it.
     for (;;) {
       this.#applyRegistration(member, id);
       if (this.isRemoved(id)) {
@@ -416,19 +447,25 @@ export class Membership {
     if (isNew) this.#announce(member, { upMs, bootId });
   }
 
-  /** Whether the server that answered at an address is a peer at another one. */
+  /** Whether this member's address is silent, and the server that last answered there is a peer at another address. */
   hasMoved(member: Member): boolean {
     return isAway(member) && this.peers().some((peer) => peer.process?.id === member.process?.id);
   }
 
-  /** Returns the time for a new decision of an operator: never earlier than a known one. First redates any far ahead. */
+  /**
+   * Returns the timestamp for a new removal or registration: the wall-clock time, or the latest known timestamp if that
+   * is later. Known timestamps that lie far in the future are first reset to the present.
+   */
   #hybridMs(): number {
     const nowMs = this.#options.wallClockMs();
     this.#removals = redated(this.#removals, nowMs);
     return Math.max(nowMs, ...[...this.#removals.values()].map(({ version }) => version));
   }
 
-  /** Applies a registration that had to wait until a server answered at the address. */
+  /**
+   * Completes a pending `POST /register` now that the node id at the address is known. The registration cancels a
+   * removal of that node id, unless the removal is the more recent of the two.
+   */
   #applyRegistration(member: Member, id: string): void {
     const { registeredMs } = member;
     member.registeredMs = undefined;
@@ -445,7 +482,11 @@ export class Membership {
     this.#options.onChange();
   }
 
-  /** Whether a member replaces another peer that has the same node id. */
+  /**
+   * Resolves a conflict between `member`, which has just identified itself, and the peer `other` with the same node id.
+   * If both addresses lead to one process, one address becomes an alias. If two processes are running, the younger one
+   * becomes a duplicate. Resolves with true if `member` may become the peer.
+   */
   async #takesOver(
     member: Member,
     other: Member,
@@ -463,10 +504,10 @@ export class Membership {
       return true;
     }
     const answered = await this.#members.busy(member, () => this.#identify(other.address));
-    // Meanwhile, both addresses can have turned out to belong to one process.
+    // While we waited, `other` may have stopped being a peer, or another process may have answered at its address.
     if (!isPeer(other) || other.process?.bootId !== rival) return true;
     const isThere = !(answered instanceof Error) && answered.from.bootId === rival;
-    // The member has grown older while the other was asked.
+    // The member reported its uptime before we asked `other`, so add the time since then to compare the two.
     const sinceMs = this.#options.clock.nowMs() - (member.heardMs ?? 0);
     if (isThere && !isYounger(answered.from, { upMs: upMs + sinceMs, bootId })) {
       const reason = `its node id '${answered.from.id}' is already used by ${other.address}`;
@@ -475,7 +516,7 @@ export class Membership {
       return false;
     }
     if (isThere && !(await this.#isStillAt(member, bootId))) {
-      // The other is its successor. Only two that run at the same time are duplicates.
+      // The member's process has ended, and `other` has replaced it. Processes are duplicates only if both run at once.
       this.#settle(member, 'unreachable', 'it has stopped', MIN_BACKOFF_MS);
       return false;
     }
@@ -512,7 +553,8 @@ export class Membership {
       if (body.gossip !== null) this.#exchangeGossip(member, body.gossip);
     } else if (body.type === 'refused' && body.why === 'removed') {
       if (!hasSentGossip && this.#removals.get(this.#options.self().id)?.removed === false) {
-        // It may have been away when this server was registered again. If it knows of a later removal, it refuses once more.
+        // The peer may have been down when this server was registered again, so send it that news and ping once more.
+        // If the peer knows of a later removal, it refuses again.
         await this.sendGossip(member, PING_TIMEOUT_MS).catch(() => {});
         return this.#ping(member, true);
       }
@@ -524,7 +566,7 @@ export class Membership {
     } else if (body.type === 'refused' && body.why === 'repeated') {
       this.#detector.answered(member, member.state, body.message);
     } else {
-      // Another process has answered.
+      // A different process has answered at this address, so find out who it is.
       await this.#verify(member);
     }
   }
@@ -543,7 +585,10 @@ export class Membership {
     this.sendGossip(member, PING_TIMEOUT_MS).catch(() => {});
   }
 
-  /** Sends a member our gossip. Resolves when it has acted on it; rejects if it does not respond in time. */
+  /**
+   * Sends our peers and removals to a member. Resolves once the member has applied them, and rejects if it does not
+   * respond in time.
+   */
   async sendGossip(
     { address, process }: Pick<Member, 'address' | 'process'>,
     timeoutMs: number,
@@ -551,7 +596,7 @@ export class Membership {
     await this.#options.ask(address, process?.bootId ?? '', { type: 'gossip', ...this.gossip() }, timeoutMs);
   }
 
-  /** Applies removals, and sends them to the peers if any is new. */
+  /** Replaces the known removals. If they have changed, updates the affected members and informs the peers. */
   #applyRemovals(removals: Removals): void {
     if (sameRemovals(removals, this.#removals)) return;
     const concerned = changedNodeIds(this.#removals, removals);
@@ -608,16 +653,16 @@ interface MembershipOptions {
   readonly random: Random;
   readonly maxPeers: number;
   readonly log: Log;
-  /** Logs what an operator must put right. */
+  /** Logs a problem that an operator has to fix. */
   readonly warn: Log;
   readonly ask: Ask;
   readonly replication: Pick<Replication, 'digest' | 'compareWith' | 'leave'>;
   /**
-   * Called when a member has become a peer, or another process has answered at a peer's address, with whether this server has
-   * started later.
+   * Called when a member becomes a peer, or when a new process answers at a peer's address. `isYounger` is true if this
+   * server started later than that process.
    */
   readonly onJoin: (member: Member, isYounger: boolean) => void;
-  /** Called when the state to keep over a restart has changed. */
+  /** Called when the result of `remembered()` may have changed and should be saved. */
   readonly onChange: () => void;
   /** Called when this server has been removed, or registered again. */
   readonly onRemoval: (isOut: boolean) => void;
@@ -633,7 +678,7 @@ function membershipDigest(nodeIds: readonly string[], removals: Removals): strin
 
 const byCodeUnits = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
-/** The limit of remembered node ids. Beyond it, the log can say "has joined" for a server that is back. */
+/** How many node ids `arrivalLog` remembers. Beyond that, it may log "has joined" for a server that is only back. */
 const MAX_REMEMBERED = 1000;
 
 /** Returns a function that logs whether a new peer has joined, is back, or is reached at another address. */
@@ -652,8 +697,8 @@ function arrivalLog(log: Log): (nodeId: string, address: Address) => void {
 const HOUR_MS = 3_600_000;
 
 /**
- * Returns a function that drops a peer's removals if they are dated far ahead of our clock: no operator could overrule them until
- * then. It logs each only once, because gossip repeats them.
+ * Returns a function that filters the removals in a peer's gossip. It drops those that are dated far ahead of our
+ * clock, because no operator could override them until that date. Each is logged only once, although gossip repeats it.
  */
 function credibleRemovals(log: Log) {
   /** The last dropped version of each node id. */

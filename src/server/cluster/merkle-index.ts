@@ -1,8 +1,8 @@
 /**
- * Maintains the Merkle tree of a replica and its latest local changes.
+ * Maintains two things that replication needs: a Merkle tree of all counters, and a list of the latest local changes.
  *
- * Replication pushes the changes and compares the rest by the tree. The tree is built on demand: a server without peers needs
- * none, and a start does not wait for it.
+ * Replication pushes the listed changes to peers, and uses the tree to find any other differences. The tree is built
+ * when it is first needed, so a server without peers never pays for it, and a start does not wait for it.
  */
 import { type CounterState, LOWER_BOUND, partsOf, zero } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
@@ -11,30 +11,37 @@ import { ChangeRing } from '../../common/runtime/change-ring.ts';
 import type { Counter, Counters } from '../store/counters.ts';
 import { encodeDigest, type Hash, hashPart, hashText, leafOf, LEAVES, MerkleTree } from './merkle-tree.ts';
 
-/** The number of local changes kept for peers. Anti-entropy updates peers that are further behind. */
+/** How many local changes are kept for pushing to peers. A peer that is further behind catches up by anti-entropy. */
 export const REMEMBERED = 65_536;
 /** The number of counters read between two pauses: about a millisecond of work. */
 const SLICE_COUNTERS = 2048;
 
 export class MerkleIndex {
   readonly tree = new MerkleTree();
-  /** The changed counters that peers need, in the order of their changes. */
+  /**
+   * The counters whose own total or lower bound has changed, in the order of the changes. These are pushed to peers.
+   */
   readonly changes = new ChangeRing<Counter>(REMEMBERED);
   readonly #nodeId: string;
   readonly #counters: Counters;
-  /** All counters. Filling a list for each leaf would take longer than the rest of the index. */
+  /**
+   * All indexed counters. The leaves are linked lists within this array, which is much faster than an array per leaf.
+   */
   readonly #all: Counter[] = [];
-  /** The last counter of each leaf, and the previous counter in the same leaf of each counter: places in `#all`, from 1. */
+  /**
+   * The linked lists of the leaves. `#lastInLeaf` points to the last counter of each leaf, and `#previousInLeaf` from
+   * each counter to the one before it. A pointer is an index into `#all` plus 1, and 0 ends the list.
+   */
   readonly #lastInLeaf = new Int32Array(LEAVES);
   readonly #previousInLeaf: number[] = [];
   readonly #names = new Map<string, Hash>();
   readonly #scratch: Hash = { high: 0, low: 0 };
   #isComplete = false;
-  /** The tree and the leaves have all counters up to this key. */
+  /** While the index is being built, it covers the counters up to and including this key. */
   #readUpTo = '';
   #reading: Promise<void> | undefined;
 
-  /** Calls `onChange` at each change that peers need. */
+  /** Starts observing `counters`. `onChange` is called for each change that has to be pushed to peers. */
   constructor(nodeId: string, counters: Counters, onChange: () => void) {
     this.#nodeId = nodeId;
     this.#counters = counters;
@@ -48,12 +55,15 @@ export class MerkleIndex {
     });
   }
 
-  /** Whether the tree and the leaves have all counters. */
+  /** Whether the index has been built, so that it covers all counters. */
   get isComplete(): boolean {
     return this.#isComplete;
   }
 
-  /** Resolves when the tree and the leaves have all counters. Awaits `pause` at intervals, to let other work proceed. */
+  /**
+   * Builds the index if necessary, and resolves when it covers all counters. Awaits `pause` at intervals, so that other
+   * work can proceed.
+   */
   complete(pause: () => Promise<void>): Promise<void> {
     return (this.#reading ??= this.#read(pause));
   }
@@ -143,7 +153,10 @@ export class MerkleIndex {
   }
 }
 
-/** A packed counter builds a new Map each time, and comparing is quicker than hashing. */
+/**
+ * Whether two sets of totals are equal. Identity is not enough, because a compactly stored counter returns a new Map
+ * each time. Comparing the contents is still faster than hashing them again.
+ */
 function areEqual(a: GCounter, b: GCounter): boolean {
   if (a === b) return true;
   for (const [name, total] of a) if (b.get(name) !== total) return false;

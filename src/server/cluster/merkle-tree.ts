@@ -1,10 +1,11 @@
 /**
  * Hashes counters into a Merkle tree.
  *
- * Two replicas find their differences by comparing digests from the root down (as in Dynamo, SOSP 2007, section 4.7). The hash of
- * its key assigns a counter to a leaf. The digest of a leaf is the exclusive or of a hash of every part of every counter in it,
- * so a change costs two hashes and the order of changes does not matter. The digest of an inner node is the exclusive or of all
- * leaves below it.
+ * Two replicas find their differences by comparing digests from the root down (as in Dynamo, SOSP 2007, section 4.7).
+ * Each counter belongs to the leaf that the hash of its key selects. The digest of a leaf is the XOR of the hashes of
+ * all totals of its counters, and the digest of an inner node is the XOR of all leaves below it. Changing a total
+ * therefore costs only two hashes, one to remove the old value and one to add the new, and the order of changes does
+ * not matter.
  */
 
 export const FAN_OUT = 16;
@@ -18,17 +19,17 @@ export const DIGEST_CHARS = 8;
 /** Returns the leaf of a key with this hash. */
 export const leafOf = ({ low }: Hash): number => low & (LEAVES - 1);
 
-/** The place of the first node of a level among all nodes. */
+/** Returns the index of a level's first node in an array that holds all nodes, level by level. */
 const startOf = (level: number): number => (FAN_OUT ** level - 1) / (FAN_OUT - 1);
 
 const FIRST_LEAF = startOf(LEVELS);
 
 export class MerkleTree {
-  /** The digests of all nodes, level by level. */
+  /** The upper and lower 32 bits of the digests of all nodes, level by level. */
   readonly #high = new Int32Array(FIRST_LEAF + LEAVES);
   readonly #low = new Int32Array(FIRST_LEAF + LEAVES);
 
-  /** Adds a hash to a leaf, or removes it if it is there. */
+  /** XORs a hash into a leaf and all of its ancestors. Doing so a second time removes the hash again. */
   toggle(leaf: number, { high, low }: Hash): void {
     // The parent of node n is node (n - 1) / FAN_OUT, rounded down, and the root is node 0.
     for (let at = FIRST_LEAF + leaf; at >= 0; at = Math.floor((at - 1) / FAN_OUT)) {
@@ -97,8 +98,9 @@ export interface Hash {
 }
 
 /**
- * Hashes the UTF-16 code units of a text, each half with its own multiplier. This and `hashPart` can never change, because peers
- * compare the digests. They do not resist attackers: those who can write counters into a cluster can do harm without collisions.
+ * Hashes a text to 64 bits. Peers compare the resulting digests, so neither this function nor `hashPart` may ever
+ * change. They are not cryptographic hashes. That is acceptable, because anyone who can write counters can already do
+ * harm without a collision.
  */
 export function hashText(text: string): Hash {
   let high = GOLDEN_RATIO;

@@ -1,8 +1,10 @@
 /**
  * Declares, encodes and decodes the messages between servers.
  *
- * Each message has one entry in a table, with its JSON members in order. The words on the wire are older than the names in the
- * code and never change. Received messages are untrusted: anything that no entry describes is a DecodeError.
+ * Each message is declared once, with its JSON fields in the order in which they are sent. Some names on the wire
+ * differ from those in the code, such as `hello` for `identify`. They must not change, because servers of different
+ * versions work together. Received messages are untrusted, so anything that matches no declaration causes a
+ * DecodeError.
  */
 import { LOWER_BOUND, type Totals } from '../../common/crdt/counter-state.ts';
 import { encodeTotals } from '../../common/crdt/encode.ts';
@@ -64,14 +66,16 @@ function addressOrPort(json: unknown): Address | number {
   throw new DecodeError('a port must be a whole number from 1 to 65535');
 }
 
-/** The index of a node in its level of the Merkle tree. */
+/** Decodes the index of a Merkle tree node within its level. */
 function node(json: unknown): number {
   const index = integer(json);
   if (index < LEAVES) return index;
   throw new DecodeError('the index of a Merkle tree node is out of range');
 }
 
-/** Parts of counters. They are a Map if the fast scan has decoded them already. */
+/**
+ * The codec for counters' totals, by key and replica id. Its input is already a Map if `decodedBy` has scanned them.
+ */
 const totals = codec((json): Totals => {
   const read = json instanceof Map ? json : totalsFrom(json);
   for (const [key, parts] of read) {
@@ -85,19 +89,22 @@ export const peerInfo = {
   cluster: name,
   /** The node id. */
   id: name,
-  /** Unique to one run of the server's process. */
+  /** A random id that is different for each run of the server's process. */
   bootId: as('life', bootId),
-  /** The server's address, or its port on the host that the message comes from. */
+  /**
+   * The server's advertised address, or only its port, which then applies to the IP address that the message comes
+   * from.
+   */
   at: addressOrPort,
 };
 
 const Sender = exact('a sender', {
   ...peerInfo,
-  /** The time since its process started. */
+  /** How long the sender's process has been running, in milliseconds. */
   upMs: integer,
 });
 
-/** The digests that two peers compare with every ping. They are mostly equal. */
+/** The digests that two peers compare with every ping. If they are equal, nothing else has to be exchanged. */
 const summary = {
   /** The digest of all counters. */
   digest,
@@ -111,7 +118,7 @@ const gossip = {
   removals: as('decisions', mapOf(name, Removal, MAX_REMOVALS)),
 };
 
-/** The counters of a leaf with keys after `after`, up to `end` unless it is null. */
+/** The sender's counters in one Merkle leaf whose keys follow `after`, up to and including `end` unless it is null. */
 const Range = exact('a range', {
   leaf: node,
   after: text,
@@ -121,20 +128,20 @@ const Range = exact('a range', {
 });
 
 const requestBody = oneOf('request', {
-  /** Asks for the sender of the response. Changes nothing at the receiver, so it need not name a boot id. */
+  /** Asks the receiver who it is. This changes nothing there, so the request does not have to name a boot id. */
   identify: { type: 'hello' },
   /** Checks that the peer is alive and has the same counters and members. */
   ping: { type: 'ping', ...summary },
   /** Asks the peer to ping an address that does not answer the sender. */
   'indirect-ping': { type: 'probe', address },
   gossip: { type: 'news', ...gossip },
-  /** Sends parts of counters to merge. */
+  /** Sends totals that the receiver should merge into its counters. */
   update: { type: 'update', totals },
   /** Sends the digests of the children of some nodes of the Merkle tree. */
   compare: { type: 'compare', level: integer, nodes: listOf(node, MAX_NODES), digests: text },
   /** Sends the digest of each counter in some ranges of keys. */
   exchange: { type: 'exchange', ranges: listOf(Range, LEAVES) },
-  /** Asks for the counters with keys after `after`. */
+  /** Asks for one page of the receiver's counters, starting after the key `after`. */
   list: { type: 'list', after: text },
 });
 
@@ -145,36 +152,36 @@ const reason = wordOf('reason to refuse', {
   duplicate: 'duplicate',
   /** The sender has been removed. */
   removed: 'removed',
-  /** The receiver has already had this request. */
+  /** The receiver has already seen a request with this sequence number. */
   repeated: 'repeated',
 });
 
 const responseBody = oneOf('response', {
-  /** Identifies the server by the member `from` that every response has. */
+  /** Answers `identify`. It needs no fields, because every response describes its sender in `from`. */
   identity: { type: 'welcome' },
-  /** Has gossip if the digests of the members differ. */
+  /** Answers `ping`. It includes the receiver's peers and removals if the two membership digests differ. */
   ack: { type: 'pong', ...summary, gossip: as('news', nullable(exact('gossip', gossip))) },
   'indirect-ack': { type: 'probed', reached: boolean },
   /** The request has taken effect, and its changes are on the disk. */
   done: { type: 'done' },
-  /** The nodes of the next level whose digests differ. */
+  /** Answers `compare` with the Merkle tree nodes on the next level whose digests differ. */
   differ: { type: 'differ', nodes: listOf(node, MAX_NODES * FAN_OUT) },
-  /** The differing counters of the ranges, as many as fit. */
+  /** Answers `exchange` with the counters in the requested ranges that differ, as many as fit in a message. */
   entries: {
     totals,
     type: 'entries',
-    /** The counters of which the other side can have larger parts. */
+    /** The keys of the counters that the requester should send, because it may have larger totals for them. */
     wanted: listOf(name),
-    /** The number of complete ranges. */
+    /** How many of the requested ranges this response covers completely. */
     complete: integer,
-    /** The last finished key of the next range; empty if there is none. */
+    /** The last key that was handled in the first incomplete range, or an empty string if none was. */
     after: text,
   },
-  /** The requested counters, sorted by key, as many as fit. */
+  /** Answers `list` with the next counters in key order, as many as fit in a message. */
   page: {
     totals,
     type: 'page',
-    /** The key after which more counters follow; null if there are none. */
+    /** The key to continue after in the next `list` request, or null if this is the last page. */
     end: nullable(name),
   },
   refused: { type: 'refused', why: reason, message: text },
@@ -186,7 +193,7 @@ const Request = exact(
     from: Sender,
     /** The boot id of the receiver; empty if it is unknown. */
     to: bootIdOrNone,
-    /** The number of the request among those of one boot id to another. */
+    /** The sequence number of the request among those from the sender's process to the receiver's. */
     seq: integer,
     body: requestBody,
   },
@@ -224,7 +231,7 @@ function checkCompare({ level, nodes, digests }: Message<'compare'>): void {
   }
 }
 
-/** Decodes a message. It scans the totals in the body separately, because there can be many. */
+/** Decodes a message. Totals in its body are read by a faster scanner than `JSON.parse`, because there can be many. */
 function decodedBy<T>(of: Codec<T>, message: string): T {
   const { json, totals: scanned } = decodeWithTotals(Buffer.from(message), BEFORE_TOTALS.exec(message)?.[0]);
   checkVersion(json, 'the message');

@@ -1,9 +1,10 @@
 /**
  * Sends signed requests to peers, and verifies incoming ones.
  *
- * The signature of a response also covers its request, so a response cannot be replayed for another request. A request carries
- * the boot id of its receiver and a number, so only that process accepts it, and only once. Only `identify` needs neither, because
- * it changes nothing. No clock is involved.
+ * Replayed messages are rejected without relying on clocks. A request carries the boot id of its receiver and a
+ * sequence number, so only that process accepts it, and only once. The signature of a response covers the same values,
+ * so it is not valid for any other request. `identify` requests are exempt from these checks, because they change
+ * nothing.
  */
 import { DecodeError, NewerVersionError } from '../../common/runtime/decode.ts';
 import type { Address } from './address.ts';
@@ -21,7 +22,7 @@ import {
 } from './messages.ts';
 
 export interface Transport {
-  /** Resolves with the response. Rejects if none arrives within the time. */
+  /** Sends a request, and resolves with the text of the response. Rejects if none arrives within `timeoutMs`. */
   send(address: Address, text: string, timeoutMs: number): Promise<string>;
 }
 
@@ -31,13 +32,16 @@ interface PeerRpcOptions {
   readonly transport: Transport;
 }
 
-/** A peer has sent no response, or not one that a peer of this cluster would send. */
+/** A request to a peer has failed: there was no response, or the response was invalid. */
 export class RpcError extends Error {}
 
-/** The server at an address cannot prove that it is a peer. */
+/** The server at an address answers, but its key, certificate or protocol version prevents it from being a peer. */
 export class UntrustedPeerError extends RpcError {}
 
-/** The error of every version for a request that is signed with an unknown key. */
+/**
+ * Part of the error message for a request that is signed with an unknown key. Servers of all versions look for these
+ * words in a 403 response, so they must not change.
+ */
 export const UNKNOWN_KEY = 'with a key of this cluster';
 
 /** The server at an address and this one have no cluster key in common. */
@@ -47,9 +51,9 @@ export class KeyError extends UntrustedPeerError {
   }
 }
 
-/** How many processes of others are tracked to recognize their repeated requests. */
+/** The maximum number of other processes for which sequence numbers are tracked. */
 const MAX_BOOTS = 4096;
-/** How far requests of one process can overtake each other. */
+/** How far out of order requests may arrive. A request this many numbers behind the latest is refused as a repeat. */
 const WINDOW = 1024;
 
 interface Opened {
@@ -64,7 +68,7 @@ export class PeerRpc {
   receivedBytes = 0;
   readonly #options: PeerRpcOptions;
   readonly #windows = new Map<string, Window>();
-  /** The number of the latest request to each boot id, the least recently asked first. */
+  /** The sequence number of the latest request to each boot id, with the least recently used boot id first. */
   readonly #sent = new Map<string, number>();
 
   constructor(options: PeerRpcOptions) {
@@ -72,8 +76,9 @@ export class PeerRpc {
   }
 
   /**
-   * Sends a request to the process with boot id `to`, or with '' to whichever is there. Rejects with an Error. Where the
-   * first key is refused, the next is tried: while keys are being changed, a peer may know only that.
+   * Sends a request to the process with the boot id `to`, or to any process at the address if `to` is empty. If the
+   * receiver does not know our first key, the other keys are tried in turn, which keeps a cluster working while its key
+   * is being changed. Rejects if there is no valid response.
    */
   async ask(address: Address, to: string, body: RequestBody, timeoutMs: number): Promise<Response> {
     const { keys } = this.#options.keyring;
@@ -112,8 +117,9 @@ export class PeerRpc {
   }
 
   /**
-   * Verifies and decodes a request. Returns a refusal with it if it is for another process or repeated. Throws a DecodeError if it
-   * is not a request, or not signed with a key of this cluster.
+   * Verifies and decodes a request. The result includes a refusal to send back if the request is meant for another
+   * process or has been received before. Throws a DecodeError if it is malformed or not signed with a key of this
+   * cluster.
    */
   open(signed: string): Opened {
     this.receivedBytes += Buffer.byteLength(signed);
@@ -153,7 +159,7 @@ export class PeerRpc {
     }
     let window = this.#windows.get(from.bootId);
     if (window === undefined) {
-      // Repeated requests of an untracked process do no harm: merging twice changes nothing.
+      // Forgetting a process lets its old requests be replayed. That does no harm, because merging is idempotent.
       const [oldest] = this.#windows.keys();
       if (this.#windows.size >= MAX_BOOTS && oldest !== undefined) this.#windows.delete(oldest);
       window = new Window();
@@ -164,7 +170,7 @@ export class PeerRpc {
   }
 }
 
-/** Tracks the received request numbers. Numbers below the window count as received. */
+/** Detects repeated sequence numbers from one process. Numbers at least `WINDOW` below the latest count as repeated. */
 class Window {
   #latest = 0;
   readonly #seen = new Set<number>();

@@ -1,8 +1,9 @@
 /**
- * Merges operators' decisions to remove servers from the cluster.
+ * Records and merges operators' decisions to remove servers from the cluster, or to register them again.
  *
- * A removal is a tombstone in a last-writer-wins map by hybrid clock. Merging is commutative, associative and idempotent, and a
- * removed server stays removed everywhere until an operator registers it again.
+ * The decisions form a last-writer-wins map from node id to the latest decision. Merging is commutative, associative
+ * and idempotent, so gossip brings all servers to the same result. A removal stays in the map as a tombstone, which
+ * keeps the server out until an operator registers it again.
  */
 import { exact } from '../../common/runtime/codec.ts';
 import { boolean, integer } from '../../common/runtime/decode.ts';
@@ -10,23 +11,23 @@ import { boolean, integer } from '../../common/runtime/decode.ts';
 /** The latest decision of an operator about a node: removed, or registered again. */
 export const Removal = exact('a removal', {
   /**
-   * The hybrid clock: milliseconds since 1970, or the overruled version plus 1 if that is later (Kulkarni et al., logical physical
-   * clocks, OPODIS 2014).
+   * The timestamp of the decision on a hybrid logical clock (Kulkarni et al., OPODIS 2014): milliseconds since 1970, or
+   * the version of the previous decision plus 1 if that is larger.
    */
   version: integer,
   removed: boolean,
 });
 export type Removal = ReturnType<typeof Removal>;
 
-/** By node id. */
+/** The latest decision about each server, by node id. */
 export type Removals = ReadonlyMap<string, Removal>;
 
-/** How far another server's version can be ahead of our clock. Correct clocks differ by much less. */
+/** How far the timestamp of a removal may be ahead of our clock. Correct clocks differ by much less. */
 export const MAX_AHEAD_MS = 3_600_000;
 
 export const MAX_REMOVALS = 1000;
 
-/** Returns `known` with a new decision about a node: `removed`, or registered again. */
+/** Returns `known` with a new decision about a node: a removal if `removed` is true, and a registration otherwise. */
 export function withRemoval(
   known: Removals,
   nodeId: string,
@@ -56,11 +57,17 @@ export function mergeRemovals(a: Removals, b: Removals): Removals {
   return new Map(kept.slice(0, MAX_REMOVALS));
 }
 
-/** Whether a version is implausibly far ahead of our clock. Servers ignore such removals: nobody could overrule them for long. */
+/**
+ * Whether a decision is dated implausibly far ahead of our clock. Servers ignore such a decision in gossip, because no
+ * operator could override it until that date.
+ */
 export const isFarAhead = ({ version }: Removal, wallClockMs: number): boolean =>
   version > wallClockMs + MAX_AHEAD_MS;
 
-/** Dates removals that are far ahead of the clock to the present: this server made them while its clock was wrong. */
+/**
+ * Returns the removals with every timestamp that is far in the future reset to the present. This server stored such
+ * timestamps while its own clock was wrong.
+ */
 export function redated(removals: Removals, wallClockMs: number): Removals {
   if (![...removals.values()].some((removal) => isFarAhead(removal, wallClockMs))) return removals;
   const version = Math.floor(wallClockMs);
@@ -83,7 +90,7 @@ export function sameRemovals(a: Removals, b: Removals): boolean {
   });
 }
 
-/** Returns the nodes whose removal differs between `before` and `after`. */
+/** Returns the node ids for which `after` has a different decision than `before`. */
 export function changedNodeIds(before: Removals, after: Removals): Set<string> {
   const changed = [...after].filter(([id, { version }]) => before.get(id)?.version !== version);
   return new Set(changed.map(([id]) => id));

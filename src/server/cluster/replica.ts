@@ -1,7 +1,7 @@
 /**
- * Declares the port to the store that a cluster replicates.
+ * Declares `Replica`, the interface through which a cluster reads and updates the local store.
  *
- * In a cluster, a disk counts under a random replica id, because it can be the replacement of a lost disk.
+ * In a cluster, every disk counts under a random replica id. ../store/new-replica-id.ts explains why.
  */
 import { hasRandomSuffix, type Identity, isRandom, replicaIdOf } from '../../common/crdt/replica-id.ts';
 import type { Log } from '../../common/runtime/log.ts';
@@ -10,35 +10,41 @@ import type { Counters } from '../store/counters.ts';
 
 export interface Replica {
   readonly identity: Identity;
-  /** Only totals that are on the disk: a server must not lose totals that its peers have seen. */
+  /**
+   * The counters, with only the totals that are already on the disk. Peers must never see a total that a crash can
+   * undo.
+   */
   readonly counters: Counters;
   /**
-   * Merges parts of counters. Resolves when they are on the disk, with whether it could merge all of them. Rejects if the disk has
-   * failed.
+   * Merges totals from a peer into the counters. Resolves when they are on the disk, with false if some could not be
+   * merged, for example because of `--max-counters`. Rejects if the disk has failed.
    */
   merge(totals: Totals): Promise<boolean>;
   /**
-   * Changes to a random replica id, which no other disk has had, unless the disk has one. All later increments count under the new
-   * id, even before the promise resolves, which is when the id is on the disk.
+   * Switches to a random replica id, unless the disk already has one. Later increments use the new id immediately. The
+   * promise resolves when the id is on the disk.
    */
   useRandomReplicaId(): Promise<void>;
 }
 
 /**
- * Whether another server with the same node id can have counted under a replica id that this disk has used. Then nobody can tell
- * whose total a peer has.
+ * Whether this disk may hold counts under a replica id that is not random, such as the plain node id. Another server
+ * with the same node id may have used that replica id too, and then nobody can tell whose total a peer holds.
  */
 export const mayShareReplicaId = ({ identity, counters }: Pick<Replica, 'identity' | 'counters'>): boolean =>
   counters.size > 0 && (!hasRandomSuffix(identity.suffix) || ![...identity.earlier.keys()].every(isRandom));
 
-/** Returns the node ids of the disks that have counted under a random replica id, as all do in a cluster. */
+/**
+ * Returns the node ids that occur in the random replica ids of all counters, apart from this disk's present replica id.
+ * Every server in a cluster uses a random replica id, so these include all peers whose counts have arrived here.
+ */
 export function nodeIdsIn({ counters }: Pick<Replica, 'counters'>): string[] {
   const replicaIds = new Set<string>();
   for (const { others } of counters.list('')) for (const id of others.keys()) replicaIds.add(id);
   return [...replicaIds].filter(isRandom).map((id) => id.slice(0, id.lastIndexOf('~')));
 }
 
-/** Changes to a random replica id as `useRandomReplicaId` does, and logs a change with its reason. */
+/** Switches to a random replica id unless the disk already has one, and logs the change together with `reason`. */
 export async function enterCluster(
   replica: Pick<Replica, 'identity' | 'useRandomReplicaId'>,
   reason: string,

@@ -1,8 +1,8 @@
 /**
- * Pushes local changes to every peer.
+ * Pushes local changes to every peer, and decides when to compare all counters with a peer.
  *
- * An update contains the resulting totals, so it can arrive repeatedly, late or out of order. Anti-entropy finds changes that get
- * lost all the same.
+ * An update contains the new totals rather than the increments, so it is harmless if it arrives twice, late or out of
+ * order. If an update is lost, a later comparison repairs the difference (see anti-entropy.ts).
  */
 import { ownPartsOf } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
@@ -23,15 +23,15 @@ interface ReplicationOptions {
   readonly onCompared: () => void;
 }
 
-/** How long changes collect before a push: briefly after a quiet time, longer under load. */
+/** How long changes are batched before a push: `FIRST_COLLECT_MS` after an idle period, and `COLLECT_MS` under load. */
 const FIRST_COLLECT_MS = 10;
 const COLLECT_MS = 40;
 /** The delay before another attempt at an update that a peer has not accepted. */
 const RETRY_MS = 250;
 const UPDATE_TIMEOUT_MS = 5000;
-/** The approximate length of an update. */
+/** An update is considered full once its counters reach about this many characters. */
 const MAX_UPDATE_CHARS = 262_144;
-/** The shortest time between comparisons: two busy peers always differ. */
+/** The minimum time between two comparisons with a peer. Busy peers always differ, and would otherwise never pause. */
 const COMPARE_MS = 3000;
 const MAX_COMPARE_MS = 300_000;
 
@@ -41,18 +41,18 @@ interface Link {
   /** The process that was at the member's address when the link was created. Another may have taken its place since. */
   readonly process: Member['process'];
   isPeer: boolean;
-  /** Whether it has had everything since it became a peer, and has merged all that the last comparison sent. */
+  /** Whether a comparison has succeeded since the server became a peer, and it merged all that the latest one sent. */
   isComplete: boolean;
-  /** The position of all counters when it ceased to be a peer. */
+  /** The value of `counters.position` when the server stopped being a peer. It lacks any change after that position. */
   leftAt: number | undefined;
-  /** The peer has accepted all changes up to this position. */
+  /** The position in `MerkleIndex.changes` up to which the peer has acknowledged our updates. */
   position: number;
   isPushing: boolean;
   isComparing: boolean;
   comparedMs: number;
   /** The delay between `comparedMs` and the next comparison. */
   restMs: number;
-  /** Since when it may lack something, in ms of the clock; undefined if it has everything. */
+  /** The time since which the server may have lacked some of our counts. Undefined if it has everything. */
   behindMs: number | undefined;
 }
 
@@ -75,7 +75,9 @@ export class Replication {
     this.#antiEntropy = new AntiEntropy(replica, this.#index);
   }
 
-  /** The digest of all counters. It covers only some until the first comparison has built the index. */
+  /**
+   * The root digest of the Merkle tree. It covers only some counters until the first comparison has built the index.
+   */
   get digest(): string {
     return this.#index.tree.root;
   }
@@ -85,8 +87,8 @@ export class Replication {
   }
 
   /**
-   * Returns how long a server may have lacked something that this one has; 0 if it has everything. Of a server that has not
-   * been a peer since the start, nobody knows.
+   * Returns how long a server may have lacked some of our counts, or 0 if it has everything. For a server that has not
+   * been a peer in this run, that is the whole time since this server started.
    */
   lagMs(member: Member): number {
     const link = this.#links.get(member);
@@ -94,7 +96,7 @@ export class Replication {
     return behindMs === undefined ? 0 : this.#options.clock.nowMs() - behindMs;
   }
 
-  /** Whether a server can lack something that this one has, also of what others have counted while it was away. */
+  /** Whether a server may lack any of our counts, including those that we received from others while it was away. */
   mayLack(member: Member): boolean {
     const { counters } = this.#options.replica;
     const link = this.#links.get(member);
@@ -121,8 +123,9 @@ export class Replication {
   }
 
   /**
-   * Starts replicating with a peer that has joined or come back. With `isFirst`, this side compares at once; only one side should,
-   * to avoid doing the work twice. If that fails, the other side compares after its next ping.
+   * Starts replicating with a peer that has joined or come back. If `isFirst` is true, this server compares all
+   * counters at once. Normally only one of the two does so, to avoid doing the work twice. If that comparison fails,
+   * either server starts another after a later ping.
    */
   join(member: Member, isFirst: boolean): void {
     if (this.#isStopped) return;
@@ -144,7 +147,10 @@ export class Replication {
     if (isFirst) void this.#compare(link);
   }
 
-  /** Stops replicating with a server that is no peer any more. It lacks all further changes, unless it is out for good. */
+  /**
+   * Stops replicating with a server that is no longer a peer. Unless `isForGood` is true, its link is kept to track how
+   * far it falls behind.
+   */
   leave(member: Member, isForGood: boolean): void {
     const link = this.#links.get(member);
     if (isForGood || link === undefined) return void this.#links.delete(member);
@@ -161,7 +167,7 @@ export class Replication {
     if (this.#options.clock.nowMs() - link.comparedMs >= link.restMs) void this.#compare(link);
   }
 
-  /** Handles a request of the process with boot id `bootId`. */
+  /** Handles a request that compares or transfers counters. `bootId` identifies the sender's process. */
   async handle(
     body: Message<'update' | 'compare' | 'exchange' | 'list'>,
     bootId: string,
@@ -177,8 +183,8 @@ export class Replication {
   }
 
   /**
-   * Compares with a server once more. Then both have all that either had when this began, except what one of them cannot merge.
-   * Rejects if the server does not respond or a disk fails.
+   * Compares all counters with a server now. Afterward, both have everything that either had at the start, except for
+   * counters that one of them cannot merge. Rejects if the server does not respond or a disk fails.
    */
   async exchange(member: Member): Promise<Exchanged> {
     const link = this.#links.get(member);
@@ -191,14 +197,14 @@ export class Replication {
   }
 
   /**
-   * Sends a server that takes this one for another what was counted here. Resolves with whether it has everything then. Rejects like
-   * `exchange`.
+   * Sends a server only the totals that this disk counted itself. This replaces `exchange` when another process has our
+   * node id. Resolves with whether the server then has everything, and rejects if it does not respond.
    */
   sendOwn(member: Member): Promise<boolean> {
     return this.#antiEntropy.sendOwn((body) => this.#ask(member, body));
   }
 
-  /** Notes that a peer has had everything that there was at a time. */
+  /** Records that a peer has everything that this server had at the time `atMs`. */
   #completed(link: Link, atMs: number): void {
     this.#noteComparison(link);
     link.isComplete = true;
@@ -207,7 +213,7 @@ export class Replication {
       link.position === this.#index.changes.position ? undefined : Math.max(link.behindMs ?? 0, atMs);
   }
 
-  /** Notes that a peer cannot merge something that there was at a time. */
+  /** Records that a comparison has ended, but the peer did not merge everything that this server had at `atMs`. */
   #refused(link: Link, atMs: number): void {
     this.#noteComparison(link);
     link.isComplete = false;
@@ -239,7 +245,7 @@ export class Replication {
     });
   }
 
-  /** Sends a peer the changes after its position. */
+  /** Sends a peer one update with local changes that it has not acknowledged yet, and schedules the next if needed. */
   async #push(link: Link): Promise<void> {
     const { member } = link;
     if (!this.#index.changes.remembers(link.position)) {
@@ -288,10 +294,10 @@ export class Replication {
     link.isComparing = true;
     try {
       const { isAllMerged, isAllTaken } = await this.exchange(link.member);
-      // Counters that cannot be merged will hardly merge a moment later.
+      // Back off if some counters could not be merged, because an immediate retry would fail in the same way.
       link.restMs = isAllMerged && isAllTaken ? COMPARE_MS : Math.min(2 * link.restMs, MAX_COMPARE_MS);
     } catch {
-      // The cause shows elsewhere: pings reveal an unresponsive peer, and the health check a failed disk.
+      // There is nothing to report here: pings reveal an unresponsive peer, and the health check reveals a failed disk.
     }
     link.isComparing = false;
     link.comparedMs = this.#options.clock.nowMs();

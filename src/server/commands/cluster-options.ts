@@ -12,7 +12,7 @@ import * as flag from '../../common/cli/flags.ts';
 import type { Settings, ValuesOf } from '../../common/cli/settings.ts';
 
 const DEFAULT_NAME = 'g-counter';
-/** Keeps beacons within one datagram. */
+/** The maximum length of a cluster name. It is short so that a beacon fits in one datagram. */
 const MAX_NAME_BYTES = 64;
 const MIN_KEY_CHARS = 16;
 const KEY_VARIABLE = 'CLUSTER_KEY';
@@ -59,7 +59,7 @@ export interface ClusterCliOptions extends Omit<
   ValuesOf<typeof clusterFlags>,
   'discoveryPort' | 'keys' | 'peerRanges'
 > {
-  /** Undefined if peers can be anywhere. */
+  /** The IP ranges that `--peer-ranges` allows. Undefined if the server may connect to any address. */
   readonly peerRanges: BlockList | undefined;
   readonly name: string;
   readonly keyring: Keyring;
@@ -68,17 +68,23 @@ export interface ClusterCliOptions extends Omit<
    * alone until an operator registers a peer.
    */
   readonly isJoining: boolean;
-  /** Whether it finds others by beacon: there is a cluster name or key to know them by. */
+  /** Whether the server joins others whose beacons it hears. This requires an explicit cluster name or cluster key. */
   readonly isFinding: boolean;
-  /** Undefined if discovery is disabled. */
+  /** The UDP port for beacons. Undefined if discovery is disabled. */
   readonly discoveryPort: number | undefined;
 }
 
-/** Reads the secrets of the cluster again. Writing requires a token, so acting as a peer must require it too. */
+/**
+ * Reads the cluster keys again, as after SIGHUP. If no key is configured, the tokens serve as keys: a peer can change
+ * counters, so a server that requires a token for that must require one from its peers too.
+ */
 export const clusterKeysFrom = (settings: Settings, tokens: readonly string[] = []): readonly string[] =>
   settings.valuesOf({ keys: clusterFlags.keys }).keys ?? tokens;
 
-/** Reads the flags of a server that listens on `host`. Clients must present one of the tokens. Throws a UsageError. */
+/**
+ * Reads the cluster flags of a server that listens on `host`. `tokens` are the unrestricted tokens, which serve as
+ * cluster keys if no key is configured. Throws a UsageError if the flags are invalid.
+ */
 export function clusterOptionsFrom(
   settings: Settings,
   host: string,
@@ -141,7 +147,7 @@ function blockListOf(ranges: readonly Range[]): BlockList | undefined {
 
 function keysFrom(lines: string, name: string): readonly string[] {
   const keys = linesOf(lines);
-  // Version 0.1.0 takes the variable as it is for one key, whatever white space is in it.
+  // Version 0.1.0 uses the whole variable as one key, including any white space, so accept that form as well.
   const all = name === KEY_VARIABLE ? [...new Set([...keys, lines])] : keys;
   if (keys.every((key) => key.length >= MIN_KEY_CHARS)) return all;
   throw new UsageError(`${name} must hold keys of ${MIN_KEY_CHARS} characters or more`);

@@ -1,4 +1,6 @@
-/** Starts a server with a disk: connects its life to files, sockets and logs. */
+/**
+ * Starts the engine of a server with a disk, by connecting the store and the cluster to real files, sockets and logs.
+ */
 import type { Clock } from '../../common/runtime/clock.ts';
 import { asError } from '../../common/runtime/error.ts';
 import type { Log } from '../../common/runtime/log.ts';
@@ -89,7 +91,7 @@ export async function startDiskEngine(
   };
 }
 
-/** Tells the cluster of configured peers and of those that send beacons. Returns a function that ends this. */
+/** Starts looking for peers, through `--peers` and through beacons. Resolves with a function that stops looking. */
 async function lookForPeers(
   settings: ClusterCliOptions,
   isLoopbackOnly: boolean,
@@ -123,7 +125,7 @@ async function openDatagrams(
       onError: (error) => warn(`discovery: ${error.message}`),
     });
   } catch (error) {
-    // A server that finds nobody loses a hint.
+    // Without discovery, beacons would only produce a hint in the log, so this failure is not worth a warning.
     if (!isFinding) return undefined;
     const { message } = asError(error);
     warn(`discovery is off: cannot use UDP port ${discoveryPort} (${message}); see --discovery-port`);

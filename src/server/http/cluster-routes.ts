@@ -1,7 +1,8 @@
 /**
- * Declares the routes about peers: listing, registration, removal and discovery.
+ * Declares the HTTP routes that list, register and remove peers, and the route that peers use to talk to each other.
  *
- * Only this file uses the wire's own words (`contacts`, `static`, `new`).
+ * The API has its own words for some things in src/server/cluster: `contacts` for members, `static` for configured, and
+ * `new` for a candidate. Only this file translates between the two.
  */
 import { type Address, normalAddress } from '../cluster/address.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -113,7 +114,7 @@ export const register = route('POST /register', {
   },
 });
 
-/** Returns whether a registered member is a peer yet. Throws an ApiError if it cannot become one. */
+/** Returns the `status` for the response to `POST /register`. Throws an ApiError if the member cannot become a peer. */
 function statusOf({ state, address: where, reason }: Member): 'peer' | 'pending' {
   switch (state) {
     case 'alive':
@@ -246,7 +247,7 @@ export const discovery = route('GET /discovery', {
   },
 });
 
-/** Peers authenticate requests by HMAC and use a format of their own. */
+/** The route for all messages between servers. They are signed with the cluster key, and need no token. */
 export const peer = route(`POST ${PEER_PATH}`, {
   name: 'peer',
   needs: 'cluster',

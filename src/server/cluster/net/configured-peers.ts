@@ -1,7 +1,8 @@
 /**
- * Resolves the configured peers repeatedly and reports their addresses.
+ * Looks up the names in `--peers` at intervals, and reports their addresses to the cluster.
  *
- * A host name can stand for several servers that come and go, such as the name of a Compose or headless service.
+ * One name can resolve to several servers that come and go, like the name of a service in Docker Compose or a headless
+ * service in Kubernetes.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -48,7 +49,10 @@ export class ConfiguredPeers {
   }
 }
 
-/** Keeps a name that has only one address: operators know it, and its address can change. */
+/**
+ * Resolves a configured peer to the addresses to contact, or to none if the lookup fails. A name with a single IP
+ * address is returned as the name, because operators recognize it and it stays valid when the IP address changes.
+ */
 async function addressesOf(peer: Address): Promise<Address[]> {
   const { host, port } = parseAddress(peer) ?? { host: '', port: 0 };
   if (isIP(host) !== 0) return [peer];

@@ -1,7 +1,7 @@
 /**
- * Sends and receives beacons over UDP broadcast and optional multicast.
+ * Sends and receives beacons by UDP broadcast, and optionally by multicast.
  *
- * Servers on one machine share the port.
+ * The socket is opened with `reuseAddr`, so that several servers on one machine can share the port.
  */
 import { type Socket, createSocket } from 'node:dgram';
 import { networkInterfaces } from 'node:os';
@@ -43,7 +43,7 @@ export class Datagrams {
     const socket = datagrams.#socket;
     return new Promise((resolve, reject) => {
       socket.once('error', reject);
-      // A server that listens only, and only to this machine, opens no port to others.
+      // A server that only listens for beacons from this machine binds to loopback, so that it opens no port to others.
       const address = options.isLoopbackOnly && !options.isSending ? LOOPBACK_BROADCAST : undefined;
       socket.bind(options.port, address, () => {
         socket.off('error', reject);
@@ -59,7 +59,7 @@ export class Datagrams {
     });
   }
 
-  /** Sends a text to all servers on the local networks. Ignores networks that are down: they can come back. */
+  /** Broadcasts a text on all local networks. A failure to send is ignored, because the network may come back. */
   send(text: string): void {
     if (this.#isClosed) return;
     const { port, isLoopbackOnly, multicast } = this.#options;

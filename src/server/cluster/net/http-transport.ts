@@ -1,8 +1,9 @@
 /**
- * Carries peer RPC over HTTP, or over HTTPS with a certificate.
+ * Sends requests to peers over HTTP, or over HTTPS if the server has a certificate.
  *
- * An address contains only a host and a port: the path is fixed, and the transport follows no redirects. If ranges are given, it
- * connects only to IP addresses in them, also after a name has been resolved.
+ * Addresses can come from other servers, so the transport limits what they can make it do. An address has only a host
+ * and a port, the path is fixed, and redirects are not followed. With `--peer-ranges`, the transport connects only to
+ * IP addresses in those ranges, which it checks after resolving a name.
  */
 import { lookup } from 'node:dns';
 import { Agent } from 'node:http';
@@ -17,7 +18,7 @@ import { KeyError, RpcError, type Transport, UNKNOWN_KEY, UntrustedPeerError } f
 /** The path of all requests between peers. */
 export const PEER_PATH = '/peer';
 
-/** The limit for requests and responses. */
+/** The maximum size of a request or a response between peers. */
 export const MAX_MESSAGE_BYTES = 2 ** 20;
 
 const CONNECTIONS = { keepAlive: true, maxSockets: 8 };
@@ -80,8 +81,9 @@ export class HttpTransport implements Transport {
 }
 
 /**
- * With the cluster's own CA, a certificate is valid for any address, because certificates cannot foresee the addresses of peers.
- * With the public CAs, the name must match too.
+ * Creates the agent for connections to peers. If the cluster has its own CA, any certificate from that CA is accepted
+ * for any address, because the addresses of peers are not known when certificates are issued. With public CAs, the host
+ * name must match as well.
  */
 function agentFor(tls: TlsMaterial | undefined): Agent {
   if (tls === undefined) return new Agent(CONNECTIONS);

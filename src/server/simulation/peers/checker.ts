@@ -1,12 +1,12 @@
 /**
- * Checks the history of a simulated cluster of peers.
+ * Checks the history of a simulated cluster of peers. A run is correct if all of the following hold:
  *
- *   0. Every server starts on its disk's content, and no store fails.
- *   1. Reads of a counter on one disk never go back, and include all that was acknowledged there, lower bounds too.
- *   2. No read exceeds the sum of all requests so far.
- *   3. A node does not list another that it has removed, until that is registered again.
- *   4. In the end every node lists all others, and all have the same values: the acknowledged increments, plus any
- *      subset of the unanswered ones. A lost disk's increments count as far as a remaining disk had them.
+ * 1. Every server starts successfully from whatever is on its disk, and no store fails.
+ * 2. Reads of a counter from one disk never decrease, and include every increment and lower bound acknowledged there.
+ * 3. No read exceeds the total of everything that has been requested so far.
+ * 4. A server that has removed another does not list it as a peer until it is registered again.
+ * 5. In the end, every server lists all others, and all have the same values: the acknowledged increments plus any
+ *    subset of the unanswered ones. Increments on a lost disk are only required as far as a remaining disk had them.
  */
 import { formatRanges, includes, type Ranges, subsetSums } from '../../../common/sim/ranges.ts';
 import type { FinalValues } from '../server-run.ts';
@@ -23,12 +23,12 @@ export function judgePeers(history: PeersHistory): string[] {
 }
 
 /**
- * A resumed process does all its waiting work at one moment. An increment may be acknowledged after a read at that
- * moment, so the read need not include it.
+ * Orders answers that have the same timestamp, with reads first. A process that resumes after a pause does all of its
+ * pending work at one instant, so a read need not include an increment that is acknowledged at the same instant.
  */
 const answerOrder = ({ f }: PeersOperation): number => (f === 'read' ? 1 : 2);
 
-/** Walks through the history once, in the order of its events. */
+/** Checks each read against the requests and acknowledgments before it. Returns a sentence for each violation. */
 function judgeReads(operations: readonly PeersOperation[]): string[] {
   const problems: string[] = [];
   const seen = new Map<string, number>();
@@ -105,7 +105,8 @@ function judgeSum(key: string, value: number, acceptable: Ranges): string[] {
 }
 
 /**
- * With lower bounds, the value is no sum. It is at least the largest acknowledged bound, and at most the largest
+ * Checks the final value of a counter on which clients also set lower bounds, so that it is not simply a sum. The value
+ * must be at least the largest acknowledged bound and the sum of the acknowledged increments, and at most the largest
  * requested bound plus all increments.
  */
 function judgeLowerBounds(
@@ -127,7 +128,11 @@ function judgeLowerBounds(
   return [];
 }
 
-/** The correct sums: all acknowledged increments plus any subset of the others, disk by disk. */
+/**
+ * Returns the final values that are correct for a counter: all acknowledged increments plus any subset of the
+ * unanswered ones. A lost disk may contribute anything from what other disks saved of it to all that it was asked to
+ * count.
+ */
 function acceptableSums(
   key: string,
   increments: readonly IncrementOperation[],
@@ -155,11 +160,11 @@ export type PeersOperation = IncrementOperation | SyncOperation | ReadOperation;
 
 interface Common {
   readonly node: string;
-  /** The node's disk then: `n1#0`, and `n1#1` after that was lost. */
+  /** The disk that the node had at the time. For node n1, that is `n1#0` at first, and `n1#1` after one loss. */
   readonly disk: string;
   readonly key: string;
   readonly invokedMs: number;
-  /** When it was answered; undefined if it never was. */
+  /** When the operation was answered, or undefined if it never was. */
   answeredMs: number | undefined;
 }
 
@@ -168,7 +173,7 @@ export interface IncrementOperation extends Common {
   readonly amount: number;
 }
 
-/** Raises the counter to `lowerBound`, if it is less. */
+/** A `POST /sync` request, which raises the counter to `lowerBound` if its value is smaller. */
 interface SyncOperation extends Common {
   readonly f: 'sync';
   readonly lowerBound: number;
@@ -182,7 +187,7 @@ interface ReadOperation extends Common {
 /** A lost disk, and how much of its increments other disks have saved. */
 export interface LostDisk {
   readonly disk: string;
-  /** By counter, how much of them some remaining disk has had at all times since. */
+  /** For each counter, how much of the lost disk's increments has survived on at least one other disk ever since. */
   readonly saved: Map<string, number>;
 }
 
@@ -197,7 +202,7 @@ export interface PeersHistory {
   readonly nodeIds: readonly string[];
   readonly operations: readonly PeersOperation[];
   readonly lostDisks: readonly LostDisk[];
-  /** Nodes that listed another after removing it, one sentence each. */
+  /** A sentence for each time that a server listed a peer that it had removed. */
   readonly ghosts: readonly string[];
   /** Servers that did not start, and stores that failed, one sentence each. */
   readonly failures: readonly string[];

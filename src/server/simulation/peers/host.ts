@@ -1,8 +1,4 @@
-/**
- * Simulates a machine with a disk, and the server process on it.
- *
- * The process is killed, paused and restarted.
- */
+/** Simulates a machine with a disk, and the server process on it, which can be killed, paused and restarted. */
 import { RpcError } from '../../cluster/peer-rpc.ts';
 import { partsOf } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
@@ -21,8 +17,7 @@ import { below, type Streams } from '../../../common/sim/random.ts';
 import { addressOfNode, type CreatePeer, nodeAtAddress, type Peer } from './peer.ts';
 
 /**
- * How servers meet: from configured addresses, from beacons, or when an operator registers them. Until then, each is
- * alone.
+ * How servers find each other: through configured addresses, through beacons, or only when an operator registers them.
  */
 type Joining = 'configured' | 'beacons' | 'registered';
 
@@ -33,7 +28,7 @@ interface HostOptions {
   readonly network: Network;
   readonly clock: Clock;
   readonly streams: Streams;
-  /** How fast its clock runs; 1 is right. */
+  /** The speed of this machine's clock relative to the simulation's. A correct clock has 1. */
   readonly clockRate: number;
   readonly joining: Joining;
   /** Called with a sentence when a server does not start, or its store has failed. */
@@ -47,14 +42,14 @@ export class Host {
   /** The disk in use. */
   disk: Disk;
   readonly #options: HostOptions;
-  /** Holds the process up while it is paused. Each process has its own. */
+  /** Holds back the timers and messages of the process while it is paused. Each new process gets a new gate. */
   #gate = new Gate();
   #isPaused = false;
   readonly #random: Random;
   #lifetime: ProcessClock | undefined;
   #peer: Peer | undefined;
   #boots = 0;
-  /** Whether clients and peers reach the process. */
+  /** Whether the process accepts requests from clients and peers. */
   #isOpen = false;
   readonly #open = new Set<Promise<unknown>>();
   #requests = 0;
@@ -68,7 +63,7 @@ export class Host {
     this.disk = new Disk(this.#random);
   }
 
-  /** The process, if it is running and has started. */
+  /** The running server, or undefined if it is down or still starting. */
   get peer(): Peer | undefined {
     return this.#peer;
   }
@@ -81,7 +76,7 @@ export class Host {
     });
   }
 
-  /** Sends a client's request. Rejects if nobody accepts it. */
+  /** Runs `work` as a client's request to the server. Rejects if the server is down or is stopping. */
   request<T>(work: (peer: Peer) => Promise<T>): Promise<T> {
     const peer = this.#peer;
     if (peer === undefined || !this.#isOpen) return Promise.reject(new Error('connection refused'));
@@ -205,7 +200,7 @@ export class Host {
           body: { type: 'answer', id, text: answer },
         }),
       (error: unknown) => {
-        // A failed store has reported its failure. Its server answers with an error, which is as good as no answer.
+        // An ApiError means that the store has failed, which is reported elsewhere. Treat it like a lost response.
         if (!(error instanceof ApiError)) throw error;
       },
     );
@@ -218,13 +213,13 @@ const skewed = (clock: Clock, rate: number): Clock => ({
   after: (delayMs, task) => clock.after(delayMs / rate, task),
 });
 
-/** How long a server that stops waits for requests. */
+/** How long a stopping server waits for the requests in progress. */
 const REQUESTS_MS = 5000;
 const KILL_MS = 10_000;
 /** How long a sync takes on average. */
 const SYNC_MS = 2;
 
-/** How often an operation asks again whether the disk answers. */
+/** The interval at which a blocked file operation checks whether the disk has stopped hanging. */
 const HUNG_MS = 100;
 
 class NoSpaceError extends Error {
@@ -234,13 +229,13 @@ class NoSpaceError extends Error {
 const noParts: GCounter = new Map();
 
 /**
- * The disk of a simulated machine. It outlives processes and losses of power, until it is lost itself. Synced data
- * survives; chance decides about the rest.
+ * The disk of a simulated machine, which outlives the processes that use it. After a power loss, synced data is intact,
+ * and chance decides how much of the unsynced data remains.
  */
 export class Disk {
-  /** The latest store on this disk. Its counters are on the disk, also after its process has died. */
+  /** The store that used this disk last. Its counters show what is on the disk, even after its process has died. */
   store: Pick<DiskStore, 'counters' | 'identity'> | undefined;
-  /** What is wrong with it: it has no space, or does not answer. */
+  /** The simulated fault of the disk, if any: it has no space left, or it does not respond. */
   fault: 'full' | 'hung' | undefined;
   readonly #random: Random;
   #directory = new Directory();
@@ -249,19 +244,19 @@ export class Disk {
     this.#random = random;
   }
 
-  /** The replica id that it counts under. */
+  /** The replica id of the store on this disk, or undefined if no server has used the disk yet. */
   get replicaId(): string | undefined {
     const identity = this.store?.identity;
     return identity && replicaIdOf(identity.nodeId, identity.suffix);
   }
 
-  /** The parts of a counter on this disk. */
+  /** Returns a counter's totals by replica id, and its lower bound, as they are on this disk. */
   parts(key: string): GCounter {
     const state = this.store?.counters.get(key);
     return this.store === undefined || state === undefined ? noParts : partsOf(this.store.identity, state);
   }
 
-  /** Its files, for a process with this clock. Only syncs take time. */
+  /** Returns the file system of this disk for a process with the given clock. Only sync operations take time. */
   mount(clock: Clock): Files {
     return new SimulatedFiles(this.#directory, async (operation) => {
       while (this.fault === 'hung') await pause(clock, HUNG_MS);
@@ -270,14 +265,16 @@ export class Disk {
     });
   }
 
-  /** The disk as it is now, as a snapshot of its volume would keep it: a server cannot tell it from the original. */
+  /** Returns a snapshot of this disk, like one of a volume. A server cannot distinguish it from the original. */
   snapshot(): Disk {
     const copy = new Disk(this.#random);
     copy.#directory = this.#directory.clone();
     return copy;
   }
 
-  /** Takes the disk from its process. Every other time, the machine loses its power as well. */
+  /**
+   * Detaches the disk from a process that has ended. With a probability of one half, this also simulates a power loss.
+   */
   unmount(): void {
     const isPowerLost = this.#random.next() < 0.5;
     this.#directory = isPowerLost

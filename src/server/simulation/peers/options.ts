@@ -1,4 +1,6 @@
-/** Declares, draws and shrinks the options of simulated peer clusters. */
+/**
+ * Declares the options of a simulated cluster of peers, picks them from a seed, and simplifies those of a failed run.
+ */
 import { kill, pause } from '../../../common/sim/faults/crash.ts';
 import { type FaultTable, namesOf, type PeersTargets } from '../../../common/sim/faults/fault.ts';
 import { effectivePartition } from '../../../common/sim/faults/partition.ts';
@@ -37,7 +39,7 @@ export const peersFaults = {
 } satisfies FaultTable<PeersTargets>;
 type PeersFault = keyof typeof peersFaults;
 
-/** A run of `simulate -w peers`. */
+/** The options of one run of `simulate -w peers`. */
 export interface PeersOptions extends ServerRunOptions<PeersFault> {
   /** The largest error in the speed of clocks: with 0.2, they run at 0.8 to 1.2 times the right speed. */
   readonly clockSkew: number;

@@ -1,4 +1,4 @@
-/** Starts the shipped server on simulated files, with a simulated clock and transport. */
+/** Starts the real server code on simulated files, with a simulated clock and network. */
 import type { Address } from '../../cluster/address.ts';
 import { DiskReplica } from '../../cluster/disk-replica.ts';
 import { Keyring } from '../../cluster/hmac.ts';
@@ -11,13 +11,13 @@ import { type Log, silent } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { DiskStore } from '../../store/disk/disk-store.ts';
 
-/** The ports of a server in a simulated cluster. */
+/** Everything that a simulated server gets from its environment: its names, files, clock, randomness and network. */
 interface PeerPorts {
   readonly nodeId: string;
   readonly at: Address;
-  /** Unique to one run of the process. */
+  /** An id that is different for each run of the process. */
   readonly bootId: string;
-  /** Whether it is set up as part of a cluster; otherwise it is alone until it is registered. */
+  /** Whether the server's settings make it part of a cluster. If not, it stays alone until a peer is registered. */
   readonly isJoining: boolean;
   readonly files: Files;
   readonly clock: Clock;
@@ -37,18 +37,20 @@ export type Peer = Life;
 /** Starts a server. Rejects if it cannot start on these files. */
 export type CreatePeer = (ports: PeerPorts) => Promise<Peer>;
 
-/** Far less than in the shipped server, so runs of a minute see many segments. */
+/**
+ * The log size that triggers a snapshot. It is far smaller than in production, so that short runs use many segments.
+ */
 const MIN_LOG_BYTES = 4096;
 const LIMITS = { maxCounters: 100, maxNodes: 1000, windowMs: 600_000, maxIdempotencyRecords: 1000 };
 const MAX_PEERS = 200;
 
-/** The key that all members hold. */
+/** The cluster key that all simulated servers share. */
 export const simulatedKeyring = new Keyring(['the key of a simulated cluster']);
 
 export const addressOfNode = (nodeId: string): Address => `${nodeId}:1`;
 export const nodeAtAddress = (address: Address): string => address.slice(0, -':1'.length);
 
-/** The shipped server. */
+/** Starts the unmodified server, as opposed to the deliberately buggy variants that tests use. */
 export const shippedPeer: CreatePeer = async (ports) => {
   const store = await openStore(ports);
   return openPeer(ports, store, new DiskReplica(store, silent));
@@ -70,7 +72,7 @@ export const openStore = ({ files, nodeId, clock, random, wallClockMs, onFailure
     onCommit: () => {},
   });
 
-/** Starts the server of a store, with any replica of it. */
+/** Starts a server on an open store. Tests can pass a modified `replica` to plant a bug in replication. */
 export const openPeer = (ports: PeerPorts, store: DiskStore, replica: Replica): Promise<Peer> =>
   Life.start({
     onDuplicate: () => {

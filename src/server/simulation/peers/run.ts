@@ -1,7 +1,8 @@
 /**
- * Simulates one run of a cluster of peers, and judges it.
+ * Simulates one run of a cluster of peers, and checks the result.
  *
- * Clients work under faults; then everything heals, and the final reads follow.
+ * Clients send requests while faults are injected. Then all faults end, the cluster gets time to recover, and the final
+ * values are read.
  */
 import type { Cluster } from '../../cluster/cluster.ts';
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
@@ -24,7 +25,7 @@ import { type Disk, Host } from './host.ts';
 import { peersFaults, type PeersOptions } from './options.ts';
 import { addressOfNode, type CreatePeer, nodeAtAddress, type Peer } from './peer.ts';
 
-/** Runs a cluster of servers in virtual time. The options, the seed among them, determine everything. */
+/** Runs a cluster of servers in virtual time. The same options, which include the seed, always give the same run. */
 export async function simulatePeers(
   options: PeersOptions,
   createPeer: CreatePeer,
@@ -36,7 +37,7 @@ export async function simulatePeers(
 /** The counters that clients use. */
 const KEYS = ['default', 'likes', 'views'];
 const MAX_AMOUNT = 5;
-/** Clients set a counter to no more than this many times what it is. */
+/** A client's `POST /sync` raises a counter to at most this multiple of its current value. */
 const MAX_SYNC_FACTOR = 3;
 
 class PeersRun implements PeersControl {
@@ -51,7 +52,7 @@ class PeersRun implements PeersControl {
   readonly #lost = new Map<Disk, LostDisk>();
   /** The nodes that an operator wants removed. */
   readonly #unwanted = new Set<string>();
-  /** By removed node, the node at which it was removed. */
+  /** Maps the id of each removed node to the id of the node that received the removal request. */
   readonly #removed = new Map<string, string>();
   /** When a registration of a node last began. */
   readonly #registeredMs = new Map<string, number>();
@@ -60,7 +61,7 @@ class PeersRun implements PeersControl {
   readonly #lostAnswers: Random;
   /** Whether servers begin alone, until an operator registers them. */
   readonly #beginsAlone: boolean;
-  /** By node, for how many reasons it is down. */
+  /** Counts the active faults that keep each node down. A node restarts when the last of them ends. */
   readonly #down = new Reasons();
   readonly #paused = new Reasons();
 
@@ -76,7 +77,8 @@ class PeersRun implements PeersControl {
     this.#nemesis = environment.nemesis;
     const random = this.#streams('hosts');
     const together = random.next() < 0.5 ? 'configured' : 'beacons';
-    // A lost disk of a server that was alone may have counted under the same replica id as the one in its place.
+    // Servers never begin alone in runs that lose disks. A lone server counts under its plain node id, so a lost disk
+    // and its replacement could share a replica id.
     this.#beginsAlone = !faults.has('wipe') && this.#streams('joining').next() < 0.3;
     const joining = this.#beginsAlone ? 'registered' : together;
     this.#hosts = new Map(
@@ -105,7 +107,7 @@ class PeersRun implements PeersControl {
     const finals = [...this.#hosts.values()].map((host) => this.#increment(host, 'default', 1));
     await Promise.race([Promise.all(finals), pause(this.#clock, recoveryTimeMs)]);
     await pause(this.#clock, recoveryTimeMs / 2);
-    // A slow answer may make a server unreachable for a moment at any time.
+    // A slow response can make a peer briefly unreachable at any time, so wait a while for complete peer lists.
     for (let ms = 0; ms < MOMENT_MS && !this.#allListAll(); ms += 1000) await pause(this.#clock, 1000);
     const history = this.#history();
     this.#clock.end();
@@ -140,7 +142,7 @@ class PeersRun implements PeersControl {
     this.#noteNames(host);
     host.wipe();
     this.#lose(disk);
-    // Removals made there may be lost with its disk.
+    // Removals that were requested at this node may have been lost with its disk.
     for (const [removed, by] of this.#removed) if (by === nodeId) this.#removed.delete(removed);
   }
 
@@ -155,7 +157,7 @@ class PeersRun implements PeersControl {
   remove(nodeId: string, by: string): void {
     this.#unwanted.add(nodeId);
     this.#host(by).whenRunning(({ cluster }) => {
-      // By the end of a pause the operator may have changed their mind.
+      // If the process was paused, the node may have been registered again while this request was waiting.
       if (!this.#unwanted.has(nodeId)) return;
       void cluster.remove(addressOfNode(nodeId)).then((result) => {
         const isRemoved = result.kind === 'removed' && result.nodeId === nodeId;
@@ -164,7 +166,7 @@ class PeersRun implements PeersControl {
     });
   }
 
-  /** An operator registers a node at all others, repeatedly: the one at which it was removed may be down. */
+  /** Registers a node at all other nodes, and repeats that several times, because some of them may be down. */
   register(nodeId: string): void {
     this.#unwanted.delete(nodeId);
     this.#removed.delete(nodeId);
@@ -200,7 +202,7 @@ class PeersRun implements PeersControl {
     }
   }
 
-  /** Does something on a random node. */
+  /** Sends one random client request, an increment, a read or a `POST /sync`, to a random node. */
   #operate(random: Random): void {
     const host = this.#host(pick(random, this.#options.nodeIds));
     const key = pick(random, KEYS);
@@ -218,7 +220,10 @@ class PeersRun implements PeersControl {
     return { node: host.nodeId, disk, key, invokedMs: this.#clock.nowMs(), answeredMs: undefined };
   }
 
-  /** Resolves when the increment has been acknowledged. Every other client retries, with an idempotency key. */
+  /**
+   * Sends an increment, and resolves when it is acknowledged. Half of the increments have an idempotency key and are
+   * retried.
+   */
   #increment(host: Host, key: string, amount: number): Promise<void> {
     return new Promise((resolve) => {
       host.whenRunning(({ store }) => {
@@ -230,7 +235,10 @@ class PeersRun implements PeersControl {
     });
   }
 
-  /** Requests an increment until an answer arrives, on this disk only: idempotency keys are not replicated. */
+  /**
+   * Retries an increment until it is answered. Gives up if the disk is replaced, because idempotency keys are not
+   * replicated, and a retry could then count twice.
+   */
   #attempt(host: Host, operation: IncrementOperation, id: string, onAnswer: () => void): void {
     const { disk } = host;
     const { key, amount } = operation;
@@ -255,7 +263,7 @@ class PeersRun implements PeersControl {
     });
   }
 
-  /** Records when an operation is answered. One that is refused, such as a sum past 2^53 - 1, counts as unanswered. */
+  /** Records the time at which an operation succeeds. A refused operation is treated as unanswered. */
   #answer(operation: PeersOperation, answer: Promise<unknown>, onAnswer = (): void => {}): void {
     answer.then(
       () => {
@@ -288,7 +296,9 @@ class PeersRun implements PeersControl {
     if (disk.replicaId !== undefined) this.#disks.get(disk)?.names.add(disk.replicaId);
   }
 
-  /** Records a lost disk, and how much of each lost one the remaining disks have. */
+  /**
+   * Records that a disk is lost, and updates how much of each lost disk's increments the remaining disks still have.
+   */
   #lose(disk: Disk): void {
     const name = this.#disks.get(disk)?.name;
     if (name === undefined) return;
@@ -331,13 +341,13 @@ const valueIn = ({ counters }: Peer['store'], key: string): number => counters.g
 
 /** A client that hears nothing for this long sends its increment again. */
 const RETRY_MS = 500;
-/** The share of answers to these clients that are lost. */
+/** The fraction of responses that are dropped for increments with an idempotency key, to force retries. */
 const LOST_ANSWERS = 0.2;
-/** A server that is missing from the peers of another for longer is missing for ever. */
+/** How long the end of a run waits for every server to list all others before a missing peer counts as a failure. */
 const MOMENT_MS = 10_000;
-/** How long servers that begin alone stay so. */
+/** In runs where the servers begin alone, the time until an operator registers them with each other. */
 const ALONE_MS = 2000;
-/** How often an operator tries to register a node. */
+/** The number of times that the simulated operator repeats a registration. */
 const REGISTER_ATTEMPTS = 8;
 const REGISTER_MS = 3000;
 /** How long it may take until a registration takes effect. */

@@ -1,11 +1,12 @@
 /**
- * Implements the disk engine: synced counters with group commit.
+ * Implements the store that keeps counters in a data directory.
  *
- * Operations are computed on the newest state, committed in groups to the write-ahead log, and take effect only then.
- * So readers, peers and the snapshot see nothing that could still be lost.
+ * Each operation is computed from the newest state, including changes that are still being written. Operations are
+ * appended to the write-ahead log in batches (see group-commit.ts), and only become visible once their batch is synced.
+ * Readers, peers and snapshots therefore never see anything that a crash could undo.
  *
- * HTTP handlers use it through the port. The cluster uses its synchronous view: `counters` with an observer,
- * `identity`, `mergeAll` and `useRandomReplicaId`.
+ * HTTP handlers use the `Store` interface. The cluster uses `counters`, `identity`, `mergeAll` and
+ * `useRandomReplicaId`.
  */
 import { hash as digest } from 'node:crypto';
 import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
@@ -52,57 +53,71 @@ import { WriteAheadLog } from './write-ahead-log.ts';
 interface DiskStoreOptions {
   readonly files: Files;
   /**
-   * The node id that the data directory must have, and that a new directory gets; undefined for any, and `node-1` in
-   * a new one.
+   * The value of `--node-id`. An existing directory must have this node id, and a new one gets it. If it is undefined,
+   * any existing directory is accepted, and a new one gets `node-1`.
    */
   readonly nodeId: string | undefined;
   readonly limits: StoreLimits;
-  /** The log is cut only from this length on. */
+  /** The size that the write-ahead log must reach before a snapshot replaces its old segments. */
   readonly minLogBytes?: number;
   readonly clock: Clock;
   readonly random: Random;
   /** Milliseconds since 1970. */
   readonly wallClockMs: () => number;
-  /** Runs a task after all received requests have been handled. */
+  /**
+   * Runs a task after the event loop has handled the requests that have already arrived, so that they share a batch.
+   */
   readonly afterThisTurn: (task: () => void) => void;
-  /** Logs unusual but correct behaviour. */
+  /** Logs an event that is unusual but not an error. */
   readonly warn: Log;
-  /** Called when the store becomes read-only, with why it does for people. */
+  /** Called when the store becomes read-only. `error` is the cause, and `why` is an explanation for the operator. */
   readonly onFailure: (error: unknown, why: string) => void;
   /** Called after each commit, with its number of increments and its duration. */
   readonly onCommit: (increments: number, durationMs: number) => void;
 }
 
-/** How often a disk that has failed is tried again. */
+/** The delay between attempts to write to a disk that has failed or is full. */
 const RETRY_MS = 2000;
-/** How many counters, visitors and idempotency records even a slow disk stores in a millisecond when the store is closed. */
+/**
+ * A low estimate of how many counters, visitors and idempotency records a disk writes per millisecond. `close` uses it
+ * to extend its timeout for the final snapshot.
+ */
 const CLOSED_PER_MS = 50;
 
 export class DiskStore implements Store {
   readonly memory: Store['memory'];
-  /** Refuses all that clients count, but not the answers to retries, nor what peers send. Set by the server's life. */
+  /**
+   * While this is set, clients' increments and merges fail with this error. Retries of requests that have already been
+   * counted are still answered, and totals from peers are still merged. life.ts sets it whenever the server is not
+   * serving.
+   */
   refusal: ApiError | undefined;
   readonly largest: Store['largest'];
   readonly #options: DiskStoreOptions;
   readonly #counters: Counters;
   readonly #idempotencyRecords: IdempotencyRecords;
   readonly #visitors: Visitors;
-  /** How far the clock of the log is ahead of that of the process. */
+  /** The offset to add to `clock.nowMs()` to get the time on the log's clock (see `#nowMs`). */
   readonly #logAheadMs: number;
   readonly #log: WriteAheadLog;
   readonly #snapshotter: Snapshotter;
   readonly #groupCommit: GroupCommit;
   readonly #view: StoreView & OwnerView;
   #identity: Identity;
-  /** The suffix of the replica id that an earlier run has left. */
+  /** The suffix of the replica id that was found on the disk. Undefined for a copy, which gets a new id at once. */
   readonly #inheritedSuffix: number | undefined;
   #identityCommitted: Promise<void> = Promise.resolve();
   #disk: string | undefined;
-  /** Set from a failure of the log until it is repaired. */
+  /**
+   * The timer for the next attempt to repair the write-ahead log. It is set from a failure until the repair succeeds.
+   */
   #retry: Timer | undefined;
   #repair: Promise<void> | undefined;
 
-  /** Recovers the store from its files, and waits while the disk is full. Rejects like `recover`. */
+  /**
+   * Opens the store by recovering its files. If the disk is full, this waits until there is room. Rejects if the files
+   * are corrupt or belong to another node.
+   */
   static async open(options: DiskStoreOptions): Promise<DiskStore> {
     const { files, nodeId, limits, random, warn, afterThisTurn, clock, wallClockMs } = options;
     const found = await recover(files, {
@@ -188,7 +203,10 @@ export class DiskStore implements Store {
     return replicaIdOf(this.#identity.nodeId, this.#identity.suffix);
   }
 
-  /** Drawn from the replica id when it is first needed. It stays as it is for this run, also if the id changes. */
+  /**
+   * The name by which clients address retries to this server. It is a hash of the replica id at the time of first use,
+   * and stays the same for the rest of this run even if the replica id changes.
+   */
   get disk(): string {
     return (this.#disk ??= shortHash(this.replicaId));
   }
@@ -197,7 +215,8 @@ export class DiskStore implements Store {
     return (
       disk === this.disk ||
       [...this.#identity.earlier.keys()].some((earlier) => disk === shortHash(earlier)) ||
-      // The earlier ids lack one that nothing was counted under, and those from before the directory was copied.
+      // `earlier` omits ids that nothing was counted under, and ids from before the directory was copied. A stored
+      // record of the request also proves that it was meant for this disk.
       this.#idempotencyRecords.get(id, this.#nowMs()) !== undefined
     );
   }
@@ -272,8 +291,9 @@ export class DiskStore implements Store {
   }
 
   /**
-   * Merges parts of several counters, and skips those that fail. Resolves with the first error when the rest is on the
-   * disk. A peer has already acknowledged these totals, so the limits on replica ids do not apply.
+   * Merges totals from a peer, skipping the counters that cannot be merged. Resolves when the rest is on the disk, with
+   * the first error if there was one. `--max-nodes` does not apply, because the peer has already acknowledged these
+   * totals.
    */
   async mergeAll(totals: Totals): Promise<ApiError | undefined> {
     let first: ApiError | undefined;
@@ -320,20 +340,26 @@ export class DiskStore implements Store {
   }
 
   /**
-   * Changes to a random replica id, which no other disk has, unless this disk has one. Resolves when that is on the
-   * disk; rejects with an ApiError.
+   * Switches to a random replica id, unless this disk already has one. Resolves when the id is on the disk, and rejects
+   * with an ApiError if the disk fails.
    */
   async useRandomReplicaId(): Promise<void> {
     const decision = decideReplicaId({ kind: 'share', identity: this.#identity });
     await (decision === 'renew' ? this.renewReplicaId() : this.#identityCommitted);
   }
 
-  /** Whether an earlier run has chosen the replica id. If the disk was rolled back, peers can hold larger totals under it. */
+  /**
+   * Whether the replica id is still the one that was found on the disk at the start. If so, and the disk was rolled
+   * back, peers may hold larger totals for it.
+   */
   get hasInheritedReplicaId(): boolean {
     return this.#identity.suffix === this.#inheritedSuffix;
   }
 
-  /** Changes to a new random replica id. Resolves when that is on the disk; rejects with an ApiError. */
+  /**
+   * Switches to a new random replica id. Resolves when the id is on the disk, and rejects with an ApiError if that
+   * fails.
+   */
   async renewReplicaId(): Promise<void> {
     this.#changeIdentity(this.#nextIdentity(), this.#groupCommit.openBatch());
     await this.#identityCommitted;
@@ -360,7 +386,7 @@ export class DiskStore implements Store {
     await this.#snapshotter.close();
     if (this.failure !== undefined) return;
     try {
-      // The next start continues the ages of the idempotency records and visitors from here.
+      // Record the time, so that idempotency records and visitors continue to age from this point at the next start.
       if (this.#idempotencyRecords.size + this.#visitors.size > 0)
         await this.#log.append({ timeMs: this.#nowMs() });
       await this.#log.close();
@@ -397,7 +423,9 @@ export class DiskStore implements Store {
     this.#identityCommitted = batch.committed;
   }
 
-  /** The identity with a new random suffix. */
+  /**
+   * Returns the identity with a new random replica id. The present id is listed as an earlier one only if it was used.
+   */
   #nextIdentity(): Identity {
     const suffix = randomSuffix(this.#options.random.next());
     // An import into etcd may have used the first random id, which `carriedOverAs` must find again.
@@ -414,21 +442,21 @@ export class DiskStore implements Store {
   }
 
   /**
-   * The time by the log's clock, which determines the age of idempotency records. It runs only while the server runs,
-   * and changing the system clock does not affect it.
+   * Returns the time on the log's clock, by which idempotency records and visitors age. This clock advances only while
+   * the server runs, and changing the system clock does not affect it.
    */
   #nowMs(): number {
     return Math.floor(this.#logAheadMs + this.#options.clock.nowMs());
   }
 
-  /** Called by everyone who notices that the log has failed. */
+  /** Makes the store read-only after a failed write, and schedules a repair. Further calls do nothing until then. */
   #fail(error: unknown): void {
     if (this.#retry !== undefined) return;
     this.#stop(error, isFull(error) ? 'is full' : 'has failed');
     this.#repairLater();
   }
 
-  /** Refuses increments. `why` is what the disk does. */
+  /** Makes the store read-only. `why` completes the sentence "the disk …" in the error that clients get. */
   #stop(error: unknown, why: 'is full' | 'has failed' | 'does not respond'): void {
     const code = why === 'is full' ? 'no_space' : 'read_only';
     const failure = new ApiError(code, `the disk ${why}: nothing is stored until it works again`);
@@ -442,7 +470,10 @@ export class DiskStore implements Store {
     });
   }
 
-  /** What is in memory is what was acknowledged, so only the log has to be repaired. */
+  /**
+   * Tries to make the write-ahead log usable again, and resumes if that works. The counters need no repair, because
+   * memory holds only changes that were committed.
+   */
   async #repairLog(): Promise<void> {
     try {
       await this.#log.renew();
@@ -454,7 +485,7 @@ export class DiskStore implements Store {
     this.#resume('the disk works again');
   }
 
-  /** Accepts increments again, under the identity that is on the disk. */
+  /** Accepts increments again after a failure. A change of replica id that did not reach the disk is undone. */
   #resume(why: string): void {
     this.#identity = copyOf(this.#log.identity);
     this.#identityCommitted = Promise.resolve();
@@ -465,10 +496,10 @@ export class DiskStore implements Store {
 
 const shortHash = (text: string): string => digest('sha256', text, 'base64url').slice(0, 12);
 
-/** What systems say of a disk, or of a quota, that has no space left. */
+/** The system error codes for a full disk and for an exceeded quota. */
 const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT']);
 
-/** Resolves with false if a write fails because the disk is full. */
+/** Resolves with true if the write succeeds, and with false if the disk is full. Rejects for any other error. */
 async function hasRoom(write: Promise<void>): Promise<boolean> {
   try {
     await write;

@@ -1,7 +1,8 @@
 /**
- * Reads a data directory, and checks everything in it.
+ * Reads and checks a data directory when a server starts.
  *
- * It changes nothing. Anything that no crash explains is corruption.
+ * This file writes nothing. Damage that a crash can cause, such as an incomplete last append, is tolerated. Any other
+ * damage is reported as corruption.
  */
 import type { Log as Warn } from '../../../common/runtime/log.ts';
 import type { IdempotencyRecords } from '../idempotency.ts';
@@ -18,7 +19,7 @@ import type { LogRecord, StoredIdentity } from './record.ts';
 import { replayLog, replaySnapshot } from './replay.ts';
 import { SNAPSHOT_FILE } from './snapshot.ts';
 
-/** What is on the disk, as memory holds it. */
+/** The in-memory copy of the state that has been committed to the disk. */
 export interface Committed {
   readonly counters: Counters;
   readonly idempotencyRecords: IdempotencyRecords;
@@ -26,9 +27,11 @@ export interface Committed {
 }
 
 export interface Recovered extends Committed {
-  /** The time by the log's clock, in milliseconds. */
+  /** The current time in milliseconds on the log's clock, which stands still while no server is running. */
   readonly nowMs: number;
-  /** It must be renewed before anybody sees what was read. */
+  /**
+   * The write-ahead log as it was found. Call `WriteAheadLog.renew` to make it durable before serving any of its data.
+   */
   readonly log: Log;
   /** The length of the snapshot in bytes; undefined if there is none. */
   readonly snapshotBytes: number | undefined;
@@ -40,17 +43,17 @@ export interface Recovered extends Committed {
 
 interface RecoveryOptions {
   /**
-   * The node id that the directory must have, and that a new directory gets; undefined for any, and `node-1` in a new
-   * one.
+   * The value of `--node-id`. An existing directory must have this node id, and a new one gets it. If it is undefined,
+   * any existing directory is accepted, and a new one gets `node-1`.
    */
   readonly nodeId: string | undefined;
   readonly limits: IdempotencyLimits & VisitorLimits;
   /** Milliseconds since 1970. */
   readonly wallClockMs: number;
-  /** Logs unusual but correct behaviour. */
+  /** Logs an event that is unusual but not an error. */
   readonly warn: Warn;
   readonly newSuffix: () => number;
-  /** Awaited now and then, to let other work proceed. */
+  /** Awaited at intervals during recovery, so that other work can proceed. */
   readonly pause: () => Promise<void>;
 }
 
@@ -95,7 +98,7 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
       `${name}: cut off at byte ${newest.end} of ${newest.bytes}; what followed is an append that a crash interrupted before it was acknowledged`,
     );
   }
-  // The log remembers only the latest two snapshots, so it must record this one again.
+  // The log tracks only its latest two snapshots. If the one on the disk is not the latest, record it again.
   if (placed !== undefined && placed.snapshot !== replayed.snapshots.at(-1))
     missing.push({ snapshot: placed.snapshot });
   const older = replayed.segments.slice(0, -1);
@@ -133,7 +136,10 @@ async function fingerprintOf(files: Files, name: string): Promise<string> {
   return file.fingerprint;
 }
 
-/** Converts an earlier format, totals counted under earlier replica ids, into the list of outgrown ones. */
+/**
+ * Converts an identity from an older format, which stored in `counted` what this disk had counted under each earlier
+ * replica id. The present format lists only the counters for which another server has since reported a different total.
+ */
 function convertIdentity({ counted, ...identity }: StoredIdentity, counters: Counters): Identity {
   if (counted === undefined) return identity;
   for (const counter of counters.list('')) {
