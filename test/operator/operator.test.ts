@@ -51,7 +51,7 @@ const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreateP
     },
   ],
   'closes its store before it hands over': [
-    'kill b, stop a',
+    'stop-cut-off a',
     async (ports) => {
       const peer = await shippedPeer(ports);
       const { cluster, store } = peer;
