@@ -15,7 +15,7 @@ import { ClusterFile, type Remembered } from './cluster/cluster-file.ts';
 import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
-import { PATIENCE_MS } from './store/disk/group-commit.ts';
+import { DISK_TIMEOUT_MS } from './store/disk/group-commit.ts';
 import { type Decision, decideReplicaId, MAX_EARLIER_IDS, unconfirmedPeers } from './store/new-replica-id.ts';
 
 export type LifeState = 'joining' | 'serving' | 'draining' | 'out';
@@ -113,7 +113,7 @@ export class Life {
         `stopped before it could send its latest counts to ${lacking.join(', ')}: keep the data directory, because it may hold counts that no other server has`,
       );
     this.cluster.stop();
-    const written = within(clock, PATIENCE_MS, this.#clusterFile.close(), () =>
+    const written = within(clock, DISK_TIMEOUT_MS, this.#clusterFile.close(), () =>
       warn('stopped before the latest peers and removals were stored: the disk does not respond'),
     );
     await Promise.all([written, this.store.close()]);

@@ -4,6 +4,7 @@
  * Replication pushes the listed changes to peers, and uses the tree to find any other differences. The tree is built
  * when it is first needed, so a server without peers never pays for it, and a start does not wait for it.
  */
+import assert from 'node:assert';
 import { type CounterState, LOWER_BOUND, partsOf, zero } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { replicaIdOf } from '../../common/crdt/replica-id.ts';
@@ -87,7 +88,8 @@ export class MerkleIndex {
     const counters: Counter[] = [];
     for (let place = this.#lastInLeaf[index] ?? 0; place > 0; place = this.#previousInLeaf[place - 1] ?? 0) {
       const counter = this.#all[place - 1];
-      if (counter !== undefined) counters.push(counter);
+      assert(counter !== undefined, 'a leaf must point to an indexed counter');
+      counters.push(counter);
     }
     return counters.toSorted((a, b) => (a.key < b.key ? -1 : 1));
   }

@@ -44,7 +44,7 @@ import type {
 } from '../store.ts';
 import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
-import { type Batch, GroupCommit, PATIENCE_MS } from './group-commit.ts';
+import { type Batch, GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
 import { recover, type Recovered } from './recovery.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
 import { MIN_LOG_BYTES, Snapshotter } from './snapshotter.ts';
@@ -176,7 +176,7 @@ export class DiskStore implements Store {
         onCommit(increments, durationMs);
       },
       onFailure: (error) => this.#fail(error),
-      onStall: () => this.#stop(new Error(`no response for ${PATIENCE_MS / 1000} s`), 'does not respond'),
+      onStall: () => this.#stop(new Error(`no response for ${DISK_TIMEOUT_MS / 1000} s`), 'does not respond'),
       onResponse: () => this.#resume('the disk responds again'),
     });
     const pending = this.#groupCommit;
@@ -372,7 +372,7 @@ export class DiskStore implements Store {
   async close(): Promise<void> {
     await this.#groupCommit.idle();
     const entries = this.#counters.size + this.#visitors.size + this.#idempotencyRecords.size;
-    const timeoutMs = PATIENCE_MS + (this.failure === undefined ? entries / CLOSED_PER_MS : 0);
+    const timeoutMs = DISK_TIMEOUT_MS + (this.failure === undefined ? entries / CLOSED_PER_MS : 0);
     await within(this.#options.clock, timeoutMs, this.#end(), () => {
       if (this.failure !== undefined) return;
       this.#stop(new Error(`no response for ${Math.round(timeoutMs / 1000)} s`), 'does not respond');

@@ -38,7 +38,7 @@ interface GroupCommitOptions extends Committed {
 }
 
 /** If a write takes longer than this, the disk is considered unresponsive, and increments are refused. */
-export const PATIENCE_MS = 5000;
+export const DISK_TIMEOUT_MS = 5000;
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
@@ -176,7 +176,7 @@ export class GroupCommit {
       const startMs = clock.nowMs();
       // If the whole process was paused, the timer can fire although the write has finished. So let pending I/O
       // callbacks run before reporting a stall.
-      const stall = clock.after(PATIENCE_MS, () =>
+      const stall = clock.after(DISK_TIMEOUT_MS, () =>
         afterThisTurn(() => {
           if (this.#committing !== batch || this.#failure !== undefined) return;
           onStall();
