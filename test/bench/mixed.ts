@@ -1,6 +1,7 @@
 /**
  * What each kind of request gets while all kinds come at once, at the last releases and today:
- * `npm run bench -- mixed [ROUNDS]`. Then how long `GET /` takes under ten times that load.
+ * `npm run bench -- mixed [ROUNDS]`. Then how long `GET /` takes under ten times that load, and how long the slowest
+ * client waits for its first response when thousands reconnect at once, as they do after a restart.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { Connection, exchangeBytes, requestText } from '../support/http/connection.ts';
@@ -12,6 +13,7 @@ import { inTurns, median, print, ratios, round } from './measure.ts';
 
 const WARM_UP_MS = 1000;
 const DURATION_MS = 3000;
+const RECONNECTING_CLIENTS = 2000;
 const CLOSE = { connection: 'close' };
 
 const kinds = [
@@ -50,6 +52,32 @@ async function mixed({ port }: ServerProcess, times: number): Promise<{ rates: n
   return { rates: await rates, pageMs };
 }
 
+/** Connects many keep-alive clients that count in a loop. Resolves with the time until each has had a response. */
+async function reconnect({ port }: ServerProcess): Promise<number> {
+  const increment = requestText('POST', '/counter/incr/a');
+  const startMs = performance.now();
+  let unanswered = RECONNECTING_CLIENTS;
+  let slowestMs = 0;
+  // The load ends in time even at a release that would starve some clients for as long as it lasts.
+  const isOver = (): boolean => unanswered === 0 || performance.now() > startMs + 2 * DURATION_MS;
+  const client = async (): Promise<void> => {
+    const connection = await Connection.open(port);
+    await connection.ask(increment);
+    slowestMs = performance.now() - startMs;
+    unanswered--;
+    while (!isOver()) await connection.ask(increment);
+    connection.close();
+  };
+  await Promise.all(Array.from({ length: RECONNECTING_CLIENTS }, client));
+  return slowestMs;
+}
+
+/** Prints the median of today's figures, and its ratio to each release. */
+function compare(name: string, unit: string, [own = [], ...others]: readonly (readonly number[])[]): void {
+  const shares = others.map((other, n) => `${median(ratios(own, other)).toFixed(2)} of ${ORACLES[n]}`);
+  print(name, `${round(median(own))}${unit}, ${shares.join(', ')}`);
+}
+
 async function main(rounds = '5'): Promise<void> {
   const args = ['--count-views', 'v'];
   const today = await startServer({ args });
@@ -59,11 +87,18 @@ async function main(rounds = '5'): Promise<void> {
   const measures = servers.map((server) => () => mixed(server, 1));
   const results = await inTurns(Number(rounds), measures);
   for (const [kind, { name }] of kinds.entries()) {
-    const [own = [], ...others] = results.map((all) => all.map(({ rates }) => rates[kind] ?? NaN));
-    const shares = others.map((other, n) => `${median(ratios(own, other)).toFixed(2)} of ${ORACLES[n]}`);
-    print(name, `${round(median(own))}/s, ${shares.join(', ')}`);
+    compare(
+      name,
+      '/s',
+      results.map((all) => all.map(({ rates }) => rates[kind] ?? NaN)),
+    );
   }
   print('the longest GET / under ten times the load', `${round((await mixed(today, 10)).pageMs)} ms`);
+  const bursts = await inTurns(
+    Number(rounds),
+    servers.map((server) => () => reconnect(server)),
+  );
+  compare(`the slowest of ${round(RECONNECTING_CLIENTS)} reconnecting clients`, ' ms', bursts);
 }
 
 void finish(main(...process.argv.slice(2)));

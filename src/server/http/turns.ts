@@ -1,24 +1,29 @@
 /**
- * Shares the event loop between requests, and bounds the writes that wait.
+ * Shares the event loop between requests, and limits the writes that wait.
  *
- * Requests get a slice of each turn of the loop, in the order of their arrival, and slow ones get one turn each. However
- * many wait, turns stay short, so liveness checks and peers, which need no turn, are answered at once.
+ * Requests run in the order of a single queue, for one short slice in each turn of the event loop. Turns therefore stay short
+ * however many requests wait, and liveness checks and peers, which skip the queue, are answered at once. Costly requests such
+ * as lists have a queue of their own, from which one request runs in each turn.
  *
- * New connections are accepted before all else, since a liveness check can be among them. So that clients without keep-alive
- * gain nothing by that, the first request of each connection waits in a queue of its own, which gets a small share of a turn.
+ * New connections follow one rule: the first request of one new connection joins the queue in each turn, and no first request
+ * is held back for longer than `MAX_DELAY_MS`.
+ *
+ * The first half of the rule protects established connections. A new connection costs several times as much as a request, so
+ * a few hundred clients without keep-alive would otherwise take most of the time. An idle server has very short turns, so one
+ * connection per turn does not slow it down. The second half protects new connections. When thousands of clients reconnect
+ * after a restart, the clients that are already served make the turns long, and the rest would otherwise wait for minutes.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 import { ApiError } from '../store/api-error.ts';
 
 /** How long requests may work in one turn. */
 const SLICE_MS = 5;
-/** How long new connections may go before the requests that wait. */
-const ACCEPT_MS = 250;
-/** A turn serves one new connection for each millisecond of other work, and enough that none waits more turns than this. */
-const MAX_TURNS_OF_NEW = 250;
-/** The most that the writes which wait for a turn or for the store can have: 128 full batches, about a second of work. */
+/** The longest that first requests are held back for the queue, and that the queue is paused for accepting connections. */
+const MAX_DELAY_MS = 400;
+
+/** The limit on the size of all writes that wait for a turn or for the store: 128 full batches, about a second of work. */
 const MAX_WAITING_BYTES = 8 * 2 ** 20;
-/** What a write counts besides its body. So 10,000 connections with a single increment each stay below the bound. */
+/** The size that is added to the body of each write. 10,000 connections with a single increment each stay below the limit. */
 const WRITE_BYTES = 512;
 
 const OVERLOADED = new ApiError(
@@ -26,78 +31,74 @@ const OVERLOADED = new ApiError(
   'the server is overloaded: repeat this request in a second',
 );
 
+type Task = () => void;
+
 export class Turns {
   readonly #clock: Clock;
-  readonly #afterThisTurn: (task: () => void) => void;
-  readonly #waiting: (() => void)[] = [];
-  /** The first requests of new connections. */
-  readonly #new: (() => void)[] = [];
-  readonly #slow: (() => void)[] = [];
+  readonly #afterThisTurn: (task: Task) => void;
+  readonly #queue: Task[] = [];
+  /** The first requests of new connections that have not joined the queue yet, oldest first. */
+  readonly #heldBack: { readonly task: Task; readonly untilMs: number }[] = [];
+  readonly #costly: Task[] = [];
   #waitingBytes = 0;
   /** How long requests have worked in this turn. */
   #spentMs = 0;
-  /** How much of that was for the queue of new connections. */
-  #newMs = 0;
-  #isSlowTaken = false;
-  #isNewTaken = false;
+  #hasCostlyRun = false;
   #hasAccepted = false;
-  /** When waiting requests last got a slice. */
+  /** When the queue last got a slice. */
   #servedMs = 0;
   #isEndPlanned = false;
 
-  constructor(clock: Clock, afterThisTurn: (task: () => void) => void) {
+  constructor(clock: Clock, afterThisTurn: (task: Task) => void) {
     this.#clock = clock;
     this.#afterThisTurn = afterThisTurn;
   }
 
-  /** Calls `work` at once if the slice of this turn has room, and else in a later turn. `isNew` is of its connection. */
-  run<T>(isNew: boolean, work: () => T | Promise<T>): T | Promise<T> {
-    const queue = isNew ? this.#new : this.#waiting;
-    if (queue.length === 0 && this.#spentMs < SLICE_MS && !(isNew && this.#isNewTaken)) {
-      this.#isNewTaken ||= isNew;
-      return this.#timed(work);
-    }
+  /** Calls `work` when it is the request's turn, which can be at once. `isFirst` marks the first request of a connection. */
+  run<T>(isFirst: boolean, work: () => T | Promise<T>): T | Promise<T> {
     this.#planEnd();
+    if (!isFirst && this.#queue.length === 0 && this.#spentMs < SLICE_MS) return this.#timed(work);
     return new Promise((resolve, reject) => {
-      queue.push(() => {
+      const task = (): void => {
         try {
           resolve(this.#timed(work));
         } catch (error) {
           reject(error);
         }
-      });
+      };
+      if (isFirst) this.#heldBack.push({ task, untilMs: this.#clock.nowMs() + MAX_DELAY_MS });
+      else this.#queue.push(task);
     });
   }
 
-  /** Runs a write with a body of this length like `run`. Rejects with an ApiError, without running it, if too many wait. */
-  async write<T>(isNew: boolean, bodyBytes: number, work: () => T | Promise<T>): Promise<T> {
+  /** Runs a write in the same way as `run`. If too many writes wait, it rejects with an ApiError and does not call `work`. */
+  async write<T>(isFirst: boolean, bodyBytes: number, work: () => T | Promise<T>): Promise<T> {
     if (this.#waitingBytes >= MAX_WAITING_BYTES) throw OVERLOADED;
     this.#waitingBytes += WRITE_BYTES + bodyBytes;
     try {
-      return await this.run(isNew, work);
+      return await this.run(isFirst, work);
     } finally {
       this.#waitingBytes -= WRITE_BYTES + bodyBytes;
     }
   }
 
-  /** Resolves when it is the turn of a slow request. */
+  /** Resolves when a costly request may run. */
   next(): Promise<void> {
     return new Promise((resolve) => {
-      this.#slow.push(resolve);
-      if (!this.#isSlowTaken) this.#grantSlow();
+      this.#costly.push(resolve);
+      if (!this.#hasCostlyRun) this.#runCostly();
     });
   }
 
   /**
-   * Notes a new connection. Node accepts only one in each turn, so the next turn stays short: a liveness check can be behind
-   * hundreds of others.
+   * Notes that a connection was accepted. Node accepts only one connection in each turn, and a liveness check can be behind
+   * hundreds of others in the system's backlog. The queue therefore pauses until a turn passes without a new connection.
    */
   accepted(): void {
     this.#hasAccepted = true;
   }
 
   #timed<T>(work: () => T): T {
-    this.#planEnd();
     const startMs = this.#clock.nowMs();
     try {
       return work();
@@ -106,9 +107,9 @@ export class Turns {
     }
   }
 
-  #grantSlow(): void {
-    const resolve = this.#slow.shift();
-    this.#isSlowTaken = resolve !== undefined;
+  #runCostly(): void {
+    const resolve = this.#costly.shift();
+    this.#hasCostlyRun = resolve !== undefined;
     if (resolve === undefined) return;
     resolve();
     this.#planEnd();
@@ -120,25 +121,29 @@ export class Turns {
     this.#afterThisTurn(this.#endTurn);
   }
 
-  /** Runs the first requests of a queue, at most so many, for one slice. */
-  #serve(queue: (() => void)[], most: number): void {
-    const endMs = this.#spentMs + SLICE_MS;
+  /** Moves the oldest first request to the queue, and all others that have been held back for long enough. */
+  #admitFirstRequests(nowMs: number): void {
+    const end = this.#heldBack.findIndex(({ untilMs }, index) => index > 0 && untilMs > nowMs);
+    for (const { task } of this.#heldBack.splice(0, end === -1 ? Infinity : end)) this.#queue.push(task);
+  }
+
+  #runSlice(): void {
+    this.#spentMs = 0;
     let count = 0;
-    while (count < Math.min(most, queue.length) && this.#spentMs < endMs) queue[count++]?.();
-    queue.splice(0, count);
+    while (count < this.#queue.length && this.#spentMs < SLICE_MS) this.#queue[count++]?.();
+    this.#queue.splice(0, count);
   }
 
   readonly #endTurn = (): void => {
-    const isAccepting = this.#hasAccepted && this.#clock.nowMs() - this.#servedMs < ACCEPT_MS;
+    const nowMs = this.#clock.nowMs();
+    const isAccepting = this.#hasAccepted && nowMs - this.#servedMs < MAX_DELAY_MS;
     this.#isEndPlanned = this.#hasAccepted = false;
     if (isAccepting) return this.#planEnd();
-    const share = Math.ceil(Math.max(this.#spentMs - this.#newMs, this.#new.length / MAX_TURNS_OF_NEW));
-    this.#isNewTaken = this.#new.length > 0;
-    this.#spentMs = 0;
-    this.#serve(this.#new, share);
-    this.#newMs = this.#spentMs;
-    this.#serve(this.#waiting, Infinity);
-    this.#grantSlow();
+    this.#admitFirstRequests(nowMs);
+    this.#runSlice();
+    this.#runCostly();
     this.#servedMs = this.#clock.nowMs();
+    // The next turn needs a fresh slice if this one has used time, and must continue if requests still wait.
+    if (this.#spentMs > 0 || this.#queue.length > 0 || this.#heldBack.length > 0) this.#planEnd();
   };
 }

@@ -33,26 +33,68 @@ test('one has each turn, in the order in which they asked', async () => {
   await shared.next();
 });
 
-test('however many new connections wait, others get most of the time, and the new ones are served too', async () => {
-  const turns: (() => void)[] = [];
-  let nowMs = 0;
-  const shared = new Turns({ ...systemClock, nowMs: () => nowMs }, (task) => turns.push(task));
-  const spentMs = { views: 0, batches: 0 };
-  const ask = (kind: keyof typeof spentMs, durationMs: number): void => {
-    const answer = shared.run(kind === 'views', () => {
-      nowMs += durationMs;
-      spentMs[kind] += durationMs;
+/** Clients that send their next request as soon as they have a response, at a server whose clock only advances by work. */
+class Load {
+  nowMs = 0;
+  readonly #tasks: (() => void)[] = [];
+  readonly #turns = new Turns({ ...systemClock, nowMs: () => this.nowMs }, (task) => this.#tasks.push(task));
+
+  /** `onServed` is called for each request, and returns whether the next one is again the first of a connection. */
+  client(isFirst: boolean, durationMs: number, onServed: (wasFirst: boolean) => boolean): void {
+    const served = this.#turns.run(isFirst, () => {
+      this.nowMs += durationMs;
+      return onServed(isFirst);
     });
-    void Promise.resolve(answer).then(() => nowMs < 1000 && ask(kind, durationMs));
-  };
-  for (let n = 0; n < 200; n++) ask('views', 0.1);
-  for (let n = 0; n < 8; n++) ask('batches', 3);
-  while (spentMs.views + spentMs.batches < 900) {
-    await new Promise(setImmediate);
-    turns.shift()?.();
+    // The next request arrives in the next turn.
+    void Promise.resolve(served).then((isNextFirst) =>
+      this.#tasks.unshift(() => this.client(isNextFirst, durationMs, onServed)),
+    );
   }
-  expect(spentMs.batches).toBeGreaterThan(750);
-  expect(spentMs.views).toBeGreaterThan(50);
+
+  async runUntil(endMs: number): Promise<void> {
+    while (this.nowMs < endMs) {
+      await new Promise(setImmediate);
+      for (const task of this.#tasks.splice(0)) task();
+    }
+  }
+}
+
+test('beside hundreds of clients without keep-alive, established connections get most of the time', async () => {
+  const load = new Load();
+  const served = { views: 0, batches: 0 };
+  const count = (kind: keyof typeof served) => () => {
+    served[kind]++;
+    return kind === 'views';
+  };
+  for (let n = 0; n < 200; n++) load.client(true, 0.1, count('views'));
+  for (let n = 0; n < 8; n++) load.client(false, 3, count('batches'));
+  await load.runUntil(1000);
+  expect(served.batches * 3).toBeGreaterThan(900);
+  expect(served.views).toBeGreaterThanOrEqual(2 * 200);
+});
+
+test('when thousands of clients reconnect, each gets its first response within a second', async () => {
+  const load = new Load();
+  let answered = 0;
+  const count = (wasFirst: boolean): boolean => {
+    if (wasFirst) answered++;
+    return false;
+  };
+  for (let n = 0; n < 2000; n++) load.client(true, 0.2, count);
+  await load.runUntil(1000);
+  expect(answered).toBe(2000);
+});
+
+test('a server with nothing else to do serves one new connection in each turn, without a delay', async () => {
+  const tasks: (() => void)[] = [];
+  const turns = new Turns(new VirtualClock(), (task) => tasks.push(task));
+  const served: number[] = [];
+  for (const n of [1, 2, 3]) void turns.run(true, () => served.push(n));
+  for (const expected of [[1], [1, 2], [1, 2, 3]]) {
+    tasks.shift()?.();
+    expect(served).toEqual(expected);
+  }
+  expect(tasks).toEqual([]);
 });
 
 test.each([
@@ -89,6 +131,8 @@ test.each([
     );
     const made = (): number => answered.filter((asked) => asked === path).length;
     const honest = await open();
+    // The first request of a connection waits for the end of a turn, which this test controls.
+    await honest.ask(requestText('GET', '/'));
     const waiting = await Promise.all(Array.from({ length: 4 }, open));
     for (const each of waiting) void each.ask(requestText('GET', path)).catch(() => {});
     await eventually(() => expect(made()).toBe(1));
