@@ -30,7 +30,7 @@ export interface Difference<Subject> {
 
 const A_KEY = /idempoten/i;
 const A_KEY_ELSEWHERE = /^(?!Idempotency-Key$).*[Ii]dempoten/;
-const A_NUMBER = /^-?[\d.]+(?:e\d)?$/;
+const A_NUMBER = /^-?\d+(?:[.e]\d+)?$/;
 const A_RANDOM_NUMBER = /^\?n(?:um)?=0\.731$/;
 
 const has = ({ added }: Case, name: RegExp, text = /^/): boolean =>
@@ -106,7 +106,17 @@ export const ofRequests: readonly Difference<Case>[] = [
     explains: (each, { before, now }) =>
       has(each, /^\?/, /^daily$/) && isRefused(before, /^400 invalid_query/) && isAccepted(now),
   },
+  {
+    from: '4d7a9ba5',
+    note: 'A value that is not a number, such as `?by=10.0.0.7`, got 400 as a misnamed amount',
+    explains: (each, { before, now }) =>
+      has(each, /^\?/, /^10\.0\.0\.7$/) && isRefused(before, /^400 invalid_amount/) && isAccepted(now),
+  },
 ];
+
+/** Whether a key of the shop comes again with another token, while the shop's own token is still valid. */
+const isOtherValidToken = ({ key, first, second, isTokenReplaced }: Sequence): boolean =>
+  key.startsWith('OWN') && first === 'shop' && second !== 'shop' && !isTokenReplaced;
 
 const isNumbered = ({ key }: Sequence): boolean => key.includes(';n=');
 
@@ -114,12 +124,12 @@ export const ofSequences: readonly Difference<Sequence>[] = [
   {
     from: 'ee53c80',
     note: 'Each restricted token has idempotency keys of its own',
-    explains: ({ again, first, second, key, server }, { now }) => {
-      // A token for other counters must not be able to say that a client is done.
-      const isOtherCaller = again === 'late' && first === 'shop' && ['main', 'wide'].includes(second);
+    explains: (each, { now }) => {
+      const { again, first, second, key, server } = each;
       // What that release has stored has no owner.
       const isOtherOwner = first !== second || (server === 'is upgraded' && second !== 'main');
-      return key.startsWith('OWN') && isOtherOwner && (again === 'other' || isOtherCaller) && isAccepted(now);
+      const isOtherRequest = key.startsWith('OWN') && isOtherOwner && again === 'other';
+      return (isOtherRequest || isOtherValidToken(each)) && isAccepted(now);
     },
   },
   {
@@ -131,7 +141,22 @@ export const ofSequences: readonly Difference<Sequence>[] = [
   {
     from: 'a7cf8b44',
     note: 'A retry counted twice if it came with another token',
-    explains: ({ again, first, second }, { before, now }) =>
-      again !== 'other' && first !== second && now.counted < before.counted,
+    explains: (each, { before, now }) =>
+      each.again !== 'other' &&
+      each.first !== each.second &&
+      !isOtherValidToken(each) &&
+      now.counted < before.counted,
+  },
+  {
+    from: '4d7a9ba5',
+    note: 'A request is no longer taken for a retry of a request from another restricted token that is still valid',
+    explains: (each, { before, now }) =>
+      each.again !== 'other' && isOtherValidToken(each) && isAccepted(now) && now.counted > before.counted,
+  },
+  {
+    from: '4d7a9ba5',
+    note: 'A late copy of a numbered request counted again if its token had been removed and the new token was for other counters',
+    explains: (each, { before, now }) =>
+      each.again === 'late' && isNumbered(each) && each.isTokenReplaced && now.counted < before.counted,
   },
 ];

@@ -227,8 +227,8 @@ describe.skipIf(!hasReleases)(`beside the last releases${releasesSuffix}`, async
         const comparison = new Comparison(ofSequences, isOnEtcd);
         for (const release of ORACLES) {
           for (const event of events) {
-            // Only the last release opens what today's server has stored.
-            if (event.server === 'is downgraded' && release !== ORACLES.at(-1)) continue;
+            // Only 0.2.0 and later releases open what today's server has stored.
+            if (event.server === 'is downgraded' && release === 'ee53c80') continue;
             const all = sequencesOf(operations, event);
             const from = event.server === 'is upgraded' ? release : 'today';
             const to = event.server === 'is downgraded' ? release : 'today';
