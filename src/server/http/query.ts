@@ -1,34 +1,36 @@
 /**
  * Decodes the parameters of a query.
  *
- * A parameter that would change a count is honoured or refused, never ignored. Other names are ignored: callers add some to
- * bypass caches, or for their logs.
+ * A parameter that would change a count is either honoured or refused, but never ignored. Other parameters are ignored,
+ * because callers add their own to bypass caches or to label their logs.
  */
+import { isIPv4 } from 'node:net';
 import { didYouMean } from '../../common/runtime/near-miss.ts';
 import { ApiError } from '../store/api-error.ts';
 import { fieldFrom } from './body.ts';
+import { fieldsIn } from './fields.ts';
 import type { Shape, ValuesOf } from './shape.ts';
 
 /** A parameter of the query, or a header. */
 export interface Parameter<T = unknown> extends Shape<T> {
   readonly description: string;
   readonly example: string | number | readonly string[];
-  /** Whether the query can have it several times. Then `decode` gets a list. */
+  /** Whether the parameter may occur several times. If so, `decode` gets a list of its values. */
   readonly isList?: boolean;
-  /** Matches all names that stand for it. */
+  /** Matches all names that are accepted for this parameter. */
   readonly spellings?: RegExp;
-  /** Likely wrong names, in lower case. Each is refused with a hint to the right one. */
+  /** Names that callers are likely to use by mistake, in lower case. They are refused with a hint at the correct name. */
   readonly alsoCalled?: readonly string[];
-  /** Whether the document omits it: it exists only to be refused, or repeats a header. */
+  /** Whether the OpenAPI document omits the parameter, because it exists only to be refused or duplicates a header. */
   readonly isUnlisted?: boolean;
 }
 
 export type Parameters = Readonly<Record<string, Parameter>>;
 
-/** Decodes the declared parameters, and refuses names that are mistakes for them. Throws an ApiError. */
+/** Decodes the declared parameters. Throws an ApiError for an invalid value, or for a name that is a typo of a declared one. */
 export function queryFrom<Query extends Parameters>(search: string, declared?: Query): ValuesOf<Query>;
 export function queryFrom(search: string, declared: Parameters = {}): object {
-  const given = [...new URLSearchParams(search)];
+  const given = fieldsIn(search);
   const values: Record<string, unknown> = {};
   for (const [name, parameter] of Object.entries(declared)) {
     const { schema, errors, decode, spellings, isList = false } = parameter;
@@ -55,19 +57,31 @@ function isMistakeFor(
 ): boolean {
   if (spellings !== undefined) return false;
   if (alsoCalled?.includes(word)) return schema['type'] !== 'integer' || isAmount(word, text);
-  // Words of their own differ at the start: `nonce`, `ounce`, `account`.
+  // A typo rarely affects the first letters, whereas unrelated words differ there: `nonce` and `ounce` are not typos of `once`.
   const start = name.slice(0, word.length > name.length ? 2 : 1);
   return word.startsWith(start) && didYouMean(word, [name]) !== '';
 }
 
-/** Whether a text is a number in any notation. `by=ann` is none, and `n=0.731` is a random number against caches. */
+/** Digits in groups of three with one kind of separator, as in `1,000,000`, or grouped as in India, as in `10,00,000`. */
+const GROUPED = String.raw`\d{1,3}([.,_' ])\d{3}(?:\1\d{3})*|\d{1,2}(?:,\d\d)+,\d{3}`;
+/** A number with a decimal point or comma and an optional exponent. A plus sign in a query is decoded as a space. */
+const NUMBER = new RegExp(
+  String.raw`^[-+ ]*(?:(?:\d+|${GROUPED})(?:[.,]\d*)?|[.,]\d+)(?:e[-+ ]?\d+)? *$`,
+  'i',
+);
+
+/**
+ * Whether the value of a parameter such as `by` is a number, which the caller probably meant as the amount. Names, dates,
+ * versions and IP addresses are not numbers, and `n=0.731` is the usual way to bypass a cache.
+ */
 function isAmount(word: string, text: string): boolean {
   if (/^n(?:um)?$/.test(word) && /^0\.\d{3,}$/.test(text)) return false;
-  // A query turns a plus sign into a space. Thousands and decimals are separated in many ways.
-  return /^[-+ ]*[.,]?\d[\d.,_' ]*(?:e[-+ ]?\d+)?$/i.test(text);
+  // One character cannot separate both thousands and decimals, as it would in `1.200.3`.
+  const hasAmbiguousSeparator = /([.,]).*\1(?:\d{0,2}|\d{4,}) *$/.test(text);
+  return NUMBER.test(text) && !hasAmbiguousSeparator && !isIPv4(text);
 }
 
-/** Decodes a list to its first text that is not empty. */
+/** Returns the first non-empty string in a list, or undefined if there is none. */
 export const firstText = (texts: unknown): string | undefined =>
   Array.isArray(texts)
     ? texts.find((text): text is string => typeof text === 'string' && text !== '')

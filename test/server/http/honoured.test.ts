@@ -18,6 +18,16 @@ test.each([
   'account=17',
   'mount=2',
   'by=ann',
+  'by=10.0.0.7',
+  'by=192.168.100.200',
+  'by=192.168.100.7',
+  'by=1.2.3',
+  'by=1.200.3',
+  'by=26.12.2026',
+  'by=2026-12-26',
+  'value=1,2,3',
+  'by=%2B49+170+1234567',
+  'step=3_1',
   'step=checkout',
   'n=0.731',
   'from=feed',
@@ -35,10 +45,37 @@ test.each([
   'value=9.99',
   'delta=0.125',
   'by=1,000',
+  'by=1.000.000',
+  'value=1.234,50',
+  'value=1,234,567.5',
+  'value=1+234,5',
+  'value=1,00,000',
+  'value=9,99',
+  'by=+5',
   'n=.5',
   'quantity=1e+3',
 ])('an increment with ?%s is refused', async (query) => {
   expect((await server.post(`/counter/incr/typo?${query}`)).status).toBe(400);
+});
+
+test.each([
+  ['idempotency keys', (text: string) => server.post(`/counter/incr/latin?idempotency_key=${text}`)],
+  ['visitors in a query', (text: string) => server.post(`/counter/incr/latin?once=q${text}`)],
+  [
+    'visitors in a form',
+    (text: string) =>
+      server.ask(
+        'POST',
+        '/counter/incr/latin',
+        { 'content-type': 'application/x-www-form-urlencoded' },
+        `once=f${text}`,
+      ),
+  ],
+])('%s with different bytes are different, even if the bytes are not UTF-8', async (_, send) => {
+  const texts = ['M%FCller', 'M%F6ller', 'M%C3%BCller', 'M%25FCller', 'M%EF%BF%BDller'];
+  const before = await value('latin');
+  for (const text of [...texts, ...texts, 'M%fcller']) expect((await send(text)).status).toBe(200);
+  expect(await value('latin')).toBe(before + texts.length);
 });
 
 describe('a view', () => {
