@@ -18,7 +18,7 @@ export class Connections {
     this.#afterThisTurn = afterThisTurn;
   }
 
-  /** Records a connection whose TLS handshake has begun. */
+  /** Records a connection whose TLS handshake has begun, so that a stopping server can close it. */
   addHandshake(socket: Socket): void {
     const client = clientOf(socket);
     this.#handshakes.set(client, socket);
@@ -45,7 +45,7 @@ export class Connections {
     this.#intakes.get(socket)?.ignore();
   }
 
-  /** The pending response of a connection. */
+  /** Returns the response that a connection is waiting for, or undefined if it is idle. */
   pending(socket: Duplex): ServerResponse | undefined {
     return this.#intakes.get(socket)?.response;
   }

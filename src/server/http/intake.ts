@@ -1,9 +1,10 @@
 /**
  * Feeds Node's HTTP parser one request at a time.
  *
- * The parser starts every request as soon as it has its head, however many responses are pending. So the rest of the
- * input waits in the socket, unread but for one buffer, until the system has taken the response. A client that reads
- * nothing costs one response, and the waiting requests of a client that leaves are never started.
+ * A client can pipeline many requests without reading any response. Node's parser would start each of them as soon as
+ * it has the headers, and buffer all responses. This class therefore leaves further input in the socket until the
+ * system has accepted the current response. A client that reads nothing costs the memory of one response, and the
+ * waiting requests of a client that disconnects are never started.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -14,16 +15,16 @@ export class Intake {
   readonly #parse: (bytes: Buffer) => void;
   readonly #end: () => void;
   readonly #emptyLine = new EmptyLine();
-  /** The present request, until it has fully arrived and its response has been sent. */
+  /** The current request, until it has fully arrived and its response has been sent. */
   #request: IncomingMessage | undefined;
   #response: ServerResponse | undefined;
-  /** The bytes of its body that are still missing; undefined if its head does not say. */
+  /** How many bytes of the request's body are still missing; undefined if it has no Content-Length. */
   #bodyBytes: number | undefined;
   /** Whether input waits in the socket. */
   #isWaiting = false;
   /**
-   * Whether the client has ended its side. Node learns this only after the response, because it then closes the
-   * connection.
+   * Whether the client has closed its sending side and Node's HTTP server has not been told yet. The server is only
+   * told after the response, because it would close the connection at once.
    */
   #hasEnded = false;
   #isIgnored = false;
@@ -46,7 +47,7 @@ export class Intake {
     return this.#response;
   }
 
-  /** Records a request whose head the parser has read. */
+  /** Records a request whose headers the parser has read. */
   addRequest(request: IncomingMessage, response: ServerResponse): void {
     const { 'content-length': length } = request.headers;
     this.#request = request;
@@ -88,7 +89,7 @@ export class Intake {
     }
   }
 
-  /** The length of the next piece for the parser. At most one head or request ends in it. */
+  /** Returns how many of these bytes the parser may get next, so that it cannot start a second request. */
   #endOfPiece(bytes: Buffer): number {
     if (this.#request?.complete === true) this.#request = undefined;
     if (this.#request === undefined || this.#bodyBytes === undefined) {
@@ -105,7 +106,7 @@ export class Intake {
     this.#passEnd();
     if (!this.#isWaiting) return;
     this.#isWaiting = false;
-    // Waiting input takes turns with other connections.
+    // Resuming in the next turn lets other connections go first.
     this.#afterThisTurn(() => this.#socket.resume());
   };
 
@@ -137,7 +138,10 @@ export class EmptyLine {
   /** Whether the bytes so far end with a line feed, or with a line feed and a carriage return. */
   #ending: 'text' | 'line' | 'return' = 'text';
 
-  /** The position after the first empty line; undefined without one. Pass the remaining bytes to the next call. */
+  /**
+   * Returns the position after the first empty line, or undefined if there is none. Pass the bytes after that position
+   * to the next call.
+   */
   endIn(bytes: Uint8Array): number | undefined {
     let ending = this.#ending;
     this.#ending = 'text';

@@ -2,8 +2,8 @@
  * Serves HTTP: checks every request and passes it to its route.
  *
  * The server listens before there is a store, and until then responds that it is starting. Every request passes the
- * same checks in the same order: form, path, method, origin, token, local address. Every error has the same form. A
- * stopping server first finishes the pending requests.
+ * same checks in the same order: syntax, path, method, origin, token and local address. Every error response has the
+ * same format. When the server stops, it first finishes the pending requests.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https';
@@ -39,10 +39,10 @@ export interface ServerOptions {
   readonly openApi: () => string;
   readonly maxConnections: number;
   readonly maxWatchers: number;
-  /** The most totals of a counter. */
+  /** The maximum number of per-node totals in one counter (`--max-nodes`). */
   readonly maxNodes: number;
   readonly timeouts: Timeouts;
-  /** The boot id of this process: letters and digits. */
+  /** A random id of this run of the process, made of letters and digits. */
   readonly bootId: string;
   readonly clock: Clock;
   /** Runs a task after all received requests have been handled. */
@@ -55,21 +55,22 @@ export interface ServerOptions {
 }
 
 export interface Timeouts {
-  /** For the head of a request, from its first byte or from the opening of the connection. */
+  /** The time allowed for the request line and headers, from their first byte or from the opening of the connection. */
   readonly headMs: number;
-  /** For a whole request. */
+  /** The time allowed for receiving a whole request. */
   readonly requestMs: number;
-  /** For the next request on a connection. */
+  /** How long an idle keep-alive connection stays open. */
   readonly idleMs: number;
-  /** For the next bytes of a request or a response, in either direction. */
+  /** How long a connection may go without any progress, in either direction, during a request or response. */
   readonly stallMs: number;
-  /** For the pending requests when the server stops. */
+  /** How long a stopping server waits for its pending requests. */
   readonly stopMs: number;
 }
 
 /**
- * Omits the CAs: if the server requested certificates, browsers would ask their users for one. Peers verify each
- * other as clients.
+ * Returns the TLS options without the CAs. With CAs, the server would have to request client certificates, and browsers
+ * would ask their users for one. Peers need no client certificates, because each verifies the other's server
+ * certificate when it connects.
  */
 const ownCertificate = ({ cert, key }: TlsMaterial): Pick<TlsMaterial, 'cert' | 'key'> => ({ cert, key });
 
@@ -83,10 +84,10 @@ function refuse(code: ErrorCode, reason: string): never {
   throw new ApiError(code, reason);
 }
 
-/** The part of a server that answers requests. */
+/** What the routes need to answer requests. It becomes available once the store is open. */
 export interface Served {
   readonly store: Store;
-  /** Undefined for stores whose servers have no peers. */
+  /** Undefined on etcd, where servers have no peers. */
   readonly cluster: Cluster | undefined;
   readonly state: LifeState;
 }
@@ -114,7 +115,7 @@ export class HttpServer {
       requestTimeout: timeouts.requestMs,
       keepAliveTimeout: timeouts.idleMs,
       connectionsCheckingInterval: Math.min(1000, timeouts.headMs),
-      // Node's own refusal would lack the error in the body.
+      // Node's own response to a missing Host header has no JSON error in its body, so target.ts checks the header.
       requireHostHeader: false,
     };
     const onRequest = (request: IncomingMessage, response: ServerResponse): void =>
@@ -128,7 +129,7 @@ export class HttpServer {
             onRequest,
           );
     this.#server.maxConnections = options.maxConnections;
-    // Closes stalled connections: otherwise a client that never reads its response would keep one for ever.
+    // Without this timeout, a client that never reads its response would keep its connection forever.
     this.#server.timeout = timeouts.stallMs;
     this.#server.on('connection', (socket: Socket) => {
       options.metrics.connection(socket);
@@ -176,7 +177,8 @@ export class HttpServer {
   listen(host: string, port: number): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject);
-      // With Node's backlog of 511, the system drops connections in a burst, and a liveness check with them.
+      // With Node's default backlog of 511, the system would drop connections during a burst, including liveness
+      // checks.
       this.#server.listen({ port, host, backlog: Math.max(511, this.#options.maxConnections) }, () => {
         const address = this.#server.address();
         if (typeof address !== 'object' || address === null) return resolve(port);
@@ -191,12 +193,12 @@ export class HttpServer {
     if (this.#server instanceof TlsServer) this.#server.setSecureContext(ownCertificate(tls));
   }
 
-  /** Starts to answer. Without a cluster, the routes about it are refused. */
+  /** Starts to answer requests from the store. If there is no cluster, the routes about peers are refused. */
   serve(served: Served): void {
     this.#served = served;
   }
 
-  /** Stops accepting connections. Resolves when the pending requests have been answered or given up. */
+  /** Stops accepting connections. Resolves when the pending requests have been answered, or `stopMs` has passed. */
   close(): Promise<void> {
     this.#isStopping = true;
     const { clock, timeouts } = this.#options;
@@ -268,7 +270,7 @@ export class HttpServer {
       await this.#turns.next();
       if (request.socket.destroyed) return undefined;
     }
-    // Reading the property throws if that part has not started.
+    // The getter throws an ApiError if the store or the cluster that the route needs is not available.
     if (route.needs !== undefined) void this.#context[route.needs];
     const exchange = { request, response, segment, search: query, grantNow };
     return route.answer(this.#context, exchange);
@@ -276,7 +278,7 @@ export class HttpServer {
 
   #replyTo(error: unknown, request: IncomingMessage): Reply | undefined {
     if (error instanceof ApiError) return errorReply(error);
-    // The client has left.
+    // The client disconnected before it had sent the whole request, so there is nobody to respond to.
     if (request.destroyed && !request.complete) return undefined;
     this.#options.onError(error);
     return errorReply(new ApiError('internal', 'internal error: see the log of the server'));
@@ -289,7 +291,7 @@ export class HttpServer {
     const cors = corsHeaders(this.#options.access, request);
     Object.assign(all, headers, cors);
     if (headers?.['vary'] && cors['vary']) all['vary'] = `${headers['vary']}, ${cors['vary']}`;
-    // The server does not read the rest of a body that is too long.
+    // The server does not read the rest of a body that is too long, so the connection cannot be reused.
     const isTooLong = status === 413 && !request.complete;
     if (isTooLong || this.#isStopping) all['connection'] = 'close';
     response.writeHead(status, all);

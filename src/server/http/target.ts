@@ -1,15 +1,15 @@
 /**
- * Reads the path, query and authority of a request.
+ * Reads the path, the query and the authority (host and port) of a request.
  *
- * A target can be a whole URL, as in requests to proxies; its authority then replaces the header Host (RFC 9112,
- * 3.2.2).
+ * The target in the request line can be a whole URL, as in requests to proxies. The authority of that URL then replaces
+ * the Host header (RFC 9112, 3.2.2).
  */
 import type { IncomingMessage } from 'node:http';
 import { type Authority, parseAuthority } from '../../common/runtime/authority.ts';
 import { ApiError } from '../store/api-error.ts';
 
 export interface Target {
-  /** Undefined if only the header Host names it. */
+  /** The host and port, if the request line has a whole URL. Otherwise undefined. */
   readonly authority: string | undefined;
   readonly path: string;
   /** The text after the question mark. */
@@ -32,12 +32,15 @@ export function targetFrom(url: string): Target {
   };
 }
 
-/** The authority of a request; undefined if it has none, as HTTP/1.0 permits. Throws an ApiError. */
+/**
+ * Returns the host and port that a request is for, or undefined if it names none, as HTTP/1.0 permits. Throws an
+ * ApiError if the request line or the Host header is invalid.
+ */
 export function authorityOf(request: IncomingMessage, target: Target): Authority | undefined {
   if (request.httpVersionMajor !== 1) {
     throw new ApiError('unsupported_version', 'the version of HTTP must be 1.1 or 1.0');
   }
-  // Up to Node 20.15, the parser accepts them.
+  // Up to Node 20.15, the parser lets bytes beyond ASCII through.
   if (NOT_IN_TARGETS.test(request.url ?? '')) {
     throw new ApiError('bad_request', 'the target of the request has bytes beyond ASCII');
   }
@@ -45,7 +48,7 @@ export function authorityOf(request: IncomingMessage, target: Target): Authority
   if (host === undefined && request.httpVersionMinor > 0) {
     throw new ApiError('bad_request', 'the header Host is missing');
   }
-  // Node keeps the first of several, but a proxy may have used another.
+  // Node keeps the first of several Host headers, but a proxy may have routed the request by another one.
   if (countOf(request, 'host') > 1) throw new ApiError('bad_request', 'there is more than one header Host');
   const text = target.authority ?? host;
   if (text === undefined) return undefined;

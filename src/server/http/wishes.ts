@@ -1,7 +1,7 @@
 /**
- * Recognizes requests for what a grow-only counter cannot do, and names the recipe for each.
+ * Recognizes unsupported requests, such as a reset, a decrement or a period, and names the recipe to use instead.
  *
- * An answer that ignored such a wish would look as if it had been granted.
+ * If the server ignored a parameter such as `?period=week`, its response would look like the count for that week.
  */
 import { ApiError } from '../store/api-error.ts';
 import type { Parameter } from './query.ts';
@@ -12,14 +12,16 @@ const RESET = `counters only grow, and none can be reset or deleted: use a new k
 const DECREMENT = `counters only grow: count what is taken back in a second one; ${recipe('Count down')}`;
 const PERIOD = `a counter has only its total of all time: put the period into the key; ${recipe('Count by day or week')}`;
 
-/** The message for a request that no route takes, if it asks for such a thing. */
+/** Returns advice if a request that matches no route looks like a decrement or a reset. Otherwise returns undefined. */
 export function wishOf(method: string, path: string): string | undefined {
   if (/\/(?:decr?|decrement|subtract)(?:\/|$)/i.test(path)) return DECREMENT;
   const isOverwrite = /^(?:DELETE|PUT|PATCH)$/.test(method) && /^\/count(?:ers?)?(?:\/|$)/.test(path);
   return isOverwrite || /\/(?:reset|delete|del|clear|set)(?:\/|$)/i.test(path) ? RESET : undefined;
 }
 
-/** A parameter that is refused if one of its values is such a wish. */
+/**
+ * Declares a parameter that is refused with `message` if one of its values matches a pattern, and is otherwise ignored.
+ */
 const refused = (spellings: RegExp, wish: RegExp, message: string): Parameter<undefined> => ({
   schema: { type: 'string' },
   errors: ['invalid_query'],
@@ -37,15 +39,15 @@ const refused = (spellings: RegExp, wish: RegExp, message: string): Parameter<un
 
 export const noReset = { reset: refused(/^reset$/i, /^(?:|1|true|yes|on)$/i, RESET) };
 
-/** A date, `7d`, `last_30_days` or `today`. */
+/** Matches a point or span of time, such as a date, `7d`, `last_30_days` or `today`. */
 const A_TIME =
   /^(?:\d{4}-\d\d(?:-\d\d)?|\d+(?:[hdwy]|mo)|(?:last|this|past|\d)[-_ \d]*(?:hour|day|week|month|year)s?|today|yesterday)$/i;
-/** The same, or `week` or `daily`. */
+/** Matches everything that `A_TIME` does, and also a bare unit such as `week` or `daily`. */
 const A_PERIOD = new RegExp(`${A_TIME.source}|^(?:(?:hour|day|week|month|year)(?:s|ly)?|daily)$`, 'i');
 
 /**
- * For routes that read. Other values are not refused: the `from=daily` of a newsletter, the `start=0` of a table, a time stamp
- * against caches.
+ * The parameters that routes which read refuse, because they ask for a period. Values that are not clearly a period are
+ * ignored, such as `from=daily` in a newsletter's link, `start=0` from a table, or a timestamp that bypasses a cache.
  */
 export const noPeriod = {
   ...noReset,

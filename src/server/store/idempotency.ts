@@ -1,24 +1,29 @@
 /**
- * Remembers the results of increments by idempotency key.
+ * Keeps the idempotency records: the results of increments, by the id of the request.
  *
- * A retry gets the same result and adds nothing. A record is kept for a window of time, counted from the first
- * request. The number of records and their bytes are bounded; no record is dropped within its window to make room for
- * another.
+ * retries.ts decides with these records whether a request is a retry. A record is kept for a window of time, counted
+ * from the first request. The number of records and their total size are limited. When a limit is reached, new keys are
+ * refused, because dropping a record early would let its retry count twice.
  */
 import { KeyOwners } from './key-owners.ts';
 import { packIntegers, unpackIntegers } from './packed-integers.ts';
 import type { IdempotencyLimits, Increment, ValidOwners } from './store.ts';
 
 export interface IdempotencyRecord {
-  /** Of the request's content. The same key with other content is another request, and an error. */
+  /** A hash of the request's content. A request with the same id and another fingerprint is refused. */
   readonly fingerprint: string;
-  /** The result of `valuesToKeep`: there can be a million records with thousands of values each. */
+  /**
+   * The counter values in the response, packed by `valuesToKeep` because there can be a million records with thousands
+   * of values each.
+   */
   readonly values: string;
   /** When the first request arrived, in milliseconds. */
   readonly timeMs: number;
-  /** On etcd: the slot of the server that received it, which a retry at another server repeats. */
+  /** On etcd, the node id of the server that received the request. Any server answers a retry with this node id. */
   readonly nodeId?: string;
-  /** On etcd: whether it was taken over from an earlier version. */
+  /**
+   * On etcd, whether the record was migrated from the layout with one key per total, which releases before 0.2.0 used.
+   */
   readonly isEarlier?: boolean;
 }
 
@@ -31,15 +36,17 @@ export const bytesOfRecord = (id: string, { fingerprint, values }: IdempotencyRe
   id.length + fingerprint.length + values.length;
 
 /**
- * Packs the last value of each counter, in the order in which the counters first occur. That is enough: a retry has
- * the same increments, and each raised its counter by its amount.
+ * Packs the values of a response for its record. Only the last value of each counter is kept, in the order in which the
+ * counters first occur. That is enough, because a retry repeats the amounts, and `valuesAfterEach` can subtract them
+ * again.
  */
 export function valuesToKeep(
   increments: readonly Increment[],
   values: readonly number[],
   hasCounted: readonly boolean[] = [],
 ): string {
-  // A visitor who has counted before raises nothing.
+  // An increment from a known visitor adds nothing, so earlier values cannot be derived from the amounts. All values
+  // are kept, followed by a flag for each increment that says whether it counted.
   if (increments.some(isOnce)) return packIntegers([...values, ...hasCounted.map(Number)]);
   if (increments.length === 1) return packIntegers(values);
   const last = new Map(increments.map(({ key }, index) => [key, values[index] ?? 0]));
@@ -48,15 +55,18 @@ export function valuesToKeep(
 
 const isOnce = ({ once }: Increment): boolean => once !== undefined;
 
-/** Restores which increments have counted. Undefined if all have, or the record is of an earlier version. */
+/**
+ * Returns for each increment whether it counted. Returns undefined if the record has no such flags, because the request
+ * has no visitors or an earlier release stored it.
+ */
 export function hasCountedFrom(increments: readonly Increment[], packed: string): boolean[] | undefined {
   const kept = increments.some(isOnce) ? unpackIntegers(packed).slice(increments.length) : [];
   return kept.length === 0 ? undefined : kept.map(Boolean);
 }
 
 /**
- * Restores the value after each increment from the packed ones. Records of earlier versions have the value after each
- * increment, which is the same if each counter occurs once.
+ * Returns the value after each increment from a record's packed values. If the record has a value for every increment,
+ * those values are returned. Otherwise it has the last value of each counter, and the amounts are subtracted from it.
  */
 export function valuesAfterEach(increments: readonly Increment[], packed: string): readonly number[] {
   const kept = unpackIntegers(packed);
@@ -71,7 +81,7 @@ export function valuesAfterEach(increments: readonly Increment[], packed: string
   return backwards.toReversed();
 }
 
-/** A request of a client that numbers its requests: `k3f9qz;n=17;done=15`. */
+/** The parts of a numbered idempotency key, such as `k3f9qz;n=17;done=15`. */
 interface Numbered {
   readonly client: string;
   readonly number: number;
@@ -102,18 +112,21 @@ interface NumberedRecord {
 }
 
 /**
- * The committed records by idempotency key, oldest first.
+ * The committed records by id, oldest first.
  *
- * A client that numbers its requests says in each key which outcomes it knows. Their records are dropped, and late
- * copies of these requests are recognized by their numbers. The newest record of a client says all this, so it
- * survives a restart like the record itself.
+ * A client that numbers its requests says in each key up to which number it knows the outcomes. The records of those
+ * requests are dropped, and late copies of them are recognized by their numbers. That number needs no storage of its
+ * own to survive a restart, because it is part of the id of the client's newest record.
  */
 export class IdempotencyRecords {
   readonly #byId = new Map<string, KeptRecord>();
   readonly #clients = new Map<string, NumberingClient>();
   readonly #owners = new KeyOwners();
   #limits: IdempotencyLimits;
-  /** The ends of a list by age. The Map has that order too, but to find its first entry, V8 passes all deleted ones. */
+  /**
+   * The ends of a linked list of the records by age. `#byId` has the same order, but V8 finds the first entry of a Map
+   * only by skipping all deleted entries, which is slow.
+   */
   #oldest: KeptRecord | undefined;
   #newest: KeptRecord | undefined;
   #bytes = 0;
@@ -130,13 +143,13 @@ export class IdempotencyRecords {
     this.#limits = limits;
   }
 
-  /** The record of an id whose window has not passed. */
+  /** Returns the record with this id, or undefined if there is none or it has expired. */
   get(id: string, nowMs: number): IdempotencyRecord | undefined {
     const record = this.#byId.get(id)?.record;
     return record !== undefined && this.#isFresh(record, nowMs) ? record : undefined;
   }
 
-  /** The owners whose tokens are not valid, and that can have a record whose window has not passed. */
+  /** Returns the owners whose tokens have been removed, and that can still have a record which has not expired. */
   removedOwners(valid: ValidOwners, nowMs: number): readonly string[] {
     return this.#owners.removedSince(nowMs - this.#limits.windowMs, valid);
   }
@@ -175,8 +188,9 @@ export class IdempotencyRecords {
   }
 
   /**
-   * Adds a record as the newest, replacing one with the same id, unless its client knows the outcome. `segment` is the
-   * log segment that has it, if any.
+   * Adds a record as the newest, and replaces any record with the same id. Does nothing if the request's client has
+   * already said that it knows the outcome. On a disk, `segment` is the number of the log segment that contains the
+   * record.
    */
   set(id: string, record: IdempotencyRecord, segment = 0): void {
     const numbered = numberedFrom(id);
@@ -187,12 +201,14 @@ export class IdempotencyRecords {
     if (before === undefined && numbered !== undefined) this.#note(id, numbered);
   }
 
-  /** Adds a record of any age, unless a later one has the same id. */
+  /**
+   * Adds a record that was read from the log, unless a newer record has the same id. Call `sort` after the last one.
+   */
   restore(id: string, record: IdempotencyRecord, segment: number): void {
     if ((this.#byId.get(id)?.record.timeMs ?? 0) <= record.timeMs) this.set(id, record, segment);
   }
 
-  /** The ids of records that only earlier segments have, by segment. */
+  /** Returns the ids of the records that exist only in log segments before `segment`, grouped by segment. */
   idsBefore(segment: number): Map<number, string[]> {
     const ids = new Map<number, string[]>();
     for (const [id, kept] of this.#byId) {
@@ -204,13 +220,13 @@ export class IdempotencyRecords {
     return ids;
   }
 
-  /** Notes that a later segment also has a record. */
+  /** Notes that a record has been copied into a later log segment. */
   moveTo(id: string, segment: number): void {
     const kept = this.#byId.get(id);
     if (kept !== undefined) kept.segment = Math.max(kept.segment, segment);
   }
 
-  /** Moves later times back to `nowMs`. Returns whether there were any. */
+  /** Sets the time of every record that is later than `nowMs` to `nowMs`. Returns whether there was such a record. */
   endAt(nowMs: number): boolean {
     let wasAny = false;
     for (const kept of this.#byId.values()) {
@@ -236,12 +252,18 @@ export class IdempotencyRecords {
     return [...this.#byId.keys()];
   }
 
-  /** All records, oldest first. To `set` them in this order and then to `restoreDone` gives the same state. */
+  /**
+   * Returns all records, oldest first. Passing them to `set` in this order, and then calling `restoreDone`, rebuilds
+   * this state.
+   */
   all(): readonly { readonly id: string; readonly record: IdempotencyRecord }[] {
     return [...this.#byId.values()];
   }
 
-  /** What each client has said that it knows. The record that said so can have expired before others of the client. */
+  /**
+   * Returns the `done` number of each numbering client. A snapshot needs these numbers, because the record that carried
+   * a number can expire before other records of the same client.
+   */
   allDone(): (readonly [client: string, done: number])[] {
     return Array.from(this.#clients, ([name, { done }]) => [name, done]);
   }
@@ -267,11 +289,15 @@ export class IdempotencyRecords {
     this.#trim(name);
   }
 
-  /** Drops a client's first records while they are done or have expired, and the client with its last. */
+  /**
+   * Drops a client's oldest records for as long as they are done or have expired. Forgets the client when it has no
+   * record left.
+   */
   #trim(name: string): void {
     const client = this.#clients.get(name);
     if (client === undefined) return;
-    // Commits are nearly in the order of the numbers. A record behind a later one waits for that.
+    // Requests commit nearly in the order of their numbers. A record that is done, but is queued behind one that is
+    // not, is dropped later.
     for (; client.first !== undefined; client.first = client.first.next) {
       const kept = this.#byId.get(client.first.id);
       if (kept === undefined) continue;
@@ -311,6 +337,6 @@ interface KeptRecord {
   older: KeptRecord | undefined;
   newer: KeptRecord | undefined;
   record: IdempotencyRecord;
-  /** The newest log segment that has it. */
+  /** The newest log segment that contains the record. */
   segment: number;
 }

@@ -1,9 +1,12 @@
 /**
  * Decides what an increment and a merge do, without I/O. retries.ts decides beforehand whether an increment is a retry.
  *
- * Both engines use these functions, and differ in where their log is. A disk decides first and logs the result. On etcd,
- * every server decides each request of the log, so a change of any outcome here needs a new format there (etcd/entry.ts).
- * Each function throws an ApiError to refuse, and changes nothing: the engine stores what it returns.
+ * Both engines use these functions. The disk engine decides first and then logs the result. The etcd engine logs the
+ * request, and every server decides it when it applies the log. All servers must reach the same outcome, so changing an
+ * outcome here requires a new log format on etcd (etcd/entry.ts).
+ *
+ * The functions change nothing themselves: the engine stores what they return. They refuse a request by throwing an
+ * ApiError.
  */
 import {
   changedParts,
@@ -21,18 +24,18 @@ import type { RecordView } from './retries.ts';
 import type { Increment, StoreLimits } from './store.ts';
 import { visitorHash } from './visitors.ts';
 
-/** The state after all earlier requests, as an engine shows it to the next one. */
+/** The state that a request is decided against, which includes the effects of all earlier requests. */
 export interface StoreView extends RecordView {
   identity(): Identity;
   /** The number of counters. */
   counters(): number;
   stateOf(key: string): CounterState | undefined;
   hasVisitor(hash: string): boolean;
-  /** The entry that remembers a visitor of a counter from now on. */
+  /** Returns the encoded entry that the engine must store to remember this visitor of the counter. */
   visitOf(key: string, hash: string): string;
 }
 
-/** The increments with the hash of each visitor as `once`. No engine stores the text. */
+/** Returns the increments with each visitor's text replaced by its hash, so that no engine stores the text. */
 export const withHashes = (increments: readonly Increment[]): readonly Increment[] =>
   increments.some(({ once }) => once !== undefined)
     ? increments.map((each) =>
@@ -43,16 +46,19 @@ export const withHashes = (increments: readonly Increment[]): readonly Increment
 interface Incremented {
   /** The changed counters. */
   readonly states: ReadonlyMap<string, CounterState>;
-  /** How many of them are new. */
+  /** How many of the changed counters are new. */
   readonly added: number;
   /** The entries of the visitors who count for the first time, by hash. */
   readonly visits: ReadonlyMap<string, string>;
-  /** The value after each increment, and whether it counts. */
+  /** The counter's value after each increment. `hasCounted` is false for an increment from a known visitor. */
   readonly values: readonly number[];
   readonly hasCounted: readonly boolean[];
 }
 
-/** Decides the increments of one request, from `withHashes`. All count or none does, apart from known visitors. */
+/**
+ * Decides the increments of one request, which must have passed through `withHashes`. Increments from known visitors
+ * are skipped. If any other increment is refused, none counts.
+ */
 export function increment(
   view: StoreView,
   increments: readonly Increment[],
@@ -90,10 +96,10 @@ export function increment(
 
 interface Merged {
   readonly state: CounterState;
-  /** The parts that have changed. If there are none, there is nothing to store. */
+  /** The totals and the lower bound that the merge has changed. If this is empty, there is nothing to store. */
   readonly changes: GCounter;
   readonly isNew: boolean;
-  /** Set if the parts have a larger total under the store's own replica id: it continues under this one. */
+  /** The store's new identity, if the merge brought a larger total under its own replica id. Otherwise undefined. */
   readonly identity: Identity | undefined;
 }
 

@@ -1,40 +1,48 @@
 /**
- * Defines the port between the HTTP handlers and the engines.
+ * Defines the interface between the HTTP handlers and the storage engines.
  *
  * An engine is a folder beside this file that implements `Store` and passes the conformance suite
- * (test/server/store/conformance.ts). Every engine guarantees: acknowledged or visible increments are never lost; retries
- * with the same idempotency key count once; a read includes all writes that were acknowledged before it began; values
- * never fall. Every method can reject with an ApiError; unless that is `unknown_outcome`, nothing has changed.
+ * (test/server/store/conformance.ts). Every engine gives these guarantees. An increment that was acknowledged or seen
+ * by a reader is never lost. Retries with the same idempotency key count once. A read includes all writes that were
+ * acknowledged before it began. Values never fall.
+ *
+ * Every method can reject with an ApiError. Nothing has changed in that case, unless the code is `unknown_outcome`.
  */
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import type { VisitorLimits } from './visitors.ts';
 
 export interface Store {
-  /** The node id of this server; on etcd, the slot that it holds or held last. */
+  /** The node id of this server. On etcd, it is the name of the slot that the server holds, or held last. */
   readonly nodeId: string;
-  /** A short name of its disk, which no other disk has. Undefined for engines whose servers share everything. */
+  /**
+   * A short, unique name for the data directory, which clients can put into idempotency keys. Undefined on etcd, where
+   * every server recognizes every retry.
+   */
   readonly disk?: string;
   /**
-   * Whether a request whose idempotency key names a disk is for this server. That is so if its disk has or had the name,
-   * or knows the request. Undefined where `disk` is.
+   * Whether this server may handle a request whose idempotency key names `disk`. It may if its own disk has or had that
+   * name, or if it has a record with this `id`. Undefined on etcd.
    */
   readonly isFor?: (disk: string, id: string) => boolean;
   /** How long, and by which servers, retries are recognized. */
   readonly memory: IdempotencyMemory;
   /**
-   * Adds to all of the counters or to none. A retry (same idempotency key and fingerprint) at any server in the scope
-   * of `memory` resolves with the same result and adds nothing. Rejects with `overflow`, `too_many_counters`,
-   * `too_many_idempotency_keys`, `idempotency_key_reused`, `read_only` or `unknown_outcome`. Rejects with `forbidden`
-   * past a `maxAmount`.
+   * Applies all increments or none. A retry (see retries.ts) at any server in the scope of `memory` resolves with the
+   * result of the first attempt and adds nothing. Rejects with `overflow`, `too_many_counters`,
+   * `too_many_idempotency_keys`, `idempotency_key_reused`, `read_only` or `unknown_outcome`, and with `forbidden` if an
+   * increment exceeds its `maxAmount`.
    */
   increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted>;
   /**
-   * Merges totals by replica id into a counter by taking the larger of each; LOWER_BOUND names a lower bound.
-   * Resolves with the merged counter. Rejects with `invalid_nodes`, `overflow`, `too_many_counters`,
-   * `too_many_nodes`, `read_only` or `unknown_outcome`.
+   * Merges totals into a counter by taking the larger total for each replica id. The special id `LOWER_BOUND` carries a
+   * lower bound for the value. Resolves with the merged counter. Rejects with `invalid_nodes`, `overflow`,
+   * `too_many_counters`, `too_many_nodes`, `read_only` or `unknown_outcome`.
    */
   merge(key: string, parts: GCounter): Promise<NamedCounter>;
-  /** Raises the value of a counter to a lower bound if it is smaller. Resolves with the value. Rejects like `merge`. */
+  /**
+   * Raises the value of a counter to `lowerBound` if it is smaller, and resolves with the value. Rejects with the same
+   * codes as `merge`.
+   */
   raiseTo(key: string, lowerBound: number): Promise<number>;
   /** Resolves with a counter. One that was never incremented is 0 and has no totals. */
   read(key: string): Promise<NamedCounter>;
@@ -44,35 +52,35 @@ export interface Store {
    */
   list(prefix: string, after: string | undefined, limit: number): Promise<readonly NamedCounter[]>;
   /**
-   * Resolves with the `limit` largest counters whose keys begin with `prefix`, largest first; equal ones in the order
-   * of their keys. All values are from one moment after the call, however long the scan takes. Waiting calls with the
-   * same arguments share a scan. Rejects with `too_many_requests` if too many others wait; on etcd also with
-   * `unavailable`.
+   * Resolves with the `limit` largest counters whose keys begin with `prefix`. The largest comes first, and equal
+   * values are sorted by key. All values are from one moment after the call, however long the scan takes. Waiting calls
+   * with the same arguments share a scan. Rejects with `too_many_requests` if too many scans wait, and on etcd also
+   * with `unavailable`.
    */
   largest(prefix: string, limit: number): Promise<readonly NamedCounter[]>;
   /**
-   * Resolves with the first `limit` counters that have changed since a position, or with only the latest position if
-   * the given one is undefined or too old. Watchers call this again and again; those with the same position and
-   * prefix share a call.
+   * Resolves with the first `limit` counters that have changed since `position`. If `position` is undefined or too old,
+   * the result has only the latest position. Watchers call this repeatedly, and watchers with the same position and
+   * prefix share one call.
    */
   changesAfter(position: number | undefined, prefix: string, limit: number): Promise<Changes>;
   /**
-   * Yields a copy of everything at one moment, for `restoreBackup`, while the store continues. Undefined for engines
-   * with backups of their own.
+   * Yields a backup of the whole store as of one moment, while the store keeps serving. `restoreBackup` reads it.
+   * Undefined on etcd, which has its own backups.
    */
   readonly backup?: () => AsyncGenerator<Buffer, void, void>;
-  /** Resolves with the slots of all servers on the same counters. Undefined for engines without slots. */
+  /** Resolves with the slots of all servers that share these counters on etcd. Undefined for a disk. */
   readonly slots?: () => Promise<readonly Slot[]>;
   health(): Promise<Health>;
 }
 
-/** A counter with everything that merges. */
+/** A counter with its key, its value, and the totals and lower bound that a merge needs. */
 export interface NamedCounter {
   readonly key: string;
   readonly value: number;
   /** The totals by replica id, in the order of the ids. Each access can build a new map. */
   readonly nodes: GCounter;
-  /** 0 if no client has set one. */
+  /** The minimum value that `POST /sync` or a merge has set; 0 if there is none. */
   readonly lowerBound: number;
 }
 
@@ -80,22 +88,28 @@ export interface Increment {
   readonly key: string;
   /** A positive safe integer. */
   readonly amount: number;
-  /** A text for a visitor: further increments of the counter with the same text do not count for some days. */
+  /**
+   * Identifies a visitor. Further increments of this counter with the same text do not count while the visitor is
+   * remembered.
+   */
   readonly once?: string;
   /**
-   * The most that the request's token may add to this counter in all. The store checks it, because only the store knows
-   * which increments count.
+   * The most that the request's token may add to this counter in the whole request. The store checks the limit, because
+   * only the store knows which increments come from known visitors and do not count.
    */
   readonly maxAmount?: number;
 }
 
 /** The result of increments. */
 export interface Counted {
-  /** The node id of the server that first received them. */
+  /** The node id of the server that first received the increments. */
   readonly nodeId: string;
   /** The value of each counter after its increment, in the order of the increments. */
   readonly values: readonly number[];
-  /** Whether each has counted, in the same order. Undefined if all have. */
+  /**
+   * Whether each increment counted, in the same order. An increment from a known visitor does not. Undefined if all
+   * counted.
+   */
   readonly hasCounted?: readonly boolean[] | undefined;
 }
 
@@ -119,19 +133,23 @@ export interface ValidOwners {
 
 /** Which servers remember idempotency keys, and for how long. */
 export interface IdempotencyMemory {
-  /** This server only, or every server on the same counters. */
+  /** `server` if only this server recognizes a retry, and `store` if every server that shares the counters does. */
   readonly scope: 'server' | 'store';
-  /** At least this long after the first request with a key. */
+  /** A key is remembered for at least this long after its first request. */
   readonly windowMs: number;
   /** How long visitors are remembered for `Increment.once`. */
   readonly onceWindowMs: number;
 }
 
-/** Positions number the changes of all counters during one run of the process. */
+/**
+ * The counters that have changed since a position. A position is a sequence number for the changes of all counters, and
+ * is only valid during one run of the process.
+ */
 export interface Changes {
   /**
-   * Each changed counter with the prefix, once, with its present value, in the order of the latest changes. Undefined
-   * if the changes are no longer known: the reader must list the counters.
+   * The changed counters with the requested prefix, each listed once with its current value, in the order of their
+   * latest changes. Undefined if the store no longer knows the changes, in which case the reader must list the counters
+   * again.
    */
   readonly counters: readonly ChangedCounter[] | undefined;
   /** After reading `counters`, a reader knows everything up to this position. */
@@ -146,7 +164,7 @@ export interface ChangedCounter extends NamedCounter {
 export interface IdempotencyLimits {
   /** How long a record is kept. */
   readonly windowMs: number;
-  /** How many records are kept. Their bytes are bounded in proportion. */
+  /** The maximum number of records. Their total size is limited in proportion. */
   readonly maxIdempotencyRecords: number;
 }
 
@@ -157,12 +175,15 @@ export interface StoreLimits extends IdempotencyLimits, VisitorLimits {
   readonly maxNodes: number;
 }
 
-/** A name that servers on etcd have, one after the other. */
+/**
+ * A node id such as `node-2` that one server on etcd holds at a time. When that server stops, another can take the
+ * slot.
+ */
 export interface Slot {
   readonly slot: string;
   /** The address of the server that holds it, if any. */
   readonly heldBy: string | undefined;
-  /** Whether only earlier versions had the name, and can no longer count under it. */
+  /** Whether the slot was only used by releases before 0.2.0, which can no longer count under it. */
   readonly isRetired: boolean;
 }
 
@@ -173,7 +194,7 @@ export interface Health {
   readonly fault?: Fault | undefined;
   readonly counters: number;
   readonly idempotencyRecords: number;
-  /** The visitors that are remembered. */
+  /** The number of visitors that are remembered. */
   readonly visitors: number;
   /** The length of the log in bytes. */
   readonly logBytes: number;
@@ -183,8 +204,9 @@ export interface Health {
 
 export interface Fault {
   /**
-   * In this order: the disk does not store anything; etcd does not respond; etcd is full, so only reads work; etcd is
-   * healthy, but the server waits for its slot, or what earlier versions have stored there is not taken over.
+   * `read-only`: the disk does not store anything. `etcd-unavailable`: etcd does not respond. `etcd-full`: etcd is out
+   * of space, so only reads work. `no-slot`: etcd is healthy, but the server is waiting for its slot or for the
+   * migration of data from an earlier release.
    */
   readonly code: 'read-only' | 'etcd-unavailable' | 'etcd-full' | 'no-slot';
   readonly message: string;
