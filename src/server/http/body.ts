@@ -11,6 +11,7 @@ import { DecodeError } from '../../common/runtime/decode.ts';
 import { parseJson } from '../../common/runtime/json.ts';
 import { utf8Text } from '../../common/runtime/utf8.ts';
 import { ApiError } from '../store/api-error.ts';
+import { fieldsIn } from './fields.ts';
 import type { Schema } from './shape.ts';
 
 export const MAX_BODY_BYTES = 65_536;
@@ -41,7 +42,7 @@ export const readBody = (
  * Parses a body from `readBody` as JSON or as a form. An empty body gives `{}`. Throws an ApiError if it is malformed.
  */
 export const decodeBody = (request: IncomingMessage, bytes: Buffer, schema: Schema): unknown =>
-  isOfType(FORM_TYPE, request) ? fieldsOfForm(bytes.toString(), schema) : jsonFrom(bytes);
+  isOfType(FORM_TYPE, request) ? fieldsOfForm(bytes.toString('latin1'), schema) : jsonFrom(bytes);
 
 function jsonFrom(bytes: Buffer): unknown {
   if (bytes.length === 0) return {};
@@ -141,7 +142,7 @@ function fieldsOfForm(text: string, { properties }: Schema): Readonly<Record<str
   if (/^\s*[[{]/.test(text)) {
     throw new ApiError('invalid_body', 'the body is JSON, not a form: send Content-Type: application/json');
   }
-  const fields = [...new URLSearchParams(text)];
+  const fields = fieldsIn(text);
   const names = new Set(fields.map(([name]) => name));
   if (names.size < fields.length)
     throw new ApiError('invalid_body', 'the form has the same field more than once');

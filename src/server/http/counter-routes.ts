@@ -11,7 +11,7 @@ import type { Parameter } from './query.ts';
 import { counterJson, jsonReply, partsJson, type Reply } from './reply.ts';
 import { json, key, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, TOTAL, wholeNumber } from './shape.ts';
-import { noPeriod } from './wishes.ts';
+import { noPeriod } from './unsupported-requests.ts';
 
 /** An example counter for the OpenAPI document. */
 export const counter = { key: 'likes', value: 8, nodes: { 'node-1': 5, 'node-2': 3 } };

@@ -16,7 +16,7 @@ import { jsonReply, type Reply, valueAfter } from './reply.ts';
 import { type Context, type Exchange, type HeaderDocs, json, key, type RequestBody, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, wholeNumber } from './shape.ts';
 import type { Grant } from './tokens.ts';
-import { noReset } from './wishes.ts';
+import { noReset } from './unsupported-requests.ts';
 
 const howMany = wholeNumber(
   'the amount',

@@ -10,7 +10,7 @@ import type { Parameter } from './query.ts';
 import { counterJson, jsonReply, type Reply } from './reply.ts';
 import { json, route } from './route.ts';
 import { NAME, nameOf } from './shape.ts';
-import { noPeriod } from './wishes.ts';
+import { noPeriod } from './unsupported-requests.ts';
 
 const somePrefix = nameOf('the prefix', 'invalid_prefix', 'The prefix that the keys must begin with.');
 

@@ -185,10 +185,10 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
       // Routes that do not use the store, such as health checks and messages from peers, are never queued. Costly
       // routes have already waited in server.ts.
       if (!rest.isWrite && (rest.needs !== 'store' || rest.isCostly)) return work();
-      const isNew = request.socket.bytesWritten === 0;
+      const isFirst = request.socket.bytesWritten === 0;
       return rest.isWrite
-        ? context.turns.write(isNew, bytes?.length ?? 0, work)
-        : context.turns.run(isNew, work);
+        ? context.turns.write(isFirst, bytes?.length ?? 0, work)
+        : context.turns.run(isFirst, work);
     },
   };
 }

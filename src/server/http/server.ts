@@ -27,7 +27,7 @@ import { routeOf } from './routes.ts';
 import { authorityOf, type Target, targetFrom } from './target.ts';
 import { Turns } from './turns.ts';
 import { Watchers } from './watchers.ts';
-import { wishOf } from './wishes.ts';
+import { adviceFor } from './unsupported-requests.ts';
 
 export interface ServerOptions {
   readonly access: Access;
@@ -159,7 +159,8 @@ export class HttpServer {
         return serving().#served?.store ?? refuse('starting', 'the server is starting');
       },
       get cluster() {
-        const reason = 'the counters of this server are in etcd: it has no peers; see /slots';
+        const reason =
+          'this server has no peers, because its counters are in etcd; GET /slots lists the other servers';
         return this.store && (serving().#served?.cluster ?? refuse('not_supported', reason));
       },
       clock,
@@ -202,10 +203,10 @@ export class HttpServer {
   close(): Promise<void> {
     this.#isStopping = true;
     const { clock, timeouts } = this.#options;
-    const patience = clock.after(timeouts.stopMs, () => this.#server.closeAllConnections());
+    const timeout = clock.after(timeouts.stopMs, () => this.#server.closeAllConnections());
     return new Promise((resolve) => {
       this.#server.close(() => {
-        patience.cancel();
+        timeout.cancel();
         resolve();
       });
       this.#context.watchers.close();
@@ -250,7 +251,7 @@ export class HttpServer {
     const { method = '' } = request;
     if (found === undefined) {
       const hint = /^\/(?:counter|badge|views)\/.*\//.test(path) ? ': a slash in a key is written %2F' : '';
-      throw new ApiError('not_found', wishOf(method, path) ?? `there is nothing at ${path}${hint}`);
+      throw new ApiError('not_found', adviceFor(method, path) ?? `there is nothing at ${path}${hint}`);
     }
     const { route, segment } = found;
     if (method === 'OPTIONS' && access.allowedOrigins.length > 0) {
@@ -261,7 +262,7 @@ export class HttpServer {
       const allow = route.method === 'GET' ? 'GET, HEAD' : route.method;
       throw new ApiError(
         'method_not_allowed',
-        (route.isWrite && method === 'GET' ? undefined : wishOf(method, path)) ?? `${path} takes ${allow}`,
+        (route.isWrite && method === 'GET' ? undefined : adviceFor(method, path)) ?? `${path} takes ${allow}`,
         { allow },
       );
     }
@@ -281,7 +282,7 @@ export class HttpServer {
     // The client disconnected before it had sent the whole request, so there is nobody to respond to.
     if (request.destroyed && !request.complete) return undefined;
     this.#options.onError(error);
-    return errorReply(new ApiError('internal', 'internal error: see the log of the server'));
+    return errorReply(new ApiError('internal', "internal error: see the server's log"));
   }
 
   #send(request: IncomingMessage, response: ServerResponse, { status, type, body, headers }: Reply): void {

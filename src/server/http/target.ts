@@ -42,7 +42,10 @@ export function authorityOf(request: IncomingMessage, target: Target): Authority
   }
   // Up to Node 20.15, the parser lets bytes beyond ASCII through.
   if (NOT_IN_TARGETS.test(request.url ?? '')) {
-    throw new ApiError('bad_request', 'the target of the request has bytes beyond ASCII');
+    throw new ApiError(
+      'bad_request',
+      'the URL of the request has characters that are not ASCII; percent-encode them',
+    );
   }
   const { host } = request.headers;
   if (host === undefined && request.httpVersionMinor > 0) {

@@ -5,6 +5,7 @@
  * from the first request. The number of records and their total size are limited. When a limit is reached, new keys are
  * refused, because dropping a record early would let its retry count twice.
  */
+import assert from 'node:assert';
 import { KeyOwners } from './key-owners.ts';
 import { packIntegers, unpackIntegers } from './packed-integers.ts';
 import type { IdempotencyLimits, Increment, ValidOwners } from './store.ts';
@@ -49,8 +50,14 @@ export function valuesToKeep(
   // are kept, followed by a flag for each increment that says whether it counted.
   if (increments.some(isOnce)) return packIntegers([...values, ...hasCounted.map(Number)]);
   if (increments.length === 1) return packIntegers(values);
-  const last = new Map(increments.map(({ key }, index) => [key, values[index] ?? 0]));
+  const last = new Map(increments.map(({ key }, index) => [key, valueAt(values, index)]));
   return packIntegers([...last.values()]);
+}
+
+function valueAt(values: readonly number[], index: number): number {
+  const value = values[index];
+  assert(value !== undefined, 'every counter of a request has a value');
+  return value;
 }
 
 const isOnce = ({ once }: Increment): boolean => once !== undefined;
@@ -72,9 +79,10 @@ export function valuesAfterEach(increments: readonly Increment[], packed: string
   const kept = unpackIntegers(packed);
   if (kept.length >= increments.length) return kept.slice(0, increments.length);
   const keys = [...new Set(increments.map(({ key }) => key))];
-  const last = new Map(keys.map((key, index) => [key, kept[index] ?? 0]));
+  const last = new Map(keys.map((key, index) => [key, valueAt(kept, index)]));
   const backwards = increments.toReversed().map(({ key, amount }) => {
-    const value = last.get(key) ?? 0;
+    const value = last.get(key);
+    assert(value !== undefined);
     last.set(key, value - amount);
     return value;
   });
@@ -282,7 +290,10 @@ export class IdempotencyRecords {
   #note(id: string, { client: name, number, done }: Numbered): void {
     const last = { id, number, next: undefined };
     const client = this.#clients.get(name);
-    if (client === undefined) return void this.#clients.set(name, { done, first: last, last });
+    if (client === undefined) {
+      this.#clients.set(name, { done, first: last, last });
+      return;
+    }
     client.done = Math.max(client.done, done);
     client.last.next = last;
     client.last = last;

@@ -120,7 +120,10 @@ export function merge(
   if (state === undefined) throw overflow(key);
   const changes = changedParts(identity, before, state);
   if (nodeCount(state) > limits.maxNodes && nodeCount(state) > nodeCount(before)) {
-    throw new ApiError('too_many_nodes', `a counter can have totals of at most ${limits.maxNodes} nodes`);
+    throw new ApiError(
+      'too_many_nodes',
+      `a counter can have totals of at most ${limits.maxNodes} nodes; raise --max-nodes to allow more`,
+    );
   }
   const isNew = found === undefined && changes.size > 0;
   if (isNew) checkRoom(view, 1, limits);
@@ -129,5 +132,8 @@ export function merge(
 
 function checkRoom(view: StoreView, added: number, { maxCounters }: Pick<StoreLimits, 'maxCounters'>): void {
   if (view.counters() + added <= maxCounters) return;
-  throw new ApiError('too_many_counters', `there can be at most ${maxCounters} counters`);
+  throw new ApiError(
+    'too_many_counters',
+    `there can be at most ${maxCounters} counters; raise --max-counters to allow more`,
+  );
 }

@@ -13,7 +13,7 @@ const DECREMENT = `counters only grow: count what is taken back in a second one;
 const PERIOD = `a counter has only its total of all time: put the period into the key; ${recipe('Count by day or week')}`;
 
 /** Returns advice if a request that matches no route looks like a decrement or a reset. Otherwise returns undefined. */
-export function wishOf(method: string, path: string): string | undefined {
+export function adviceFor(method: string, path: string): string | undefined {
   if (/\/(?:decr?|decrement|subtract)(?:\/|$)/i.test(path)) return DECREMENT;
   const isOverwrite = /^(?:DELETE|PUT|PATCH)$/.test(method) && /^\/count(?:ers?)?(?:\/|$)/.test(path);
   return isOverwrite || /\/(?:reset|delete|del|clear|set)(?:\/|$)/i.test(path) ? RESET : undefined;
@@ -22,7 +22,7 @@ export function wishOf(method: string, path: string): string | undefined {
 /**
  * Declares a parameter that is refused with `message` if one of its values matches a pattern, and is otherwise ignored.
  */
-const refused = (spellings: RegExp, wish: RegExp, message: string): Parameter<undefined> => ({
+const refused = (spellings: RegExp, pattern: RegExp, message: string): Parameter<undefined> => ({
   schema: { type: 'string' },
   errors: ['invalid_query'],
   description: message,
@@ -31,7 +31,7 @@ const refused = (spellings: RegExp, wish: RegExp, message: string): Parameter<un
   isList: true,
   spellings,
   decode(texts) {
-    if (Array.isArray(texts) && texts.some((text) => wish.test(String(text))))
+    if (Array.isArray(texts) && texts.some((text) => pattern.test(String(text))))
       throw new ApiError('invalid_query', message);
     return undefined;
   },
