@@ -39,7 +39,7 @@ export function queryFrom(search: string, declared: Parameters = {}): object {
     for (const [word, text] of given) {
       if (word === name || spellings?.test(word)) texts.push(text);
       else if (!Object.hasOwn(declared, word) && isMistakeFor(name, parameter, word.toLowerCase(), text)) {
-        throw new ApiError(code, `the query has '${word}', which is called ${name} here`);
+        throw new ApiError(code, `the query has the unknown parameter '${word}'; did you mean ${name}?`);
       }
     }
     const [text, another] = texts;

@@ -167,12 +167,15 @@ export class IdempotencyRecords {
     this.#owners.note(id, nowMs);
   }
 
-  /**
-   * Whether the client of a numbered request has said that it knows the outcome. Undefined if the key is not numbered, or if
-   * there is no record of that client.
-   */
-  isDone(id: string): boolean | undefined {
+  /** Whether the request is numbered, and its client has said that it knows the outcome. */
+  isDone(id: string): boolean {
     return this.#isDone(numberedFrom(id));
+  }
+
+  /** Whether the request is numbered, and there is a record of the same client with the same owner. */
+  hasClientOf(id: string): boolean {
+    const numbered = numberedFrom(id);
+    return numbered !== undefined && this.#clients.has(numbered.client);
   }
 
   /**
@@ -202,7 +205,7 @@ export class IdempotencyRecords {
    */
   set(id: string, record: IdempotencyRecord, segment = 0): void {
     const numbered = numberedFrom(id);
-    if (this.#isDone(numbered) === true) return;
+    if (this.#isDone(numbered)) return;
     const before = this.#byId.get(id);
     if (before !== undefined) this.#delete(before);
     this.#append({ id, record, segment, older: undefined, newer: undefined });
@@ -281,9 +284,8 @@ export class IdempotencyRecords {
     if (client !== undefined) client.done = done;
   }
 
-  #isDone(numbered: Numbered | undefined): boolean | undefined {
-    const client = numbered && this.#clients.get(numbered.client);
-    return client && numbered.number <= client.done;
+  #isDone(numbered: Numbered | undefined): boolean {
+    return numbered !== undefined && numbered.number <= (this.#clients.get(numbered.client)?.done ?? -1);
   }
 
   /** Adds a record to the queue of its client. */

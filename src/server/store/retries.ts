@@ -38,14 +38,16 @@ import type { Counted, Idempotency, Increment, ValidOwners } from './store.ts';
 /** The records of all earlier requests, including those that an engine has accepted but not yet committed. */
 export interface RecordView {
   recordOf(id: string): IdempotencyRecord | undefined;
-  /** Whether the client of a numbered request knows its outcome. Undefined if the id's owner has no such client. */
-  isDone(id: string): boolean | undefined;
+  /** Whether the request is numbered, and its client has said that it knows the outcome. */
+  isDone(id: string): boolean;
   hasRoomForRecord(): boolean;
 }
 
 /** What `withFirstId` needs to know about earlier requests. */
 export interface OwnerView extends Pick<RecordView, 'isDone'> {
   fingerprintOf(id: string): string | undefined;
+  /** Whether the request is numbered, and its owner has a record of the same client. */
+  hasClientOf(id: string): boolean;
   /** The owners that are not among `valid`, but can still have records. */
   removedOwners(valid: ValidOwners): readonly string[];
 }
@@ -92,7 +94,7 @@ export function withFirstId(view: OwnerView, { id, fingerprint, validOwners }: I
   const otherIds = [SHARED_OWNER, ...view.removedOwners(validOwners)].map((owner) => idOf(owner, key));
   const counted = otherIds.find((other) => view.fingerprintOf(other) === fingerprint);
   if (counted !== undefined) return { id: counted, fingerprint };
-  const done = view.isDone(id) === undefined ? otherIds.find((other) => view.isDone(other)) : undefined;
+  const done = view.hasClientOf(id) ? undefined : otherIds.find((other) => view.isDone(other));
   return { id: done ?? id, fingerprint };
 }
 
@@ -124,7 +126,7 @@ export function retryOf(
       'this idempotency key belongs to another request; use a new key for each increment',
     );
   }
-  if (view.isDone(id) === true) {
+  if (view.isDone(id)) {
     throw new ApiError(
       'idempotency_key_reused',
       'a later key of this client has marked this request number as done; use a higher number or a new client name',

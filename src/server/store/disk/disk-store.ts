@@ -189,6 +189,7 @@ export class DiskStore implements Store {
       recordOf: (id) => pending.idempotencyRecordOf(id)?.record,
       fingerprintOf: (id) => pending.idempotencyRecordOf(id)?.record.fingerprint,
       removedOwners: (valid) => idempotencyRecords.removedOwners(valid, this.#nowMs()),
+      hasClientOf: (id) => idempotencyRecords.hasClientOf(id),
       isDone: (id) => idempotencyRecords.isDone(id),
       hasRoomForRecord: () => pending.hasRoomForIdempotencyRecord(),
     };

@@ -110,6 +110,7 @@ export class EtcdStore implements Store {
     fingerprintOf: (id) =>
       (this.#log.state.records.get(id, this.#log.timeMs) ?? this.#unanswered.get(id))?.fingerprint,
     removedOwners: (valid) => this.#log.state.records.removedOwners(valid, this.#log.timeMs),
+    hasClientOf: (id) => this.#log.state.records.hasClientOf(id),
     isDone: (id) => this.#log.state.records.isDone(id),
   };
   #onServed: () => void = () => {};
