@@ -1,32 +1,38 @@
 /** Names the cause of messages between nodes that never end. */
-import { isReply, messagesOf, type Sent } from '../facts/messages.ts';
+import { isReply, messagesOf, type SentMessage } from '../facts/messages.ts';
 import { isBetweenNodes } from '../hosts/addresses.ts';
 import type { Trace } from '../run/trace.ts';
 import { shown } from '../run/words.ts';
-import { because, type Found } from './causes.ts';
+import { because, type Finding } from './causes.ts';
 
 /** Enough for all kinds of messages that go round. */
-const MANY = 100;
+const SAMPLE_SIZE = 100;
 
-export function whyEndless({ events, isEndless }: Trace): Found[] {
+export function whyEndless({ events, isEndless }: Trace): Finding[] {
   if (!isEndless) return [];
   const { all, replies } = messagesOf(events);
   const sent = all.filter(isBetweenNodes);
-  const confirmsUnnumbered = ({ src, dest, body: { type } }: Sent): boolean =>
+  const acknowledgesNonRequest = ({ src, dest, body: { type } }: SentMessage): boolean =>
     sent
       .filter((other) => other.src === dest && other.dest === src)
       .some(({ body }) => `${String(body['type'])}_ok` === type && body['msg_id'] === undefined);
-  const latest = sent.slice(-MANY);
-  const needless = latest.find((each) => (isReply(each) ? !replies.has(each) : confirmsUnnumbered(each)));
+  const latest = sent.slice(-SAMPLE_SIZE);
+  const needless = latest.find((each) => (isReply(each) ? !replies.has(each) : acknowledgesNonRequest(each)));
   const example = needless ?? latest.findLast((each) => !isReply(each)) ?? latest.at(-1);
   if (example === undefined) return [];
   const { src, dest, body, exact } = example;
   return needless === undefined
-    ? [because('never-stops', `${src} passed on to ${dest} what both knew: ${shown(body)}`, exact)]
+    ? [
+        because(
+          'never-stops',
+          `The nodes never stop sending messages to each other. One of the last, from ${src} to ${dest}, was ${shown(body)}.`,
+          exact,
+        ),
+      ]
     : [
         because(
           'answers-answers',
-          `${src} answered a message of ${dest} that was no request: ${shown(body)}`,
+          `${src} replied with ${shown(body)} to a message from ${dest} that was not a request.`,
           exact,
         ),
       ];

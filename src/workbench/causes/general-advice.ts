@@ -54,7 +54,7 @@ export const ADVICE_BY_ANOMALY = {
   'lost-commit': 'Store committed offsets where all nodes can read them, such as in lin-kv.',
   G0: ISOLATION,
   G1a: 'Reply with a definite error, such as 11 or 22, only if the request has had no effect and never will.',
-  G1b: ISOLATION,
+  G1b: `If a transaction writes a key twice, the second write must replace the first. ${ISOLATION}`,
   G1c: ISOLATION,
   'changed-transaction':
     'Reply with the operations of the request, and only fill in the values of the reads.',
@@ -78,7 +78,7 @@ export const ADVICE_BY_FAILURE = {
     'A node must keep running until its stdin is closed. Start the program in a terminal to check that it runs at ' +
     'all, and look at what it writes to stderr.',
   setUp:
-    'Reply to init with init_ok, and to topology with topology_ok, before doing anything that can block or fail. ' +
+    'Reply to init with init_ok, and to topology with topology_ok, before describeNoOp anything that can block or fail. ' +
     'Put the msg_id of the request into in_reply_to, and flush stdout.',
   protocol:
     'Write only messages to stdout, one JSON object per line, and reply to each request exactly once. Put the ' +
@@ -97,6 +97,6 @@ export function adviceOnAnomalies(anomalies: Readonly<Record<string, number>> | 
   const known = Object.entries(ADVICE_BY_ANOMALY).find(([anomaly]) => anomaly === first);
   return (
     known?.[1] ??
-    'Begin with the first problem above. The stderr of each node is in node-logs, in the folder of this run.'
+    'Begin with the first problem that is listed, and check what the nodes wrote to stderr. The test command saves it in store/latest/node-logs.'
   );
 }

@@ -1,8 +1,8 @@
 /** Finds nodes that break the protocol in their output or their replies. */
 import { isClient } from '../../common/sim/network.ts';
 import type { ProtocolProblem, Trace } from '../run/trace.ts';
-import { counted, cut, duration, seconds, shown } from '../run/words.ts';
-import type { Found } from './causes.ts';
+import { counted, duration, seconds, shown, shownInFull } from '../run/words.ts';
+import type { Finding } from './causes.ts';
 import type { CauseId } from './remedies.ts';
 import { lacksLineEnd, START_TIMEOUT_MS } from '../facts/facts.ts';
 import { type Exchange, messagesOf } from '../facts/messages.ts';
@@ -19,38 +19,38 @@ const byKind: Readonly<Record<ProtocolProblem['kind'], CauseId>> = {
   late: 'answers-late',
 };
 
-const reported = ({ protocolProblems }: Trace): Found[] =>
+const reported = ({ protocolProblems }: Trace): Finding[] =>
   protocolProblems.map(({ node, timeMs, kind, text, silenced }) => ({
     id: byKind[kind],
-    evidence: `At ${seconds(timeMs)}, ${node} ${cut(text, TEXT_LENGTH)}${silenced ? '. Nothing that it wrote after that was read' : ''}.`,
+    evidence: `At ${seconds(timeMs)}, ${node} ${shownInFull(text)}${silenced ? '. Its later output was ignored, as in Maelstrom' : ''}.`,
   }));
 
-const noLineEnd = ({ outputs }: Trace): Found[] =>
+const noLineEnd = ({ outputs }: Trace): Finding[] =>
   outputs.filter(lacksLineEnd).flatMap(({ node, unfinished, endedMs }) => {
     if (unfinished === undefined) return [];
     const { bytes, text, ageMs } = unfinished;
-    const evidence = `${counted(bytes, 'byte')} arrived from ${node} at ${seconds(endedMs - ageMs)}, without a line end: ${shown(text)}`;
+    const evidence = `${counted(bytes, 'byte')} arrived from ${node} at ${seconds(endedMs - ageMs)}, without a newline at the end: ${shown(text)}`;
     return [{ id: 'no-line-end', evidence }];
   });
 
-const nothingArrives = ({ outputs, protocolProblems }: Trace): Found[] =>
+const nothingArrives = ({ outputs, protocolProblems }: Trace): Finding[] =>
   outputs.flatMap(({ node, sent, lastSentMs, unanswered, endedMs, unfinished }) => {
     const silentMs = endedMs - lastSentMs;
     if (sent > 0 || silentMs < START_TIMEOUT_MS || unanswered === 0 || unfinished !== undefined) return [];
     // Its output has arrived, though it was wrong.
     if (protocolProblems.some((problem) => problem.node === node)) return [];
-    const evidence = `Nothing arrived on stdout of ${node} in ${duration(silentMs)}, although it was sent ${counted(unanswered, 'message')}.`;
+    const evidence = `Nothing arrived on the stdout of ${node} for ${duration(silentMs)}, although it was sent ${counted(unanswered, 'message')}.`;
     return [{ id: 'nothing-arrives', evidence }];
   });
 
 /** Messages to clients that are not the one reply to the request that the client waits for. */
-function strayReplies({ events }: Trace): Found[] {
+function strayReplies({ events }: Trace): Finding[] {
   const { all, exchanges } = messagesOf(events);
   const byRequest = new Map(exchanges.map((each) => [each.request, each]));
   const byReply = new Map(exchanges.flatMap((each) => each.replies.map((reply) => [reply, each] as const)));
   /** The last request of each client to each node. A client waits for one reply at a time. */
   const latest = new Map<string, Exchange | undefined>();
-  return all.flatMap((message): Found[] => {
+  return all.flatMap((message): Finding[] => {
     const { src, dest, body, sentMs, id } = message;
     if (isClient(src)) latest.set(`${src} ${dest}`, byRequest.get(message));
     if (!isClient(dest)) return [];
@@ -58,10 +58,10 @@ function strayReplies({ events }: Trace): Found[] {
     const isFirst = answered?.replies[0] === message;
     if (isFirst && answered === last) return [];
     const open = (last?.replies[0]?.id ?? Infinity) < id ? undefined : last?.request;
-    const found = (cause: CauseId, flaw: string): Found[] => [
+    const found = (cause: CauseId, flaw: string): Finding[] => [
       {
         id: cause,
-        evidence: `${src} sent ${shown(body)} to ${dest} at ${seconds(sentMs)}${flaw}.`,
+        evidence: `${src} sent ${shownInFull(body)} to ${dest} at ${seconds(sentMs)}${flaw}.`,
         messages: [...(open === undefined ? [] : [open.id]), id],
       },
     ];
@@ -71,19 +71,19 @@ function strayReplies({ events }: Trace): Found[] {
     if (!Number.isSafeInteger(body['in_reply_to']))
       return found(
         'reply-without-in-reply-to',
-        `, without in_reply_to. ${dest} ${waiting ?? 'had asked for nothing'}`,
+        `, without in_reply_to. ${dest} ${waiting ?? 'had no open request'}`,
       );
     if (answered === undefined)
       return found(
         'reply-to-wrong-request',
-        `: ${dest} had sent it no request of that number${waiting ? `, and ${waiting}` : ''}`,
+        `, but ${dest} had not sent it a request with that msg_id${waiting ? `. ${dest} ${waiting}` : ''}`,
       );
     return isFirst
       ? found(
           'answers-late',
-          `, ${duration(sentMs - answered.request.sentMs)} after the request. ${dest} had given up by then`,
+          `, ${duration(sentMs - answered.request.sentMs)} after the request. ${dest} had already timed out`,
         )
-      : found('reply-to-wrong-request', ': that request had its reply already');
+      : found('reply-to-wrong-request', ', but that request had already been answered');
   });
 }
 
@@ -99,7 +99,7 @@ const ORDER: readonly CauseId[] = [
   'answers-late',
 ];
 
-export const protocolCauses = (run: Trace): Found[] =>
+export const protocolCauses = (run: Trace): Finding[] =>
   [nothingArrives, noLineEnd, reported, strayReplies]
     .flatMap((find) => find(run))
     .toSorted((a, b) => ORDER.indexOf(a.id) - ORDER.indexOf(b.id));

@@ -6,200 +6,252 @@
 export const REMEDIES = {
   'docs/diagnoses.md': {
     'nothing-arrives':
-      'Answer init with init_ok, and flush the output after each message: print(…, flush=True) in Python. Many languages ' +
-      'write to a pipe only after some kilobytes. If the node has crashed or waits for something, its stderr may say so.',
+      'Reply to init with init_ok, and flush stdout after each message: print(…, flush=True) in Python. Many ' +
+      'languages buffer several kilobytes before they write to a pipe. If the node has crashed or is waiting ' +
+      'for something, its stderr may say so.',
     'no-line-end':
-      'End each message with a line feed, and write it as one line: console.log and print do so, process.stdout.write and ' +
-      'sys.stdout.write do not.',
+      'Write each message as one line that ends with a newline. console.log and print add the newline; ' +
+      'process.stdout.write and sys.stdout.write do not.',
     'line-not-a-message':
-      'Write one JSON object a line to stdout, with src, dest and body, and nothing else. Logs belong on stderr.',
+      'Write only messages to stdout: one JSON object per line, with the fields src, dest and body. Write logs ' +
+      'to stderr.',
     'before-init':
-      'Send nothing before init has arrived: only that tells a node its own name and those of the others. Start timers there, too.',
+      'Do not send anything before init has arrived, because init tells a node its own name and the names of ' +
+      'the other nodes. Start timers in the init handler.',
     'reply-to-nobody':
-      'A reply goes to the src of its request, and its own src is the node’s id: swap the two. The other nodes are those in the ' +
-      'node_ids of init.',
-    'reply-without-in-reply-to': 'Put the msg_id of the request into the body of its reply, as in_reply_to.',
+      'In a reply, set dest to the src of the request, and src to the node’s own id. Send other messages only ' +
+      'to stores and to the nodes in the node_ids of init.',
+    'reply-without-in-reply-to': 'Copy the msg_id of the request into the body of the reply, as in_reply_to.',
     'reply-to-wrong-request':
-      'Reply to each request once, with its own msg_id as in_reply_to. Clients number their requests each on their own, ' +
-      'so keep the msg_id together with the client that sent it.',
+      'Reply to each request exactly once, with the msg_id of that request as in_reply_to. Each client numbers ' +
+      'its own requests, so always keep a msg_id together with the client that sent it.',
     'no-handler':
-      'Give each message that nodes send each other a handler, answers too. In Go, send what will be answered with RPC: after Send, ' +
-      'the library takes the answer for a request.',
+      'Add a handler for every type of message that nodes send each other, including replies. In Go, use RPC ' +
+      'for a message that will get a reply: after Send, the library treats the reply as a new request.',
     'error-on-stderr':
-      'Fix that error first: it can end a thread, a task or a timer while the node goes on. Code that runs at intervals must ' +
-      'cope with a node that has not got init or topology yet.',
+      'Fix that error first: it can end a thread, a task or a timer while the rest of the node keeps running. ' +
+      'Code that runs on a timer must also work before init and topology have arrived.',
     'waits-in-init':
-      'Answer first, and ask a store or another node afterwards. The loop that reads stdin must never wait for a reply, since ' +
-      'only that loop can read it: wait in a thread or task of its own.',
+      'Reply first, and contact a store or another node afterwards. The loop that reads stdin must never wait ' +
+      'for a reply, because only that loop can read the reply. Wait in a separate thread or task.',
     'answers-late':
-      'A client waits for 5 s and then leaves. Answer before that, if only with error 0 (timeout), and never after it.',
+      'A client times out after 5 s. Reply before then, if only with error 0 (timeout), and never reply later.',
     'memory-only':
-      'Acknowledge an add only when its total is in a store, such as seq-kv under a key of the node’s own, or at other nodes. ' +
-      'When a node starts, let it get its total back before it answers.',
+      'Acknowledge an add only after the new total has reached a store, such as the node’s own key in seq-kv, ' +
+      'or the other nodes. When a node starts, have it recover its total before it answers requests.',
     'swap-given-up':
-      'After error 22 (precondition-failed), read the key again and swap from what it holds. After error 20 ' +
-      '(key-does-not-exist), swap with create_if_not_exists. Acknowledge a request only when a swap that contains it has succeeded.',
-    'acknowledged-early': 'Acknowledge an add only when the store, or the other nodes, have confirmed it.',
+      'After error 22 (precondition-failed), read the key again and retry the cas with the value that you read. ' +
+      'After error 20 (key-does-not-exist), retry with create_if_not_exists. Acknowledge a request only after ' +
+      'its cas has succeeded.',
+    'acknowledged-early': 'Acknowledge an add only after the store or the other nodes have confirmed it.',
     'lost-update':
-      'Use cas instead of write: it refuses if the key has changed since the node read it. Then read the key again, and add to ' +
-      'what it holds. To create a key, use create_if_not_exists, not a write of 0. Do not write a total that came from another node.',
+      'Use cas instead of write: cas fails if the key has changed since the node read it. In that case, read ' +
+      'the key again and add to the new value. To create a key, use create_if_not_exists instead of writing 0. ' +
+      'Do not write a total that came from another node.',
     'stale-read':
-      'For each read, first write a new random value to a key of the node’s own, such as fresh-n0, and wait for write_ok. After ' +
-      'that, seq-kv answers this node from a state at least as new as that write.',
+      'Before each read, write a new random value to a key that only this node uses, such as fresh-n0, and wait ' +
+      'for write_ok. After that, seq-kv gives this node values that are at least as recent as that write.',
     'lock-kept':
-      'Release the lock in every case, also after an error: with defer, finally or with. Or do without one: if each node has a key ' +
-      'of its own, nobody waits.',
-    'wrong-amount': 'Add the delta of the request to what the key holds, once.',
-    'loses-writes': 'Use seq-kv or lin-kv.',
+      'Release the lock on every path, including errors: use defer, finally or with. Or avoid the lock: if each ' +
+      'node writes only its own key, no node has to wait.',
+    'wrong-amount': 'Add exactly the delta of the request to the value of the key, and add it only once.',
+    'loses-writes': 'Use seq-kv or lin-kv instead of lww-kv.',
     'missing-key':
-      'After error 20 (key-does-not-exist), go on with 0: nothing has been counted under that key yet. Create it with cas and ' +
-      'create_if_not_exists.',
+      'Treat error 20 (key-does-not-exist) as an empty value, such as 0: nothing has been written to that key ' +
+      'yet. Create the key with cas and create_if_not_exists.',
     'never-answers':
-      'Answer each request within 5 s, also if another node does the work: pass its answer on. Go on reading stdin while a ' +
-      'request waits, with a thread or task for each request. Release each lock, also before an early return or after an error.',
+      'Reply to each request within 5 s. If another node does the work, forward its reply to the client. Keep ' +
+      'reading stdin while a request waits, by handling each request in its own thread or task. Release every ' +
+      'lock, also on an early return or an error.',
     crashes:
-      'The end of its stderr names the line. If the program cannot handle that message, either the sender is wrong or a handler is. ' +
-      'Catch errors in handlers: answer with error 13 (crash), and go on.',
+      'Use the end of stderr to find the line that failed. If a message caused the crash, fix either its ' +
+      'handler or the code that sent it. Catch errors in handlers, reply with error 13 (crash), and keep ' +
+      'running.',
     'no-lock':
-      'Each request has a goroutine of its own, so guard each map with a sync.Mutex: for reads too, and while a reply that holds ' +
-      'the map is written.',
-    leaves: 'Go on reading stdin until it is closed, and let the program wait for that.',
+      'Each request runs in its own goroutine, so protect each map with a sync.Mutex. Hold the mutex for reads ' +
+      'too, and while you send a reply that contains the map.',
+    leaves: 'Keep reading stdin until it is closed, and do not let the main function return before then.',
     'reply-does-not-fit':
-      'Maelstrom checks each reply. It must have all fields that the workload asks for, in that form, and no others but type, ' +
-      'in_reply_to and msg_id.',
-    'reads-own-key': 'Add up the keys of all nodes. Their names are in the node_ids of init.',
-    'reads-other-store': 'Read from the store that adds are written to.',
+      'Maelstrom checks each reply against a schema. A reply must have all fields that the challenge specifies, ' +
+      'with the right types, and no other fields except type, in_reply_to and msg_id.',
+    'reads-own-key':
+      'Read the keys of all nodes and add them up. The names of the nodes are in the node_ids of init.',
+    'reads-other-store': 'Read from the same store that the adds are written to.',
     'reads-memory':
-      'Ask the store or the other nodes for each read. Or let each node tell the others of its adds, again until they confirm.',
+      'Query the store or the other nodes for each read. Or have each node send its total to the other nodes, ' +
+      'and resend it until they confirm it.',
     'told-once':
-      'Answer the client first. Then send the node’s total, not the amount, again and again from a timer: a partition loses ' +
-      'messages. The receiver keeps the largest total of each node.',
+      'Reply to the client first. Then send the node’s total, not the delta, repeatedly from a timer, because a ' +
+      'partition loses messages. The receiver keeps the largest total that it has seen for each node.',
     'one-total':
-      'Keep a total for each node, which only that node raises and tells. Of two totals of one node, keep the larger. The value is ' +
-      'the sum of all nodes’ totals.',
-    'passed-on': 'Tell others only of adds that come from clients, not of what another node told.',
-    'told-out-of-order': 'Messages can overtake each other. Of two totals of a node, keep the larger.',
+      'Keep a separate total for each node, which only that node increases. When two totals for the same node ' +
+      'meet, keep the larger one. A read returns the sum of all nodes’ totals.',
+    'passed-on': 'Forward only the adds that come from clients, not those that come from another node.',
+    'told-out-of-order':
+      'Messages can arrive out of order. When a total for a node arrives, keep it only if it is larger than the ' +
+      'one that you have.',
     'silent-node-as-zero':
-      'A node that does not answer may have counted. Answer the read with an error, or keep totals in a store that all nodes reach.',
+      'A node that does not reply may still have counted adds. Answer the read with an error, or keep the ' +
+      'totals in a store that all nodes can reach.',
     'added-twice':
-      'No answer does not mean that nothing happened. Keep the total under a key that only this node writes, and send the very ' +
-      'same swap again. If it is refused and the key holds the value of to, the first one took effect: do not add again.',
+      'A request without a reply may still have succeeded. Keep the total under a key that only this node ' +
+      'writes, and resend exactly the same cas. If that fails and the key already holds the new total, the ' +
+      'first attempt succeeded, so do not add again.',
     'told-twice':
-      'A message can arrive twice, or be sent again because its answer was lost. Send totals instead of amounts: the receiver ' +
-      'keeps the larger total of each node, so a repeated message changes nothing.',
+      'A message can arrive twice, or be resent because its reply was lost. Send totals instead of deltas: the ' +
+      'receiver keeps the largest total for each node, so a repeated message changes nothing.',
     'shared-key':
-      'Give each node a key of its own, such as counter-n0, which no other node writes, and add up all keys to read. ' +
-      'Then nodes do not disturb each other, and adds that wait can share one swap.',
+      'Give each node its own key, such as counter-n0, which no other node writes, and add up all keys for a ' +
+      'read. Then the nodes do not conflict, and several waiting adds can share one cas.',
     'far-from-best':
-      'It counts right; this is about speed. Ask for several keys at once instead of one after the other, remember the ' +
-      'node’s own total, sum up adds that wait into one swap, and let reads that wait share what one of them finds.',
+      'The counts are correct; this is only about speed. Read several keys in parallel, keep the node’s own ' +
+      'total in memory, combine waiting adds into one cas, and let waiting reads share one round of requests to ' +
+      'the store.',
   },
   'docs/course.md': {
     // Several challenges
     'answers-answers':
-      'Answer only requests: messages that have a msg_id and are no answers themselves. The other node takes any other answer for ' +
-      'a new message, and answers that too.',
+      'Reply only to requests, which are messages that have a msg_id and no in_reply_to. The other node treats ' +
+      'any other reply as a new message, and replies to that too.',
     'never-stops':
-      'Pass on only what is new to the node: in a circle of nodes, the rest would come back for ever.',
+      'Forward only values that are new to the node, and send nothing if there are none. Otherwise, messages ' +
+      'circulate between the nodes forever.',
     'waits-for-others':
-      'Answer without the other nodes, which a partition can keep away for ten seconds. What they have to know can be told later.',
+      'Reply without waiting for the other nodes, because a partition can make them unreachable for ten seconds ' +
+      'or more. Send them the update afterwards, in the background.',
     'tells-nobody':
-      'Tell the other nodes of all news. Their names are in the node_ids of init. If the node collects a batch, use a timer to ' +
-      'send it: no further message may come.',
-    'no-timer': 'Use a timer to send the batch: after the last request, no further message comes.',
+      'Send every new value to the other nodes. Their names are in the node_ids of init. If the node collects ' +
+      'values in a batch, use a timer to send the batch, because no further message may arrive.',
+    'no-timer':
+      'Use a timer to send the batch. After the last request, no further message arrives that could trigger it.',
     'told-once':
-      'Answer the client first. Then send the message again from a timer, such as every 500 ms, until the other node confirms ' +
-      'it: a partition loses messages. Or send all values to the neighbours at intervals.',
+      'Reply to the client first. Then resend the message from a timer, for example every 500 ms, until the ' +
+      'other node confirms it, because a partition loses messages. Or send all values to the neighbours at ' +
+      'regular intervals.',
     'gives-up':
-      'Answer the client first. Then send the message again until the other node confirms it, without a limit on the tries: ' +
-      'a partition can last 20 s.',
+      'Reply to the client first. Then resend the message until the other node confirms it, with no limit on ' +
+      'the number of attempts, because a partition can last 20 s.',
     // Echo
     'changes-echo':
-      'Return the echo of the same request as it came. Keep it with the request, not in a variable that others change.',
+      'Return the echo field of the same request, unchanged. Do not keep it in a variable that other requests ' +
+      'can overwrite.',
     // Unique ids
     'rounds-id':
-      'Write the id as text. Numbers above 2^53 lose digits in JavaScript, and in Go where a value passes through a ' +
-      'map[string]any, as in Reply.',
+      'Return the id as a string. Numbers above 2^53 lose digits in JavaScript, and also in Go when they pass ' +
+      'through a map[string]any, as they do in Reply.',
     'repeats-id':
-      'Count the ids of the node in a variable that its handlers change under a lock, and put its name before the count.',
+      'Build the id from the name of the node and a counter. If handlers run concurrently, increment the ' +
+      'counter under a lock.',
     'few-bits': 'Use a UUID, which has 122 random bits, or the name of the node and a counter.',
-    'object-id': 'Join the parts of the id into one text, such as n0-17.',
-    'begins-anew': 'Put something into each id that differs at each start, such as the time.',
+    'object-id': 'Join the parts of the id into one string, such as n0-17.',
+    'begins-anew': 'Include something in each id that changes at every start, such as the start time.',
     'shared-ids':
-      'Put the name of the node into each id: two nodes can have the same counter, random seed or timestamp.',
+      'Include the name of the node in each id, because two nodes can have the same counter, random seed or ' +
+      'timestamp.',
     // Broadcast
-    'changes-value': 'Keep and return values as they came: a number stays a number.',
+    'changes-value': 'Store and return values exactly as they arrived: an integer must stay an integer.',
     forgets:
-      'Add each value to what the node keeps, whoever tells it, also 0. Use a lock if handlers run at once.',
+      'Store every value that the node receives, from clients and from other nodes, including 0. Use a lock if ' +
+      'handlers run concurrently.',
     'knows-by-number':
-      'Recognize a value by the value itself, not by the msg_id of their message: each sender counts its messages on its own.',
+      'If the node detects duplicates by msg_id, compare the values instead, because each sender numbers its ' +
+      'own messages. Otherwise, check that concurrent handlers store values under a lock.',
     'memory-only':
-      'Acknowledge a value only when another node has it. When a node starts, let it ask the others for their values.',
+      'Acknowledge a value only after another node has received it. When a node starts, have it ask the other ' +
+      'nodes for their values.',
     'not-passed-on':
-      'Pass each new value on to all neighbours but the one that it came from, also if another node told it.',
+      'Forward each new value to all neighbours except the one that sent it, whether it came from a client or ' +
+      'from another node.',
     'too-many-hops':
-      'Shorten the longest way: build a flat tree from node_ids, whatever topology is offered. With one hub that has all others as ' +
-      'its neighbours, no way is longer than two hops. Keep the retries, so that it survives partitions.',
+      'Shorten the longest path: ignore the suggested topology, and build a flat tree from node_ids. If one hub ' +
+      'has all other nodes as its neighbours, no path is longer than two hops. Keep the retries, so that values ' +
+      'survive partitions.',
     'waits-at-nodes':
-      'Send sooner: shorten the interval of the batches, and send all waiting values to all neighbours at once, without a pause ' +
-      'or a wait for an answer in between.',
-    'early-retries': 'Wait longer than a round trip before you send a value again, such as 500 ms.',
-    'sends-back': 'Leave out the node that a value came from when you pass it on.',
+      'Send values sooner: shorten the interval between batches, and send all waiting values to all neighbours ' +
+      'at once, without sleeping or waiting for a reply in between.',
+    'early-retries': 'Wait longer than one round trip before you resend a value, for example 500 ms.',
+    'sends-back': 'When you forward a value, skip the node that it came from.',
     'sends-no-news':
-      'Let nodes confirm what they receive. Send each neighbour only the values that it has not confirmed, and nothing if there ' +
-      'are none.',
+      'Have nodes confirm what they receive. Send each neighbour only the values that it has not confirmed, and ' +
+      'send nothing if there are none.',
     'too-many-links':
-      'Pass values on along a tree, where each reaches a node once. If the first node sends a value to all, nobody needs to pass it on.',
+      'Forward values along a tree, so that each value reaches each node once. If the first node sends a value ' +
+      'directly to all others, they do not need to forward it.',
     'single-values':
-      'Collect the values for each neighbour, and send them in one message at intervals. Each hop then adds up to one interval ' +
-      'to the latency.',
+      'Collect the values for each neighbour, and send them in one message at regular intervals. Each hop then ' +
+      'adds up to one interval to the latency.',
     'small-batches':
-      'Send less often, or to fewer neighbours: in a tree, 25 nodes have 24 links. Each hop adds up to one interval to the latency.',
+      'Send batches less often, or to fewer neighbours: a tree of 25 nodes has only 24 links. Each hop adds up ' +
+      'to one interval to the latency.',
     'misses-limit':
-      'One design meets all limits: each node has only the first of node_ids as its neighbour, and that one has all others. Every ' +
-      '100 ms, send each neighbour its new values in one message, and again after 500 ms unless it confirms them.',
+      'This design meets all limits: make the first of node_ids a hub, and connect every other node only to the ' +
+      'hub. Every 100 ms, send each neighbour its new values in one message, and resend them after 500 ms ' +
+      'unless it confirms them.',
     // Logs
     'needs-exact-offset':
-      'Return the messages from the first offset at or above the one that is asked for. Clients begin at 0 and go on at the last ' +
-      'offset plus 1, even if no message has that offset.',
+      'Return the messages from the first offset at or above the requested one. Clients start at 0 and continue ' +
+      'at their last offset plus 1, even if no message has that offset.',
     'drops-message':
-      'Look at what the store returns, with its types: a list that was written as JSON comes back as a list, and numbers as ' +
-      'numbers.',
+      'Check how the poll handler decodes what the store returns. A list that was written as JSON comes back as ' +
+      'a generic list, and in Go its numbers come back as float64.',
     'stores-twice':
-      'Store each message once. After a refused swap, read again, and swap from what is there then.',
+      'Store each message only once. Retry a cas only if it failed, and read the key again before you retry.',
     'wrong-offset':
-      'Answer a send with the offset at which its message is stored, also if another node stored it.',
+      'Reply to a send with the offset at which its message is stored, even if another node stored it.',
     'sorted-as-text': 'Sort and compare offsets as numbers. In JavaScript, sort() needs (a, b) => a - b.',
+    'unsorted-poll':
+      'Messages can reach a node in a different order than their offsets. Let one node own each key, and ' +
+      'forward all sends and polls for that key to it. Or sort the messages by offset, and end each poll at the ' +
+      'first offset whose message has not arrived yet.',
     'refused-but-stored':
-      'Answer with a definite error, such as 11 or 22, only if the message is not stored and never will be. Otherwise try ' +
-      'again, or answer with error 13 (crash).',
-    'swaps-pair': 'Return each message as [offset, message].',
+      'Reply with a definite error, such as 11 or 22, only if the request has had no effect and never will. ' +
+      'Otherwise, retry, or reply with error 13 (crash), which leaves the outcome open.',
+    'swaps-pair': 'Return each message as [offset, message], with the offset first.',
     'skips-gap':
-      'Take the offset and store the message in one step: swap the whole list of the key with cas, or let one node for each key ' +
-      'answer all its sends and polls. Or end a poll at an offset that a send has taken and not filled yet, but go on past ' +
-      'offsets that no send gets, such as 0 if yours begin at 1.',
+      'Assign the offset and store the message in one step: replace the key’s whole list with cas, or let one ' +
+      'node handle all sends and polls of a key. Or end each poll at the first offset that has been assigned ' +
+      'but has no message yet. Do not stop at offsets that are never assigned, such as 0 if your offsets start ' +
+      'at 1.',
     'own-logs':
-      'Keep each log in one place: in lin-kv, or at one node for each key, to which the others pass requests on.',
+      'Keep each log in one place: either in lin-kv, or at one node per key, to which the other nodes forward ' +
+      'requests.',
     'lost-update':
-      'Use cas instead of write: it refuses if the key has changed since the node read it. Then read it again.',
-    'stale-read': 'Use lin-kv for what nodes share: seq-kv may answer from an old state.',
+      'Use cas instead of write: cas fails if the key has changed since the node read it. In that case, read ' +
+      'the key again and retry.',
+    'stale-read': 'Use lin-kv for data that the nodes share, because seq-kv can return stale values.',
     'forgets-commit':
-      'Keep the committed offset of each key where all nodes find it, and return it in offsets, by key, as a number.',
+      'Store the committed offset of each key where all nodes can read it. Return it in the offsets field, as a ' +
+      'number under its key.',
     // Transactions
     'changes-transaction':
-      'Answer with the operations of the request, in their order, with the values that were read in place of null. ' +
-      'Keys stay numbers.',
+      'Reply with the operations of the request, in the same order, and only replace the null of each read with ' +
+      'the value that was read. Keys must stay numbers.',
     'half-applied':
-      'Tell the other nodes all writes of a transaction in one message, the last one for each key, and apply them at once, ' +
-      'under one lock.',
+      'Make all writes of a transaction visible at once. Hold one lock for the whole transaction, or do not ' +
+      'await anything between its operations. Send the other nodes only the last write to each key, all in one ' +
+      'message, and apply that message under the same lock.',
     'in-circles':
-      'Do one transaction after the other: let each hold a lock from its first operation to its last.',
+      'Run one transaction at a time: hold one lock for the whole transaction, from its first operation to its ' +
+      'last. Send its writes to the other nodes only after it has finished.',
     'misses-own-write':
-      'Keep each write where reads look for it, under a key of the same type, and put the value that was read into the answer.',
+      'Store each write where reads look for it, under a key of the same type, and put the value that was read ' +
+      'into the reply.',
     'last-arrived':
-      'Give each write a version that all nodes order in the same way, such as a counter and the name of the node, and keep the highest.',
+      'Give each write a version that all nodes order in the same way, such as a counter plus the name of the ' +
+      'node, and keep the write with the highest version.',
   },
 } as const;
+
+/** The remedy of `crashes` for a node that exits before it has written any message. */
+export const STARTUP_REMEDY =
+  'Run the program by itself in a terminal. If it fails there too, fix that first: look for a syntax error, ' +
+  'a missing module or a wrong first line (#!). If it waits for input, the error is in how it reads or ' +
+  'answers the first message, init.';
+
+/** The remedy of `swap-given-up` for a node that keeps sending the same cas. */
+export const REPEATED_CAS_REMEDY =
+  'After error 22 (precondition-failed), read the key again, and compute both from and to from the value ' +
+  'that you read. The same cas can only succeed if some node sets the key back to its old value.';
 
 export type Page = keyof typeof REMEDIES;
 export type CauseId = { [P in Page]: keyof (typeof REMEDIES)[P] }[Page];

@@ -3,16 +3,18 @@ import type { Message } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { dataRaceIn, missingHandlerIn } from '../facts/facts.ts';
 import { messagesOf } from '../facts/messages.ts';
-import { lastReason } from '../hosts/process-host.ts';
+import { MAX_MESSAGES } from '../run/run.ts';
 import { isEqual } from '../run/services.ts';
 import { deliveriesIn, type Event, type Operation, type Trace } from '../run/trace.ts';
-import { cut, shown } from '../run/words.ts';
-import { type Call, callsOf } from '../facts/calls.ts';
-import { because, type Found, losesWrites } from './causes.ts';
+import { counted, shown, shownInFull, shownUpTo } from '../run/words.ts';
+import { type StoreCall, callsOf, hasSameKey } from '../facts/calls.ts';
+import { because, type Finding, keyName, losesWrites } from './causes.ts';
+import { REPEATED_CAS_REMEDY, STARTUP_REMEDY } from './remedies.ts';
+import { exitReason, quoted } from './stderr.ts';
 import { isWithin, peerMessagesFrom, sentBy } from '../facts/peer-messages.ts';
 
 /** Returns what made a program end, or kept it from answering `failed` with success, if the trace shows it. */
-export function causeOfSilence(trace: Trace, failed: Operation | undefined): Found[] {
+export function causeOfSilence(trace: Trace, failed: Operation | undefined): Finding[] {
   const calls = callsOf(trace.events);
   const cause =
     noLock(trace) ??
@@ -24,20 +26,22 @@ export function causeOfSilence(trace: Trace, failed: Operation | undefined): Fou
 }
 
 const [KEY_DOES_NOT_EXIST, PRECONDITION_FAILED] = [20, 22];
+/** The last message before a crash is only a hint, so it gets at most two lines. */
+const LAST_MESSAGE_LENGTH = 150;
 /** A program that goes on sooner than this has got its answer. */
 const WAIT_MS = 100;
 
 /** A node asked one that it could not reach, though every request has to succeed. */
-export function waitsForOthers({ events, operations }: Trace): Found[] {
-  const failed = operations.find(({ outcome }) => outcome !== 'ok');
-  if (!failed) return [];
+export function waitsForOthers({ events }: Trace, failed: Operation | undefined): Finding[] {
+  // A malformed reply is wrong whether or not other nodes can be reached.
+  if (failed?.failure === undefined || failed.failure.kind === 'malformed') return [];
   const { node, f, invoked, completed } = failed;
   const lost = peerMessagesFrom(events, node, invoked.index, completed.index).find(
     ({ delivery }) => delivery.receivedMs === undefined,
   );
   if (lost === undefined) return [];
   const { dest } = lost.delivery.message;
-  const evidence = `${node} got the ${f} and told ${dest}, which it could not reach. Its client had no good answer meanwhile.`;
+  const evidence = `While ${node} handled the ${f}, it sent a message to ${dest}, which it could not reach. The ${f} then ${failed.failure.kind === 'timeout' ? 'timed out' : 'failed'}.`;
   return [because('waits-for-others', evidence, lost.delivery.message)];
 }
 
@@ -47,7 +51,7 @@ const messagesTo = (events: readonly Event[], node: string): Message[] =>
     .filter(({ message, receivedMs }) => message.dest === node && receivedMs !== undefined)
     .map(({ message }) => message);
 
-function noHandler(trace: Trace): Found | undefined {
+function noHandler(trace: Trace): Finding | undefined {
   const { events, stopped } = trace;
   const said = missingHandlerIn(trace);
   if (said === undefined || stopped === undefined || !('node' in stopped)) return undefined;
@@ -57,17 +61,17 @@ function noHandler(trace: Trace): Found | undefined {
   const { src, body } = last;
   return because(
     'no-handler',
-    `${node} ended at ${shown(body['type'])} from ${src}, which it has no handler for.`,
+    `${node} has no handler for the ${shown(body['type'])} message that it received from ${src}.`,
   );
 }
 
-function noLock(trace: Trace): Found | undefined {
+function noLock(trace: Trace): Finding | undefined {
   const { stopped } = trace;
   const said = dataRaceIn(trace);
   if (said === undefined || stopped?.kind !== 'exit') return undefined;
   return because(
     'no-lock',
-    `${stopped.node} ended with “${cut(said, REASON_LENGTH)}”: two handlers used one map at once.`,
+    `${stopped.node} exited with ${quoted(said)}: two goroutines used the same map at the same time.`,
   );
 }
 
@@ -75,56 +79,72 @@ function noLock(trace: Trace): Found | undefined {
  * Names the plain fact that a program ended, or that no client understands its answer. Something else may be the reason, so
  * these causes come last.
  */
-export function plainCause(trace: Trace, failed: Operation | undefined): Found[] {
+export function plainCause(trace: Trace, failed: Operation | undefined): Finding[] {
   const { events, stopped } = trace;
   const race = noLock(trace);
   if (race !== undefined) return [race];
   if (failed?.failure?.kind === 'malformed')
     return [because('reply-does-not-fit', `${failed.node} ${failed.error}.`)];
-  if (stopped?.kind !== 'exit' || stopped.status === undefined) return [];
-  const { node, status, stderr } = stopped;
-  const last = messagesTo(events, node).at(-1);
-  if (last === undefined) return [];
-  const { src, body } = last;
-  const got = `${shown({ ...body, msg_id: undefined })} from ${isClient(src) ? 'a client' : src}`;
-  const reason = lastReason(stderr)?.replace(/^[\s|]*/, '');
-  const how = reason === undefined ? '' : ` with “${cut(reason, REASON_LENGTH)}”`;
-  return [because(status === 0 ? 'leaves' : 'crashes', `${node} ended${how} after it had got ${got}.`)];
+  if (stopped?.kind !== 'exit') return [];
+  const { node, status } = stopped;
+  const id = status === 0 ? 'leaves' : 'crashes';
+  const reason = exitReason(trace);
+  const stderr = reason === undefined ? '' : `, and its stderr says ${reason}`;
+  if (hasExitedAtStartup(trace)) {
+    // The trace cannot show whether the node got as far as reading init, so no message is blamed.
+    const finding = because(id, `${node} exited before it wrote any message${stderr}.`);
+    return [id === 'crashes' ? { ...finding, remedy: STARTUP_REMEDY } : finding];
+  }
+  // A full trace lacks the latest messages.
+  const last = deliveriesIn(events).length < MAX_MESSAGES ? messagesTo(events, node).at(-1) : undefined;
+  const lastMessage =
+    last === undefined
+      ? ''
+      : ` The last message sent to it was ${shownUpTo(LAST_MESSAGE_LENGTH, { ...last.body, msg_id: undefined })}, from ${isClient(last.src) ? 'a client' : last.src}.`;
+  return [because(id, `${node} exited during the run${stderr}.${lastMessage}`)];
 }
 
-const REASON_LENGTH = 120;
+/** Whether a node exited without ever having written a message, not even its reply to init. */
+export function hasExitedAtStartup({ events, stopped, protocolProblems }: Trace): boolean {
+  if (stopped?.kind !== 'exit' || protocolProblems.some(({ node }) => node === stopped.node)) return false;
+  return sentBy(events, stopped.node, 0).length === 0;
+}
 
 /** A node took a missing key for a failure: it ended, passed the error on, or swaps that key for ever. */
 function missingKey(
-  { events, outputs }: Trace,
-  calls: readonly Call[],
+  { events, outputs, stopped }: Trace,
+  calls: readonly StoreCall[],
   failed: Operation | undefined,
-): Found | undefined {
-  const missing = calls.filter(({ reply }) => reply?.body['code'] === KEY_DOES_NOT_EXIST);
-  const failing = missing.find(({ node, type, key, at, answeredAt }) => {
+): Finding | undefined {
+  const missing = calls.filter(
+    ({ reply, answeredAt }) => reply?.body['code'] === KEY_DOES_NOT_EXIST && answeredAt !== Infinity,
+  );
+  /** Describes how the node reacted to the error. Returns undefined if the reaction looks harmless. */
+  const reactionTo = (call: StoreCall): string | undefined => {
+    const { node, type, at, answeredAt } = call;
     const next = sentBy(events, node, answeredAt + 1)[0]?.delivery.message;
     if (next === undefined) {
-      const output = outputs.find((each) => each.node === node);
-      return output === undefined || output.error !== undefined;
+      if (stopped?.kind === 'exit' && stopped.node === node) return 'exited';
+      const hasError = outputs.some((output) => output.node === node && output.error !== undefined);
+      return hasError ? 'sent nothing more' : undefined;
     }
-    if (node !== failed?.node || !isWithin(failed, at)) return false;
-    const isAgain = (call: Call): boolean =>
-      call.at > at && call.node === node && call.type === 'cas' && isEqual(call.key, key);
-    return type === 'cas' ? missing.some(isAgain) : isClient(next.dest) && next.body['type'] === 'error';
-  });
-  if (failing?.store === 'lww-kv') return losesWrites(failing.node);
-  return (
-    failing &&
-    because(
-      'missing-key',
-      `${failing.store} had no key ${shown(failing.key)} yet, and ${failing.node} took that for a failure.`,
-      failing.request,
-    )
-  );
+    if (node !== failed?.node || !isWithin(failed, at)) return undefined;
+    if (type !== 'cas')
+      return isClient(next.dest) && next.body['type'] === 'error' ? 'sent its client an error' : undefined;
+    const isRetry = (other: StoreCall): boolean =>
+      other.at > at && other.node === node && other.type === 'cas' && hasSameKey(other, call);
+    return missing.some(isRetry) ? 'retried the cas without create_if_not_exists' : undefined;
+  };
+  const call = missing.find((each) => reactionTo(each) !== undefined);
+  if (call === undefined) return undefined;
+  const { store, node, key, request } = call;
+  if (store === 'lww-kv') return losesWrites(node);
+  const evidence = `${store} replied that ${keyName(key)} does not exist yet (error 20), and ${node} then ${reactionTo(call)}.`;
+  return because('missing-key', evidence, request);
 }
 
 /** A node asked a store or another node, and never answered init or what sets it up. */
-function waitsInInit({ events, stopped }: Trace, calls: readonly Call[]): Found | undefined {
+function waitsInInit({ events, stopped }: Trace, calls: readonly StoreCall[]): Finding | undefined {
   if (stopped?.kind !== 'refusal' || stopped.reply !== undefined) return undefined;
   const { node } = stopped;
   const { exchanges } = messagesOf(events);
@@ -134,26 +154,31 @@ function waitsInInit({ events, stopped }: Trace, calls: readonly Call[]): Found 
   const last = exchanges.findLast(({ request }) => request.src === node && !isClient(request.dest));
   if (setUp === undefined || last === undefined || last.request.id < setUp.id) return undefined;
   const { dest, body, exact } = last.request;
-  const asked = `${node} got ${shown(setUp.body['type'])}, and sent ${shown(body['type'])} to ${dest} before it answered`;
+  const asked = `${node} received ${shown(setUp.body['type'])}, and sent ${shown(body['type'])} to ${dest} before answering`;
   const then =
-    last.replies.length > 0 ? `${dest} replied, and ${node} did not go on` : `${dest} did not reply`;
+    last.replies.length > 0 ? `${dest} replied, but ${node} still did not answer` : `${dest} did not reply`;
   return afterRefusal(calls, node, setUp.at) ?? because('waits-in-init', `${asked}. ${then}.`, exact);
 }
 
 /** A node did nothing more for a request. */
 function stuck(
   { events, outputs }: Trace,
-  calls: readonly Call[],
+  calls: readonly StoreCall[],
   { node, f, invoked, completed }: Operation,
-): Found | undefined {
-  const asked = `${node} got the ${f}`;
+): Finding | undefined {
   const refused = afterRefusal(calls, node, invoked.index);
   if (refused !== undefined) return refused;
   if (outputs.some((output) => output.node === node && output.hasUnread))
-    return because('never-answers', `${node} reads nothing more: the ${f} waits on its stdin.`);
+    return because(
+      'never-answers',
+      `${node} has stopped reading its stdin, where the ${f} request is still waiting.`,
+    );
   if (sentBy(events, node, invoked.index, completed.index).length === 0)
-    return because('never-answers', `${asked}, and sent nothing while its client waited.`);
-  const unheard = messagesOf(events).exchanges.find(({ request, replies: [reply] }) => {
+    return because(
+      'never-answers',
+      `${node} received the ${f} request, and sent nothing while its client waited.`,
+    );
+  const ignored = messagesOf(events).exchanges.find(({ request, replies: [reply] }) => {
     if (request.src !== node || request.at < invoked.index || reply?.receivedMs === undefined) return false;
     // After a refused swap, a program may wait before it tries again.
     if (request.body['type'] === 'cas' && reply.body['type'] === 'error') return false;
@@ -163,55 +188,81 @@ function stuck(
     );
   })?.request;
   return (
-    unheard &&
+    ignored &&
     because(
       'never-answers',
-      `${asked}, and asked ${unheard.dest} for a ${shown(unheard.body['type'])}. The answer came, and ${node} did nothing with it.`,
-      unheard.exact,
+      `${node} received the ${f} request, and sent a ${shown(ignored.body['type'])} message to ${ignored.dest}. ${ignored.dest} replied, but ${node} did not answer its client.`,
+      ignored.exact,
     )
   );
 }
 
-/** How often a request repeats itself before that is the cause. */
-const MANY = 3;
+/** A node must repeat a futile request at least this often before the repetition is reported as the cause. */
+const MIN_REPEATS = 3;
 
-/** The store refused a swap, and all that followed could not help. */
-function afterRefusal(calls: readonly Call[], node: string, from: number): Found | undefined {
+/**
+ * Finds a node that got stuck after a store rejected its cas: it sent the same cas again and again, or it only read from
+ * then on. Only calls after the event at index `from` are considered.
+ */
+function afterRefusal(calls: readonly StoreCall[], node: string, from: number): Finding | undefined {
   const own = calls.filter(({ node: by, at }) => by === node && at > from);
-  const refused = own.findLast(
-    ({ type, reply }) => type === 'cas' && reply?.body['code'] === PRECONDITION_FAILED,
-  );
-  if (refused === undefined) return undefined;
-  const { store, key, held, at, request } = refused;
+  const isRejected = ({ type, reply }: StoreCall): boolean =>
+    type === 'cas' && reply?.body['code'] === PRECONDITION_FAILED;
+  const rejected = own.findLast(isRejected);
+  if (rejected === undefined) return undefined;
+  const { store, key, held, at, request } = rejected;
   const later = own.filter((call) => call.at > at);
-  const same = own.filter(
+  // If the node changed the key afterwards, it got past the rejection and is stuck somewhere else.
+  if (later.some((call) => call.written !== undefined && hasSameKey(call, rejected))) return undefined;
+  const writes = calls.filter((call) => call.written !== undefined && hasSameKey(call, rejected));
+  const lastWrite = writes.at(-1);
+  const repeats = own.filter(
     (call) =>
-      call.type === 'cas' &&
-      isEqual(call.request.body, { ...request.body, msg_id: call.request.body['msg_id'] }),
-  );
-  const place = `${shown(key)} in ${store}`;
-  if (same.length >= MANY && (isEqual(held, request.body['to']) || typeof held === 'string')) {
-    const holder = calls.findLast(
-      (call) => call.written !== undefined && call.at < at && isEqual(call.key, key),
-    );
+      call.at > (lastWrite?.at ?? from) &&
+      isRejected(call) &&
+      isEqual({ ...call.request.body, msg_id: 0 }, { ...request.body, msg_id: 0 }),
+  ).length;
+  const place = `${keyName(key)} in ${store}`;
+  if (repeats >= MIN_REPEATS && lastWrite !== undefined && isLock(rejected, writes))
     return because(
       'lock-kept',
-      `${holder?.node ?? 'Somebody'} set ${place} to ${shown(held)}, and never set it back. ${node} tried ${same.length} times to get it.`,
+      `${lastWrite.node} set ${place} to ${shownInFull(held)}, and never set it back. ${node} tried ${repeats} times to acquire that lock.`,
       request,
     );
+  if (repeats >= MIN_REPEATS) {
+    const swap = `from ${shownInFull(request.body['from'])} to ${shownInFull(request.body['to'])}`;
+    const hasReread = own.some(
+      (call) =>
+        call.type === 'read' && hasSameKey(call, rejected) && call.at > (own.find(isRejected)?.at ?? at),
+    );
+    const evidence =
+      `${node} sent the same cas on ${place}, ${swap}, ${repeats} times. It failed every time, because the key held ` +
+      `${shownInFull(held)}.${hasReread ? '' : ` ${node} never read the key again.`}`;
+    return { ...because('swap-given-up', evidence, request), remedy: REPEATED_CAS_REMEDY };
   }
-  const refusal = `${store} refused ${node}’s swap (${shown(refused.reply?.body['text'])})`;
-  if (same.length >= MANY)
+  if (later.length >= MIN_REPEATS && later.every(({ type }) => type === 'read'))
     return because(
       'swap-given-up',
-      `${refusal}, and ${node} tried the same one ${same.length} times.`,
-      request,
-    );
-  if (later.length >= MANY && later.every(({ type }) => type === 'read'))
-    return because(
-      'swap-given-up',
-      `${refusal}, and ${node} did not try another one: it only read, ${later.length} times.`,
+      `${store} rejected a cas from ${node} (${shownInFull(rejected.reply?.body['text'])}). ${node} then sent ${counted(later.length, 'read')}, but never tried another cas.`,
       request,
     );
   return undefined;
+}
+
+/** Matches the words that programs use for locks and their states, but not "clock" or "block". */
+const LOCK_WORD = /(?<![cb])lock|mutex/i;
+
+/**
+ * Whether the trace shows that the key of a rejected cas is a lock. `writes` are all changes to that key, in order.
+ *
+ * A failing cas from 0 to 1 looks the same for a lock and for a counter, so more evidence is needed: the key or its value
+ * is named as a lock, the value is a boolean or the name of the node that wrote it, or the key was released before.
+ */
+function isLock({ key, held, request }: StoreCall, writes: readonly StoreCall[]): boolean {
+  const { from: free } = request.body;
+  const wasReleased = writes.some(
+    (write) => write.held !== undefined && isEqual(write.written, free) && isEqual(write.held, held),
+  );
+  const isNamedAsLock = [key, held, free].some((each) => typeof each === 'string' && LOCK_WORD.test(each));
+  return wasReleased || isNamedAsLock || typeof held === 'boolean' || held === writes.at(-1)?.node;
 }

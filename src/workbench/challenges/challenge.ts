@@ -7,7 +7,7 @@
 import type { Message } from '../../common/message.ts';
 import { below } from '../../common/sim/random.ts';
 import type { Ranges } from '../../common/sim/ranges.ts';
-import type { Found } from '../causes/causes.ts';
+import type { Finding } from '../causes/causes.ts';
 import type { Anomaly } from '../causes/general-advice.ts';
 import type { Page } from '../causes/remedies.ts';
 import type { CreateNode } from '../hosts/host.ts';
@@ -49,7 +49,14 @@ export interface Violation {
   /** One sentence. */
   readonly problem: string;
   /** Looks for the cause. Only small runs ask: in a long one, that can take very long. */
-  readonly why?: () => Found | undefined;
+  readonly why?: () => Finding | undefined;
+  /**
+   * Looks for a cause that the requests and replies of clients prove by themselves. Unlike `why`, it also works in long
+   * runs. It is called if `why` cannot be used or finds nothing.
+   */
+  readonly whyFromReplies?: () => Finding | undefined;
+  /** The key that the violation is about. If a reply covers many keys, the story shows only this one. */
+  readonly key?: string;
   /** Whether it would stay however long the cluster settled. */
   readonly isPermanent?: boolean;
   /** Whether the answers contradict each other, so that nobody has to see it twice. */
@@ -88,7 +95,12 @@ export interface Challenge extends Exercise {
   /** Says what else a whole run shows. */
   readonly review: (run: WholeRun) => Review;
   /** Looks for what makes a whole run slower than it need be. */
-  readonly wasteIn?: (run: Summary, simulate: Simulate) => Promise<Found[]>;
+  readonly wasteIn?: (run: Summary, simulate: Simulate) => Promise<Finding[]>;
+  /**
+   * Formats a request for a story, such as `send message 101 to key 1`. If `key` is given and the request covers many
+   * keys, only that key is shown. The default is the name of the request, followed by the values of its fields.
+   */
+  readonly describeRequest?: (f: string, fields: Fields, key: string | undefined) => string;
   /** The page of the manual that words its causes. */
   readonly page: Page;
 }
@@ -103,10 +115,11 @@ interface StrictLevel {
   readonly isEveryRead?: boolean;
 }
 
-type Declared = Pick<Challenge, 'name' | 'title' | 'workloads' | 'requests' | 'check'> & Partial<Challenge>;
+type ChallengeDeclaration = Pick<Challenge, 'name' | 'title' | 'workloads' | 'requests' | 'check'> &
+  Partial<Challenge>;
 
 /** Completes a challenge. Unless it says otherwise, its first request writes, and its last one shows the result. */
-export function challenge(declared: Declared): Challenge {
+export function challenge(declared: ChallengeDeclaration): Challenge {
   const { requests, nodes = 1 } = declared;
   const kinds = Object.keys(requests);
   const { write = kinds[0] ?? '', last = kinds.at(-1) ?? '' } = declared;
@@ -129,7 +142,7 @@ export function challenge(declared: Declared): Challenge {
         : { next, final: ({ ask }) => ask(last, fieldsOf(last), { final: true }) };
     },
     review: () => ({}),
-    strict: { name: 'strict check', warning: 'Maelstrom overlooks this' },
+    strict: { name: 'strict check', warning: 'Maelstrom does not check this' },
     page: 'docs/course.md',
     ...declared,
   };
@@ -184,7 +197,7 @@ export interface Review {
   readonly headline?: Readonly<Record<string, string>>;
   readonly tables?: readonly Table[];
   /** What to change, the most important first. */
-  readonly advice?: readonly Found[];
+  readonly advice?: readonly Finding[];
   readonly spread?: Spread | undefined;
   readonly sums?: Sums;
 }

@@ -1,9 +1,13 @@
 /** Challenge 1: a node sends back what it gets. */
 import { below } from '../../common/sim/random.ts';
-import type { Found } from '../causes/causes.ts';
+import type { Finding } from '../causes/causes.ts';
+import { toJson } from '../hosts/node-lines.ts';
 import { isEqual } from '../run/services.ts';
-import { counted, shown } from '../run/words.ts';
+import { counted, shownInFull } from '../run/words.ts';
 import { besides, challenge } from './challenge.ts';
+
+/** Strings keep their quotes, so that a difference in white space or in type is visible. */
+const asJson = (value: unknown): string => shownInFull(toJson(value));
 
 export const echo = challenge({
   name: '1',
@@ -16,7 +20,7 @@ export const echo = challenge({
   requests: {
     echo: {
       fields: (words, nth) => ({ echo: words.length === 0 ? `Please echo ${nth + 1}` : words.join(' ') }),
-      returns: { name: 'echo', valueOf: (json) => json, text: 'there' },
+      returns: { name: 'echo', valueOf: (json) => json, text: 'present' },
     },
   },
   isAvailable: true,
@@ -28,15 +32,22 @@ export const echo = challenge({
       byText.set(fields['echo'], operation);
       // Maelstrom takes a request without an answer for a wrong echo.
       if (failure !== undefined)
-        yield { operation, anomaly: 'no-echo', problem: `${node} did not echo: ${shown(error)}` };
+        yield {
+          operation,
+          anomaly: 'no-echo',
+          problem: `${node} did not answer the echo request: ${shownInFull(error)}`,
+        };
       if (value === undefined || isEqual(value, fields['echo'])) continue;
       const others = besides(operation, byText.get(value));
-      const why = (): Found => ({
+      const whyFromReplies = (): Finding => ({
         id: 'changes-echo',
-        evidence: `${shown(value)} came with ${others.length > 0 ? 'another' : 'no'} request.`,
+        evidence:
+          others.length > 0
+            ? 'The reply contains the echo of a different request.'
+            : 'No request contained the text that was returned.',
       });
-      const problem = `${node} returned ${shown(value)} for ${shown(fields['echo'])}`;
-      yield { operation, others, anomaly: 'wrong-echo', problem, why, isContradiction: true };
+      const problem = `${node} returned ${asJson(value)} instead of ${asJson(fields['echo'])}`;
+      yield { operation, others, anomaly: 'wrong-echo', problem, whyFromReplies, isContradiction: true };
     }
   },
   review: ({ trace }) => ({ claim: `${counted(trace.operations.length, 'request')}, each with its echo` }),

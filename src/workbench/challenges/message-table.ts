@@ -19,6 +19,6 @@ export function messageTable(
       ((count / all) * messagesPerOperation).toFixed(1),
       `${Math.round((100 * count) / all)} %`,
     ]),
-    notes: isPart ? [`The shares are those of the first ${grouped(MAX_MESSAGES)} messages.`] : [],
+    notes: isPart ? [`The shares are based on the first ${grouped(MAX_MESSAGES)} messages.`] : [],
   };
 }

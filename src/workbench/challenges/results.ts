@@ -51,7 +51,7 @@ export interface Results extends Partial<Sums> {
 }
 
 /** The options and the program of a run, and the demands on it. */
-interface Described {
+interface RunDescription {
   readonly options: RunOptions;
   readonly program: readonly string[];
   readonly check: Check;
@@ -72,7 +72,7 @@ export interface Checked {
 }
 
 /** What a run has measured beside its trace. */
-interface Observed extends Pick<Run, 'messageCounts' | 'lagMs'> {
+interface RunMeasurements extends Pick<Run, 'messageCounts' | 'lagMs'> {
   /** The share of the time in which the machine's cores were busy while clients worked; undefined in virtual time. */
   readonly busyShare?: number | undefined;
 }
@@ -84,7 +84,7 @@ const MAX_BUSY_SHARE = 0.9;
 /** On an idle machine, timers fire about a millisecond late. */
 const MAX_LAG_MS = 5;
 
-export function checkRun(trace: Trace, run: Observed, described: Described): Checked {
+export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescription): Checked {
   const { options, program, check, stage, availability: demand = 0 } = described;
   const { messageCounts, lagMs, busyShare = 0 } = run;
   const challenge = challengeOf(options);
@@ -97,7 +97,9 @@ export function checkRun(trace: Trace, run: Observed, described: Described): Che
   const unavailable =
     okFraction >= demand
       ? []
-      : [`only ${percent(okFraction)} of all operations succeeded, ${percent(demand)} were demanded`];
+      : [
+          `only ${percent(okFraction)} of all operations succeeded, but --availability requires ${percent(demand)}`,
+        ];
   const rate = (1000 * operations.filter(({ final }) => !final).length) / options.timeLimitMs;
   const isOverloaded = lagMs > MAX_LAG_MS || (busyShare > MAX_BUSY_SHARE && fallsShort(rate, options));
   const messagesPerOperation = perOperation(messageCounts.servers);
@@ -158,10 +160,14 @@ export function paceNotes({ pace, options, verdicts }: Results): string[] {
     : `timers fired ${duration(pace.lagMs)} late on average`;
   if (pace.isOverloaded)
     return [
-      `This machine could not keep up: ${sign}. Either something else keeps it busy, or the run needs more than it has. ` +
-        'Times and timeouts say little about the program then.',
+      `This machine could not keep up: ${sign}. Either other programs are keeping it busy, or the run needs a faster machine. ` +
+        'The latencies and timeouts of this run therefore say little about your program.',
     ];
-  return isShort ? [`Clients reached ${reached}: each waits for an answer before it asks again.`] : [];
+  return isShort
+    ? [
+        `Clients reached only ${reached}, because each client waits for a reply before it sends its next request.`,
+      ]
+    : [];
 }
 
 const percent = (fraction: number): string => `${(100 * fraction).toFixed(2)} %`;

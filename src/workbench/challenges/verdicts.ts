@@ -27,7 +27,7 @@ export const wordFor = ({ valid, remarks }: Pick<Verdict, 'valid' | 'remarks'>):
     crashed: 'NONE',
   })[`${valid}`];
 
-interface Judged {
+interface RunVerdicts {
   readonly verdicts: Readonly<Record<Check, Verdict>>;
   /** The problems that the strict check found. */
   readonly problems: readonly Problem[];
@@ -41,7 +41,7 @@ export function judge(
   challenge: Challenge,
   review: Review,
   unavailable: readonly string[],
-): Judged {
+): RunVerdicts {
   const { stopped, protocolProblems } = trace;
   const regular = trace.operations.filter(({ extra }) => !extra);
   const kinds = Object.keys(challenge.requests);
@@ -68,10 +68,13 @@ export function judge(
         stopped.kind === 'interrupted' ? (['unknown', CUT_SHORT] as const) : (['crashed', CRASHED] as const);
       return { name, valid, problems: [stopped.text], remarks: [], reason };
     }
-    const all = [...wrong, ...inVain(regular, kinds), ...unmet];
+    const all = [...wrong, ...neverSucceeded(regular, kinds), ...unmet];
     const silenced = protocolProblems
       .filter((problem) => problem.silenced)
-      .map(({ node, timeMs, text }) => `nothing from ${node} was read after ${seconds(timeMs)}: it ${text}`);
+      .map(
+        ({ node, timeMs, text }) =>
+          `the output of ${node} was ignored after ${seconds(timeMs)}, because it ${text}`,
+      );
     const finals = unansweredFinals(regular, challenge.last);
     const remarks = [...finals, ...silenced, ...silent, ...(review.remarks?.maelstrom ?? []), ...failures];
     const named = Object.entries(anomalies ?? {}).map(([anomaly, count]) => `${anomaly} (${grouped(count)})`);
@@ -90,7 +93,7 @@ export function judge(
     }
     const lacking = [
       ...silent,
-      ...inVain(trace.operations, kinds),
+      ...neverSucceeded(trace.operations, kinds),
       ...unmet,
       ...(review.unmet?.strict ?? []),
     ];
@@ -120,7 +123,7 @@ function shareOf(problems: readonly Problem[], { operations }: Trace): string {
 const CUT_SHORT = 'the run was cut short';
 const CRASHED = 'no verdict, because a node crashed or could not be set up';
 
-type Problems = NonNullable<Review['problems']> & Pick<Judged, 'anomalies'>;
+type Problems = NonNullable<Review['problems']> & Pick<RunVerdicts, 'anomalies'>;
 
 function problemsIn(trace: Trace, { check }: Challenge): Problems {
   const problemOf = ({ operation, anomaly, problem }: Violation): Problem => ({
@@ -139,7 +142,7 @@ function problemsIn(trace: Trace, { check }: Challenge): Problems {
 }
 
 /** Names the kinds of operations that never succeeded. */
-const inVain = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
+const neverSucceeded = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
   kinds.flatMap((f) => {
     const all = operations.filter((operation) => operation.f === f);
     const hasFailed = all.length > 0 && all.every(({ outcome }) => outcome !== 'ok');
@@ -175,13 +178,13 @@ const silentNodes = ({ nodeIds, operations, protocolProblems }: Trace): string[]
 
 /** Says why Maelstrom accepts a run that the strict check does not, if only reads have lagged behind. */
 export function eventualNote(
-  { maelstrom, strict }: Judged['verdicts'],
+  { maelstrom, strict }: RunVerdicts['verdicts'],
   problems: readonly Problem[],
 ): string | undefined {
   const stale = problems.filter(({ isStale }) => isStale).length;
   if (maelstrom.valid !== true || stale === 0 || stale < strict.problems.length) return undefined;
   return (
-    `It looks eventually consistent, which is enough for the challenge: ${counted(stale, 'read')} missed something ` +
-    'that had been acknowledged, and the final reads have all of it. With --check strict, every read counts.'
+    `The program looks eventually consistent, which is enough for the challenge: ${counted(stale, 'read')} missed an ` +
+    'acknowledged add, but the final reads include all adds. Use --check strict to require that of every read.'
   );
 }

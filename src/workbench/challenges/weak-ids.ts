@@ -19,7 +19,7 @@ export function* weakIds(generated: readonly Operation[]): Iterable<Violation> {
       operation: object,
       anomaly: 'object-id',
       problem: `${object.node} returned an object as an id: ${shown(object.value)}`,
-      why: () => ({
+      whyFromReplies: () => ({
         id: 'object-id',
         evidence: 'Maelstrom’s checker sorts the ids, and crashes on objects.',
       }),
@@ -35,12 +35,12 @@ export function* weakIds(generated: readonly Operation[]): Iterable<Violation> {
     : varietyOf(texts);
   const chance = 1 - Math.exp(-(COURSE_IDS ** 2) / (2 * range));
   if (chance <= MAX_CHANCE || !looksRandom(generated) || drifts(texts)) return;
-  const evidence = `${counted(generated.length, 'id')} look random, and come from about ${grouped(Number(range.toPrecision(2)))} possible ones.`;
+  const evidence = `${counted(generated.length, 'id')} look random, and seem to be drawn from only about ${grouped(Number(range.toPrecision(2)))} possible values.`;
   yield {
     operation,
     anomaly: 'few-bits',
-    problem: `among ${grouped(COURSE_IDS)} such ids, two are alike with a chance of about ${Math.min(99, Math.round(100 * chance))} %`,
-    why: () => ({ id: 'few-bits', evidence }),
+    problem: `the chance of a duplicate among Maelstrom’s ${grouped(COURSE_IDS)} ids is about ${Math.min(99, Math.round(100 * chance))} %`,
+    whyFromReplies: () => ({ id: 'few-bits', evidence }),
     isContradiction: true,
   };
 }

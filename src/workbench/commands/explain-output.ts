@@ -1,6 +1,9 @@
 /** Writes what `explain` has found out: for people, as JSON, and as JUnit XML. */
 import { wrap } from '../../common/runtime/fold.ts';
 import { nodeNames } from '../../common/sim/network.ts';
+import { adviceOnAnomalies } from '../causes/general-advice.ts';
+import { hasExitedAtStartup } from '../causes/silence.ts';
+import { exitReason } from '../causes/stderr.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { challenges } from '../challenges/course.ts';
 import { type Checked, paceNotes } from '../challenges/results.ts';
@@ -10,7 +13,7 @@ import { commandToExplain, diagramOf, reached, smallestLines, smallestRun } from
 import { smallestPicture } from '../report/messages.ts';
 import { standalone } from '../report/svg.ts';
 import { isLong } from '../run/plan.ts';
-import { counted, cut, listed } from '../run/words.ts';
+import { counted, listed, shownInFull } from '../run/words.ts';
 import { causeLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
@@ -33,26 +36,29 @@ const runLines = (explained: Named, run: Diagnosed): string[] => [
 
 const reasonOf = ({ cause, problem }: Diagnosed): string => cause?.id ?? problem;
 
-/** The failure of a stage, if it has one that is news. `told` is what has been printed last. */
-export function failureLines(explained: Named, told: Named | undefined): string[] {
+/** The failure of a stage, if it has one that is news. `previous` is what has been printed last. */
+export function failureLines(explained: Named, previous: Named | undefined): string[] {
   const { name, challenge, verdict } = explained;
   const failure = failureOf(explained);
-  const before = told && failureOf(told);
+  const before = previous && failureOf(previous);
   if (failure === undefined || failure === before) return [];
+  // Without a single reply, it is not even known which challenge the program is written for.
+  if (before === undefined && hasExitedAtStartup(failure.trace))
+    return [...wrap(`${name} exits before it answers init.`, ''), ...runLines(explained, failure)];
   const fails =
     (verdict === 'wrong' ? challenge.wrong : undefined) ?? `fails challenge ${describe(challenge)}`;
   const isLower = before !== undefined && before.challenge.workloads === challenge.workloads;
   if (isLower && reasonOf(failure) === reasonOf(before))
     return wrap(`It also ${fails}, for the same reason.`, '');
   const shows = isLong(failure.trace.plan)
-    ? 'No small run repeats it. In a long one:'
+    ? 'No small run reproduces it. This is part of a long run:'
     : 'The smallest run that shows it:';
-  const heading = isLower ? `It also ${fails}, so begin here.` : `${name} ${fails}.`;
+  const heading = isLower ? `It also ${fails}, so fix this first.` : `${name} ${fails}.`;
   return [...wrap(`${heading} ${shows}`, ''), ...runLines(explained, failure)];
 }
 
 /** The result of a challenge. Each warning has the command that shows its run, unless that command is being answered. */
-export function render(explained: Named, isOnePlan: boolean, told?: Named): string[] {
+export function render(explained: Named, isOnePlan: boolean, previous?: Named): string[] {
   const { counterexamples, inconclusive, measured, verdict, leftOut } = explained;
   const failure = failureOf(explained);
   const warnings = counterexamples.filter((run) => run !== failure);
@@ -60,9 +66,9 @@ export function render(explained: Named, isOnePlan: boolean, told?: Named): stri
     ...wrap(`- ${warningOn(run)}`),
     `  ${reached(smallest(explained, run).command, reach)}`,
   ];
-  const slow = `It starts slowly, so ${counted(leftOut, 'plan')} that could only add warnings went untried. --check strict plays all.`;
+  const slow = `The program starts slowly, so explain skipped ${counted(leftOut, 'plan')} that could only have added warnings. Use --check strict to run all plans.`;
   const paragraphs = [
-    failureLines(explained, told),
+    failureLines(explained, previous),
     [...wrap(headingOf(explained), ''), ...(measured === undefined ? [] : measuredLines(measured, verdict))],
     ...(isOnePlan ? warnings.map((run) => [`${labelOf(run)}:`, ...runLines(explained, run)]) : []),
     isOnePlan || warnings.length === 0
@@ -92,23 +98,31 @@ function headingOf(explained: Named): string {
   ].flat();
   if (verdict === 'right')
     return `${name} ${solves}${runs.length === 0 ? '' : `: it passes ${listed(runs)}`}.`;
-  const fails = `${verdict === 'undecided' ? 'could not be judged by' : 'fails'} challenge ${describe(challenge)}`;
+  const fails = `${verdict === 'undecided' ? 'could not be judged on' : 'fails'} challenge ${describe(challenge)}`;
   return `${name} ${solves === undefined ? '' : `${solves}, and `}${fails}.`;
 }
 
 function warningOn(run: Diagnosed): string {
   const { cause, level } = run;
-  const problem = cut(run.problem.split('\n')[0] ?? '', PROBLEM_LENGTH).replace(/\.$/, '');
-  const why = cause === undefined || level === 'protocol' ? '' : ` ${cause.evidence}`;
-  return `${labelOf(run)}: ${problem}.${why}${cause === undefined ? '' : ` (${cause.id})`}`;
+  // For a protocol violation, the problem and the evidence are the same sentence.
+  const evidence = cause === undefined || level === 'protocol' ? '' : ` ${cause.evidence}`;
+  return `${labelOf(run)}: ${oneLineProblem(run, evidence)}.${evidence}${cause === undefined ? '' : ` (${cause.id})`}`;
 }
 
-/** A problem can quote a reply with thousands of values. */
-const PROBLEM_LENGTH = 160;
+/**
+ * Returns the problem as one sentence without a full stop. A stack trace is replaced by its most informative line, unless
+ * `printedNext` already quotes that line.
+ */
+function oneLineProblem({ problem, trace }: Diagnosed, printedNext = ''): string {
+  const [firstLine = ''] = problem.split('\n');
+  const sentence = shownInFull(firstLine).replace(/\.$/, '');
+  const reason = exitReason(trace);
+  return reason === undefined || printedNext.includes(reason) ? sentence : `${sentence}: ${reason}`;
+}
 
 const describe = ({ name, title }: Challenge): string => `${name} (${title})`;
 const otherThanCourse = (workload: string): string =>
-  `answers Maelstrom’s workload ${workload}, which is no challenge of the course, so it is not judged`;
+  `answers Maelstrom’s workload ${workload}, which is not a challenge of the course, so it is not judged`;
 
 /** The figures of a stage with limits. A program that misses one also gets where its messages and its time go. */
 function measuredLines({ results, tables }: Checked, verdict: Judgement): string[] {
@@ -122,6 +136,9 @@ function measuredLines({ results, tables }: Checked, verdict: Judgement): string
     ...results.verdicts.strict.remarks.flatMap((remark) => wrap(`- ${remark}`)),
     ...(verdict === 'right' ? [] : paceNotes(results).flatMap((note) => ['', ...wrap(note, '')])),
     ...causeLines(results.diagnoses, reach),
+    ...(verdict === 'wrong' && results.diagnoses.length === 0
+      ? ['', ...wrap(`Try: ${adviceOnAnomalies(results.anomalies)}`)]
+      : []),
   ];
 }
 
@@ -136,25 +153,25 @@ function nextLines({ challenge, verdict, program }: Explained, failure: Diagnose
   if (!isTheirs && !(verdict === 'right' && stages[stages.indexOf(next) - 1] === challenge)) return [];
   const names = listed(stages.filter(({ hasLimits }) => hasLimits).map(({ name }) => name));
   const lead = isTheirs
-    ? `Only ${names} have that node. If the program is written for them:`
-    : `${names} have ${next.nodes} nodes, and limits on messages and latency. To try the first:`;
+    ? `That node exists only in ${names}. If the program is written for them, run:`
+    : `${names} have ${next.nodes} nodes, and limits on messages and latency. To try ${next.name}, run:`;
   return [lead, `  ${reached(commandToExplain(program, { challenge: next.name }), reach)}`];
 }
 
 const labelOf = ({ level, challenge }: Diagnosed): string =>
   ({
     required: '',
-    clients: 'It fails with more load than the course has',
+    clients: 'It fails under more load than the course uses',
     strict: challenge.strict.warning,
-    faults: 'It fails with a fault that Maelstrom lacks',
+    faults: 'It fails after a fault that Maelstrom does not inject',
     protocol: 'It breaks the protocol',
-    errors: 'A request fails, and Maelstrom skips it',
+    errors: 'A request fails, which Maelstrom tolerates',
     endless: 'Its messages never end',
   })[level];
 
 function unjudged({ inconclusive, verdict, challenge }: Explained): string {
   const runs = `${counted(inconclusive.length, 'run')} ${verdict === 'right' ? 'that could only add warnings ' : ''}gave no verdict`;
-  return `${runs}. The machine may be too busy for the program’s timeouts: try again, or try test --challenge ${challenge.name}.`;
+  return `${runs}. The machine may be too busy for the program’s timeouts: run explain again, or use test --challenge ${challenge.name}.`;
 }
 
 /** The sentence about a run of the course's command that fails a program. */
@@ -170,7 +187,7 @@ export function inShort(explained: Named): string {
   if (verdict === 'right') return [...solves, ...open].join('; ');
   if (verdict === 'undecided') return [...solves, open[0] ?? 'could not be judged'].join('; ');
   const failure = failureOf(explained);
-  const problem = (failure?.problem ?? missIn(explained) ?? '').replaceAll(/\s+/g, ' ');
+  const problem = (failure ? oneLineProblem(failure) : (missIn(explained) ?? '')).replaceAll(/\s+/g, ' ');
   return [...solves, `${challenge.name}: ${failure?.cause?.id ?? verdict}: ${problem}`].join('; ');
 }
 
@@ -206,8 +223,8 @@ export function asSvg(all: readonly Named[]): string {
     ...all.flatMap((each) => each.counterexamples),
   ];
   if (run === undefined) return standalone({ ...smallestPicture([]), title: 'No small run fails', note: '' });
-  const [problem = ''] = run.problem.split('\n');
-  const why = run.cause === undefined || run.cause.evidence === problem ? '' : `. ${run.cause.evidence}`;
+  const why = run.cause === undefined || run.cause.evidence === run.problem ? '' : `. ${run.cause.evidence}`;
+  const problem = oneLineProblem(run, why);
   return standalone({ ...smallestPicture(diagramOf(run)), note: problem + why });
 }
 

@@ -1,6 +1,6 @@
 /** Names the cause of a counterexample. The verdict has been given by then, and nothing here changes it. */
 import type { Message } from '../../common/message.ts';
-import { type Cause, causesFrom, type Found } from '../causes/causes.ts';
+import { type Cause, causesFrom, type Finding } from '../causes/causes.ts';
 import { whyEndless } from '../causes/endless.ts';
 import { ADVICE_BY_ANOMALY, ADVICE_BY_FAILURE } from '../causes/general-advice.ts';
 import { whyRefusalIgnored } from '../causes/missing.ts';
@@ -10,6 +10,7 @@ import { causeOfSilence, plainCause, waitsForOthers } from '../causes/silence.ts
 import { errorOnStderr } from '../causes/stderr.ts';
 import { callsOf } from '../facts/calls.ts';
 import { isFaultFree, isLong } from '../run/plan.ts';
+import type { Operation } from '../run/trace.ts';
 import { inLockstep } from './attempt.ts';
 import type { Context } from './context.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
@@ -18,6 +19,8 @@ import { type Counterexample, involvedIn } from './counterexample.ts';
 export type Diagnosed = Counterexample & {
   readonly cause: Cause | undefined;
   readonly cited?: readonly Message[];
+  /** The client operations that the cause mentions. */
+  readonly citedOperations?: readonly Operation[];
 };
 
 /** Resolves with the counterexample and its cause, or with another run of its plan that fails alike and shows the cause better. */
@@ -61,24 +64,35 @@ function withCause(found: Counterexample): Diagnosed {
   );
   // A breach of the protocol is its own cause.
   const problem = (found.level === 'protocol' ? likeliest?.evidence : undefined) ?? found.problem;
-  const diagnosed = { ...found, problem, cause, cited: likeliest?.cited ?? [] };
-  if (cause === undefined || error === undefined || likeliest === undefined) return diagnosed;
+  const diagnosed = {
+    ...found,
+    problem,
+    cause,
+    cited: likeliest?.cited ?? [],
+    citedOperations: likeliest?.operations ?? [],
+  };
+  if (cause === undefined || error === undefined) return diagnosed;
+  // The error on stderr may be unrelated, so the advice for the problem itself is given as well.
+  if (likeliest === undefined) {
+    const remedy = `${cause.remedy} If that error is expected: ${generalAdviceFor(found)}`;
+    return { ...diagnosed, cause: { ...cause, remedy } };
+  }
   const evidence = `${likeliest.evidence} ${error.evidence}`;
-  const remedy = isOmission
-    ? cause.remedy
-    : `Fix that error first, unless the node expects it. ${cause.remedy}`;
+  const remedy = isOmission ? cause.remedy : `Fix that error first, unless it is expected. ${cause.remedy}`;
   return { ...diagnosed, cause: { ...cause, evidence, remedy } };
 }
 
 /** The likeliest comes first. */
-function candidatesFor(found: Counterexample): Found[] {
+function candidatesFor(found: Counterexample): Finding[] {
   const { trace, challenge, operation } = found;
   // Among the messages of a long run, those of one operation cannot be told from the others, so no cause could be trusted.
   const isTraceable = !isLong(trace.plan) || trace.counted.length === 0;
   if (found.kind === 'violation') {
-    if (!isTraceable) return [];
-    const writes = trace.operations.filter(({ f }) => f === challenge.write);
-    const own = found.why?.();
+    if (!isTraceable) return [found.whyFromReplies?.() ?? []].flat();
+    // If the checker names the operations that contradict each other, a rejected cas of any other one is unrelated.
+    const suspects = found.others?.length ? involvedIn(found) : trace.operations;
+    const writes = suspects.filter(({ f }) => f === challenge.write);
+    const own = found.why?.() ?? found.whyFromReplies?.();
     // Without a fault, a message is lost only because the run dropped it as one too many.
     if (own?.id === 'told-once' && trace.isEndless && isFaultFree(trace.plan)) return whyEndless(trace);
     return [own ?? writes.flatMap((write) => whyRefusalIgnored(trace, write) ?? [])].flat();
@@ -87,7 +101,7 @@ function candidatesFor(found: Counterexample): Found[] {
     return { protocol: protocolCauses, endless: whyEndless, errors: () => [] }[found.level](trace);
   if (trace.stopped === undefined && operation === undefined) return whyEndless(trace);
   return [
-    ...(challenge.isAvailable ? waitsForOthers(trace) : []),
+    ...(challenge.isAvailable ? waitsForOthers(trace, operation) : []),
     ...protocolCauses(trace),
     ...(isTraceable ? causeOfSilence(trace, operation) : []),
     ...whyEndless(trace),

@@ -5,7 +5,7 @@ import type { Event, Moment, Operation } from '../run/trace.ts';
 import { counted } from '../run/words.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
 import type { Diagnosed } from './diagnose.ts';
-import { type Line, sentence, storyOf } from './story.ts';
+import { type Focus, type Line, sentence, storyOf } from './story.ts';
 
 /** A store has answered after so many further events. */
 const ANSWERS_WITHIN = 1000;
@@ -14,18 +14,26 @@ const ANSWERS_WITHIN = 1000;
 export function linesOf(found: Diagnosed): Line[] {
   // If a run only broke the protocol, all of its requests succeeded, so there is no story to tell.
   if (found.level === 'protocol') return [];
-  return isLong(found.trace.plan) ? excerptOf(found) : storyOf(found.trace, found.operation, found.cited);
+  const focus: Focus = {
+    operations: [...involvedIn(found), ...(found.citedOperations ?? [])],
+    messages: found.cited ?? [],
+    key: found.kind === 'violation' ? found.key : undefined,
+    describeRequest: found.challenge.describeRequest,
+  };
+  return isLong(found.trace.plan) ? excerptOf(found, focus) : storyOf(found.trace, found.operation, focus);
 }
 
-function excerptOf(found: Counterexample): Line[] {
+function excerptOf(found: Counterexample, focus: Focus): Line[] {
   const { trace, challenge, kind, level, operation } = found;
-  const involved = involvedIn(found);
+  const involved = [...new Set(focus.operations)];
   const first = Math.min(...involved.map(({ invoked }) => invoked.index));
   const last = Math.max(...involved.map(({ completed }) => completed.index));
   // A long run has several faults, one after the other. Only those that met one of the requests matter.
   const isHeal = (event: Event): boolean => event.kind === 'step' && event.step.f === 'heal';
   const lastAsked = Math.max(first, ...involved.map(({ final, completed }) => (final ? 0 : completed.index)));
-  const faultsFrom = trace.events.findLastIndex((event, at) => at < first && isHeal(event));
+  // A node can crash or hang because of a partition that has already healed, so earlier faults are shown in that case.
+  const faultsFrom =
+    kind === 'violation' ? trace.events.findLastIndex((event, at) => at < first && isHeal(event)) : -1;
   const faultsTo = trace.events.findIndex((event, at) => at > lastAsked && isHeal(event));
   const isShown = (event: Event, at: number): boolean => {
     if (event.kind === 'step') return at > faultsFrom && (at <= faultsTo || faultsTo === -1);
@@ -58,13 +66,16 @@ function excerptOf(found: Counterexample): Line[] {
     return event === undefined ? [] : [event];
   });
   const story = storyOf(
-    { events, operations: [...copies.values()], isEndless: false },
+    { events, operations: [...copies.values()], isEndless: trace.isEndless },
     operation?.final ? copies.get(operation) : undefined,
+    { ...focus, operations: [...copies.values()] },
   );
   const requests = counted(trace.operations.length, 'request');
   const times = kind === 'violation' ? [...challenge.check(trace, level)].length : 1;
   return [
     ...story,
-    sentence(`(${times === 1 ? 'once' : `${times} times`} in ${requests}; the other requests are left out)`),
+    sentence(
+      `(this happened ${times === 1 ? 'once' : `${times} times`} in ${requests}; the others are not shown)`,
+    ),
   ];
 }

@@ -6,7 +6,7 @@ import { isEqual, mapKey } from '../run/services.ts';
 import { messagesOf, oncePerRun } from './messages.ts';
 
 /** A request of a node to a store. Places are indexes of the run's events. */
-export interface Call {
+export interface StoreCall {
   readonly node: string;
   readonly store: string;
   readonly type: string;
@@ -22,11 +22,11 @@ export interface Call {
   /** What the call put there, if it changed anything. */
   readonly written: unknown;
   /** Whether it succeeded, although the key held that value already. */
-  readonly isIdle: boolean;
+  readonly isNoOp: boolean;
 }
 
 /** All calls that reached a store, in order. */
-export const callsOf = oncePerRun((events): readonly Call[] => {
+export const callsOf = oncePerRun((events): readonly StoreCall[] => {
   const newest = new Map<string, Map<unknown, unknown>>();
   return messagesOf(events)
     .exchanges.filter(({ request }) => isNode(request.src) && isService(request.dest))
@@ -42,8 +42,8 @@ export const callsOf = oncePerRun((events): readonly Call[] => {
       const next = reply?.body['type'] === 'write_ok' ? body['value'] : body['to'];
       const isDone = ['write_ok', 'cas_ok'].includes(String(reply?.body['type']));
       // A value can be swapped for itself in an old state too.
-      const isIdle = isDone && held !== undefined && (isEqual(held, next) || isEqual(body['from'], next));
-      const written = isDone && !isIdle ? next : undefined;
+      const isNoOp = isDone && held !== undefined && (isEqual(held, next) || isEqual(body['from'], next));
+      const written = isDone && !isNoOp ? next : undefined;
       if (written !== undefined) content.set(mapKey(key), written);
       const answeredAt = answer?.receivedMs === undefined ? Infinity : answer.at;
       return {
@@ -57,12 +57,12 @@ export const callsOf = oncePerRun((events): readonly Call[] => {
         answeredAt,
         held,
         written,
-        isIdle,
+        isNoOp,
       };
     });
 });
 
-export const hasSameKey = (one: Call, other: Call): boolean =>
+export const hasSameKey = (one: StoreCall, other: StoreCall): boolean =>
   one.store === other.store && isEqual(one.key, other.key);
 
 /** Whether a stored or sent value has a number that is looked for, at any depth. */

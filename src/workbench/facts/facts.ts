@@ -8,7 +8,7 @@ import { isNode } from '../hosts/addresses.ts';
 import { toJson } from '../hosts/node-lines.ts';
 import { isEqual } from '../run/services.ts';
 import { deliveriesIn, type Operation, type Output, type Trace } from '../run/trace.ts';
-import { type Call, callsOf, hasSameKey } from './calls.ts';
+import { type StoreCall, callsOf, hasSameKey } from './calls.ts';
 import { type Exchange, messagesOf } from './messages.ts';
 import { isWithin } from './peer-messages.ts';
 
@@ -36,16 +36,16 @@ export const dataRaceIn = ({ stopped }: Trace): string | undefined =>
   stopped?.kind === 'exit' ? /concurrent map[a-z ]*/.exec(stopped.stderr.join('\n'))?.[0] : undefined;
 
 /** The first write to the store that may lose it. */
-export const lossyWriteIn = ({ events }: Trace): Call | undefined =>
+export const lossyWriteIn = ({ events }: Trace): StoreCall | undefined =>
   callsOf(events).find(({ store, written }) => store === 'lww-kv' && written !== undefined);
 
 /** Whether a store's last word to a node on some key, before the node gave an answer, was an old state. */
 export function wasToldOldState({ events }: Trace, { node, completed }: Operation): boolean {
   const heard = callsOf(events).filter((call) => call.node === node && call.answeredAt < completed.index);
-  const isOld = ({ type, held, reply, isIdle, request }: Call): boolean =>
+  const isOld = ({ type, held, reply, isNoOp, request }: StoreCall): boolean =>
     type === 'read'
       ? !isEqual(reply?.body['value'], held)
-      : isIdle && !isEqual(request.body['to'] ?? held, held);
+      : isNoOp && !isEqual(request.body['to'] ?? held, held);
   return heard.some((call) => isOld(call) && heard.findLast((other) => hasSameKey(call, other)) === call);
 }
 
@@ -64,7 +64,7 @@ export function hasLostUpdate({ events }: Trace): boolean {
   });
 }
 
-const isLowering = ({ type, held, written }: Call): boolean =>
+const isLowering = ({ type, held, written }: StoreCall): boolean =>
   type === 'write' && typeof held === 'number' && typeof written === 'number' && written < held;
 
 /** Whether a node wrote a smaller total over that of another node. */
@@ -79,10 +79,14 @@ export function hasLoweredOthersTotal({ events, operations }: Trace): boolean {
 }
 
 /** The swap that a store refused while its node worked on a request, if the node acknowledged that without another. */
-export function ignoredRefusalIn({ events }: Pick<Trace, 'events'>, operation: Operation): Call | undefined {
+export function ignoredRefusalIn(
+  { events }: Pick<Trace, 'events'>,
+  operation: Operation,
+): StoreCall | undefined {
   if (operation.outcome !== 'ok') return undefined;
   const calls = callsOf(events).filter(({ node, at }) => node === operation.node && isWithin(operation, at));
-  const isRefused = ({ type, reply }: Call): boolean => type === 'cas' && reply?.body['type'] === 'error';
+  const isRefused = ({ type, reply }: StoreCall): boolean =>
+    type === 'cas' && reply?.body['type'] === 'error';
   const refused = calls.findLast(isRefused);
   if (refused === undefined) return undefined;
   const isMadeUpFor = calls.some(

@@ -7,7 +7,7 @@ import type { Event } from '../run/trace.ts';
 import { shown } from '../run/words.ts';
 
 /** A message with the fate of its first copy that arrived. Ids ascend in the order of sending. */
-export interface Sent extends Message, Omit<Delivery, 'message'> {
+export interface SentMessage extends Message, Omit<Delivery, 'message'> {
   /** Its place among the events of the run. */
   readonly at: number;
   /** As it was written, with all digits of its numbers. */
@@ -15,17 +15,17 @@ export interface Sent extends Message, Omit<Delivery, 'message'> {
 }
 
 export interface Exchange {
-  readonly request: Sent;
+  readonly request: SentMessage;
   /** Several if the request arrived more than once. */
-  readonly replies: readonly Sent[];
+  readonly replies: readonly SentMessage[];
 }
 
 export interface Messages {
   /** Each message once, in the order of sending. */
-  readonly all: readonly Sent[];
+  readonly all: readonly SentMessage[];
   readonly exchanges: readonly Exchange[];
   /** The first reply to each request. */
-  readonly replies: ReadonlySet<Sent>;
+  readonly replies: ReadonlySet<SentMessage>;
 }
 
 /** Remembers what `compute` returns for the events of a run: verdicts and causes ask many times. */
@@ -45,8 +45,8 @@ export const messagesOf = oncePerRun((events): Messages => {
 });
 
 /** Each message once: a copy that was duplicated arrives under the same id. */
-function merged(events: readonly Event[]): Sent[] {
-  const byId = new Map<number, Sent>();
+function merged(events: readonly Event[]): SentMessage[] {
+  const byId = new Map<number, SentMessage>();
   for (const [at, event] of events.entries()) {
     // They come in the order of arrival, so the first that arrived stays.
     if (event.kind !== 'message' || byId.get(event.delivery.id)?.receivedMs !== undefined) continue;
@@ -60,8 +60,8 @@ function merged(events: readonly Event[]): Sent[] {
 /** Whether a message calls itself a reply. Go writes a field that was not set as 0. */
 export const isReply = ({ body }: Message): boolean => (body['in_reply_to'] ?? 0) !== 0;
 
-function exchangesAmong(messages: readonly Sent[]): Exchange[] {
-  const exchanges: { readonly request: Sent; readonly replies: Sent[] }[] = [];
+function exchangesAmong(messages: readonly SentMessage[]): Exchange[] {
+  const exchanges: { readonly request: SentMessage; readonly replies: SentMessage[] }[] = [];
   const byNumber = new Map<string, typeof exchanges>();
   const isOpen = (each: Exchange | undefined): boolean =>
     each?.replies.length === 0 && each.request.receivedMs !== undefined;

@@ -41,7 +41,7 @@ export const FULL_LENGTH = 400;
  * Formats a value for a message: a string as it is, and anything else as JSON. If the result is longer than `length`,
  * its middle is replaced by an ellipsis. The end is kept because that is where two versions of a list usually differ.
  */
-export function shown(value: unknown, length = VALUE_LENGTH): string {
+export function shownUpTo(length: number, value: unknown): string {
   const text = typeof value === 'string' ? value : value === undefined ? 'nothing' : toJson(value);
   const half = Math.floor((length - 1) / 2);
   const shortened = text.length <= length ? text : `${text.slice(0, half)}…${text.slice(-half)}`;
@@ -49,8 +49,11 @@ export function shown(value: unknown, length = VALUE_LENGTH): string {
   return shortened.replaceAll(/(?![\t\n])\p{Cc}/gu, '\uFFFD');
 }
 
+/** Formats a value that a message mentions in passing. A value of more than `VALUE_LENGTH` characters is shortened. */
+export const shown = (value: unknown): string => shownUpTo(VALUE_LENGTH, value);
+
 /** Formats the value that a failure is about. Only values of more than `FULL_LENGTH` characters are shortened. */
-export const shownInFull = (value: unknown): string => shown(value, FULL_LENGTH);
+export const shownInFull = (value: unknown): string => shownUpTo(FULL_LENGTH, value);
 
 /** Formats a program and its arguments as a shell command, with quotes where they are needed. */
 export const commandLine = (program: readonly string[]): string =>

@@ -36,7 +36,7 @@ test('a reply without in_reply_to is one mistake, with the number of no open req
 test('a second reply to the same request is to the wrong one', () => {
   const replies = [2, 3].map((id) => delivery(id, 'n0', 'c0', { type: 'add_ok', in_reply_to: 7 }));
   const [cause] = causesIn([asked, ...replies]);
-  expect(cause?.evidence).toContain('that request had its reply already');
+  expect(cause?.evidence).toContain('that request had already been answered');
 });
 
 test('a node is silent only if clients wait, and has no line end only if it has not gone on', () => {
@@ -45,7 +45,7 @@ test('a node is silent only if clients wait, and has no line end only if it has 
   expect(find({})).toEqual([
     {
       id: 'nothing-arrives',
-      evidence: 'Nothing arrived on stdout of n0 in 5 s, although it was sent 1 message.',
+      evidence: 'Nothing arrived on the stdout of n0 for 5 s, although it was sent 1 message.',
     },
   ]);
   expect(find({ unanswered: 0 })).toEqual([]);

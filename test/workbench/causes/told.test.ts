@@ -27,7 +27,8 @@ test('an error on stderr is the cause of a node that tells nobody', async () => 
   );
   expect(cause).toMatchObject({
     id: 'error-on-stderr',
-    evidence: 'n0 acknowledged value 1001, and told no other node of it. n0 wrote to stderr: “KeyError: 1”.',
+    evidence:
+      'n0 acknowledged value 1001, but did not send it to any other node. n0 wrote to stderr: “KeyError: 1”.',
     remedy: expect.not.stringContaining('use a timer'),
   });
 });
@@ -54,9 +55,9 @@ test.each([
 });
 
 test.each([
-  ['seq-kv', 'init', 'seq-kv replied, and n0 did not go on'],
+  ['seq-kv', 'init', 'seq-kv replied, but n0 still did not answer'],
   ['n1', 'init', 'n1 did not reply'],
-  ['lin-kv', 'topology', 'n0 got topology, and sent read to lin-kv'],
+  ['lin-kv', 'topology', 'n0 received topology, and sent read to lin-kv'],
 ])('a node that waits for %s in %s is told so', async (dest, type, words) => {
   const hostsOn: HostsOn = () => ({
     hasTimers: false,
@@ -87,7 +88,7 @@ test('a node that keeps the answer of another to itself is told so', async () =>
     };
   };
   expect((await foundIn('5b', 'send k1 n1', node)).cause?.evidence).toBe(
-    'n1 got the send, and asked n0 for a send. The answer came, and n1 did nothing with it.',
+    'n1 received the send request, and sent a send message to n0. n0 replied, but n1 did not answer its client.',
   );
 });
 
@@ -106,7 +107,9 @@ test('a story keeps the message that its cause speaks of, with its fate, and the
   const found = await foundIn('3c', 'partition n1, broadcast n0 + wait n0', talkative);
   const { story } = smallestRun(found, ['node']);
   expect(found.cause?.id).toBe('told-once');
-  expect(story).toContainEqual(expect.stringMatching(/^ +n0 tells n1 <value> .*…: lost on the way$/));
+  expect(story.join(' ').replaceAll(/ +/g, ' ')).toContain(
+    `n0 sends n1 <value> {"value":1001,"note":"${'long '.repeat(20)}"}: lost on the way`,
+  );
   expect(story.filter((line) => line.length + 2 > COLUMNS || line.startsWith('until'))).toEqual([]);
   expect(diagramOf(found).filter((row) => Object(row).isCited)).toMatchObject([
     { src: 'n0', dest: 'n1', isLost: true },

@@ -61,7 +61,7 @@ test('a value that leaves only when the next message comes needs a timer', async
 });
 
 test.each([
-  [[0], 'told-once', 'did not tell it again'],
+  [[0], 'told-once', 'did not send it again'],
   [[0, 10, 20], 'gives-up', '3 times'],
 ])('a node that tries after %j ms gets %s', async (times, id, words) => {
   const node = spreading(({ others, tell: send, clock }) => (message) => {
@@ -75,7 +75,7 @@ test.each([
 test.each<[plan: string, node: Node]>([
   ['broadcast n0', () => () => undefined],
   ['broadcast n0, kill n0', broadcast({ tells: () => [] })],
-])('the cure for %s names no store', async (plan, node) => {
+])('the remedy for %s names no store', async (plan, node) => {
   expect((await foundIn('3b', plan, node)).cause?.remedy).not.toContain('store');
 });
 
@@ -84,7 +84,7 @@ test('a message without a type is told by its content', async () => {
     if (value !== undefined) send('n1', { Type: 'tell' });
   });
   const { trace } = await foundIn('3b', 'broadcast n0', node);
-  expect(storyOf(trace, undefined).map(({ text }) => text)).toContain('    n0 tells n1 {"Type":"tell"}');
+  expect(storyOf(trace, undefined).map(({ text }) => text)).toContain('    n0 sends n1 {"Type":"tell"}');
 });
 
 test('a crash over a map without a lock is named', async () => {

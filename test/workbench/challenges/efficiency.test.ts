@@ -139,7 +139,7 @@ test('values that cannot be found in the messages give figures and general advic
     unpack: (body) => String(body['packed']).split('v').slice(1).map(Number),
   });
   expect([run.tables.length, run.spread, adviceIn(run)]).toEqual([1, undefined, ['misses-limit']]);
-  expect(run.tables[0]?.notes).toContainEqual(expect.stringContaining('cannot be followed'));
+  expect(run.tables[0]?.notes).toContainEqual(expect.stringContaining('could not be found in the messages'));
 });
 
 test('a machine that cannot keep up is named, and the program is not blamed for its times', async () => {
@@ -212,6 +212,6 @@ test('a latency close to its limit fails nobody, and is said to be close', async
   ).results;
   expect([verdicts.strict.valid, diagnoses]).toEqual([true, []]);
   expect(verdicts.strict.remarks).toContainEqual(
-    expect.stringMatching(/stable latency: .* too close for one run/),
+    expect.stringMatching(/stable latency: .* too close to decide/),
   );
 });

@@ -60,20 +60,20 @@ describe('a read', () => {
 
   test('must not include an add that was invoked after it ended', () => {
     expect(problemsOf(read(0, 1, 1), add(2, 3, 1))).toEqual([
-      'the read of 1 from n1 (process 1, 0.000–1.000 s) exceeds by 1 all that had been added when it ended, 0',
+      'the read of 1 from n1 (process 1, 0.000–1.000 s) is 1 more than 0, the largest sum that was possible when it ended',
     ]);
   });
 
   test('must not include an add twice', () => {
     expect(problemsOf(add(0, 1, 4), add(2, 3, 3, 'info'), read(4, 5, 11))).toEqual([
-      'the read of 11 from n1 (process 1, 4.000–5.000 s) exceeds by 4 all that had been added when it ended, 7',
+      'the read of 11 from n1 (process 1, 4.000–5.000 s) is 4 more than 7, the largest sum that was possible when it ended',
     ]);
   });
 
   test('must not include an add that definitely failed', () => {
     expect(problemsOf(add(0, 1, 1), add(2, 3, 4, 'fail'), read(4, 5, 1))).toEqual([]);
     expect(problemsOf(add(0, 1, 1), add(2, 3, 4, 'fail'), read(4, 5, 5))).toEqual([
-      'the read of 5 from n1 (process 1, 4.000–5.000 s) exceeds by 4 all that had been added when it ended, 1',
+      'the read of 5 from n1 (process 1, 4.000–5.000 s) is 4 more than 1, the largest sum that was possible when it ended',
     ]);
   });
 
@@ -81,8 +81,7 @@ describe('a read', () => {
     const operations = [add(0, 1, 1), add(2, 3, 5, 'info'), add(4, 5, 3, 'info')];
     for (const value of [1, 4, 6, 9]) expect(problemsOf(...operations, read(6, 7, value))).toEqual([]);
     expect(problemsOf(...operations, read(6, 7, 5))).toEqual([
-      'the read of 5 from n1 (process 1, 6.000–7.000 s) is not a sum of acknowledged adds and others that may ' +
-        'have happened: [1 1] [4 4] [6 6] [9 9]',
+      'the read of 5 from n1 (process 1, 6.000–7.000 s) is not one of the sums that were possible: [1 1] [4 4] [6 6] [9 9]',
     ]);
   });
 
@@ -291,7 +290,13 @@ test('the histories these properties see are right and wrong in good share, and 
   expect(right.length).toBeGreaterThan(200);
   expect(right.length).toBeLessThan(800);
   const texts = sample.flatMap((operations) => problemsOf(...operations)).join('\n');
-  for (const reason of ['misses', 'exceeds', 'is not a sum', 'goes back', 'failed its final']) {
+  for (const reason of [
+    'misses',
+    'the largest sum',
+    'is not one of the sums',
+    'goes back',
+    'failed its final',
+  ]) {
     expect(texts.split(reason).length).toBeGreaterThan(20);
   }
 });

@@ -1,4 +1,5 @@
 /** Writes down traces without messages, for the checkers. */
+import type { Violation } from '../../../src/workbench/challenges/challenge.ts';
 import type { Fields, Moment, Operation, Trace } from '../../../src/workbench/run/trace.ts';
 
 export type Step = readonly [f: string, fields: Fields, value?: unknown, more?: Partial<Operation>];
@@ -49,3 +50,7 @@ export function txn(text: string, more: Partial<Operation> = {}): Step {
   const parts = text.split(' ').map((part) => [part[0], ...part.slice(1).split('=').map(Number)]);
   return ['txn', { txn: parts }, more.outcome === undefined ? parts : undefined, more];
 }
+
+/** Returns the cause of a violation in a small run. */
+export const causeOf = (violation: Violation | undefined) =>
+  violation?.why?.() ?? violation?.whyFromReplies?.();

@@ -1,7 +1,7 @@
 /** A cause of a wrong log is told only if the trace has its evidence. */
 import { expect, test } from 'vitest';
 import { anomaliesInLog, overlookedInLog } from '../../../src/workbench/challenges/log/checker.ts';
-import { FINAL, poll, send, type Step, traceOf } from './histories.ts';
+import { causeOf, FINAL, poll, send, type Step, traceOf } from './histories.ts';
 import { log, type Node } from './nodes.ts';
 import { foundIn } from './told.ts';
 
@@ -12,7 +12,8 @@ test.each<[what: string, steps: readonly Step[], anomaly: string, id: string | u
   ['offsets in the order of text', [send(1, 1), send(2, 2), send(3, 10), poll(0, [[1, 1], [10, 3], [2, 2]])], 'int-nonmonotonic-poll', 'sorted-as-text'],
   ['the same after a gap', [send(1, 1), send(2, 2), send(3, 10), poll(0, [[1, 1], [10, 3]]), poll(0, [[10, 3], [2, 2]])], 'int-nonmonotonic-poll', 'sorted-as-text'],
   ['offsets that are compared as text', [poll(10, [[2, 2], [10, 3]])], 'nonmonotonic-poll', 'sorted-as-text'],
-  ['offsets in another order', [poll(0, [[2, 2], [1, 1]])], 'int-nonmonotonic-poll', undefined],
+  ['offsets in another order', [poll(0, [[2, 2], [1, 1]])], 'int-nonmonotonic-poll', 'unsorted-poll'],
+  ['an offset twice in a poll', [poll(0, [[1, 1], [1, 1]])], 'int-nonmonotonic-poll', undefined],
   ['a gap at a message that was stored', [send(2, 1), poll(0, [[0, 1], [2, 3]])], 'int-poll-skip', undefined],
   ['a gap at a message of another log', [send(2, 1, N1), poll(0, [[0, 1], [2, 3]])], 'int-poll-skip', 'own-logs'],
   ['an offset twice at one of two nodes', [send(1, 0), send(2, 0), poll(0, [], N1)], 'inconsistent-offsets', undefined],
@@ -27,7 +28,7 @@ test.each<[what: string, steps: readonly Step[], anomaly: string, id: string | u
   ['a refused send that is polled', [send(1, undefined, { outcome: 'fail' }), poll(0, [[0, 1]])], 'G1a', 'refused-but-stored'],
 ])('%s', (_, steps, anomaly, id) => {
   const [first] = anomaliesInLog(traceOf(steps));
-  expect([first?.anomaly, first?.why?.()?.id]).toEqual([anomaly, id]);
+  expect([first?.anomaly, causeOf(first)?.id]).toEqual([anomaly, id]);
 });
 
 test('a gap that a later send fills is not said to have been taken', () => {
@@ -40,9 +41,9 @@ test('a gap that a later send fills is not said to have been taken', () => {
       send(2, 1),
     ]),
   );
-  expect(first?.why?.()).toEqual({
+  expect(causeOf(first)).toEqual({
     id: 'skips-gap',
-    evidence: 'Offset 1 was still free when n0 returned a higher one, and n0 gave it to a later send.',
+    evidence: 'Offset 1 was still unused when n0 returned a higher one, and n0 assigned it to a later send.',
   });
 });
 
@@ -57,7 +58,7 @@ test('a node that passes a send on and answers another offset is told both', asy
   };
   expect((await foundIn('5b', 'send k1 n1', node)).cause).toMatchObject({
     id: 'wrong-offset',
-    evidence: 'n0 said offset 0 for message 101 of key 1, and n1 answered 5.',
+    evidence: 'n0 assigned offset 0 to message 101 of key 1, but n1 replied to the client with offset 5.',
   });
 });
 

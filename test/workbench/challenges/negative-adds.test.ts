@@ -34,7 +34,7 @@ test('it is said once, after three negative adds were refused', () => {
   expect(said(refused, refused)).toEqual([]);
   const texts = said(refused, add(1, 'ok'), refused, refused, refused, refused);
   expect(texts).toHaveLength(1);
-  expect(texts[0]).toMatch(/^every negative add is refused so far: no\. /);
+  expect(texts[0]).toMatch(/^every negative add has been refused so far: no\. /);
 });
 
 test('it is not said if one succeeded, nor about silence, nor about adds that are not negative', () => {

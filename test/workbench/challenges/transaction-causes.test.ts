@@ -1,7 +1,7 @@
 /** A cause of a wrong transaction is told only if the trace has its evidence. */
 import { expect, test } from 'vitest';
 import { checkerOf } from '../../../src/workbench/challenges/transactions/checker.ts';
-import { traceOf, txn } from './histories.ts';
+import { causeOf, traceOf, txn } from './histories.ts';
 import { type Node, transactions } from './nodes.ts';
 import { foundIn } from './told.ts';
 
@@ -28,5 +28,5 @@ test.each<[what: string, plan: string, node: Node, level: string, id: string]>([
 
 test('a node that keeps the first write of a finished transaction has not applied half of it', () => {
   const [first] = checkerOf(true)(traceOf([txn('w1=1 w1=2'), txn('r1=1')]), 'required');
-  expect([first?.anomaly, first?.why?.()]).toEqual(['G1b', undefined]);
+  expect([first?.anomaly, causeOf(first)]).toEqual(['G1b', undefined]);
 });

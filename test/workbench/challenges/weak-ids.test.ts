@@ -17,7 +17,7 @@ function causes(idOf: IdOf, level: Level = 'strict', length = 1002): unknown[] {
   const trace = traceOf(
     Array.from({ length }, (_, nth) => ['generate', {}, idOf(nth, nodeOf(nth)), { node: nodeOf(nth) }]),
   );
-  return [...uniqueIds.check(trace, level)].map(({ why }) => why?.()?.id);
+  return [...uniqueIds.check(trace, level)].map(({ whyFromReplies }) => whyFromReplies?.()?.id);
 }
 
 test.each<[what: string, idOf: IdOf, id: string]>([

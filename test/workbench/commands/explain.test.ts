@@ -85,11 +85,11 @@ test.runIf(canSeeThreads)(
         returned 0
 
     n1 returned 0, but 2 had been added
-    Why: n0 acknowledged the add of 2 and told nobody: neither a store nor another
+    Why: n0 acknowledged the add of 2, but did not send it to a store or to another
       node.
-    Try: Acknowledge an add only when its total is in a store, such as seq-kv under
-      a key of the node’s own, or at other nodes. When a node starts, let it get its
-      total back before it answers.
+    Try: Acknowledge an add only after the new total has reached a store, such as
+      the node’s own key in seq-kv, or the other nodes. When a node starts, have it
+      recover its total before it answers requests.
     More: docs/diagnoses.md#memory-only
     Again: g-counter-workbench explain --bin programs/memory --plan 'add n0'
     "
@@ -146,7 +146,7 @@ return None`,
   );
   const { stdout } = await explain('--bin', bin, '--plan', 'add n0');
   expect(stdout.replaceAll(/\n */g, ' ')).toContain(
-    "n0 got the add, and sent nothing while its client waited. n0 wrote to stderr: “KeyError: 'value'”.",
+    "n0 received the add request, and sent nothing while its client waited. n0 wrote to stderr: “KeyError: 'value'”.",
   );
 });
 

@@ -99,7 +99,7 @@ test.concurrent.each([
     expect(stdout.replaceAll('\n  ', ' ')).toContain(`\n- ${said}`);
     expect(stdout).toMatch(/^every read +INVALID: [23] problems/m);
     expect(stdout).toMatch(
-      /^Maelstrom's check +VALID, though\n- 1 of 3 final reads was not answered\n- nothing from n0 was read after \d\.\d{3} s: it /m,
+      /^Maelstrom's check +VALID, though\n- 1 of 3 final reads was not answered\n- the output of n0 was ignored after \d\.\d{3} s, because it\s/m,
     );
     expect(status).toBe(0);
   },

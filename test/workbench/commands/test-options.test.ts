@@ -419,7 +419,7 @@ describe('the course', () => {
   });
 
   test.each([
-    ['-w txn-rw-register', 'the workbench cannot check strict-serializable: give --consistency-models'],
+    ['-w txn-rw-register', 'the workbench cannot check strict-serializable: use --consistency-models'],
     ['--challenge 6c --consistency-models read-committed,serializable', 'cannot check serializable'],
     ['--challenge 3d -w echo', 'challenge 3d uses the workload broadcast; omit -w'],
     ['--challenge 7', '--challenge takes 1, 2, 3a, 3b, 3c, 3d, 3e, 4, 5a, 5b, 5c, 6a, 6b, 6c, or a workload'],

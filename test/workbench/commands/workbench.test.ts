@@ -140,7 +140,9 @@ describe('test', () => {
     const args = [...short, '--bin', refusing, '--time-limit', '1', '--availability', 'total'];
     const { status, stdout } = await workbench(args);
     expect(status).toBe(1);
-    expect(stdout).toContain('of all operations succeeded, 100.00 % were demanded');
+    expect(stdout.replaceAll(/\n */g, ' ')).toContain(
+      'of all operations succeeded, but --availability requires 100.00 %',
+    );
   });
 
   test('a run directory that cannot be written gives one line', async () => {

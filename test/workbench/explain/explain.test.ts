@@ -268,7 +268,7 @@ test.each([
     'missing-key',
     'rest, add n0, add n1, add n2, add n0',
     'no add succeeds: n0 answers with error 20 (counter-n0)',
-    'seq-kv had no key counter-n0 yet, and n0 took that for a failure.',
+    'seq-kv replied that key counter-n0 does not exist yet (error 20), and n0 then sent its client an error.',
   ],
   [
     'nothing after the store has answered',
@@ -276,7 +276,7 @@ test.each([
     'never-answers',
     'add n0',
     'n0 did not answer an add within 5 s',
-    'n0 got the add, and asked seq-kv for a cas. The answer came, and n0 did nothing with it.',
+    'n0 received the add request, and sent a cas message to seq-kv. seq-kv replied, but n0 did not answer its client.',
   ],
   [
     'nothing at all',
@@ -284,7 +284,7 @@ test.each([
     'never-answers',
     'add n0',
     'n0 did not answer an add within 5 s',
-    'n0 got the add, and sent nothing while its client waited.',
+    'n0 received the add request, and sent nothing while its client waited.',
   ],
 ])('a program that answers adds with %s does not pass', async (_, kind, id, text, problem, evidence) => {
   const { counterexamples } = await explained(nodeWith(kind));
@@ -369,9 +369,13 @@ class WritesText extends PlainCounter {
 }
 
 test.each([
-  [CountsAdds, 'wrong-amount', 'For the add of 2, n0 changed counter-n0 in seq-kv from nothing to 1.'],
-  [AddsToSum, 'wrong-amount', 'For the add of 2, n0 changed counter-n0 in seq-kv from nothing to 4.'],
-  [WritesText, 'reads-memory', 'The add is under counter-n0 in seq-kv, and n0 answered from memory.'],
+  [CountsAdds, 'wrong-amount', 'For the add of 2, n0 changed key counter-n0 in seq-kv from nothing to 1.'],
+  [AddsToSum, 'wrong-amount', 'For the add of 2, n0 changed key counter-n0 in seq-kv from nothing to 4.'],
+  [
+    WritesText,
+    'reads-memory',
+    'The add is stored under key counter-n0 in seq-kv, but n0 answered from memory.',
+  ],
 ])('a node that writes is not told that it did not: %o', async (kind, id, evidence) => {
   const { counterexamples } = await explained(nodeWith(kind));
   expect(counterexamples).toMatchObject([{ cause: { id, evidence } }]);
@@ -409,7 +413,7 @@ test.each([
     'an add from several nodes',
     PassedOnAdds,
     'told-twice',
-    'n0 got 2 messages with its own add of 2, from n1 and n2, and counted it again.',
+    'n0 received 2 messages with its own add of 2, from n1 and n2, and counted it again.',
   ],
   [
     'an old state after writing what the key held',
@@ -417,7 +421,7 @@ test.each([
     'stale-read',
     /Writing 1 to barrier-n\d again changes nothing, so it does not help\.$/,
   ],
-  ['a store that forgets', LastWriteWins, 'loses-writes', /^n\d counts in lww-kv\. /],
+  ['a store that forgets', LastWriteWins, 'loses-writes', /^n\d keeps its count in lww-kv\. /],
 ])('a node that believes %s is told so', async (_, kind, id, evidence) => {
   const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
   expect(counterexample).toMatchObject({ level: 'required', cause: { id } });
@@ -756,7 +760,7 @@ test('a node that stores its total and does not load it after a kill is told so'
     hostsOn: inMemory(nodeWith(NeverLoads)),
   });
   expect(counterexamples[0]?.cause?.evidence).toBe(
-    'n0 forgot the add of 2 when it was killed, and did not get it back from total in seq-kv.',
+    'n0 forgot the add of 2 when it was killed, and did not read it back from key total in seq-kv.',
   );
 });
 
@@ -773,16 +777,16 @@ test.each([
     'one total for all nodes',
     LargestTotal,
     'one-total',
-    /heard of \d from n\d\. It kept one of them, not their sum\.$/,
+    /received \d from n\d\. It returned only the latter, not the sum of both\.$/,
   ],
   [
     'adds that are passed on for ever',
     PassedOnForEver,
     'passed-on',
-    /^The nodes pass on what others told them, for ever/,
+    /^The nodes never stop forwarding what they receive/,
   ],
-  ['a poll of an old state', Polls, 'stale-read', /^n0 reads the key counter-n0 in seq-kv at intervals/],
-  ['a lock that is kept', KeepsLock, 'lock-kept', /^n0 set lock in seq-kv to 1, and never set it back\./],
+  ['a poll of an old state', Polls, 'stale-read', /^n0 polls key counter-n0 in seq-kv/],
+  ['a lock that is kept', KeepsLock, 'lock-kept', /^n0 set key lock in seq-kv to 1, and never set it back\./],
 ])('%s has words of its own', async (_, kind, id, evidence) => {
   const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
   expect(counterexample?.cause?.id).toBe(id);
@@ -794,13 +798,13 @@ test.each([
     'in a store',
     OvertakingWrites,
     'lost-update',
-    'n0 wrote 2 over 6 under counter-n0 in seq-kv, so the add of 4 was lost.',
+    'n0 overwrote 6 with 2 under key counter-n0 in seq-kv, so the add of 4 was lost.',
   ],
   [
     'at another node',
     OvertakingTotals,
     'told-out-of-order',
-    'n1 heard of the add of 4 from n0, then got an older message without it, and believed that.',
+    'n1 received the add of 4 from n0, then received a message without that add, and returned a sum without it.',
   ],
 ])('a total that a smaller one overtakes is lost: %s', async (_, kind, id, evidence) => {
   const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
@@ -923,6 +927,7 @@ test('the story tells each step, what the node asked the store, and what came of
   const [counterexample] = counterexamples;
   expect(counterexample && smallestRun(counterexample, ['./my node', '--fast'])).toMatchInlineSnapshot(`
     {
+      "advice": undefined,
       "command": "g-counter-workbench explain --bin './my node' --plan 'lose 6, add n1' -- --fast",
       "diagnosis": "added-twice",
       "plan": "lose 6, add n1",
@@ -931,7 +936,7 @@ test('the story tells each step, what the node asked the store, and what came of
         "add 2 at n1",
         "    n1 writes barrier-n1 = random-1 in seq-kv: ok",
         "    n1 reads counter-n1 in seq-kv: key does not exist",
-        "    n1 swaps counter-n1 from 0 to 2 in seq-kv: ok, but n1 never hears of it",
+        "    n1 swaps counter-n1 from 0 to 2 in seq-kv: ok, but the reply is lost",
         "    n1 writes barrier-n1 = random-2 in seq-kv: ok",
         "    n1 reads counter-n1 in seq-kv: 2",
         "    n1 swaps counter-n1 from 2 to 4 in seq-kv: ok",

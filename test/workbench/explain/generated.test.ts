@@ -88,7 +88,7 @@ test('a mistake that no small plan shows is told by the requests that contradict
   const { story, command } = smallestRun(found, ['./node']);
   expect(found).toMatchObject({ level: 'required', cause: { id: 'repeats-id' } });
   expect(story.filter((line) => line.includes('returned'))).toHaveLength(2);
-  expect(story.at(-1)).toMatch(/^\((once|\d+ times) in [\d\s]+ requests/);
+  expect(story.at(-1)).toMatch(/^\(this happened (once|\d+ times) in [\d\s]+ requests/);
   expect(command).toMatch(/--plan '.*(load|burst) \d+/);
 });
 
@@ -271,7 +271,7 @@ function once(first: () => Promise<boolean>): () => Promise<boolean> {
 test('a message to a node that only 3d has names that stage', async () => {
   const result = await explained(hosted(broadcast({ tells: () => ['n12'] })), ['3a']);
   expect(render(result, false).slice(-2)).toEqual([
-    expect.stringMatching(/^Only 3d and 3e have that node/),
+    expect.stringMatching(/^That node exists only in 3d and 3e/),
     expect.stringContaining('--challenge 3d'),
   ]);
 });

@@ -185,7 +185,7 @@ describe('the verdicts', () => {
     [
       'a silenced node',
       inputOf([...right, final(3)], {}, {}, { protocolProblems: [silencing(0)] }),
-      'warned VALID, though nothing from n0 was read after 0.002 s: it wrote line 0.',
+      'warned VALID, though the output of n0 was ignored after 0.002 s, because it wrote line 0.',
       'bad INVALID 1 problem.',
     ],
     [

@@ -1,5 +1,5 @@
 /** Says what to change first in a broadcast that misses the limits of 3d or 3e. */
-import { because, type Found } from '../../causes/causes.ts';
+import { because, type Finding } from '../../causes/causes.ts';
 import type { CauseId } from '../../causes/remedies.ts';
 import { counted, duration } from '../../run/words.ts';
 import { median, type Spread } from '../challenge.ts';
@@ -12,7 +12,7 @@ export interface Speed {
   readonly maxMs: number;
 }
 
-export interface Measured {
+export interface Measurement {
   readonly speed: Speed;
   readonly stage: string;
   readonly limits: Speed;
@@ -32,7 +32,7 @@ const MARGIN = 0.1;
 /** Only `MISSED` fails a program. On a machine that cannot keep up, a latency says little. */
 export function standingOf(
   key: keyof Speed,
-  { speed, limits, isOverloaded }: Pick<Measured, 'speed' | 'limits' | 'isOverloaded'>,
+  { speed, limits, isOverloaded }: Pick<Measurement, 'speed' | 'limits' | 'isOverloaded'>,
 ): Standing {
   const isLatency = key !== 'messagesPerOperation';
   if (isLatency && Math.abs(speed[key] - limits[key]) <= MARGIN * limits[key]) return 'close';
@@ -44,18 +44,18 @@ export function standingOf(
 const MAX_ADVICE = 3;
 
 /** Returns advice for the limits that are missed. The ways come first: another topology changes the messages, too. */
-export function adviceOn(run: Measured): Found[] {
+export function adviceOn(run: Measurement): Finding[] {
   const advice = [...onLatency(run), ...onMessages(run)].slice(0, MAX_ADVICE);
   const keys = ['messagesPerOperation', 'medianMs', 'maxMs'] as const;
   if (advice.length > 0 || keys.every((key) => standingOf(key, run) !== 'MISSED')) return advice;
   return [
-    because('misses-limit', `The run misses a limit of ${run.stage}, and its messages do not show why.`),
+    because('misses-limit', `The run misses a limit of ${run.stage}, but its messages do not show why.`),
   ];
 }
 
 export const waitOf = ({ way }: Spread): number => way.reduce((sum, { waitedMs }) => sum + waitedMs, 0);
 
-function onLatency(run: Measured): Found[] {
+function onLatency(run: Measurement): Finding[] {
   const { speed, stage, limits, traffic, slowest, latencyMs, isOverloaded } = run;
   const isOver = (key: keyof Speed): boolean => ['unsure', 'MISSED'].includes(standingOf(key, run));
   const isMax = isOver('maxMs');
@@ -68,18 +68,19 @@ function onLatency(run: Measured): Found[] {
     ? ['The slowest value', 'longest', limits.maxMs]
     : ['A typical value', 'median', limits.medianMs];
   const limit = `${stage} needs a ${figure} latency below ${duration(limitMs)}`;
-  const way = `${who} took ${counted(hops, 'hop')} to reach all nodes`;
+  const path = `${who} took ${counted(hops, 'hop')} to reach all nodes`;
   const wireMs = hops * latencyMs;
-  const waiting = `${duration(waitMs)} of waiting at nodes`;
   // On a busy machine, values wait for a core, but not for many times the limit.
   const isSlow = waitMs >= (isOverloaded ? 5 : 1) * limitMs;
   if (wireMs >= limitMs)
     return [
-      because('too-many-hops', `${way}: ${duration(wireMs)} on the wire alone, and ${limit}.`),
-      ...(isSlow ? [because('waits-at-nodes', `${who} also had ${waiting}.`)] : []),
+      because('too-many-hops', `${path}: ${duration(wireMs)} in the network alone, but ${limit}.`),
+      ...(isSlow
+        ? [because('waits-at-nodes', `${who} also spent ${duration(waitMs)} waiting at nodes.`)]
+        : []),
     ];
   if (isOverloaded && !isSlow) return [];
-  const evidence = `${way}: ${duration(wireMs)} on the wire, and ${waiting}. ${limit}.`;
+  const evidence = `${path}: ${duration(wireMs)} in the network, and ${duration(waitMs)} waiting at nodes. ${limit}.`;
   // A shorter interval costs messages. Where none are to spare, a shorter way is the one that helps.
   const isLong =
     hops > 3 && !isSlow && (waitMs < wireMs || speed.messagesPerOperation >= limits.messagesPerOperation / 2);
@@ -89,7 +90,7 @@ function onLatency(run: Measured): Found[] {
 /** A smaller share of the messages is not worth a change. */
 const WORTH = 0.1;
 
-function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: Measured): Found[] {
+function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: Measurement): Finding[] {
   const { messagesPerOperation } = speed;
   if (!traffic || messagesPerOperation < limits.messagesPerOperation) return [];
   const { messages, uses, sentBack, repeatedAfterMs, batches, singles } = traffic;
@@ -102,15 +103,19 @@ function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: 
     [
       'early-retries',
       early.length,
-      `repeat values after about ${duration(median(early))}, and an answer takes ${duration(roundTripMs)}`,
+      `resend values after about ${duration(median(early))}, although a reply takes ${duration(roundTripMs)}`,
     ],
     ['sends-back', sentBack, 'carry values back to the node that they came from'],
     [
       'sends-no-news',
       uses.empty + uses.repeat - early.length,
-      'are empty, or only repeat what their sender had sent there before',
+      'are empty, or only repeat values that were already sent to the same node',
     ],
-    ['too-many-links', uses.known - sentBack, 'bring only values that their receiver has from another node'],
+    [
+      'too-many-links',
+      uses.known - sentBack,
+      'contain only values that the receiver already has from another node',
+    ],
   ];
   const worthwhile = wastes
     .filter(([, count]) => withReplies(count) >= WORTH * messagesPerOperation)
@@ -121,7 +126,7 @@ function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: 
     .filter(([id]) => !isExcused(id))
     .map(([id, count, what]) => ({
       id,
-      evidence: `${counted(count, 'message')} ${what}. That costs ${withReplies(count).toFixed(1)} of the ${messagesPerOperation.toFixed(1)} messages per operation${uses.reply === 0 ? '' : ', with replies'}.`,
+      evidence: `${counted(count, 'message')} ${what}. That costs ${withReplies(count).toFixed(1)} of the ${messagesPerOperation.toFixed(1)} messages per operation${uses.reply === 0 ? '' : ', including replies'}.`,
     }));
   const left = messagesPerOperation - withReplies(worthwhile.reduce((sum, [, count]) => sum + count, 0));
   // Where clients hardly get through, the messages per operation say too little about what would be left.
@@ -131,11 +136,11 @@ function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: 
     singles >= 0.75 * batches
       ? because(
           'single-values',
-          `${Math.round((100 * singles) / batches)} % of the messages that pass values on bring just one that is new, and ${need}.`,
+          `${Math.round((100 * singles) / batches)} % of the messages that forward values contain only one new value, but ${need}.`,
         )
       : because(
           'small-batches',
-          `The batches that bring news cost ${withReplies(uses.new).toFixed(1)} messages per operation, and ${need}.`,
+          `The batches that contain new values cost ${withReplies(uses.new).toFixed(1)} messages per operation, but ${need}.`,
         );
   return [...advice, batching];
 }

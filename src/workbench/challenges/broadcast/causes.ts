@@ -2,21 +2,22 @@
 import type { Message } from '../../../common/message.ts';
 import { isObject } from '../../../common/runtime/json.ts';
 import { callsOf, hasNumber } from '../../facts/calls.ts';
-import { because, type Found } from '../../causes/causes.ts';
-import { type Missing, whyMissing } from '../../causes/missing.ts';
+import { because, type Finding } from '../../causes/causes.ts';
+import { type MissingValue, whyMissing } from '../../causes/missing.ts';
 import { contentOf, isPeerMessage, type MessageEvent } from '../../facts/peer-messages.ts';
-import { whyAllLost, whyHeldBack } from '../../causes/untold.ts';
+import { whyAllLost, whyHeldBack } from '../../causes/undelivered.ts';
+import { toJson } from '../../hosts/node-lines.ts';
 import type { Event, Operation, Trace } from '../../run/trace.ts';
 import { listed, shown } from '../../run/words.ts';
 
 export const valueOf = ({ fields }: Operation): number => Number(fields['message']);
 export const listOf = ({ value }: Operation): readonly unknown[] => (Array.isArray(value) ? value : []);
 
-export function whyLost({ events, nodeIds }: Trace, read: Operation, add: Operation): Found | undefined {
+export function whyLost({ events, nodeIds }: Trace, read: Operation, add: Operation): Finding | undefined {
   const value = valueOf(add);
   const includes = (stored: unknown): boolean => has(stored, value);
   const calls = callsOf(events);
-  const missing: Missing = {
+  const missing: MissingValue = {
     events,
     calls,
     read,
@@ -46,13 +47,17 @@ const isArrivalAt =
 
 /** Follows a value from node to node. */
 function whyNotSpread(
-  { events, calls, read, add, name, includes }: Missing,
+  { events, calls, read, add, name, includes }: MissingValue,
   nodeIds: readonly string[],
-): Found | undefined {
+): Finding | undefined {
   const from = add.node;
   const reader = read.node;
-  if (listOf(read).some((each) => String(each) === String(valueOf(add))))
-    return because('changes-value', `${reader} returned ${name} as ${shown(String(valueOf(add)))}: as text.`);
+  const changed = listOf(read).find((each) => String(each) === String(valueOf(add)));
+  if (changed !== undefined)
+    return because(
+      'changes-value',
+      `${reader} returned ${name} as ${shown(toJson(changed))}, which is not the integer that it received.`,
+    );
   const carryingUntil = (end: number): MessageEvent[] =>
     events
       .slice(add.invoked.index, end)
@@ -66,15 +71,19 @@ function whyNotSpread(
     const heard = arrivals.find((event) => includes(contentOf(event)))?.delivery.message;
     const isTwin = ({ src, body }: Message): boolean =>
       src !== heard?.src && ['type', 'msg_id'].every((field) => body[field] === heard?.body[field]);
-    const twin = arrivals.find(({ delivery }) => isTwin(delivery.message));
+    const earlier = arrivals.slice(
+      0,
+      arrivals.findIndex(({ delivery }) => delivery.message === heard),
+    );
+    const twin = earlier.find(({ delivery }) => isTwin(delivery.message));
     const sender = reader === from ? 'A client' : heard?.src;
     if (twin !== undefined && valueOf(add) !== 0 && heard?.body['msg_id'] !== undefined)
       return because(
         'knows-by-number',
-        `${sender} told ${reader} of ${name} with msg_id ${shown(heard.body['msg_id'])}, as another sender had numbered another message, and ${reader} does not return it.`,
+        `${sender} sent ${name} to ${reader}, but ${reader} does not return it. The message had msg_id ${shown(heard.body['msg_id'])}, like an earlier message from a different sender.`,
         heard,
       );
-    const evidence = `${sender} told ${reader} of ${name}, and ${reader} does not return it.`;
+    const evidence = `${sender} sent ${name} to ${reader}, but ${reader} does not return it.`;
     return because('forgets', evidence, ...(heard === undefined ? [] : [heard]));
   }
   if (all.length === 0) {
@@ -82,14 +91,17 @@ function whyNotSpread(
     const isUnclear = calls.length > 0 || isReadElsewhere(events, add);
     return isUnclear
       ? undefined
-      : because('tells-nobody', `${from} acknowledged ${name}, and told no other node of it.`);
+      : because('tells-nobody', `${from} acknowledged ${name}, but did not send it to any other node.`);
   }
   if (sent.length === 0 || all.some(isArrivalAt(reader))) return whyHeldBack(events, all, name);
   const unaware = [reader, ...nodeIds].filter((node) => !heardBy(node));
   const [lost] = unaware.flatMap((node) => whyAllLost(all, node, name) ?? []);
   return (
     lost ??
-    because('not-passed-on', `${listed(nodeIds.filter(heardBy))} knew ${name}, and nobody told ${reader}.`)
+    because(
+      'not-passed-on',
+      `${listed(nodeIds.filter(heardBy))} received ${name}, but no node sent it to ${reader}.`,
+    )
   );
 }
 

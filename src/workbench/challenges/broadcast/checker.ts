@@ -6,7 +6,7 @@
  */
 import { listIn } from '../../facts/messages.ts';
 import type { Moment, Operation, Trace } from '../../run/trace.ts';
-import { counted, listed, shown } from '../../run/words.ts';
+import { counted, listed, shownInFull } from '../../run/words.ts';
 import { succeeded, type Violation } from '../challenge.ts';
 import { listOf, valueOf, whyLost } from './causes.ts';
 
@@ -39,15 +39,9 @@ function sightingsAmong(operations: readonly Operation[]): readonly Sighting[] {
   for (const add of operations) {
     if (add.f !== 'broadcast' || byValue[valueOf(add)] !== undefined) continue;
     const known = add.outcome === 'ok' ? add.completed : undefined;
-    all.push(
-      (byValue[valueOf(add)] = {
-        add,
-        known,
-        lastPresent: undefined,
-        lastAbsent: undefined,
-        seenAt: -1,
-      }),
-    );
+    const sighting = { add, known, lastPresent: undefined, lastAbsent: undefined, seenAt: -1 };
+    byValue[valueOf(add)] = sighting;
+    all.push(sighting);
   }
   const open = [...all];
   for (const read of succeeded(operations, 'read').toSorted((a, b) => b.invoked.index - a.invoked.index)) {
@@ -107,7 +101,9 @@ export function* lostValues(trace: Trace): Iterable<Violation> {
     const more = adds.length > VALUES_SHOWN ? [`${adds.length - VALUES_SHOWN} more`] : [];
     const values = listed([...adds.slice(0, VALUES_SHOWN).map((add) => String(valueOf(add))), ...more]);
     const returned =
-      listOf(read).length > 2 * VALUES_SHOWN ? counted(listOf(read).length, 'value') : shown(read.value);
+      listOf(read).length > 2 * VALUES_SHOWN
+        ? counted(listOf(read).length, 'value')
+        : shownInFull(read.value);
     const problem = `${read.node} returned ${returned}, without ${values}`;
     // One lost value is enough to show it.
     const [add] = adds;

@@ -62,10 +62,10 @@ export function reviewBroadcast(run: WholeRun): Review {
     (isNamed ? stages : []).flatMap(([, each]) =>
       FIGURES.filter(([key]) => standing(key, each) === wanted).map(
         ([key, name, write]) =>
-          `${name}: ${write(speed[key])}, and ${named} needs less than ${write(each[key])}`,
+          `${name}: ${write(speed[key])}, but ${named} needs less than ${write(each[key])}`,
       ),
     );
-  const close = figuresThatAre('close').map((text) => `${text}: too close for one run to decide`);
+  const close = figuresThatAre('close').map((text) => `${text}: this is too close to decide from one run`);
   const { latencyMs } = options;
   return {
     claim,
@@ -81,7 +81,7 @@ export function reviewBroadcast(run: WholeRun): Review {
     tables: [
       speedTable(speed, stages, standing, traffic !== undefined),
       ...(traffic === undefined ? [] : [usesTable(traffic, run)]),
-      ...(spread === undefined ? [] : [wayTable(spread, spread.value === stable.at(-1)?.value)]),
+      ...(spread === undefined ? [] : [pathTable(spread, spread.value === stable.at(-1)?.value)]),
     ],
     advice:
       stage && limits
@@ -105,13 +105,13 @@ function speedTable(
       ...stages.map(([, limits]) => `< ${write(limits[key])} ${standing(key, limits).padStart(6)}`),
     ]),
     notes: [
-      'A value is stable once no read lacks it. Half of the operations are reads, so a value costs twice the messages per operation.',
+      'The stable latency of a value is the time until every read returns it. Half of the operations are reads, so the number of messages per value is twice the number per operation.',
       ...(stages.length === 0
         ? []
         : ['The program must also survive partitions: run it with --nemesis partition, too.']),
       ...(isFollowed
         ? []
-        : ['Most values cannot be followed to all nodes in the messages, so their ways are not shown.']),
+        : ['Most values could not be found in the messages between nodes, so their paths are not shown.']),
     ],
   };
 }
@@ -133,13 +133,13 @@ const usesTable = ({ messages, uses }: Traffic, run: WholeRun): Table =>
     run,
   );
 
-function wayTable(spread: Spread, isSlowest: boolean): Table {
+function pathTable(spread: Spread, isSlowest: boolean): Table {
   const { value, origin, way } = spread;
   const ms = (time: number): string => `${Math.round(time)} ms`;
   const totalMs = way.at(-1)?.receivedMs ?? 0;
-  const which = isSlowest ? 'the slowest' : 'the slowest that could be followed';
+  const which = isSlowest ? 'the slowest' : 'the slowest that could be traced';
   return {
-    head: [`the way of value ${value}`, 'waited', 'on the wire', 'arrived after'],
+    head: [`the path of value ${value}`, 'waited', 'in the network', 'arrived after'],
     rows: [
       ...way.map(({ from, to, waitedMs, sentMs, receivedMs }) => [
         `${cut(from, 16)} → ${cut(to, 16)}`,
@@ -150,7 +150,7 @@ function wayTable(spread: Spread, isSlowest: boolean): Table {
       [counted(way.length, 'hop'), ms(waitOf(spread)), ms(totalMs - waitOf(spread)), ms(totalMs)],
     ],
     notes: [
-      `This value is ${which}. Its times count from the request to ${origin}. Reads only sample them, so its stable latency is shorter.`,
+      `This value is ${which}. Times are measured from when ${origin} received the request. The stable latency is shorter, because it ends at the last read that missed the value.`,
     ],
   };
 }

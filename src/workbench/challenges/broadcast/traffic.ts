@@ -1,6 +1,6 @@
 /** Follows every value through the messages between servers: what each message was good for, and which way each value took. */
 import { isClient } from '../../../common/sim/network.ts';
-import { listIn, messagesOf, type Sent } from '../../facts/messages.ts';
+import { listIn, messagesOf, type SentMessage } from '../../facts/messages.ts';
 import { isNode } from '../../hosts/addresses.ts';
 import { type Operation, type Trace } from '../../run/trace.ts';
 import type { Hop, Spread } from '../challenge.ts';
@@ -69,9 +69,9 @@ export function trafficIn(
   const hopsOf = new Map<number, Hop[]>();
   const lastHeardMs = new Map<string, number>();
   const kinds = new Map<unknown, Kind>();
-  const underWay = new Map<Sent, { readonly note: Note; readonly values: readonly number[] }>();
+  const underWay = new Map<SentMessage, { readonly note: Note; readonly values: readonly number[] }>();
 
-  const onSend = (sent: Sent): void => {
+  const onSend = (sent: SentMessage): void => {
     const { src, dest, body, sentMs } = sent;
     const values = valuesIn(body);
     const link = listIn(firstSentMs, `${src} ${dest}`);
@@ -79,7 +79,8 @@ export function trafficIn(
     let [firsts, ageMs, isBack] = [0, Infinity, values.length > 0];
     for (const value of values) {
       if (link[value] === undefined) firsts++;
-      ageMs = Math.min(ageMs, sentMs - (link[value] ??= sentMs));
+      link[value] ??= sentMs;
+      ageMs = Math.min(ageMs, sentMs - link[value]);
       isBack &&= had[value]?.from === dest;
     }
     const note: Note = {
@@ -96,7 +97,7 @@ export function trafficIn(
     if (sentMs - (lastHeardMs.get(`${dest} ${src}`) ?? -Infinity) <= PROMPT_MS) kind.prompt++;
     underWay.set(sent, { note, values });
   };
-  const onArrive = (sent: Sent, atMs: number): void => {
+  const onArrive = (sent: SentMessage, atMs: number): void => {
     const { src, dest, sentMs } = sent;
     const { note, values = [] } = underWay.get(sent) ?? {};
     underWay.delete(sent);

@@ -6,7 +6,7 @@
  */
 import type { Body } from '../../../common/message.ts';
 import { isObject } from '../../../common/runtime/json.ts';
-import type { Sent } from '../../facts/messages.ts';
+import type { SentMessage } from '../../facts/messages.ts';
 import { ExactNumber } from '../../hosts/node-lines.ts';
 import type { Operation } from '../../run/trace.ts';
 
@@ -49,9 +49,9 @@ function visitBody(body: Body, visit: Visit): void {
 
 /** Calls `onSend` and `onArrive` for the messages in the order of time. `messages` are in the order of sending. */
 export function inOrderOfTime(
-  messages: readonly Sent[],
-  onSend: (sent: Sent) => void,
-  onArrive: (sent: Sent, atMs: number) => void,
+  messages: readonly SentMessage[],
+  onSend: (sent: SentMessage) => void,
+  onArrive: (sent: SentMessage, atMs: number) => void,
 ): void {
   const arrivals = messages
     .flatMap((sent) => (sent.receivedMs === undefined ? [] : [{ sent, atMs: sent.receivedMs }]))
@@ -74,7 +74,7 @@ export function inOrderOfTime(
 
 /** Returns a function that lists the broadcast values in a body. `adds` has the request of each value. */
 export function valueReader(
-  messages: readonly Sent[],
+  messages: readonly SentMessage[],
   adds: ReadonlyMap<number, Operation>,
 ): (body: Body) => readonly number[] {
   const sample = messages.slice(0, SAMPLE);
@@ -86,13 +86,15 @@ export function valueReader(
   }
   return (body) => {
     const lists: (readonly number[])[] = [];
-    visitBody(body, (field, numbers) => void (rejected.has(field) || lists.push(numbers)));
+    visitBody(body, (field, numbers) => {
+      if (!rejected.has(field)) lists.push(numbers);
+    });
     return lists.length === 1 ? (lists[0] ?? []) : lists.flat();
   };
 }
 
 function implausibleFields(
-  sample: readonly Sent[],
+  sample: readonly SentMessage[],
   adds: ReadonlyMap<number, Operation>,
   rejected: ReadonlySet<string>,
 ): string[] {

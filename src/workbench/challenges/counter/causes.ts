@@ -1,9 +1,9 @@
 /** Names what is wrong with a sum of a small run. */
 import { includes as isOneOf, subsetSums } from '../../../common/sim/ranges.ts';
-import { type Call, callsOf, hasNumber } from '../../facts/calls.ts';
+import { type StoreCall, callsOf, hasNumber } from '../../facts/calls.ts';
 import { lossyWriteIn } from '../../facts/facts.ts';
-import { because, type Found, losesWrites } from '../../causes/causes.ts';
-import { type Missing, whyMissing } from '../../causes/missing.ts';
+import { because, type Finding, keyName, losesWrites } from '../../causes/causes.ts';
+import { type MissingValue, whyMissing } from '../../causes/missing.ts';
 import {
   contentOf,
   isPeerMessage,
@@ -19,14 +19,14 @@ import { counted, listed, shown } from '../../run/words.ts';
 import { deltaOf } from './every-read.ts';
 
 /** Returns why a read did not return the sum, if the trace shows it. `sum` is that of all adds. */
-export function whyWrong(trace: Trace, read: Operation, sum: number): Found | undefined {
+export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | undefined {
   const { events, operations, isEndless } = trace;
   const value = Number(read.value);
   const adds = operations.filter(({ f }) => f === 'add');
   const calls = callsOf(events);
-  const forgetful = lossyWriteIn(trace);
-  if (forgetful !== undefined) return losesWrites(forgetful.node);
-  const caseOf = (add: Operation): Missing => ({
+  const lossyWrite = lossyWriteIn(trace);
+  if (lossyWrite !== undefined) return losesWrites(lossyWrite.node);
+  const caseOf = (add: Operation): MissingValue => ({
     events,
     calls,
     read,
@@ -41,7 +41,7 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Found | un
     const count = events.filter(isPeerMessage).length;
     return because(
       'passed-on',
-      `The nodes pass on what others told them, for ever: ${counted(count, 'message')} came of ${counted(adds.length, 'add')}.`,
+      `The nodes never stop forwarding what they receive: ${counted(adds.length, 'add')} caused ${counted(count, 'message')}.`,
     );
   }
   if (value > sum) {
@@ -57,14 +57,18 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Found | un
 }
 
 /** The read added up totals, and a node had changed one of them by an amount that nobody asked for. */
-function wrongAmount(calls: readonly Call[], adds: readonly Operation[], read: Operation): Found | undefined {
+function wrongAmount(
+  calls: readonly StoreCall[],
+  adds: readonly Operation[],
+  read: Operation,
+): Finding | undefined {
   const looks = calls.filter(
     ({ node, type, at }) => node === read.node && type === 'read' && isWithin(read, at),
   );
   const totals = looks.map(({ reply }) => numberIn(reply?.body['value']));
   if (totals.reduce((sum, total) => sum + total, 0) !== read.value) return undefined;
   const sums = subsetSums(0, adds.map(deltaOf));
-  const isWrong = (call: Call): boolean =>
+  const isWrong = (call: StoreCall): boolean =>
     typeof call.written === 'number' &&
     looks.some(({ store, key }) => store === call.store && isEqual(key, call.key)) &&
     !isOneOf(sums, call.written) &&
@@ -76,7 +80,7 @@ function wrongAmount(calls: readonly Call[], adds: readonly Operation[], read: O
         wrong &&
         because(
           'wrong-amount',
-          `For the add of ${deltaOf(add)}, ${wrong.node} changed ${shown(wrong.key)} in ${wrong.store} from ${shown(wrong.held)} to ${shown(wrong.written)}.`,
+          `For the add of ${deltaOf(add)}, ${wrong.node} changed ${keyName(wrong.key)} in ${wrong.store} from ${shown(wrong.held)} to ${shown(wrong.written)}.`,
           wrong.request,
         )
       );
@@ -90,11 +94,11 @@ const includesAdd = (value: unknown, delta: number, sum: number): boolean =>
 
 const numberIn = (stored: unknown): number => (typeof stored === 'object' ? 0 : Number(stored ?? 0));
 
-const firstOf = (causes: readonly (Found | undefined)[]): Found | undefined =>
+const firstOf = (causes: readonly (Finding | undefined)[]): Finding | undefined =>
   causes.find((cause) => cause !== undefined);
 
 /** The read returned what another node had told, though its own node knew of this add too. */
-function oneTotal({ read, add, events, includes }: Missing): Found | undefined {
+function oneTotal({ read, add, events, includes }: MissingValue): Finding | undefined {
   const heard = peerMessagesTo(events, read.node, 0, read.completed.index);
   const totalIn = (event: MessageEvent): number | undefined => {
     const { msg_id: _, in_reply_to: __, ...content } = event.delivery.message.body;
@@ -108,16 +112,16 @@ function oneTotal({ read, add, events, includes }: Missing): Found | undefined {
     (event) => event.delivery.message.src === add.node && includes(totalIn(event)) && event !== other,
   );
   if (other === undefined || (own === undefined && read.node !== add.node)) return undefined;
-  const known = own === undefined ? `counted ${deltaOf(add)}` : `heard of ${totalIn(own)} from ${add.node}`;
+  const known = own === undefined ? `counted ${deltaOf(add)}` : `received ${totalIn(own)} from ${add.node}`;
   return because(
     'one-total',
-    `${read.node} ${known} and heard of ${shown(read.value)} from ${other.delivery.message.src}. It kept one of them, not their sum.`,
+    `${read.node} ${known} and received ${shown(read.value)} from ${other.delivery.message.src}. It returned only the latter, not the sum of both.`,
     other.delivery.message,
   );
 }
 
 /** A node that knew of the add got an older message about the adding node. */
-function outOfOrder({ read, add, events, includes }: Missing): Found | undefined {
+function outOfOrder({ read, add, events, includes }: MissingValue): Finding | undefined {
   const isOwn = read.node === add.node;
   const heard = peerMessagesTo(events, read.node, isOwn ? add.invoked.index : 0, read.completed.index).filter(
     ({ delivery: { message } }) =>
@@ -131,28 +135,28 @@ function outOfOrder({ read, add, events, includes }: Missing): Found | undefined
   return because(
     'told-out-of-order',
     isOwn
-      ? `${read.node} counted the add of ${deltaOf(add)}, then got an older message without it from ${last.delivery.message.src}, and believed that.`
-      : `${read.node} heard of the add of ${deltaOf(add)} from ${first?.delivery.message.src}, then got an older message without it, and believed that.`,
+      ? `${read.node} counted the add of ${deltaOf(add)}, then received a message without that add from ${last.delivery.message.src}, and returned a sum without it.`
+      : `${read.node} received the add of ${deltaOf(add)} from ${first?.delivery.message.src}, then received a message without that add, and returned a sum without it.`,
     last.delivery.message,
   );
 }
 
 /** The read asked a node that did not answer. */
-function silent({ events, read, add }: Missing): Found | undefined {
+function silent({ events, read, add }: MissingValue): Finding | undefined {
   const asked = peerMessagesFrom(events, read.node, read.invoked.index, read.completed.index).find(
     ({ delivery }) => delivery.message.dest === add.node && delivery.receivedMs === undefined,
   );
   if (asked === undefined) return undefined;
   return because(
     'silent-node-as-zero',
-    `${read.node} asked ${add.node}, got no answer, and returned a sum without what ${add.node} had counted.`,
+    `During the read, ${read.node} sent ${add.node} a message that was lost. It then returned a sum without the adds of ${add.node}.`,
     asked.delivery.message,
   );
 }
 
 /** The sum is too large, because of this add. */
-function countedTwice(missing: Missing): Found | undefined {
-  const { add, calls, events, includes } = missing;
+function countedTwice(missing: MissingValue): Finding | undefined {
+  const { add, read, calls, events, includes } = missing;
   const { node } = add;
   const lost = calls.find(
     (call) =>
@@ -170,30 +174,32 @@ function countedTwice(missing: Missing): Found | undefined {
   if (lost !== undefined && again !== undefined) {
     return because(
       'added-twice',
-      `${lost.store} had written ${shown(lost.written)}, but its answer was lost. ${node} added ${deltaOf(add)} again and wrote ${shown(again.written)}.`,
+      `${lost.store} had written ${shown(lost.written)}, but its reply was lost. ${node} added ${deltaOf(add)} again and wrote ${shown(again.written)}.`,
       lost.request,
       again.request,
     );
   }
-  const sent = peerMessagesFrom(events, node, add.invoked.index, events.length).filter((event) =>
-    includes(contentOf(event)),
-  );
+  // A message can only have been counted if it arrived before the read ended. Without a store, it must also have gone to
+  // the reading node.
+  const sent = peerMessagesFrom(events, node, add.invoked.index, read.completed.index)
+    .filter((event) => event.delivery.receivedMs !== undefined && includes(contentOf(event)))
+    .filter(({ delivery }) => calls.length > 0 || delivery.message.dest === read.node);
   const twice = sent.find(({ delivery }, index) =>
     sent
       .slice(0, index)
       .some((before) => isEqual(contentOf(before), contentOf({ kind: 'message', delivery }))),
   );
-  if (twice === undefined) return heardTwice(missing);
+  if (twice === undefined) return receivedTwice(missing);
   const { message } = twice.delivery;
   return because(
     'told-twice',
-    `${node} told ${message.dest} of the add twice, and ${message.dest} counted it twice.`,
+    `${node} sent the add to ${message.dest} more than once, and it was counted more than once.`,
     message,
   );
 }
 
 /** The reading node had the add from several messages, and asked nobody. */
-function heardTwice({ read, add, calls, events, includes }: Missing): Found | undefined {
+function receivedTwice({ read, add, calls, events, includes }: MissingValue): Finding | undefined {
   const { node, invoked, completed } = read;
   if (calls.some((call) => call.node === node && isWithin(read, call.at))) return undefined;
   if (peerMessagesFrom(events, node, invoked.index, completed.index).length > 0) return undefined;
@@ -203,12 +209,12 @@ function heardTwice({ read, add, calls, events, includes }: Missing): Found | un
   const isOwn = node === add.node;
   if (heard.length < (isOwn ? 1 : 2)) return undefined;
   const senders = [...new Set(heard.map(({ delivery }) => delivery.message.src))];
-  const messages = `${node} got ${counted(heard.length, 'message')} with`;
+  const messages = `${node} received ${counted(heard.length, 'message')} with`;
   const from = `from ${listed(senders.toSorted())}, and counted it`;
   return because(
     'told-twice',
     isOwn
       ? `${messages} its own add of ${deltaOf(add)}, ${from} again.`
-      : `${messages} the add of ${deltaOf(add)}, ${from} each time.`,
+      : `${messages} the add of ${deltaOf(add)}, ${from} more than once.`,
   );
 }

@@ -147,7 +147,7 @@ const MAX_TRIES = 10;
 function generator(options: RunOptions, random: Random): Script {
   const isWell = (session: Session): boolean => session.isWell;
   /** Sends a request that has to succeed, on a slow network in one of several tries. */
-  const insist = async (sessions: readonly Session[], f: string, fields: Fields): Promise<void> => {
+  const askWithRetries = async (sessions: readonly Session[], f: string, fields: Fields): Promise<void> => {
     let left = sessions;
     for (let tries = isSlow(options) ? MAX_TRIES : 1; tries > 0; tries--) {
       await Promise.all(left.map(({ ask }) => ask(f, fields, { final: tries === 1, extra: true })));
@@ -166,8 +166,8 @@ function generator(options: RunOptions, random: Random): Script {
     async extra(sessions) {
       // A client that had no answer has shown enough.
       const asking = isSlow(options) ? sessions : sessions.filter(isWell);
-      await insist(asking, 'add', { delta: 1 });
-      await insist(asking.filter(isWell), 'read', {});
+      await askWithRetries(asking, 'add', { delta: 1 });
+      await askWithRetries(asking.filter(isWell), 'read', {});
     },
   };
 }

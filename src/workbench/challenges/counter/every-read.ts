@@ -108,8 +108,9 @@ function checkReads(operations: readonly Operation[], minimum: MinimumRead | und
   }
   events.forEach((operation, index) => {
     const isInvoked = index === operation.invoked.index;
-    if (operation.f === 'add') (isInvoked ? invoke : acknowledge)(operation);
-    else (isInvoked ? begin : end)(operation);
+    const [onInvoked, onCompleted] = operation.f === 'add' ? [invoke, acknowledge] : [begin, end];
+    if (isInvoked) onInvoked(operation);
+    else onCompleted(operation);
   });
   return problems;
 }
@@ -132,12 +133,18 @@ function problemWith(
   if (lack > 0 && least === acknowledged)
     return problem('misses', `misses ${lack} of the ${least} acknowledged before it began`, true);
   if (lack > 0)
-    return problem('misses', `is ${lack} less than the least that was possible when it ended, ${least}`);
+    return problem(
+      'misses',
+      `is ${lack} less than ${least}, the smallest sum that was possible when it ended`,
+    );
   if (excess > 0)
-    return problem('exceeds', `exceeds by ${excess} all that had been added when it ended, ${most}`);
+    return problem(
+      'exceeds',
+      `is ${excess} more than ${most}, the largest sum that was possible when it ended`,
+    );
   if (!includes(allowed, value)) {
     const sums = formatRanges(allowed);
-    return problem('no sum', `is not a sum of acknowledged adds and others that may have happened: ${sums}`);
+    return problem('no sum', `is not one of the sums that were possible: ${sums}`);
   }
   if (value >= minimum || minimumSetBy === undefined) return undefined;
   const since = minimum - (sumOf(minimumSetBy) ?? 0);

@@ -6,7 +6,7 @@
  */
 import { silent } from '../../../common/runtime/log.ts';
 import { counterNodeDefaults, createCounterNode } from '../../../node/options.ts';
-import { because, type Found } from '../../causes/causes.ts';
+import { because, type Finding } from '../../causes/causes.ts';
 import { messagesOf } from '../../facts/messages.ts';
 import { isService } from '../../hosts/addresses.ts';
 import type { CreateNode } from '../../hosts/host.ts';
@@ -25,7 +25,7 @@ const LEAST_LATENCY_MS = 5;
 const OPERATIONS_BY_NODES = 6000;
 
 /** Resolves with a cause if the node needs noticeably more. */
-export async function comparedWithBest(run: Summary, simulate: Simulate): Promise<Found[]> {
+export async function comparedWithBest(run: Summary, simulate: Simulate): Promise<Finding[]> {
   if (!isComparable(run)) return [];
   const { options } = run;
   const other = figuresOf(await simulate(shortened(options), shippedNode(options)));
@@ -37,11 +37,11 @@ export async function comparedWithBest(run: Summary, simulate: Simulate): Promis
   const times =
     options.latencyMs < LEAST_LATENCY_MS
       ? ''
-      : `. It waited for ${counted(add, 'round trip')} in the median add and ${read} in the median read; ` +
-        `the other waits for ${other.add} and ${other.read}`;
+      : `. Your node waited for ${counted(add, 'round trip')} in the median add and ${read} in the median read; ` +
+        `bin/g-counter waits for ${other.add} and ${other.read}`;
   const evidence =
-    `This node sent ${messages.toFixed(1)} messages between servers per operation, where the node of this project ` +
-    `needs ${other.messages.toFixed(1)} on the same options${times}.`;
+    `Your node sent ${messages.toFixed(1)} messages between servers per operation, while bin/g-counter ` +
+    `needs ${other.messages.toFixed(1)} with the same options${times}.`;
   return [because('far-from-best', evidence)];
 }
 

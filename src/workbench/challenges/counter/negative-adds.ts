@@ -22,8 +22,8 @@ export function watchNegativeAdds(say: (text: string) => void): (operation: Oper
     decided = operation.outcome === 'ok' || refused === ENOUGH;
     if (operation.outcome === 'ok' || !decided) return;
     say(
-      `every negative add is refused so far: ${operation.error}. The workload pn-counter adds -5 to 4; ` +
-        'bin/g-counter counts down with -- --workload pn-counter',
+      `every negative add has been refused so far: ${operation.error}. The pn-counter workload sends deltas from -5 to 4. ` +
+        'To make bin/g-counter accept them, end the command with -- --workload pn-counter',
     );
   };
 }

@@ -1,11 +1,11 @@
 /** Names why the log of a small run lost a message, has two at one place, or returns them out of order. */
 import type { Message } from '../../../common/message.ts';
-import { type Call, callsOf, hasNumber } from '../../facts/calls.ts';
-import type { Found } from '../../causes/causes.ts';
+import { type StoreCall, callsOf, hasNumber, hasSameKey } from '../../facts/calls.ts';
+import { type Finding, keyName } from '../../causes/causes.ts';
 import { contentOf, isPeerMessage, isWithin, peerMessagesTo } from '../../facts/peer-messages.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
-import { shown } from '../../run/words.ts';
+import { shown, shownInFull } from '../../run/words.ts';
 import { succeeded } from '../challenge.ts';
 import { entriesOf, fromOf, keyOf } from './entries.ts';
 
@@ -18,7 +18,7 @@ const sendsTo = ({ operations }: Trace, key: string): readonly Operation[] =>
   operations.filter((operation) => operation.f === 'send' && keyOf(operation) === key);
 
 /** A poll returned all pairs of a key the other way round. */
-export function whySwapped(trace: Trace, key: string): Found | undefined {
+export function whySwapped(trace: Trace, key: string): Finding | undefined {
   const sends = sendsTo(trace, key);
   const isSent = (at: unknown, message: unknown): boolean =>
     sends.some(({ value, fields }) => value === at && fields['msg'] === message);
@@ -31,13 +31,14 @@ export function whySwapped(trace: Trace, key: string): Found | undefined {
   return (
     poll && {
       id: 'swaps-pair',
-      evidence: `${poll.node} returned ${shown(poll.value)}, where the message comes first.`,
+      evidence: `${poll.node} returned ${shownInFull(entriesOf(poll, key))} for key ${key}, with each message before its offset.`,
+      operations: [poll],
     }
   );
 }
 
 /** A node read the message in a store for a final poll, and did not return it. */
-export function whyDropped(trace: Trace, send: Operation): Found | undefined {
+export function whyDropped(trace: Trace, send: Operation): Finding | undefined {
   const { events, operations } = trace;
   const { msg } = send.fields;
   // In a store, a small message looks like an offset, or like a message of another key.
@@ -50,45 +51,43 @@ export function whyDropped(trace: Trace, send: Operation): Found | undefined {
   );
   if (isAmbiguous) return undefined;
   const polls = succeeded(operations, 'poll').filter(({ final }) => final);
-  const seen = callsOf(events).find(
-    ({ node, at, reply }) =>
-      polls.some((poll) => poll.node === node && isWithin(poll, at)) &&
-      hasMessage(reply?.body['value'], send),
-  );
-  return (
-    seen && {
-      id: 'drops-message',
-      evidence: `${seen.node} read ${shown(seen.key)} in ${seen.store} for a poll: ${shown(seen.reply?.body['value'])}. It did not return message ${shown(msg)}.`,
-      cited: [seen.request],
-    }
-  );
+  const pollOf = ({ node, at }: StoreCall): Operation | undefined =>
+    polls.find((poll) => poll.node === node && isWithin(poll, at));
+  const seen = callsOf(events).find((call) => pollOf(call) && hasMessage(call.reply?.body['value'], send));
+  const poll = seen && pollOf(seen);
+  if (seen === undefined || poll === undefined) return undefined;
+  return {
+    id: 'drops-message',
+    evidence: `For a poll, ${seen.node} read ${keyName(seen.key)} in ${seen.store} and got ${shownInFull(seen.reply?.body['value'])}, but it did not return message ${shown(msg)}.`,
+    cited: [seen.request],
+    operations: [poll],
+  };
 }
 
 /** The node that took a message returns nothing when it is asked from a lower offset that no send got. */
-export function whyStuckAtHole(trace: Trace, send: Operation): Found | undefined {
+export function whyStuckAtHole(trace: Trace, send: Operation): Finding | undefined {
   const key = keyOf(send);
   const poll = succeeded(trace.operations, 'poll').findLast(({ final, node }) => final && node === send.node);
   if (poll === undefined || entriesOf(poll, key).length > 0) return undefined;
   const from = fromOf(poll, key);
   if (from >= Number(send.value) || sendsTo(trace, key).some(({ value }) => value === from)) return undefined;
-  const evidence = `${poll.node} was asked from offset ${from} on, which no send got, and returned nothing, though offset ${shown(send.value)} has a message.`;
-  return { id: 'needs-exact-offset', evidence };
+  const evidence = `${poll.node} was polled from offset ${from}, where there is no message. It returned nothing, although there is a message at offset ${shown(send.value)}.`;
+  return { id: 'needs-exact-offset', evidence, operations: [poll] };
 }
 
 /** Operations at different nodes contradict each other, and the nodes share nothing. */
-export function whyApart({ events }: Trace, involved: readonly Operation[]): Found | undefined {
+export function whySeparateLogs({ events }: Trace, involved: readonly Operation[]): Finding | undefined {
   const isApart = new Set(involved.map(({ node }) => node)).size > 1;
   if (!isApart || events.some(isPeerMessage) || callsOf(events).length > 0) return undefined;
-  const evidence =
-    'Each node keeps a log of its own: they told neither each other nor a store of any message.';
+  const evidence = 'Each node keeps its own log: the nodes sent nothing to each other or to a store.';
   return { id: 'own-logs', evidence };
 }
 
 /** A node overwrote what it had not read, or read an old state, while it worked on the log of a key. */
-export function whyRaced(trace: Trace, key: string): Found | undefined {
+export function whyRaced(trace: Trace, key: string): Finding | undefined {
   const calls = callsOf(trace.events);
   const sends = sendsTo(trace, key);
-  const isForCommits = ({ node, at }: Call): boolean =>
+  const isForCommits = ({ node, at }: StoreCall): boolean =>
     trace.operations.some(
       (other) => ['commit', 'list'].includes(other.f) && other.node === node && isWithin(other, at),
     );
@@ -107,32 +106,42 @@ export function whyRaced(trace: Trace, key: string): Found | undefined {
   if (over !== undefined)
     return {
       id: 'lost-update',
-      evidence: `${over.node} wrote ${shown(over.written)} over ${shown(over.held)} under ${shown(over.key)} in ${over.store}, which it had not read.`,
+      evidence: `${over.node} wrote ${shownInFull(over.written)} to ${keyName(over.key)} in ${over.store}. That overwrote ${shownInFull(over.held)}, a value that it had not read.`,
       cited: [over.request],
     };
   const stale = calls.find((call) => {
     const { store, type, reply, held } = call;
     if (store !== 'seq-kv' || type !== 'read' || reply === undefined || held === undefined) return false;
-    return !isEqual(reply.body['value'], held) && !isForCommits(call);
+    if (isEqual(reply.body['value'], held) || isForCommits(call)) return false;
+    // A stale read is harmless if the node's next call on that key is a cas, because the store then checks the value.
+    const next = calls.find(
+      (other) => other.at > call.at && other.node === call.node && hasSameKey(other, call),
+    );
+    const isChecked =
+      next?.type === 'cas' && sends.some((send) => isWithin(send, call.at) && isWithin(send, next.at));
+    return !isChecked;
   });
+  const isDuringStaleRead = (operation: Operation): boolean =>
+    operation.node === stale?.node && isWithin(operation, stale.at);
   return (
     stale && {
       id: 'stale-read',
-      evidence: `${stale.node} read ${shown(stale.key)} in seq-kv, and did not see what it held by then.`,
+      evidence: `${stale.node} read ${keyName(stale.key)} in seq-kv and got ${shownInFull(stale.reply?.body['value'])}, but the key already held ${shownInFull(stale.held)}.`,
       cited: [stale.request],
+      operations: trace.operations.filter(isDuringStaleRead),
     }
   );
 }
 
 /** A poll returned the message of a send that had ended with a definite error. */
-export function whyRefused(send: Operation): Found {
-  const code = send.failure?.kind === 'error' ? ` ${shown(send.failure.reply['code'])}` : '';
-  const evidence = `${send.node} answered the send with a definite error${code}, but ${nameOf(send)} was stored.`;
+export function whyRefused(send: Operation): Finding {
+  const code = send.failure?.kind === 'error' ? ` (code ${shown(send.failure.reply['code'])})` : '';
+  const evidence = `${send.node} answered the send with a definite error${code}, which means that it had no effect, but ${nameOf(send)} was stored.`;
   return { id: 'refused-but-stored', evidence };
 }
 
 /** Names why answers disagree about an offset or a message of a key. `involved` are these answers, and the sends behind them. */
-export function whyTwice(trace: Trace, key: string, involved: readonly Operation[]): Found | undefined {
+export function whyTwice(trace: Trace, key: string, involved: readonly Operation[]): Finding | undefined {
   const sends = involved.filter(({ f }) => f === 'send');
   const polls = succeeded(trace.operations, 'poll');
   const refused = sends.find((send) => send.outcome === 'fail');
@@ -140,11 +149,28 @@ export function whyTwice(trace: Trace, key: string, involved: readonly Operation
   return (
     whySwapped(trace, key) ??
     (refused && whyRefused(refused)) ??
-    whyApart(trace, involved) ??
+    whySeparateLogs(trace, involved) ??
     whyRaced(trace, key) ??
     misplaced
   );
 }
+
+/** Like `whyTwice`, but only names the causes that the replies to clients prove by themselves. */
+export function whyTwiceFromReplies(
+  trace: Trace,
+  key: string,
+  involved: readonly Operation[],
+): Finding | undefined {
+  const sends = involved.filter(({ f }) => f === 'send');
+  const refused = sends.find((send) => send.outcome === 'fail');
+  const twice = sends.find((send) => involved.some((poll) => offsetsOf([poll], send).length > 1));
+  return whySwapped(trace, key) ?? (refused && whyRefused(refused)) ?? (twice && storedTwice(twice));
+}
+
+const storedTwice = (send: Operation): Finding => ({
+  id: 'stores-twice',
+  evidence: `The log contains ${nameOf(send)} at both offsets.`,
+});
 
 const offsetsOf = (polls: readonly Operation[], send: Operation): number[] => [
   ...new Set(
@@ -155,7 +181,7 @@ const offsetsOf = (polls: readonly Operation[], send: Operation): number[] => [
 ];
 
 /** A log has the message twice, or once at another offset than its send answered. */
-function whyMisplaced({ events }: Trace, polls: readonly Operation[], send: Operation): Found | undefined {
+function whyMisplaced({ events }: Trace, polls: readonly Operation[], send: Operation): Finding | undefined {
   const { node, outcome, value, invoked, completed } = send;
   const finals = polls.filter(({ final }) => final);
   // The final polls of a node return its log in parts.
@@ -163,8 +189,7 @@ function whyMisplaced({ events }: Trace, polls: readonly Operation[], send: Oper
     ...polls.map((poll) => [poll]),
     ...finals.map((poll) => finals.filter((other) => other.node === poll.node)),
   ];
-  if (views.some((view) => offsetsOf(view, send).length > 1))
-    return { id: 'stores-twice', evidence: `The log has ${nameOf(send)} at both places.` };
+  if (views.some((view) => offsetsOf(view, send).length > 1)) return storedTwice(send);
   const [at, ...more] = offsetsOf(polls, send);
   if (outcome !== 'ok' || at === undefined || at === Number(value) || more.length > 0) return undefined;
   const said = peerMessagesTo(events, node, invoked.index, completed.index)
@@ -173,8 +198,8 @@ function whyMisplaced({ events }: Trace, polls: readonly Operation[], send: Oper
   if (said === undefined && finals.length === 0) return undefined;
   const evidence =
     said === undefined
-      ? `${node} answered offset ${shown(value)} for ${nameOf(send)}, and polls return it only at ${at}.`
-      : `${said.src} said offset ${at} for ${nameOf(send)}, and ${node} answered ${shown(value)}.`;
+      ? `${node} replied with offset ${shown(value)} for ${nameOf(send)}, but polls return that message only at offset ${at}.`
+      : `${said.src} assigned offset ${at} to ${nameOf(send)}, but ${node} replied to the client with offset ${shown(value)}.`;
   return { id: 'wrong-offset', evidence };
 }
 
@@ -184,15 +209,13 @@ export function whySkipped(
   poll: Operation,
   send: Operation,
   offset: number,
-): Found | undefined {
+): Finding | undefined {
   const { events } = trace;
-  if (send.invoked.index > poll.completed.index) {
-    const evidence = `Offset ${offset} was still free when ${poll.node} returned a higher one, and ${send.node} gave it to a later send.`;
-    return whyApart(trace, [poll, send]) ?? { id: 'skips-gap', evidence };
-  }
-  const because = (how: string, ...cited: readonly Message[]): Found => ({
+  if (send.invoked.index > poll.completed.index)
+    return whySeparateLogs(trace, [poll, send]) ?? whySkippedFromReplies(poll, send, offset);
+  const because = (how: string, ...cited: readonly Message[]): Finding => ({
     id: 'skips-gap',
-    evidence: `Offset ${offset} was taken, but its message ${how} when the poll came to ${poll.node}.`,
+    evidence: `Offset ${offset} had been assigned, but its message ${how} when ${poll.node} received the poll.`,
     cited,
   });
   const writes = callsOf(events).filter(
@@ -203,24 +226,76 @@ export function whySkipped(
   const stored = writes.findLast(({ at }) => isWithin(send, at)) ?? writes[0];
   if (stored !== undefined && stored.at > poll.invoked.index)
     return because('was not stored yet', stored.request);
-  const isToldIn = (from: number, to: number): boolean =>
+  const isReceivedBetween = (from: number, to: number): boolean =>
     peerMessagesTo(events, poll.node, from, to).some((event) => hasMessage(contentOf(event), send));
-  const isOnItsWay =
+  const isInFlight =
     send.node !== poll.node &&
-    !isToldIn(send.invoked.index, poll.invoked.index) &&
-    isToldIn(Math.max(send.invoked.index, poll.invoked.index), events.length);
-  return isOnItsWay ? because('was still on its way') : whyApart(trace, [poll, send]);
+    !isReceivedBetween(send.invoked.index, poll.invoked.index) &&
+    isReceivedBetween(Math.max(send.invoked.index, poll.invoked.index), events.length);
+  return isInFlight ? because('had not arrived yet') : whySeparateLogs(trace, [poll, send]);
 }
 
-/** Offsets are out of order, or below `from`, and would be right as text. */
-export function whyAsText({ node }: Operation, from: number, got: readonly number[]): Found | undefined {
+/** Explains a skipped offset by the timing of `send`, which got that offset, if the send had not finished before the poll. */
+export function whySkippedFromReplies(poll: Operation, send: Operation, offset: number): Finding | undefined {
+  if (send.completed.index < poll.invoked.index) return undefined;
+  const evidence =
+    send.invoked.index > poll.completed.index
+      ? `Offset ${offset} was still unused when ${poll.node} returned a higher one, and ${send.node} assigned it to a later send.`
+      : `The send that got offset ${offset} was still in progress at ${send.node} when ${poll.node} returned a higher offset.`;
+  return { id: 'skips-gap', evidence };
+}
+
+/**
+ * Finds a poll whose offsets, `got`, are out of order or below the requested offset `from` as numbers, but would be
+ * correct if they were compared as strings.
+ */
+export function whyAsText({ node }: Operation, from: number, got: readonly number[]): Finding | undefined {
   const low = got.find((at) => at < from);
   if (low !== undefined) {
-    const evidence = `${node} took offset ${low} to come after ${from}, as it does in text.`;
+    const evidence = `${node} treated offset ${low} as higher than ${from}, which is true if they are compared as strings.`;
     return got.every((at) => String(at) >= String(from)) ? { id: 'sorted-as-text', evidence } : undefined;
   }
   const back = got.findIndex((at, index) => at < (got[index - 1] ?? at));
   const isSorted = got.every((at, index) => index === 0 || String(got[index - 1]) < String(at));
-  const evidence = `${node} put offset ${got[back - 1]} before ${got[back]}, as text is sorted.`;
+  const evidence = `${node} put offset ${got[back - 1]} before ${got[back]}, which is their order if they are sorted as strings.`;
   return isSorted && back !== -1 ? { id: 'sorted-as-text', evidence } : undefined;
 }
+
+/**
+ * Finds a node that returns messages in the order in which it received them. `poll` returned the message of the send
+ * `higher` before that of the send `lower`, which has a lower offset.
+ */
+export function whyArrivalOrder(
+  { events }: Trace,
+  poll: Operation,
+  higher: Operation,
+  lower: Operation,
+): Finding | undefined {
+  /** The earliest and latest event index at which the polled node can have known both the message and its offset. */
+  const arrivalOf = (send: Operation): readonly [earliest: number, latest: number] | undefined => {
+    const carrying = events.flatMap((event, at) =>
+      at > send.invoked.index && isPeerMessage(event) && hasMessage(contentOf(event), send)
+        ? [{ at, ...event.delivery }]
+        : [],
+    );
+    if (send.node === poll.node) {
+      const firstCall = callsOf(events).find(({ node, at }) => node === send.node && isWithin(send, at));
+      const latest = Math.min(send.completed.index, carrying[0]?.at ?? Infinity);
+      return [firstCall?.answeredAt ?? send.invoked.index, latest];
+    }
+    const first = carrying.find(
+      ({ message, receivedMs }) => message.dest === poll.node && receivedMs !== undefined,
+    );
+    return first && [first.at, first.at];
+  };
+  const [first, second] = [arrivalOf(higher), arrivalOf(lower)];
+  if (first === undefined || second === undefined || first[1] >= second[0]) return undefined;
+  const evidence = `${poll.node} received the message with offset ${shown(higher.value)} before the one with offset ${shown(lower.value)}, and returned them in the order of their arrival.`;
+  return { id: 'unsorted-poll', evidence };
+}
+
+/** States that a poll is not sorted by offset, which is all that the reply itself proves. */
+export const unsortedPoll = ({ node }: Operation, key: string): Finding => ({
+  id: 'unsorted-poll',
+  evidence: `The messages of key ${key} in the reply of ${node} are not sorted by offset.`,
+});

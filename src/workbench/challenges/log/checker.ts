@@ -8,18 +8,22 @@ import { listIn } from '../../facts/messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual, mapKey } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
-import { shown } from '../../run/words.ts';
+import { shown, shownInFull } from '../../run/words.ts';
 import { besides, succeeded, type Violation } from '../challenge.ts';
 import {
-  whyApart,
+  unsortedPoll,
+  whySeparateLogs,
+  whyArrivalOrder,
   whyAsText,
   whyDropped,
   whyRaced,
   whyRefused,
   whySkipped,
+  whySkippedFromReplies,
   whyStuckAtHole,
   whySwapped,
   whyTwice,
+  whyTwiceFromReplies,
 } from './causes.ts';
 import { entriesOf, type LogEntry, fromOf, keyOf, keysIn } from './entries.ts';
 
@@ -29,8 +33,8 @@ interface Log {
   readonly messageAt: Map<number, unknown>;
   readonly offsetOf: Map<unknown, number>;
   /** The operations that named them. */
-  readonly namerOfOffset: Map<number, Operation>;
-  readonly namerOfMessage: Map<unknown, Operation>;
+  readonly sourceOfOffset: Map<number, Operation>;
+  readonly sourceOfMessage: Map<unknown, Operation>;
   /** The send of each message, whatever its outcome. */
   readonly sendOf: Map<unknown, Operation>;
   readonly polled: Set<unknown>;
@@ -43,8 +47,8 @@ function logIn(logs: Logs, key: string): Log {
   const log = logs.get(key) ?? {
     messageAt: new Map(),
     offsetOf: new Map(),
-    namerOfOffset: new Map(),
-    namerOfMessage: new Map(),
+    sourceOfOffset: new Map(),
+    sourceOfMessage: new Map(),
     sendOf: new Map(),
     polled: new Set(),
     highestPolled: -1,
@@ -61,7 +65,7 @@ export function* anomaliesInLog(trace: Trace): Iterable<Violation> {
   const logs: Logs = new Map();
   for (const send of trace.operations)
     if (send.f === 'send') logIn(logs, keyOf(send)).sendOf.set(mapKey(send.fields['msg']), send);
-  yield* twoAtOnePlace(trace, logs);
+  yield* conflictingOffsets(trace, logs);
   yield* pollsOutOfOrder(trace, logs);
   yield* badPolls(trace, logs);
   yield* neverPolled(trace, logs);
@@ -70,7 +74,7 @@ export function* anomaliesInLog(trace: Trace): Iterable<Violation> {
 }
 
 /** Fills `logs`. Yields answers that name another message for an offset, or another offset for a message, than an earlier one. */
-function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
+function* conflictingOffsets(trace: Trace, logs: Logs): Iterable<Violation> {
   const reported = new Set<string>();
   for (const operation of trace.operations) {
     const { f, node, outcome, fields, value } = operation;
@@ -83,11 +87,11 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
         const name = mapKey(message);
         if (!log.messageAt.has(at)) {
           log.messageAt.set(at, message);
-          log.namerOfOffset.set(at, operation);
+          log.sourceOfOffset.set(at, operation);
         }
         if (!log.offsetOf.has(name)) {
           log.offsetOf.set(name, at);
-          log.namerOfMessage.set(name, operation);
+          log.sourceOfMessage.set(name, operation);
         }
         if (f === 'poll') log.polled.add(name);
         if (f === 'poll') log.highestPolled = Math.max(log.highestPolled, at);
@@ -99,16 +103,18 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
         if (reported.has(`${key} ${at}`)) continue;
         reported.add(`${key} ${at}`);
         const others = isTaken
-          ? besides(operation, log.namerOfOffset.get(at), sendAt(log, at), log.sendOf.get(name))
-          : besides(operation, log.namerOfMessage.get(name), log.sendOf.get(name));
+          ? besides(operation, log.sourceOfOffset.get(at), sendAt(log, at), log.sendOf.get(name))
+          : besides(operation, log.sourceOfMessage.get(name), log.sendOf.get(name));
         yield {
           operation,
           others,
           anomaly: isTaken ? 'inconsistent-offsets' : 'duplicate',
           problem: isTaken
-            ? `offset ${at} of key ${shown(key)} had message ${shown(other)}, and then ${shown(message)} at ${node}`
-            : `message ${shown(message)} of key ${shown(key)} had offset ${otherAt}, and then ${at} at ${node}`,
+            ? `offset ${at} of key ${shown(key)} has two messages: first ${shownInFull(other)}, and then ${shownInFull(message)} at ${node}`
+            : `message ${shownInFull(message)} of key ${shown(key)} has two offsets: first ${otherAt}, and then ${at} at ${node}`,
+          key,
           why: () => whyTwice(trace, key, [operation, ...others]),
+          whyFromReplies: () => whyTwiceFromReplies(trace, key, [operation, ...others]),
           isContradiction: true,
         };
       }
@@ -117,19 +123,25 @@ function* twoAtOnePlace(trace: Trace, logs: Logs): Iterable<Violation> {
 }
 
 /** Yields polls whose offsets do not ascend. They come first, since they also seem to skip offsets. */
-function* pollsOutOfOrder({ operations }: Trace, logs: Logs): Iterable<Violation> {
-  for (const operation of succeeded(operations, 'poll')) {
+function* pollsOutOfOrder(trace: Trace, logs: Logs): Iterable<Violation> {
+  for (const operation of succeeded(trace.operations, 'poll')) {
     for (const key of keysIn(operation)) {
       const got = entriesOf(operation, key).map(([at]) => at);
       const back = got.findIndex((at, index) => at <= (got[index - 1] ?? -Infinity));
       if (back === -1) continue;
       const log = logIn(logs, key);
+      const [higher, lower] = [sendAt(log, got[back - 1]), sendAt(log, got[back])];
+      const isRepeated = got[back] === got[back - 1];
+      const order = isRepeated ? `${got[back]} twice` : `${got[back - 1]} before offset ${got[back]}`;
+      const asText = () => whyAsText(operation, fromOf(operation, key), got);
       yield {
         operation,
-        others: besides(operation, sendAt(log, got[back]), sendAt(log, got[back - 1])),
+        others: besides(operation, lower, higher),
         anomaly: 'int-nonmonotonic-poll',
-        problem: `${operation.node} returned the offsets of key ${shown(key)} in the order ${shown(got.join(', '))}`,
-        why: () => whyAsText(operation, fromOf(operation, key), got),
+        problem: `${operation.node} returned offset ${order} for key ${shown(key)}`,
+        key,
+        why: () => asText() ?? (higher && lower && whyArrivalOrder(trace, operation, higher, lower)),
+        whyFromReplies: () => asText() ?? (isRepeated ? undefined : unsortedPoll(operation, key)),
         isContradiction: true,
       };
     }
@@ -156,13 +168,14 @@ function* badPolls(trace: Trace, logs: Logs): Iterable<Violation> {
       const previous = endedAt.get(`${node} ${key} ${from - 1}`);
       if (got.length > 0) endedAt.set(`${node} ${key} ${got.reduce((a, b) => Math.max(a, b))}`, operation);
       if (first < from) {
-        const problem = `${node} returned offset ${first} of key ${shown(key)}, but was asked from ${from} on`;
+        const problem = `${node} returned offset ${first} of key ${shown(key)}, although the poll started at offset ${from}`;
         yield {
           operation,
           others: besides(operation, previous, sendAt(log, first)),
           anomaly: 'nonmonotonic-poll',
           problem,
-          why: () => whyAsText(operation, from, got),
+          key,
+          whyFromReplies: () => whyAsText(operation, from, got),
         };
       }
       // A client that begins at 0 may miss what comes before its first message: no offset is followed from −1.
@@ -172,15 +185,17 @@ function* badPolls(trace: Trace, logs: Logs): Iterable<Violation> {
       for (const index of gaps.slice(0, gaps[0] === 0 ? 2 : 1)) {
         const skipped = afterLast(index);
         const send = sendAt(log, skipped);
+        // If the poll contains the offset further on, it is out of order rather than incomplete.
+        const isLeftOut = send !== undefined && !got.includes(skipped);
+        const before = index === 0 ? `was polled from offset ${from}` : `returned offset ${got[index - 1]}`;
         yield {
           operation,
           others: besides(operation, send, sendAt(log, got[index]), index === 0 ? previous : undefined),
           anomaly: index === 0 ? 'poll-skip' : 'int-poll-skip',
-          problem: `${node} was asked for key ${shown(key)} from offset ${from} on, returned ${shown(got)}, and so skipped ${skipped}`,
-          why: () =>
-            send === undefined || got.includes(skipped)
-              ? undefined
-              : whySkipped(trace, operation, send, skipped),
+          problem: `${node} skipped offset ${skipped} of key ${shown(key)}: it ${before}, and continued with offset ${got[index]}`,
+          key,
+          why: () => (isLeftOut ? whySkipped(trace, operation, send, skipped) : undefined),
+          whyFromReplies: () => (isLeftOut ? whySkippedFromReplies(operation, send, skipped) : undefined),
           isContradiction: true,
         };
       }
@@ -204,6 +219,8 @@ function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
       others: [send],
       anomaly: Number(value) <= log.highestPolled ? 'lost-write' : 'unseen',
       problem: `no poll returned message ${shown(fields['msg'])} of key ${keyOf(send)}, which has offset ${shown(value)}`,
+      key: keyOf(send),
+      whyFromReplies: () => whySwapped(trace, keyOf(send)),
       why: () =>
         whySwapped(trace, keyOf(send)) ??
         whyDropped(trace, send) ??
@@ -226,13 +243,14 @@ function* refusedButPolled({ operations }: Trace, logs: Logs): Iterable<Violatio
         const send = refused.get(name);
         if (send === undefined) continue;
         refused.delete(name);
-        const problem = `${poll.node} returned message ${shown(message)} of key ${key}, which ${send.node} had refused with a definite error`;
+        const problem = `${poll.node} returned message ${shown(message)} of key ${key}, although ${send.node} had rejected its send with a definite error`;
         yield {
           operation: poll,
           others: [send],
           anomaly: 'G1a',
           problem,
-          why: () => whyRefused(send),
+          key,
+          whyFromReplies: () => whyRefused(send),
           isContradiction: true,
         };
       }
@@ -255,7 +273,7 @@ function* sendsOutOfOrder({ operations }: Trace): Iterable<Violation> {
     const before = own.get(keyOf(operation));
     own.set(keyOf(operation), operation);
     if (before === undefined || Number(value) >= Number(before.value)) continue;
-    const problem = `${node} gave a client offset ${Number(before.value)} of key ${keyOf(operation)}, and then ${Number(value)}`;
+    const problem = `${node} gave a client offset ${Number(before.value)} of key ${keyOf(operation)}, and then the lower offset ${Number(value)} for its next send`;
     yield { operation, others: [before], anomaly: 'nonmonotonic-send', problem, isContradiction: true };
   }
 }
@@ -280,8 +298,9 @@ export function* overlookedInLog(trace: Trace): Iterable<Violation> {
       operation,
       others: [lost],
       anomaly: 'missing-at-node',
+      key: keyOf(lost),
       problem,
-      why: () => whyApart(trace, [operation, lost]) ?? whyRaced(trace, keyOf(lost)),
+      why: () => whySeparateLogs(trace, [operation, lost]) ?? whyRaced(trace, keyOf(lost)),
     };
   }
   yield* forgottenCommits(operations);
@@ -306,12 +325,18 @@ function* forgottenCommits(operations: readonly Operation[]): Iterable<Violation
       // Without an entry, clients begin at 0.
       const offset = isObject(list.value) ? Number(list.value[key] ?? 0) : 0;
       if ((firstSent.get(`${key} ${offset}`) ?? Infinity) < list.completed.index) continue;
+      const hasEntry = isObject(list.value) && list.value[key] !== undefined;
+      const listedOffset = hasEntry ? `offset ${offset}` : 'no offset';
       yield {
+        key,
         operation: list,
         others: [commit],
         anomaly: 'lost-commit',
-        problem: `${list.node} returned ${shown(list.value)}, but offset ${fromOf(commit, key)} of key ${key} had been committed`,
-        why: () => ({ id: 'forgets-commit', evidence: `${commit.node} had acknowledged the commit.` }),
+        problem: `${list.node} listed ${listedOffset} for key ${key}, but offset ${fromOf(commit, key)} had been committed`,
+        whyFromReplies: () => ({
+          id: 'forgets-commit',
+          evidence: `${commit.node} had acknowledged the commit.`,
+        }),
       };
     }
   }

@@ -24,8 +24,9 @@ const FINAL_GAP_MS = 200;
 /** An offset for each key. */
 type Offsets = Map<string, number>;
 
-const raise = (offsets: Offsets, key: string, offset: number): void =>
-  void offsets.set(key, Math.max(offsets.get(key) ?? -1, offset));
+const raise = (offsets: Offsets, key: string, offset: number): void => {
+  offsets.set(key, Math.max(offsets.get(key) ?? -1, offset));
+};
 
 export function consumers(options: RunOptions, random: Random, clock: Clock): Script {
   const nextAccess = accesses(options, random);

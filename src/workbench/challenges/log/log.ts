@@ -6,7 +6,7 @@ import { messagesOf } from '../../facts/messages.ts';
 import { isService } from '../../hosts/addresses.ts';
 import { wholeNumber } from '../../run/client.ts';
 import { type Fields, type Operation } from '../../run/trace.ts';
-import { counted, cut, grouped, shown } from '../../run/words.ts';
+import { counted, cut, grouped, listed, shown } from '../../run/words.ts';
 import { type Challenge, challenge, type Review, succeeded, type WholeRun } from '../challenge.ts';
 import { keyDefaults } from '../keys.ts';
 import { messageTable } from '../message-table.ts';
@@ -37,6 +37,25 @@ const objectOf =
 
 /** Clients commit what they have polled. */
 const COMMITTED = 'send k1 n0, poll n0, commit k1 n0, list n0';
+
+/** A story lists at most this many keys of a request. */
+const MAX_KEYS_SHOWN = 3;
+
+function describeRequest(f: string, fields: Fields, focus: string | undefined): string {
+  if (f === 'send') return `send message ${shown(fields['msg'])} to key ${shown(fields['key'])}`;
+  const offsets = isObject(fields['offsets']) ? fields['offsets'] : {};
+  const keys = f === 'list' ? [fields['keys']].flat().map(String) : Object.keys(offsets);
+  const isLong = keys.length > MAX_KEYS_SHOWN;
+  const keysShown = isLong ? [keys.find((key) => key === focus) ?? keys[0] ?? ''] : keys;
+  const describeKey = (key: string): string => {
+    if (f === 'list') return `key ${key}`;
+    return f === 'poll'
+      ? `key ${key} from offset ${shown(offsets[key])}`
+      : `offset ${shown(offsets[key])} of key ${key}`;
+  };
+  const parts = [...keysShown.map(describeKey), ...(isLong ? [counted(keys.length - 1, 'other key')] : [])];
+  return `${f === 'list' ? 'list the committed offsets of' : f} ${listed(parts) || 'no keys'}`;
+}
 
 const base = {
   requests: {
@@ -91,6 +110,7 @@ const base = {
       },
     },
   },
+  describeRequest,
   last: 'poll',
   // A node may hand out a log in parts.
   hasMore: (poll) => keysIn(poll).some((key) => entriesOf(poll, key).some(([at]) => at >= fromOf(poll, key))),

@@ -1,29 +1,29 @@
 /** Names why a transaction of a small run saw a part of another, or why nodes end with different values. */
 import { callsOf, hasNumber } from '../../facts/calls.ts';
-import type { Found } from '../../causes/causes.ts';
+import type { Finding } from '../../causes/causes.ts';
 import { contentOf, isPeerMessage, type MessageEvent } from '../../facts/peer-messages.ts';
-import { whyAllLost, whyHeldBack } from '../../causes/untold.ts';
+import { whyAllLost, whyHeldBack } from '../../causes/undelivered.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Event, Operation, Trace } from '../../run/trace.ts';
-import { shown } from '../../run/words.ts';
+import { shown, shownInFull } from '../../run/words.ts';
 import { succeeded } from '../challenge.ts';
 import { partsOf } from './parts.ts';
 
 /** A write of a transaction. */
-interface Written {
+interface KeyWrite {
   readonly operation: Operation;
   readonly key: unknown;
   readonly value: unknown;
 }
 
 /** The last write of a transaction to a key, if it has one. */
-function writtenBy(operation: Operation, key: unknown): Written[] {
+function writtenBy(operation: Operation, key: unknown): KeyWrite[] {
   const last = partsOf(operation).findLast(([f, each]) => f === 'w' && isEqual(each, key));
   return last === undefined ? [] : [{ operation, key, value: last[2] }];
 }
 
 /** Whether some part of a message has the key, with the value below or beside it. Both are small numbers, as are versions. */
-function carries(json: unknown, write: Written): boolean {
+function carries(json: unknown, write: KeyWrite): boolean {
   if (typeof json !== 'object' || json === null) return false;
   const entries = Object.entries(json);
   const isKey = (each: unknown): boolean => each === write.key || each === shown(write.key);
@@ -36,14 +36,14 @@ function carries(json: unknown, write: Written): boolean {
 }
 
 /** The messages between nodes that have a write. */
-const carrying = (events: readonly Event[], write: Written): MessageEvent[] =>
+const carrying = (events: readonly Event[], write: KeyWrite): MessageEvent[] =>
   events
     .slice(write.operation.invoked.index)
     .filter(isPeerMessage)
     .filter((event) => carries(contentOf(event), write));
 
 /** The places at which a write reached a node, before the end of the operation that asks there. */
-function arrivalsOf(events: readonly Event[], write: Written, { node, completed }: Operation): number[] {
+function arrivalsOf(events: readonly Event[], write: KeyWrite, { node, completed }: Operation): number[] {
   if (write.operation.node === node) return [write.operation.completed.index];
   return carrying(events, write)
     .filter(({ delivery }) => delivery.message.dest === node && delivery.receivedMs !== undefined)
@@ -52,16 +52,35 @@ function arrivalsOf(events: readonly Event[], write: Written, { node, completed 
 }
 
 /** `reader` returned a value that its writer had replaced. That value was told without the last one, or read before it came. */
-export function whyHalf({ events }: Trace, reader: Operation, seen: Written): Found | undefined {
-  const isHalf = (last: Written): boolean =>
+export function whyHalf({ events }: Trace, reader: Operation, seen: KeyWrite): Finding | undefined {
+  const isHalf = (last: KeyWrite): boolean =>
     carrying(events, seen).some((event) => !carries(contentOf(event), last)) ||
     arrivalsOf(events, last, reader).every((at) => at > reader.invoked.index);
-  const evidence = `${reader.node} saw a part of what a transaction at ${seen.operation.node} wrote.`;
-  return writtenBy(seen.operation, seen.key).some(isHalf) ? { id: 'half-applied', evidence } : undefined;
+  return writtenBy(seen.operation, seen.key).some(isHalf) ? halfApplied(reader, seen) : undefined;
+}
+
+/**
+ * Like `whyHalf`, but without following messages. An intermediate value was exposed too early if it reached another
+ * node, or if it was read while its transaction was still running.
+ */
+export function whyHalfFromReplies(reader: Operation, seen: KeyWrite): Finding | undefined {
+  const writer = seen.operation;
+  const isExposed = reader.node !== writer.node || reader.invoked.index < writer.completed.index;
+  return isExposed ? halfApplied(reader, seen) : undefined;
+}
+
+function halfApplied(reader: Operation, { operation: writer, key, value }: KeyWrite): Finding {
+  const [last] = writtenBy(writer, key);
+  const writes = `wrote ${shown(value)} and then ${shown(last?.value)} to key ${shown(key)}`;
+  const isInterleaved = reader.node === writer.node && reader.invoked.index < writer.completed.index;
+  const evidence = isInterleaved
+    ? `${reader.node} ran two transactions at the same time. One ${writes}, and the other read the key in between.`
+    : `A transaction at ${writer.node} ${writes}, and a transaction at ${reader.node} saw only the first write.`;
+  return { id: 'half-applied', evidence };
 }
 
 /** Names why the final reads of a key differ, or return nothing that was written. */
-export function whyDifferent(trace: Trace, key: unknown): Found | undefined {
+export function whyDifferent(trace: Trace, key: unknown): Finding | undefined {
   const { events } = trace;
   const answered = succeeded(trace.operations, 'txn');
   const writes = answered.flatMap((operation) => writtenBy(operation, key));
@@ -81,29 +100,29 @@ export function whyDifferent(trace: Trace, key: unknown): Found | undefined {
     const { node } = operation;
     const own = writes.findLast((write) => write.operation.node === node);
     if (own === undefined || kept !== undefined) continue;
-    const evidence = `${node} wrote ${shown(own.value)} to key ${shown(key)} itself, and later read ${shown(value)} there.`;
-    return { id: 'misses-own-write', evidence };
+    const evidence = `${node} wrote ${shown(own.value)} to key ${shown(key)} itself, but later read ${shownInFull(value)} from that key.`;
+    return { id: 'misses-own-write', evidence, operations: [operation] };
   }
   if (callsOf(events).length > 0) return undefined;
   if (!events.some(isPeerMessage))
-    return { id: 'tells-nobody', evidence: 'The nodes told each other nothing.' };
+    return { id: 'tells-nobody', evidence: 'The nodes did not send each other any messages.' };
   const pairs = reads.flatMap((one) =>
     reads.flatMap(({ kept, operation }) =>
       kept === undefined || kept === one.kept ? [] : [{ ...one, lacked: kept, other: operation }],
     ),
   );
-  const [untold] = pairs.flatMap(({ operation: { node }, lacked }) => {
+  const [undelivered] = pairs.flatMap(({ operation: { node }, lacked }) => {
     if (lacked.operation.node === node) return [];
     const messages = carrying(events, lacked);
     const name = `the write of ${shown(lacked.value)} to key ${shown(key)}`;
     return whyAllLost(messages, node, name) ?? whyHeldBack(events, messages, name) ?? [];
   });
-  const isLast = (read: Operation, kept: Written, lacked: Written): boolean =>
+  const isLast = (read: Operation, kept: KeyWrite, lacked: KeyWrite): boolean =>
     (arrivalsOf(events, kept, read).at(-1) ?? -1) > (arrivalsOf(events, lacked, read)[0] ?? Infinity);
   const isCrossed = pairs.some(
     ({ operation, other, kept, lacked }) =>
       kept && isLast(operation, kept, lacked) && isLast(other, lacked, kept),
   );
-  const evidence = `Both nodes have both writes to key ${shown(key)}, and each keeps the one that reached it last.`;
-  return untold ?? (isCrossed ? { id: 'last-arrived', evidence } : undefined);
+  const evidence = `Both nodes received both writes to key ${shown(key)}, and each kept the one that it received last.`;
+  return undelivered ?? (isCrossed ? { id: 'last-arrived', evidence } : undefined);
 }

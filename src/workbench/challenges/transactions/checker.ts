@@ -9,9 +9,9 @@ import { listIn } from '../../facts/messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
-import { listed, shown } from '../../run/words.ts';
+import { listed, shown, shownInFull } from '../../run/words.ts';
 import { besides, type Challenge, succeeded, type Violation } from '../challenge.ts';
-import { whyDifferent, whyHalf } from './causes.ts';
+import { whyDifferent, whyHalf, whyHalfFromReplies } from './causes.ts';
 import { type Part, partsIn, partsOf } from './parts.ts';
 
 const nameOf = (key: unknown, value: unknown): string =>
@@ -75,11 +75,11 @@ function* anomaliesIn(trace: Trace, isCommitted: boolean): Iterable<Violation> {
       if (written.has(key)) listIn(overwriters, write.operation).push(operation);
     }
   }
-  const ofWrites = circlesIn(overwriters);
-  for (const circle of ofWrites) yield* violationOf(circle, 'G0');
+  const ofWrites = cyclesIn(overwriters);
+  for (const cycle of ofWrites) yield* violationOf(cycle, 'G0');
   const reported = new Set(ofWrites.flat());
-  for (const circle of isCommitted ? circlesIn(readers) : [])
-    if (!circle.some((each) => reported.has(each))) yield* violationOf(circle, 'G1c');
+  for (const cycle of isCommitted ? cyclesIn(readers) : [])
+    if (!cycle.some((each) => reported.has(each))) yield* violationOf(cycle, 'G1c');
 }
 
 function* dirtyReads(
@@ -97,39 +97,44 @@ function* dirtyReads(
     const found: Omit<Violation, 'operation'> = isAborted
       ? {
           anomaly: 'G1a',
-          problem: `${returned}, from a transaction that ${write.operation.node} had refused`,
+          problem: `${returned}, which was written by a transaction that ${write.operation.node} had rejected`,
+          whyFromReplies: () => ({
+            id: 'refused-but-stored',
+            evidence: `${write.operation.node} answered that transaction with a definite error, which means that it had no effect, but its write was kept.`,
+          }),
         }
       : {
           anomaly: 'G1b',
-          problem: `${returned}, which its transaction had replaced itself`,
+          problem: `${returned}, an intermediate value that the writing transaction later overwrote`,
           why: () => whyHalf(trace, operation, { operation: write.operation, key, value }),
+          whyFromReplies: () => whyHalfFromReplies(operation, { operation: write.operation, key, value }),
         };
     yield { operation, others: [write.operation], ...found, isContradiction: true };
   }
 }
 
-function* violationOf(circle: readonly Operation[], anomaly: 'G0' | 'G1c'): Iterable<Violation> {
-  const inOrder = circle.toSorted((a, b) => a.completed.index - b.completed.index);
+function* violationOf(cycle: readonly Operation[], anomaly: 'G0' | 'G1c'): Iterable<Violation> {
+  const inOrder = cycle.toSorted((a, b) => a.completed.index - b.completed.index);
   const operation = inOrder.at(-1);
   if (operation === undefined) return;
-  const evidence = `Each of these comes before the other: ${listed(inOrder.map((each) => shown(partsOf(each))))}.`;
+  const evidence = `Each of these transactions read a value that another of them wrote, so none of them can have run first: ${listed(inOrder.map((each) => shownInFull(partsOf(each))))}.`;
   yield {
     operation,
     others: inOrder.slice(0, -1),
     anomaly,
-    problem: `no order of the transactions explains what ${operation.node} returned: ${shown(operation.value)}`,
-    why: () => ({ id: 'in-circles', evidence }),
+    problem: `no order of the transactions explains what ${operation.node} returned: ${shownInFull(operation.value)}`,
+    whyFromReplies: () => ({ id: 'in-circles', evidence }),
     isContradiction: true,
   };
 }
 
 /** Each further circle takes another search of the graph, and proves nothing new. */
-const MAX_CIRCLES = 10;
+const MAX_CYCLES = 10;
 
 /** Returns some circles of a graph, each the shortest through one of its members. */
-function circlesIn<T>(next: ReadonlyMap<T, readonly T[]>): T[][] {
-  const circles: T[][] = [];
-  const inCircles = new Set<T>();
+function cyclesIn<T>(next: ReadonlyMap<T, readonly T[]>): T[][] {
+  const cycles: T[][] = [];
+  const inCycles = new Set<T>();
   // Depth first, without recursion: a chain can have thousands of members.
   const isOnPath = new Map<T, boolean>();
   for (const root of next.keys()) {
@@ -139,25 +144,26 @@ function circlesIn<T>(next: ReadonlyMap<T, readonly T[]>): T[][] {
       isOnPath.set(top.member, other !== undefined);
       if (other === undefined) path.pop();
       else if (!isOnPath.has(other)) path.push({ member: other, done: 0 });
-      else if (isOnPath.get(other) && !inCircles.has(other)) {
-        const circle = shortestCircle(next, other);
-        for (const member of circle) inCircles.add(member);
-        if (circles.push(circle) === MAX_CIRCLES) return circles;
+      else if (isOnPath.get(other) && !inCycles.has(other)) {
+        const cycle = shortestCycle(next, other);
+        for (const member of cycle) inCycles.add(member);
+        cycles.push(cycle);
+        if (cycles.length === MAX_CYCLES) return cycles;
       }
     }
   }
-  return circles;
+  return cycles;
 }
 
-function shortestCircle<T>(next: ReadonlyMap<T, readonly T[]>, start: T): T[] {
+function shortestCycle<T>(next: ReadonlyMap<T, readonly T[]>, start: T): T[] {
   const cameFrom = new Map<T, T | undefined>([[start, undefined]]);
   for (const member of cameFrom.keys()) {
     for (const other of next.get(member) ?? []) {
       if (!cameFrom.has(other)) cameFrom.set(other, member);
       if (other !== start) continue;
-      const circle: T[] = [];
-      for (let each: T | undefined = member; each !== undefined; each = cameFrom.get(each)) circle.push(each);
-      return circle;
+      const cycle: T[] = [];
+      for (let each: T | undefined = member; each !== undefined; each = cameFrom.get(each)) cycle.push(each);
+      return cycle;
     }
   }
   return [];
@@ -183,8 +189,8 @@ export function hasDependencies({ operations }: Trace): boolean {
 const changed = (operation: Operation, evidence: string): Violation => ({
   operation,
   anomaly: 'changed-transaction',
-  problem: `${operation.node} answered ${shown(operation.fields['txn'])} with ${shown(operation.value)}`,
-  why: () => ({ id: 'changes-transaction', evidence }),
+  problem: `${operation.node} answered ${shownInFull(operation.fields['txn'])} with ${shownInFull(operation.value)}`,
+  whyFromReplies: () => ({ id: 'changes-transaction', evidence }),
   isContradiction: true,
 });
 
@@ -195,9 +201,9 @@ function* refusedAnswers(answered: readonly Operation[]): Iterable<Violation> {
   const showsWrites = answered.some(({ value }) => hasWrite(value));
   for (const operation of answered) {
     if (partsOf(operation).some(([, key]) => typeof key === 'string'))
-      yield changed(operation, 'The keys of the request are numbers, and those of the answer are text.');
+      yield changed(operation, 'The keys are numbers in the request, but strings in the reply.');
     else if (!showsWrites && hasWrite(operation.fields['txn']))
-      yield changed(operation, 'The answer lacks the writes of the request.');
+      yield changed(operation, 'The reply leaves out the writes of the request.');
   }
 }
 
@@ -210,7 +216,10 @@ function* overlookedIn(trace: Trace): Iterable<Violation> {
     const isSame = ([f, key, value]: Part, at: number): boolean =>
       got[at]?.[0] === f && isEqual(got[at]?.[1], key) && (f === 'r' || isEqual(got[at]?.[2], value));
     if (asked.length !== got.length || !asked.every(isSame))
-      yield changed(operation, 'The answer has other operations than the request.');
+      yield changed(
+        operation,
+        'The reply does not have the same operations, in the same order, as the request.',
+      );
   }
   const finals = answered.filter(({ final }) => final);
   const [first] = finals;
@@ -226,8 +235,10 @@ function* overlookedIn(trace: Trace): Iterable<Violation> {
     if (lost === undefined && isEqual(operation.value, first.value)) continue;
     const problem =
       lost === undefined
-        ? `${first.node} returned ${shown(first.value)}, and ${operation.node} ${shown(operation.value)}`
-        : `${operation.node} returned ${shown(lost[2])} for key ${shown(lost[1])}, and nobody had written that`;
+        ? `in the end, ${first.node} returned ${shownInFull(first.value)}, but ${operation.node} returned ${shownInFull(operation.value)}`
+        : lost[2] === null
+          ? `${operation.node} returned null for key ${shown(lost[1])}, although a write to that key had been acknowledged`
+          : `${operation.node} returned ${shownInFull(toJson(lost[2]))} for key ${shown(lost[1])}, but no transaction wrote that value`;
     const writersIn = (final: Operation): (Operation | undefined)[] =>
       partsOf(final).map(([, key, value], at) =>
         isEqual(partsOf(first)[at], partsOf(operation)[at])

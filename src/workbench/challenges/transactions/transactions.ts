@@ -40,7 +40,7 @@ const base = {
   refusal({ consistencyModels = [] }) {
     const model = consistencyModels.find((each) => !MODELS.includes(each));
     return (
-      model && `the workbench cannot check ${shown(model)}: give --consistency-models ${listed(MODELS, 'or')}`
+      model && `the workbench cannot check ${shown(model)}: use --consistency-models ${listed(MODELS, 'or')}`
     );
   },
   generator(options, random) {
@@ -56,7 +56,7 @@ const base = {
     unmet: {
       maelstrom: hasDependencies(trace)
         ? []
-        : ['empty-transaction-graph: by the answers, no read depends on a write'],
+        : ['empty-transaction-graph: according to the replies, no read depends on any write'],
     },
   }),
   isAvailable: true,

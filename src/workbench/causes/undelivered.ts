@@ -1,11 +1,15 @@
 /** Names why news of one node did not reach another. */
 import { isClient } from '../../common/sim/network.ts';
 import { deliveriesIn, type Event } from '../run/trace.ts';
-import { because, type Found } from './causes.ts';
+import { because, type Finding } from './causes.ts';
 import { type MessageEvent, peerMessagesFrom } from '../facts/peer-messages.ts';
 
 /** `carrying` are all messages between nodes that have the news. Returns a cause if all of them to `dest` were lost. */
-export function whyAllLost(carrying: readonly MessageEvent[], dest: string, name: string): Found | undefined {
+export function whyAllLost(
+  carrying: readonly MessageEvent[],
+  dest: string,
+  name: string,
+): Finding | undefined {
   const tries = carrying.map(({ delivery }) => delivery).filter(({ message }) => message.dest === dest);
   const src = tries[0]?.message.src;
   if (src === undefined || tries.some(({ receivedMs }) => receivedMs !== undefined)) return undefined;
@@ -13,12 +17,12 @@ export function whyAllLost(carrying: readonly MessageEvent[], dest: string, name
   return own.length === 1
     ? because(
         'told-once',
-        `${src} told ${dest} of ${name}, the message was lost, and ${src} did not tell it again.`,
+        `${src} sent ${name} to ${dest}, the message was lost, and ${src} did not send it again.`,
         ...own,
       )
     : because(
         'gives-up',
-        `${src} tried ${own.length} times to tell ${dest} of ${name}. All messages were lost, and ${src} stopped trying.`,
+        `${src} sent ${name} to ${dest} ${own.length} times. All of these messages were lost, and ${src} did not try again.`,
         ...own,
       );
 }
@@ -31,7 +35,7 @@ export function whyHeldBack(
   events: readonly Event[],
   [first]: readonly MessageEvent[],
   name: string,
-): Found | undefined {
+): Finding | undefined {
   const rest = events.findIndex(({ kind }) => kind === 'settle');
   if (first === undefined || rest === -1) return undefined;
   const { src } = first.delivery.message;
@@ -44,6 +48,6 @@ export function whyHeldBack(
     ({ delivery }) => delivery.sentMs >= askedMs,
   );
   if (!wasSilent || sentMs < askedMs || sentMs > askedMs + PROMPT_MS) return undefined;
-  const evidence = `${src} kept ${name} to itself while the nodes settled, and sent it only when the next message came.`;
+  const evidence = `${src} did not send ${name} while the cluster was idle. It sent it only when the next message came.`;
   return because('no-timer', evidence, first.delivery.message);
 }
