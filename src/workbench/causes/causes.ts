@@ -1,18 +1,26 @@
-/** Declares causes: what people do wrong. Code that finds one returns `because(id, evidence)`, with an id of remedies.ts. */
+/**
+ * Defines causes: the common mistakes that the workbench can recognize in the trace of a run.
+ *
+ * Code that recognizes a mistake returns a `Finding`, usually with `because(id, evidence)`. The ids and their remedies
+ * are listed in remedies.ts. A cause is named only if the trace proves it; otherwise, the user gets the advice in
+ * general-advice.ts. Causes only explain a failure, and no verdict depends on them.
+ */
 import assert from 'node:assert';
 import type { Message } from '../../common/message.ts';
 import type { Operation } from '../run/trace.ts';
 import { shown } from '../run/words.ts';
 import { type CauseId, type Page, REMEDIES } from './remedies.ts';
 
-/** A cause as it showed in a run. */
+/** One occurrence of a known mistake in a run. */
 export interface Finding {
   readonly id: CauseId;
-  /** What happened, with the names and values of the run. */
+  /** One or two sentences that describe what happened, with the node names and values of this run. */
   readonly evidence: string;
-  /** The ids of the messages that show it, if the run is recorded. */
+  /** The ids of the messages that show the mistake. They refer to messages.jsonl, which `test` writes. */
   readonly messages?: readonly number[];
-  /** The messages of a small run that the evidence speaks of. Its story keeps them, and its diagram marks them. */
+  /**
+   * The messages that `evidence` mentions. The story of the run always includes them, and its diagram highlights them.
+   */
   readonly cited?: readonly Message[];
   /** The client operations that `evidence` mentions. The story of the run always includes them. */
   readonly operations?: readonly Operation[];
@@ -20,28 +28,29 @@ export interface Finding {
   readonly remedy?: string;
 }
 
-/** A cause that was recognised in a run, as results.json holds it for people. */
+/** A recognized mistake together with its remedy, in the form that is printed and stored in results.json. */
 export interface Cause {
   readonly id: CauseId;
-  /** The first occurrence, with the names, values and moments of this run. */
+  /** A description of the first occurrence, with the node names, values and times of this run. */
   readonly evidence: string;
-  /** What to try. */
+  /** What the user should change in their program. */
   readonly remedy: string;
-  /** The section of the documents that has more. */
+  /** The section of the manual that explains this cause, such as `docs/diagnoses.md#stale-read`. */
   readonly docs: string;
-  /** How often it happened. */
+  /** How often this mistake occurred in the run. */
   readonly count: number;
-  /** The ids in messages.jsonl of the messages that show it, the first time. */
+  /** The ids in messages.jsonl of the messages that show the first occurrence. */
   readonly messages: readonly number[];
 }
 
+/** Creates a finding. `cited` are the messages that `evidence` mentions. */
 export const because = (id: CauseId, evidence: string, ...cited: readonly Message[]): Finding => ({
   id,
   evidence,
   ...(cited.length > 0 && { cited }),
 });
 
-/** The cause is the same for reads and for adds. */
+/** Returns the finding for a node that keeps its counter in lww-kv. This can make both adds and reads go wrong. */
 export const losesWrites = (node: string): Finding =>
   because(
     'loses-writes',
@@ -55,7 +64,10 @@ export const isPlainKey = (key: unknown): boolean => typeof key === 'string' && 
 export const keyName = (key: unknown): string =>
   `key ${typeof key === 'string' && !isPlainKey(key) ? shown(JSON.stringify(key)) : shown(key)}`;
 
-/** Returns each cause once, as people are told of it. `preferred` is the page of the challenge. */
+/**
+ * Groups findings by id, and attaches the remedy and the link to the manual. Some ids are on both pages of the manual,
+ * with different remedies. For those, the `preferred` page is used, which is the page of the current challenge.
+ */
 export function causesFrom(found: readonly Finding[], preferred: Page): Cause[] {
   const byId = new Map<CauseId, Cause>();
   const other = preferred === 'docs/course.md' ? 'docs/diagnoses.md' : 'docs/course.md';

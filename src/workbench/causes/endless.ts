@@ -1,13 +1,17 @@
-/** Names the cause of messages between nodes that never end. */
+/** Explains why nodes keep sending each other messages forever. */
 import { isReply, messagesOf, type SentMessage } from '../facts/messages.ts';
 import { isBetweenNodes } from '../hosts/addresses.ts';
 import type { Trace } from '../run/trace.ts';
 import { shown } from '../run/words.ts';
 import { because, type Finding } from './causes.ts';
 
-/** Enough for all kinds of messages that go round. */
+/** How many of the latest messages are examined. This is enough to include every type of message in the loop. */
 const SAMPLE_SIZE = 100;
 
+/**
+ * Returns the cause of an endless exchange of messages, or an empty array if the run had none. The cause is
+ * `answers-answers` if a node replied to something that was not a request, and `never-stops` otherwise.
+ */
 export function whyEndless({ events, isEndless }: Trace): Finding[] {
   if (!isEndless) return [];
   const { all, replies } = messagesOf(events);

@@ -1,8 +1,9 @@
 /**
- * Follows a value from the request that brought it to the answer that lacks it.
+ * Explains why a read is missing a value that a client added earlier. Counters and broadcasts share this code.
  *
- * With a few steps and a dozen messages, its way can be followed: from its node to a store or other nodes, and from there to
- * the read. Where that way is not clear, no cause is named: the story says enough.
+ * A small run has only a few steps and a few dozen messages, so the value can be traced: from the node that received
+ * it, to a store or to other nodes, and from there to the read. The cause is the first point at which the value went
+ * missing. If the trace does not show that point, no cause is named.
  */
 import type { Event, Operation, Trace } from '../run/trace.ts';
 import { isEqual } from '../run/services.ts';
@@ -18,24 +19,28 @@ import {
   peerMessagesTo,
 } from '../facts/peer-messages.ts';
 
+/** A value that a read should have returned, and everything needed to trace it through the run. */
 export interface MissingValue {
   readonly events: readonly Event[];
   readonly calls: readonly StoreCall[];
-  /** The operation whose answer lacks the value. */
+  /** The read whose result does not include the value. */
   readonly read: Operation;
-  /** The operation that brought it. */
+  /** The add or broadcast that introduced the value. */
   readonly add: Operation;
-  /** `add`, or what else was brought. */
+  /** What messages to the user call the missing thing: `add` for a counter, and `value` for a broadcast. */
   readonly noun: string;
-  /** The same with its value: `the add of 2`. */
+  /** A phrase that identifies the missing value in messages to the user, such as `the add of 2`. */
   readonly name: string;
-  /** Whether a stored or sent value has it. */
+  /** Whether a value in a store, or the content of a message, includes the missing value. */
   readonly includes: (value: unknown) => boolean;
-  /** Finds what only one challenge has, for a value that a store has or not. */
+  /**
+   * Looks for causes that are specific to one challenge. `isStored` is true if the value had reached a store before the
+   * read.
+   */
   readonly whyElse: (missing: MissingValue, isStored: boolean) => Finding | undefined;
 }
 
-/** Returns why the value is missing, if the trace shows it. The first place on its way where it went astray is the cause. */
+/** Returns the reason why the value is missing from the read, or undefined if the trace does not show it. */
 export function whyMissing(missing: MissingValue): Finding | undefined {
   const { add, calls, read, includes } = missing;
   const written = calls.filter(({ at, written: value }) => at > add.invoked.index && includes(value));
@@ -52,7 +57,7 @@ export function whyMissing(missing: MissingValue): Finding | undefined {
 
 const placeOf = ({ key, store }: StoreCall): string => `${keyName(key)} in ${store}`;
 
-/** The value was stored, and a later write replaced it. */
+/** Finds a lost update: `confirmed` stored the value, and a later write replaced it before the read began. */
 function overwritten(
   { calls, read, includes, name }: MissingValue,
   confirmed: StoreCall,
@@ -75,10 +80,15 @@ function overwritten(
   );
 }
 
-/** The calls of the reading node: during the read, before its end, and those that its answer can come from. */
+/**
+ * Collects the store calls of the node that served the read:
+ * - `asked`: all calls that it made during the read;
+ * - `polled`: all calls whose reply it had received by the end of the read;
+ * - `reads`: the calls on the key of `confirmed` from which its answer can have come.
+ */
 function lookupsOf({ calls, read }: MissingValue, confirmed: StoreCall) {
   const asked = calls.filter(({ node, at }) => node === read.node && isWithin(read, at));
-  // Some ask the store at intervals, and answer reads from memory.
+  // Some programs poll the store on a timer, and answer reads from memory.
   const polled = calls
     .filter(({ node, answeredAt }) => node === read.node && answeredAt < read.completed.index)
     .toSorted((one, other) => one.answeredAt - other.answeredAt);
@@ -88,7 +98,7 @@ function lookupsOf({ calls, read }: MissingValue, confirmed: StoreCall) {
   return { asked, polled, reads, isSame };
 }
 
-/** The store answered the reading node from an old state. */
+/** Finds a stale read: the store held the value, but returned an older one to the node that served the read. */
 function readStale(missing: MissingValue, confirmed: StoreCall): Finding | undefined {
   const { read, includes } = missing;
   const { store, key } = confirmed;
@@ -96,7 +106,7 @@ function readStale(missing: MissingValue, confirmed: StoreCall): Finding | undef
   const stale = reads.find(
     ({ reply, held, answeredAt }) =>
       reply !== undefined &&
-      // Otherwise, the node had not waited for it.
+      // A reply that arrived after the read had ended cannot have influenced the result.
       answeredAt < read.completed.index &&
       includes(held) &&
       !includes(reply.body['value']),
@@ -113,7 +123,7 @@ function readStale(missing: MissingValue, confirmed: StoreCall): Finding | undef
   );
 }
 
-/** The value is in the store, and the reading node did not look there. */
+/** Handles the case that the value is in a store, but the node that served the read did not look it up there. */
 function notRead(missing: MissingValue, confirmed: StoreCall): Finding | undefined {
   const { add, calls, read, events, noun, name } = missing;
   const { store, key } = confirmed;
@@ -129,9 +139,9 @@ function notRead(missing: MissingValue, confirmed: StoreCall): Finding | undefin
       'memory-only',
       `${add.node} forgot ${name} when it was killed, and did not read it back from ${place}.`,
     );
-  // Nodes that tell each other what they know may have a reason to read nothing.
+  // If the nodes exchange messages, they may not need to read the store, so not reading it proves nothing.
   if ((asked.length > 0 && reads.length > 0) || events.some(isPeerMessage)) return undefined;
-  // A write brings nothing to light.
+  // A write returns no data, so it does not count as looking for the value.
   const lookups = asked.filter(({ type }) => type !== 'write');
   const [other] = lookups;
   if (other !== undefined && lookups.every((call) => call.store !== store))
@@ -141,7 +151,7 @@ function notRead(missing: MissingValue, confirmed: StoreCall): Finding | undefin
     );
   if (other !== undefined) {
     const keys = [...new Set(lookups.map((call) => shown(call.key)))];
-    // A key that is named after no node may hold a sum, which a timer writes later.
+    // Per-node keys contain a digit, as in `counter-n0`. Any other key may hold a sum that a timer updates later.
     if (!keys.some((each) => /\d/.test(each))) return undefined;
     return because(
       'reads-own-key',
@@ -161,7 +171,7 @@ function notRead(missing: MissingValue, confirmed: StoreCall): Finding | undefin
     : because('reads-memory', `The ${noun} is stored under ${place}, but ${read.node} answered from memory.`);
 }
 
-/** Where the node that got the value was killed; −1 if it was not. */
+/** Returns the index of the event that killed the node that received the value, or -1 if that node was not killed. */
 const killOf = ({ events, add }: MissingValue): number =>
   events.findIndex(
     (event) => event.kind === 'step' && event.step.f === 'kill' && event.step.node === add.node,
@@ -172,7 +182,9 @@ const describeNoOp = ({ type, key, request: { body } }: StoreCall): string =>
     ? `Swapping ${shown(body['from'])} for itself`
     : `Writing ${shown(body['value'])} to ${shown(key)} again`;
 
-/** In any challenge, a node can take a refused swap for one that succeeded. */
+/**
+ * Finds a node that acknowledged `operation` although the store had rejected its cas. This applies to any challenge.
+ */
 export function whyRefusalIgnored(trace: Pick<Trace, 'events'>, operation: Operation): Finding | undefined {
   const refused = ignoredRefusalIn(trace, operation);
   if (refused === undefined) return undefined;
@@ -186,7 +198,10 @@ export function whyRefusalIgnored(trace: Pick<Trace, 'events'>, operation: Opera
   );
 }
 
-/** The value was in no store when the read ended. */
+/**
+ * Handles the case that the value was not stored in time for the read. `late` is the call that stored it too late, or
+ * undefined if it was never stored.
+ */
 function notWritten(missing: MissingValue, late: StoreCall | undefined): Finding | undefined {
   const { add, calls, read, events, noun, name } = missing;
   const { node } = add;
@@ -222,7 +237,7 @@ function notWritten(missing: MissingValue, late: StoreCall | undefined): Finding
     const hasWritten = calls.some(
       (call) => call.node === node && isWithin(add, call.at) && call.written !== undefined,
     );
-    // The node may store the value in a form that we do not know.
+    // If the node wrote something to a store, that may be the value in an encoding that we do not recognize.
     return hasWritten
       ? undefined
       : because(

@@ -1,4 +1,4 @@
-/** Finds nodes that break the protocol in their output or their replies. */
+/** Finds violations of Maelstrom's protocol in what nodes write to stdout and in their replies to clients. */
 import { isClient } from '../../common/sim/network.ts';
 import type { ProtocolProblem, Trace } from '../run/trace.ts';
 import { counted, duration, seconds, shown, shownInFull } from '../run/words.ts';
@@ -7,7 +7,10 @@ import type { CauseId } from './remedies.ts';
 import { lacksLineEnd, START_TIMEOUT_MS } from '../facts/facts.ts';
 import { type Exchange, messagesOf } from '../facts/messages.ts';
 
-/** Longer output is cut here; the problems have all of it. */
+/**
+ * How many characters of a protocol problem are printed while a run is in progress. The same number of characters is
+ * compared to decide whether a cause already quotes the problem.
+ */
 export const TEXT_LENGTH = 200;
 
 const byKind: Readonly<Record<ProtocolProblem['kind'], CauseId>> = {
@@ -43,12 +46,12 @@ const nothingArrives = ({ outputs, protocolProblems }: Trace): Finding[] =>
     return [{ id: 'nothing-arrives', evidence }];
   });
 
-/** Messages to clients that are not the one reply to the request that the client waits for. */
+/** Finds messages to a client that are not the first reply to the request that this client is currently waiting for. */
 function strayReplies({ events }: Trace): Finding[] {
   const { all, exchanges } = messagesOf(events);
   const byRequest = new Map(exchanges.map((each) => [each.request, each]));
   const byReply = new Map(exchanges.flatMap((each) => each.replies.map((reply) => [reply, each] as const)));
-  /** The last request of each client to each node. A client waits for one reply at a time. */
+  /** The latest request from each client to each node. A client only ever waits for the reply to its latest request. */
   const latest = new Map<string, Exchange | undefined>();
   return all.flatMap((message): Finding[] => {
     const { src, dest, body, sentMs, id } = message;
@@ -87,7 +90,10 @@ function strayReplies({ events }: Trace): Finding[] {
   });
 }
 
-/** In this order, one can be the reason for the next. */
+/**
+ * The order in which protocol causes are reported. An earlier one can lead to the later ones, so it should be fixed
+ * first.
+ */
 const ORDER: readonly CauseId[] = [
   'nothing-arrives',
   'no-line-end',

@@ -1,7 +1,8 @@
 /**
- * Lists every cause with its remedy, under the page of the manual that has its section `### id`.
+ * Lists the id of every cause with its remedy, which is printed after `Try:`.
  *
- * An id on both pages has other words for counters than for the other challenges.
+ * The causes are grouped by the page of the manual that explains them, in a section `### id`. An id that appears on
+ * both pages has one remedy for counters (diagnoses.md) and another for the other challenges (course.md).
  */
 export const REMEDIES = {
   'docs/diagnoses.md': {

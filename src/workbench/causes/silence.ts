@@ -1,4 +1,4 @@
-/** Names the cause behind an operation of a small run that did not succeed. */
+/** Explains why a node crashed, or why a request timed out or failed. */
 import type { Message } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { dataRaceIn, missingHandlerIn } from '../facts/facts.ts';
@@ -13,7 +13,10 @@ import { REPEATED_CAS_REMEDY, STARTUP_REMEDY } from './remedies.ts';
 import { exitReason, quoted } from './stderr.ts';
 import { isWithin, peerMessagesFrom, sentBy } from '../facts/peer-messages.ts';
 
-/** Returns what made a program end, or kept it from answering `failed` with success, if the trace shows it. */
+/**
+ * Returns the reason why a node exited or did not complete the operation `failed`. The array has one finding, or none
+ * if the trace does not show the reason.
+ */
 export function causeOfSilence(trace: Trace, failed: Operation | undefined): Finding[] {
   const calls = callsOf(trace.events);
   const cause =
@@ -28,10 +31,15 @@ export function causeOfSilence(trace: Trace, failed: Operation | undefined): Fin
 const [KEY_DOES_NOT_EXIST, PRECONDITION_FAILED] = [20, 22];
 /** The last message before a crash is only a hint, so it gets at most two lines. */
 const LAST_MESSAGE_LENGTH = 150;
-/** A program that goes on sooner than this has got its answer. */
+/**
+ * If a node sends its next message within this time after receiving a reply, we assume that it reacted to the reply.
+ */
 const WAIT_MS = 100;
 
-/** A node asked one that it could not reach, though every request has to succeed. */
+/**
+ * Finds a request that failed while its node was trying to reach an unreachable node. This is a mistake in challenges
+ * that require every request to succeed, even during a partition.
+ */
 export function waitsForOthers({ events }: Trace, failed: Operation | undefined): Finding[] {
   // A malformed reply is wrong whether or not other nodes can be reached.
   if (failed?.failure === undefined || failed.failure.kind === 'malformed') return [];
@@ -45,7 +53,7 @@ export function waitsForOthers({ events }: Trace, failed: Operation | undefined)
   return [because('waits-for-others', evidence, lost.delivery.message)];
 }
 
-/** The messages that reached a node. */
+/** Returns the messages that were delivered to `node`. */
 const messagesTo = (events: readonly Event[], node: string): Message[] =>
   deliveriesIn(events)
     .filter(({ message, receivedMs }) => message.dest === node && receivedMs !== undefined)
@@ -76,8 +84,8 @@ function noLock(trace: Trace): Finding | undefined {
 }
 
 /**
- * Names the plain fact that a program ended, or that no client understands its answer. Something else may be the reason, so
- * these causes come last.
+ * Reports only that a node exited, or that its reply was malformed. Both can be symptoms of a more specific mistake, so
+ * callers try all other causes first.
  */
 export function plainCause(trace: Trace, failed: Operation | undefined): Finding[] {
   const { events, stopped } = trace;
@@ -95,7 +103,7 @@ export function plainCause(trace: Trace, failed: Operation | undefined): Finding
     const finding = because(id, `${node} exited before it wrote any message${stderr}.`);
     return [id === 'crashes' ? { ...finding, remedy: STARTUP_REMEDY } : finding];
   }
-  // A full trace lacks the latest messages.
+  // A trace records only the first `MAX_MESSAGES` messages, so in a longer run the last message is unknown.
   const last = deliveriesIn(events).length < MAX_MESSAGES ? messagesTo(events, node).at(-1) : undefined;
   const lastMessage =
     last === undefined
@@ -110,7 +118,10 @@ export function hasExitedAtStartup({ events, stopped, protocolProblems }: Trace)
   return sentBy(events, stopped.node, 0).length === 0;
 }
 
-/** A node took a missing key for a failure: it ended, passed the error on, or swaps that key for ever. */
+/**
+ * Finds a node that treated "key does not exist" as a failure: it exited, fell silent with an error on stderr, passed
+ * the error on to its client, or kept retrying a cas on that key.
+ */
 function missingKey(
   { events, outputs, stopped }: Trace,
   calls: readonly StoreCall[],
@@ -143,7 +154,10 @@ function missingKey(
   return because('missing-key', evidence, request);
 }
 
-/** A node asked a store or another node, and never answered init or what sets it up. */
+/**
+ * Finds a node that contacted a store or another node while handling init or topology, and then never answered that
+ * request.
+ */
 function waitsInInit({ events, stopped }: Trace, calls: readonly StoreCall[]): Finding | undefined {
   if (stopped?.kind !== 'refusal' || stopped.reply !== undefined) return undefined;
   const { node } = stopped;
@@ -160,7 +174,7 @@ function waitsInInit({ events, stopped }: Trace, calls: readonly StoreCall[]): F
   return afterRefusal(calls, node, setUp.at) ?? because('waits-in-init', `${asked}. ${then}.`, exact);
 }
 
-/** A node did nothing more for a request. */
+/** Explains why a request timed out, based on what its node sent while the client was waiting. */
 function stuck(
   { events, outputs }: Trace,
   calls: readonly StoreCall[],
@@ -180,7 +194,7 @@ function stuck(
     );
   const ignored = messagesOf(events).exchanges.find(({ request, replies: [reply] }) => {
     if (request.src !== node || request.at < invoked.index || reply?.receivedMs === undefined) return false;
-    // After a refused swap, a program may wait before it tries again.
+    // A pause after a rejected cas is a normal backoff, so it does not show that the node ignored the reply.
     if (request.body['type'] === 'cas' && reply.body['type'] === 'error') return false;
     const [next] = sentBy(events, node, reply.at + 1, completed.index);
     return (

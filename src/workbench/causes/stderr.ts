@@ -1,4 +1,4 @@
-/** Quotes an error that a node wrote to stderr without ending. It is often the best evidence. */
+/** Quotes errors from the stderr of nodes, which are often the best evidence of what went wrong. */
 import { lastReason } from '../hosts/process-host.ts';
 import type { Trace } from '../run/trace.ts';
 import { shownInFull } from '../run/words.ts';
@@ -23,7 +23,10 @@ export function exitReason({ stopped }: Trace): string | undefined {
   return line === undefined ? undefined : quoted(line);
 }
 
-/** The error of the first of the `suspects` that has one, or else of any node. */
+/**
+ * Returns a finding that quotes the last error that a running node wrote to stderr. Nodes in `suspects` are preferred.
+ * The array is empty if no node wrote an error.
+ */
 export function errorOnStderr({ outputs }: Trace, suspects: readonly string[] = []): Finding[] {
   const erring = outputs.filter(({ error }) => error !== undefined);
   const output = erring.find(({ node }) => suspects.includes(node)) ?? erring[0];

@@ -1,10 +1,13 @@
-/** Names why news of one node did not reach another. */
+/** Explains why a value that one node knows never reached another node. */
 import { isClient } from '../../common/sim/network.ts';
 import { deliveriesIn, type Event } from '../run/trace.ts';
 import { because, type Finding } from './causes.ts';
 import { type MessageEvent, peerMessagesFrom } from '../facts/peer-messages.ts';
 
-/** `carrying` are all messages between nodes that have the news. Returns a cause if all of them to `dest` were lost. */
+/**
+ * Returns a finding if every message that carried a value to `dest` was lost. `carrying` are all messages between nodes
+ * that contain the value, and `name` is the phrase for the value, such as `value 1001`.
+ */
 export function whyAllLost(
   carrying: readonly MessageEvent[],
   dest: string,
@@ -27,10 +30,13 @@ export function whyAllLost(
       );
 }
 
-/** A node reacts to a message within this time. */
+/** A message that a node sends within this time after receiving a request counts as triggered by that request. */
 const PROMPT_MS = 50;
 
-/** The node with the news was silent while the cluster settled, and told it as soon as a client's request came. */
+/**
+ * Finds a node that batches values without a timer: it sent nothing while the cluster was idle, and then sent the value
+ * as soon as the next client request arrived. The second parameter lists the messages that contain the value.
+ */
 export function whyHeldBack(
   events: readonly Event[],
   [first]: readonly MessageEvent[],

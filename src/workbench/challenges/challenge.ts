@@ -1,8 +1,10 @@
 /**
- * Declares what one challenge of the course is about: what clients ask, in which runs, and what is wrong.
+ * Defines the interface that each challenge of the course implements: which requests clients send, which runs are
+ * tried, and which answers are wrong.
  *
- * Everything else is common: nodes, network, stores, faults, lockstep, the search for the smallest run, its story, and the
- * report. A new challenge needs a call of `challenge`, as in echo.ts, and a line in course.ts.
+ * Everything else is shared by all challenges: the nodes, the network, the stores, the faults, the search for the
+ * smallest failing run, and the output. To add a challenge, call `challenge` as echo.ts does, and list the result in
+ * course.ts.
  */
 import type { Message } from '../../common/message.ts';
 import { below } from '../../common/sim/random.ts';
@@ -16,39 +18,50 @@ import type { Fields, Operation, Trace } from '../run/trace.ts';
 import type { Exercise, Script, Session } from '../run/workload.ts';
 
 /**
- * What a program is held to, the most important first. Only `required` fails it, unless `--check strict` is given.
- *   required: what Maelstrom demands with the course's command line;
- *   clients: the same with more clients or a higher rate than the course has;
- *   strict: more than Maelstrom checks, such as every read of a counter;
- *   faults: right answers after faults that Maelstrom never injects.
+ * The levels of requirements, from most to least important. A problem at the level `required` fails the program.
+ * Problems at the other levels are warnings, unless `--check strict` is given.
+ * - `required`: what Maelstrom checks with the course's command line;
+ * - `clients`: the same, but with more clients or a higher rate than the course uses;
+ * - `strict`: properties that Maelstrom does not check, such as the result of every read of a counter;
+ * - `faults`: correct answers after faults that Maelstrom never injects.
  */
 export const LEVELS = ['required', 'clients', 'strict', 'faults'] as const;
 export type Level = (typeof LEVELS)[number];
 
 /**
- * Each check gives a whole run a verdict, and one of them decides the exit status. `maelstrom` demands what Maelstrom does;
- * `strict` also the protocol and the level `strict`, which for a counter is every read.
+ * The two checks that each give a run of `test` a verdict. `--check` selects the one that decides the exit status.
+ * `maelstrom` requires what Maelstrom does. `strict` also requires that nodes follow the protocol and pass the level
+ * `strict`.
  */
 export const checks = ['maelstrom', 'strict'] as const;
 export type Check = (typeof checks)[number];
 
-/** One message of another plan is lost or late. Each becomes a plan of its own. */
+/**
+ * A template for further plans. For each message in a run of `plan` that `isHit` selects, `explain` tries the same plan
+ * with that one message lost or delayed.
+ */
 export interface Variation {
   readonly f: 'lose' | 'delay';
   readonly plan: string;
   readonly isHit: (message: Message) => boolean;
 }
 
-/** An operation whose answer is wrong. */
+/** A client operation with a wrong result, as reported by the checker of a challenge. */
 export interface Violation {
   readonly operation: Operation;
-  /** The few other operations that contradict it, each once: the send that got the same offset, the writer of a dirty read. */
+  /**
+   * The other operations that this one contradicts, without duplicates. Examples are the send that got the same offset,
+   * and the transaction whose uncommitted write was read.
+   */
   readonly others?: readonly Operation[];
-  /** What Maelstrom's results call it, where they have a name: `lost`, `poll-skip`, `G1a`. */
+  /** The kind of violation, such as `lost`, `poll-skip` or `G1a`. Maelstrom's name is used where it has one. */
   readonly anomaly: Anomaly;
-  /** One sentence. */
+  /** A sentence that says what is wrong with the result, with the values of this run. */
   readonly problem: string;
-  /** Looks for the cause. Only small runs ask: in a long one, that can take very long. */
+  /**
+   * Looks for the cause by tracing the messages between servers. It is not called for long runs that have such
+   * messages, where it would be slow and unreliable.
+   */
   readonly why?: () => Finding | undefined;
   /**
    * Looks for a cause that the requests and replies of clients prove by themselves. Unlike `why`, it also works in long
@@ -57,68 +70,89 @@ export interface Violation {
   readonly whyFromReplies?: () => Finding | undefined;
   /** The key that the violation is about. If a reply covers many keys, the story shows only this one. */
   readonly key?: string;
-  /** Whether it would stay however long the cluster settled. */
+  /** Whether the answer would still be wrong no matter how long the cluster was given to settle. */
   readonly isPermanent?: boolean;
-  /** Whether the answers contradict each other, so that nobody has to see it twice. */
+  /**
+   * Whether the replies alone prove the violation, regardless of timing, so that no second run is needed to confirm it.
+   */
   readonly isContradiction?: boolean;
 }
 
+/** One stage of a challenge of the course, such as 3b. */
 export interface Challenge extends Exercise {
-  /** As at fly.io/dist-sys: `3b`. */
+  /** The name of the stage at fly.io/dist-sys, such as `3b`. */
   readonly name: string;
-  /** Another name of the same exercise. */
+  /** The name of another stage that is checked in the same way. For example, 5c is an alias of 5b. */
   readonly alias?: string;
-  /** Whether the course's limits on messages and latency decide, too. Such a stage is judged only when it is asked for. */
+  /**
+   * Whether the stage also has limits on messages and latency, as 3d and 3e do. Such a stage is only judged if the user
+   * asks for it.
+   */
   readonly hasLimits?: boolean;
-  /** Returns why a run with these options cannot be checked, if it cannot. */
+  /** Returns an error message if the workbench cannot check a run with these options, and undefined if it can. */
   readonly refusal?: (options: RunOptions) => string | undefined;
-  /** Whether a run asks for as much as this stage. A run belongs to the highest stage of its workload that it asks for. */
+  /**
+   * Whether the options of a run are at least as demanding as this stage. A run belongs to the highest stage of its
+   * workload for which this is true. The default is true.
+   */
   readonly isAskedBy?: (options: RunOptions) => boolean;
-  /** How the heading says that a program returns wrong answers, if not as `fails challenge 4`. */
+  /**
+   * The words that follow the program's name when it returns wrong answers, such as `counts wrong`. The default is
+   * `fails challenge N`.
+   */
   readonly wrong?: string;
-  /** What the nodes do: `broadcast among five nodes`. */
+  /** A short description of the stage, such as `broadcast among five nodes`. */
   readonly title: string;
-  /** Whether every request has to succeed, also while nodes cannot reach each other. */
+  /** Whether every request must succeed, even during a network partition. */
   readonly isAvailable?: boolean;
-  /** The request that changes what nodes hold. Shrinking keeps earlier ones of this kind first. */
+  /** The name of the request that changes the state of a node, such as `add` or `send`. */
   readonly write: string;
-  /** The simplest plans. Most wrong programs fail one of these. */
+  /** The simplest plans, which `explain` tries first. Most incorrect programs already fail one of them. */
   readonly first: readonly string[];
-  /** The plan for programs that have only answered with errors: nodes may need time to start, and keys in the store. */
+  /**
+   * The plan that is tried if a program has answered only with errors so far. It starts with a long pause, because some
+   * programs need time to elect a leader or to create their keys.
+   */
   readonly afterStart: string;
-  /** Further small plans, for mistakes that generated runs find slowly or not at all. A plan that fails is shrunk. */
+  /** Additional small plans for each level. They target mistakes that generated runs find slowly or not at all. */
   readonly plans: Readonly<Partial<Record<Level, readonly string[]>>>;
   readonly variations?: Readonly<Partial<Record<Level, readonly Variation[]>>>;
   readonly strict: StrictLevel;
-  /** The checker, for small and for whole runs. Yields the violations, the plainest first, in about linear time. */
+  /**
+   * Checks the answers in a trace of any size, and yields the violations, with the easiest to understand first. It must
+   * run in roughly linear time.
+   */
   readonly check: (trace: Trace, level: Level) => Iterable<Violation>;
-  /** Says what else a whole run shows. */
+  /** Computes the statistics, tables and advice for a run of `test`. */
   readonly review: (run: WholeRun) => Review;
-  /** Looks for what makes a whole run slower than it need be. */
+  /** Looks for inefficiencies in a run of `test`, such as unnecessary messages. */
   readonly wasteIn?: (run: Summary, simulate: Simulate) => Promise<Finding[]>;
   /**
    * Formats a request for a story, such as `send message 101 to key 1`. If `key` is given and the request covers many
    * keys, only that key is shown. The default is the name of the request, followed by the values of its fields.
    */
   readonly describeRequest?: (f: string, fields: Fields, key: string | undefined) => string;
-  /** The page of the manual that words its causes. */
+  /** The page of the manual whose remedies are used if a cause appears on both pages. */
   readonly page: Page;
 }
 
-/** What a challenge demands at the level `strict`. */
+/** Describes what a challenge checks at the level `strict`, which goes beyond Maelstrom's check. */
 interface StrictLevel {
-  /** The name of its verdict on a whole run. */
+  /** The label of the strict verdict in the output of `test`, such as `every read`. */
   readonly name: string;
-  /** The beginning of a warning. */
+  /** The words with which `explain` introduces a warning at this level. */
   readonly warning: string;
-  /** Whether it is about the reads before the final ones. Its plans then need no final reads. */
+  /** Whether the level checks every read instead of the final state. If so, its plans do not need final reads. */
   readonly isEveryRead?: boolean;
 }
 
 type ChallengeDeclaration = Pick<Challenge, 'name' | 'title' | 'workloads' | 'requests' | 'check'> &
   Partial<Challenge>;
 
-/** Completes a challenge. Unless it says otherwise, its first request writes, and its last one shows the result. */
+/**
+ * Creates a challenge, with defaults for the optional fields. By default, the first entry of `requests` is the request
+ * that writes, and the last entry is the one that every node gets at the end of a run.
+ */
 export function challenge(declared: ChallengeDeclaration): Challenge {
   const { requests, nodes = 1 } = declared;
   const kinds = Object.keys(requests);
@@ -148,87 +182,106 @@ export function challenge(declared: ChallengeDeclaration): Challenge {
   };
 }
 
-/** A whole run that has been checked. */
+/** The parts of a checked run that are needed to compare its efficiency with that of another run. */
 export interface Summary extends Pick<WholeRun, 'trace' | 'options' | 'messagesPerOperation'> {
-  /** By the strict check. */
+  /** Whether the run passed the strict check. */
   readonly isValid: boolean;
 }
 
-/** Runs a node in virtual time. */
+/** Simulates a cluster of the given node in virtual time, and resolves with the checked run. */
 export type Simulate = (options: RunOptions, node: CreateNode) => Promise<Summary>;
 
+/** A complete run with a generated workload, as `test` performs it. */
 export interface WholeRun {
   readonly trace: Trace;
   readonly options: RunOptions;
-  /** The stage that the user has named, if any. */
+  /** The stage that the user selected with `--challenge`, if any. */
   readonly stage: string | undefined;
   /** Messages between servers, per operation. */
   readonly messagesPerOperation: number;
-  /** Whether the machine was too busy for times to mean much. */
+  /** Whether the machine was so busy that the measured times are unreliable. */
   readonly isOverloaded: boolean;
 }
 
-/** An operation that a report points at. */
+/** A problem with one client operation, which the report highlights. */
 export interface Problem {
   readonly operation: Operation;
-  /** One sentence. */
+  /** A sentence that says what is wrong with the operation. */
   readonly text: string;
-  /** Whether a read only lags behind, as those of an eventually consistent program do. */
+  /** Whether the problem is only a stale read, which is normal for an eventually consistent program. */
   readonly isStale?: boolean;
 }
 
-/** What a challenge says of a whole run. The terminal and the report show all of it, whatever the challenge. */
+/**
+ * The challenge-specific analysis of a run of `test`. The terminal output and the report display it in the same way for
+ * every challenge.
+ */
 export interface Review {
-  /** What a valid run has shown: `1000 values, and none was lost`. */
+  /** The summary that is printed if Maelstrom's check passes, such as `1000 values, and none was lost`. */
   readonly claim?: string;
-  /** The same for the strict check. */
+  /** The summary that is printed if the strict check passes. */
   readonly strictClaim?: string;
-  /** The problems, where the violations of the checker are worded for small runs only. */
+  /**
+   * The problems that each check found. If this is absent, they are derived from the violations that `Challenge.check`
+   * yields. The counter sets it because its violations are worded for small runs.
+   */
   readonly problems?: { readonly maelstrom: readonly string[]; readonly strict: readonly Problem[] };
-  /** Why a pass proves less than it seems to, one clause each. */
+  /** Caveats for each check that weaken a pass, such as `no read was answered`. */
   readonly remarks?: Readonly<Record<Check, readonly string[]>>;
-  /** Why the run is invalid though no operation is wrong, and why only the strict check fails it. */
+  /**
+   * Reasons why the run fails although no single operation is wrong, such as a missed limit. Those under `maelstrom`
+   * fail both checks, and those under `strict` fail only the strict check.
+   */
   readonly unmet?: Readonly<Partial<Record<Check, readonly string[]>>>;
-  /** Why the run shows too little for a verdict, if it does. */
+  /** If the run contains too little for a verdict, the reason why. */
   readonly unknown?: string | undefined;
-  /** Numbers for results.json. */
+  /** Challenge-specific measurements, which are written to results.json. */
   readonly figures?: Readonly<Record<string, unknown>>;
   /** The figures that `compare` puts side by side, by name. */
   readonly headline?: Readonly<Record<string, string>>;
   readonly tables?: readonly Table[];
-  /** What to change, the most important first. */
+  /** Suggestions for improving the program, with the most important first. */
   readonly advice?: readonly Finding[];
   readonly spread?: Spread | undefined;
   readonly sums?: Sums;
 }
 
-/** The sums that Maelstrom accepts of final reads, and what these returned. */
+/**
+ * For a counter: the sums that Maelstrom accepts from a final read, and the value that each final read returned. A
+ * value of null means that the read failed.
+ */
 export interface Sums {
   readonly acceptable: Ranges;
   readonly finalReads: readonly { readonly node: string; readonly value: number | null }[];
 }
 
-/** Figures for people. The first column names the rows; `head` names it and the other columns. */
+/**
+ * A table for the terminal and the report. `head` has the title of each column, and the first cell of each row is its
+ * label.
+ */
 export interface Table {
   readonly head: readonly string[];
   readonly rows: readonly (readonly string[])[];
   readonly notes: readonly string[];
 }
 
-/** How one value reached the nodes. Times count from the request that brought it. */
+/**
+ * How one broadcast value spread through the cluster. Times are relative to the client request that introduced the
+ * value.
+ */
 export interface Spread {
   readonly value: number;
   readonly origin: string;
-  /** The first arrival at each other node, in the order of time. */
+  /** The hops by which the value first reached each of the other nodes, in chronological order. */
   readonly hops: readonly Hop[];
-  /** The hops that lead to the last node. */
+  /** The path from `origin` to the node that received the value last. */
   readonly way: readonly Hop[];
 }
 
 export interface Hop {
   readonly from: string;
   readonly to: string;
-  /** How long the value had been at `from` when it was sent. */
+  /** How long the value waited at the node `from` before that node sent it on. */
   readonly waitedMs: number;
   readonly sentMs: number;
   readonly receivedMs: number;
@@ -237,7 +290,10 @@ export interface Hop {
 export const median = (values: readonly number[]): number =>
   values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
 
-/** The `others` of a violation, from candidates that can be missing, repeated, or the operation itself. */
+/**
+ * Builds the `others` list of a violation: returns the candidates without undefined entries, duplicates and `operation`
+ * itself.
+ */
 export const besides = (
   operation: Operation,
   ...candidates: readonly (Operation | undefined)[]

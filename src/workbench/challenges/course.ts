@@ -1,4 +1,4 @@
-/** Lists the challenges of the course. */
+/** Lists the challenges of the Gossip Glomers course, and looks them up by name, by options or by plan. */
 import type { RunOptions } from '../run/options.ts';
 import { planFrom } from '../run/plan.ts';
 import { broadcast } from './broadcast/broadcast.ts';
@@ -9,7 +9,10 @@ import { log } from './log/log.ts';
 import { transactions } from './transactions/transactions.ts';
 import { uniqueIds } from './unique-ids.ts';
 
-/** The challenges, each with its stages, the easiest first, in the order in which programs are asked. */
+/**
+ * All challenges, in the order in which `explain` probes a program for them. Each is a list of stages, starting with
+ * the easiest.
+ */
 export const challenges: readonly (readonly Challenge[])[] = [
   [counter],
   broadcast,
@@ -20,13 +23,17 @@ export const challenges: readonly (readonly Challenge[])[] = [
 ];
 
 const stages = challenges.flat();
-/** All stages of the course. */
+/** The names of all stages, including aliases, in sorted order. */
 export const stageNames = stages
   .flatMap(({ name, alias }) => [name, alias ?? []].flat())
   .toSorted((a, b) => (a < b ? -1 : 1));
 export const workloadNames = [...new Set(stages.flatMap(({ workloads }) => workloads))];
 
-/** The other workloads of Maelstrom's tutorial: two requests that show each, and the challenge that would take its answers for its own. */
+/**
+ * The workloads from Maelstrom's tutorial that are not part of the course. A program implements one of them if, after
+ * the request `write`, its reply to `read` contains `gets`. `like` names a workload of the course that the program
+ * could be mistaken for.
+ */
 export const otherWorkloads = [
   {
     name: 'g-set',
@@ -52,7 +59,10 @@ export const otherWorkloads = [
 export const challengeNamed = (name: string): Challenge | undefined =>
   stages.find((stage) => stage.name === name || stage.alias === name);
 
-/** The course's flags for a stage, besides `-w`. With limits, the course measures without partitions. */
+/**
+ * Returns the flags of the course's Maelstrom command for a stage, except `-w`. Stages 3d and 3e are measured without
+ * partitions.
+ */
 export function courseFlags({ nodes, course, hasLimits }: Challenge): string[] {
   const { rate, seconds, clients = 1, latencyMs = 0, hasPartitions, checkerFlags } = course;
   const load = `--node-count ${nodes} --concurrency ${clients}n --rate ${rate} --time-limit ${seconds} --latency ${latencyMs}`;
@@ -60,7 +70,10 @@ export function courseFlags({ nodes, course, hasLimits }: Challenge): string[] {
   return [...load.split(' '), ...faults, ...(checkerFlags?.split(' ') ?? [])];
 }
 
-/** The stages that a name stands for: one for `5b`, all of the challenge for `5` or `kafka`, none for an unknown name. */
+/**
+ * Returns the stages that a value of `--challenge` selects: one stage for `5b`, and every stage of the challenge for
+ * `5` or `kafka`. Stages 3d and 3e must be named exactly. The result is empty for an unknown name.
+ */
 export const stagesNamed = (name: string): readonly Challenge[] =>
   stages.filter(
     (stage) =>
@@ -68,12 +81,12 @@ export const stagesNamed = (name: string): readonly Challenge[] =>
       (!stage.hasLimits && (stage.workloads.includes(name) || stage.name.replace(/\D$/, '') === name)),
   );
 
-/** The stage that a whole run belongs to. */
+/** Returns the stage that a run with these options belongs to: the highest one whose conditions the options meet. */
 export const challengeOf = (options: RunOptions): Challenge =>
   stages.findLast(
     ({ workloads, isAskedBy }) => workloads.includes(options.workload) && (isAskedBy?.(options) ?? true),
   ) ?? counter;
 
-/** The stages in which a plan means something. */
+/** Returns the stages for which `plan` is valid, which means that they have all of its requests and nodes. */
 export const challengesOf = (plan: string): readonly Challenge[] =>
   stages.filter((stage) => planFrom(plan, stage) !== undefined);

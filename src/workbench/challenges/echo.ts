@@ -1,4 +1,4 @@
-/** Challenge 1: a node sends back what it gets. */
+/** Defines challenge 1, echo: a node replies with the text that it received. */
 import { below } from '../../common/sim/random.ts';
 import type { Finding } from '../causes/causes.ts';
 import { toJson } from '../hosts/node-lines.ts';
@@ -25,12 +25,14 @@ export const echo = challenge({
   },
   isAvailable: true,
   *check({ operations }) {
-    // Texts repeat in a long run, so the latest request of each counts. One that is still open comes later in the list.
+    // Maps each text to the request that most recently carried it, since texts repeat in a long run. The map starts
+    // with the first request for each text, so that it also covers requests that were still open and so appear later in
+    // the list.
     const byText = new Map(operations.toReversed().map((each) => [each.fields['echo'], each]));
     for (const operation of operations) {
       const { node, value, fields, failure, error } = operation;
       byText.set(fields['echo'], operation);
-      // Maelstrom takes a request without an answer for a wrong echo.
+      // Maelstrom counts a failed request as a wrong echo.
       if (failure !== undefined)
         yield {
           operation,

@@ -1,4 +1,6 @@
-/** Draws the reads and writes of logs and transactions, as Elle's generator does. */
+/**
+ * Generates random reads and writes for the log and transaction workloads, in the same way as Jepsen's Elle library.
+ */
 import type { Random } from '../../common/runtime/random.ts';
 import type { WorkloadOptions } from '../run/options.ts';
 
@@ -6,12 +8,13 @@ export type Access =
   | readonly [f: 'r', key: number, value: null]
   | readonly [f: 'w', key: number, value: number];
 
-/** Maelstrom's defaults. */
+/** Maelstrom's defaults for `--key-count` and `--max-writes-per-key`. */
 export const keyDefaults = { keyCount: 10, maxWritesPerKey: 16 } as const;
 
 /**
- * Returns a function that draws a read or a write, in equal shares. Each key in use is twice as likely as the one before it. The
- * writes of a key count from 1; after the last, a fresh key takes its place.
+ * Returns a function that generates a read or a write with equal probability. There are `keyCount` active keys, and
+ * each is twice as likely to be chosen as the previous one. The values written to a key count up from 1. After
+ * `maxWritesPerKey` writes, the key is replaced by a new one.
  */
 export function accesses(options: WorkloadOptions, random: Random): () => Access {
   const { keyCount = keyDefaults.keyCount, maxWritesPerKey = keyDefaults.maxWritesPerKey } = options;

@@ -1,10 +1,13 @@
-/** Builds the table that splits a run's messages between servers into kinds. */
+/** Builds the table that breaks down the messages between servers by kind. */
 import { MAX_MESSAGES } from '../run/run.ts';
 import { deliveriesIn } from '../run/trace.ts';
 import { grouped } from '../run/words.ts';
 import type { Table, WholeRun } from './challenge.ts';
 
-/** `counts` are of the `all` messages that the trace has. A long run has more, and the shares are applied to these. */
+/**
+ * `counts` has the number of recorded messages of each kind, and `all` is their total. A long run records only its
+ * first messages, so the figures per operation are extrapolated from each kind's share of those.
+ */
 export function messageTable(
   title: string,
   counts: readonly (readonly [kind: string, count: number])[],

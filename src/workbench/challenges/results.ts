@@ -1,7 +1,7 @@
 /**
- * Sums up a run as verdicts and figures, the content of results.json.
+ * Computes the verdicts and statistics of a run, which are written to results.json.
  *
- * The names of the fields are part of that format.
+ * The field names of `Results` are part of that file format, so they must not change.
  */
 import type { Message } from '../../common/message.ts';
 import type { MessageCounts } from '../../common/sim/network.ts';
@@ -17,51 +17,58 @@ import { judge, type Verdict } from './verdicts.ts';
 
 /** The content of results.json. */
 export interface Results extends Partial<Sums> {
-  /** Whether the program passed: true or false, for scripts. */
+  /** Whether the program passed. Unlike `valid`, this is always a boolean, which is easier to use in scripts. */
   readonly passed: boolean;
-  /** The verdict of the check that decides. */
+  /** The verdict of the check that is named in `check`. */
   readonly valid: Verdict['valid'];
-  /** The check that decides. */
+  /** The check that determines `passed`, `valid` and the exit status. */
   readonly check: Check;
   readonly verdicts: Readonly<Record<Check, Verdict>>;
   /** The program that was tested, and its arguments. */
   readonly program: readonly string[];
-  /** Of all operations, and of each kind. */
+  /** Statistics for all operations together, and for each kind of request. */
   readonly stats: { readonly all: FunctionStats } & Readonly<Record<string, FunctionStats>>;
   readonly availability: { readonly valid: boolean; readonly okFraction: number };
   readonly messages: MessageCounts & {
     readonly perOperation: number;
-    /** Between servers, per operation. */
+    /** The number of messages between servers per client operation. */
     readonly serversPerOperation: number;
   };
-  /** The stage that the run belongs to. */
+  /** The name of the stage that the run belongs to, such as `3b`. */
   readonly challenge: string;
-  /** What a valid run has shown, how often each anomaly was found, and the challenge's figures. */
+  /** The summary that is printed if the run is valid, such as `1000 values, and none was lost`. */
   readonly claim: string;
+  /** How often each kind of anomaly was found. Absent for counters. */
   readonly anomalies?: Readonly<Record<string, number>>;
   readonly figures: Readonly<Record<string, unknown>>;
   readonly headline: Readonly<Record<string, string>>;
-  /** The operations per second that were reached, and how late the workbench's timers fired. */
+  /**
+   * The operations per second that the clients achieved, the mean delay of the workbench's timers, and whether these
+   * show that the machine was overloaded.
+   */
   readonly pace: { readonly rate: number; readonly lagMs: number; readonly isOverloaded: boolean };
-  /** The causes that were recognised, if the run was searched for any. */
+  /** The known mistakes that were recognized in the run, each with its remedy. */
   readonly diagnoses: readonly Cause[];
-  /** The smallest run that shows what is wrong: null if none was found, absent if none was looked for. */
+  /**
+   * The smallest run that reproduces the failure. It is null if the search found none, and absent if there was no
+   * search.
+   */
   readonly smallest?: (SmallestRun & { readonly diagram: readonly Row[] }) | null;
   readonly options: Omit<RunOptions, 'faults'> & { readonly faults: readonly string[] };
 }
 
-/** The options and the program of a run, and the demands on it. */
+/** Describes what was run, and what the run must achieve to pass. */
 interface RunDescription {
   readonly options: RunOptions;
   readonly program: readonly string[];
   readonly check: Check;
   /** The share of operations that must succeed, from 0 to 1. */
   readonly availability?: number | undefined;
-  /** The stage that the user has named. */
+  /** The stage that the user selected with `--challenge`, if any. */
   readonly stage?: string | undefined;
 }
 
-/** A whole run with its verdicts. */
+/** A finished run of `test`, with its verdicts and everything that the report needs. */
 export interface Checked {
   readonly trace: Trace;
   /** The problems that the strict check found. */
@@ -71,17 +78,23 @@ export interface Checked {
   readonly spread: Spread | undefined;
 }
 
-/** What a run has measured beside its trace. */
+/** The measurements of a run that are not part of its trace. */
 interface RunMeasurements extends Pick<Run, 'messageCounts' | 'lagMs'> {
-  /** The share of the time in which the machine's cores were busy while clients worked; undefined in virtual time. */
+  /**
+   * The fraction of CPU time that was in use on this machine while the clients were active. Undefined for a simulated
+   * run.
+   */
   readonly busyShare?: number | undefined;
 }
 
-/** A run falls short below this share of its rate. */
+/** A run counts as too slow if it achieves less than this fraction of the requested rate. */
 const KEPT_RATE = 0.85;
-/** A machine that is busier has no core to spare. */
+/** Above this CPU usage, a run that is too slow is attributed to the machine rather than to the program. */
 const MAX_BUSY_SHARE = 0.9;
-/** On an idle machine, timers fire about a millisecond late. */
+/**
+ * If timers fire later than this on average, the machine counts as overloaded. On an idle machine, they are about 1 ms
+ * late.
+ */
 const MAX_LAG_MS = 5;
 
 export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescription): Checked {
@@ -106,7 +119,7 @@ export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescr
   const review = challenge.review({ trace, options, stage, messagesPerOperation, isOverloaded });
   const { claim = '', figures = {}, headline = {} } = review;
   const { verdicts, problems, anomalies } = judge(trace, challenge, review, unavailable);
-  // The figures of a run that was cut short would mislead.
+  // Omit the tables and advice if the run stopped early, because they would be misleading.
   const { tables = [], spread, advice = [] } = trace.stopped === undefined ? review : {};
   const results: Results = {
     passed: verdicts[check].valid === true,
@@ -124,7 +137,7 @@ export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescr
       perOperation: perOperation(messageCounts.all),
       serversPerOperation: messagesPerOperation,
     },
-    // The options do not tell the stages with limits apart.
+    // Stages 3d and 3e have the same options, so only the name that the user gave distinguishes them.
     challenge: (challenge.hasLimits ? stage : undefined) ?? challenge.name,
     claim,
     ...(anomalies && { anomalies }),
@@ -141,16 +154,22 @@ export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescr
   return { trace, problems, results, tables, spread };
 }
 
-/** The names of the kinds of operations in a run. */
+/** Returns the names of the kinds of request in a run, such as `add` and `read`. */
 export const kindsIn = ({ stats }: Results): string[] => Object.keys(stats).filter((f) => f !== 'all');
 
-/** A few operations may be missing by chance. */
+/**
+ * Whether the achieved rate is clearly below the requested rate. Requests are timed randomly, so a shortfall of ten
+ * operations is tolerated as well.
+ */
 const fallsShort = (
   reached: number,
   { rate, timeLimitMs }: Pick<RunOptions, 'rate' | 'timeLimitMs'>,
 ): boolean => reached < KEPT_RATE * rate - 10_000 / timeLimitMs;
 
-/** Says if a run fell short of its rate or its machine was too busy, and whose doing that was. */
+/**
+ * Returns a note for the user if the machine was overloaded, or if the program's slow replies kept the clients from
+ * reaching the requested rate. Otherwise returns an empty array.
+ */
 export function paceNotes({ pace, options, verdicts }: Results): string[] {
   if (typeof verdicts.maelstrom.valid !== 'boolean') return [];
   const isShort = fallsShort(pace.rate, options);
@@ -172,19 +191,19 @@ export function paceNotes({ pace, options, verdicts }: Results): string[] {
 
 const percent = (fraction: number): string => `${(100 * fraction).toFixed(2)} %`;
 
-/** A run of a few steps in which a program does something wrong. */
+/** The smallest run that was found in which the program does something wrong. */
 export interface SmallestRun {
-  /** Its steps, as `explain --plan` takes them. */
+  /** The steps of the run, in the syntax of `explain --plan`. */
   readonly plan: string;
-  /** One sentence. */
+  /** A sentence that says what went wrong. If a node exited, the end of its stderr follows on further lines. */
   readonly problem: string;
-  /** What happened, line by line, for people. */
+  /** The lines that describe the run step by step, as they are printed. */
   readonly story: readonly string[];
-  /** The cause that it shows, among `diagnoses`, if it is a known one. */
+  /** The id of the cause, which has an entry in `Results.diagnoses`. Undefined if the run proves no known cause. */
   readonly diagnosis: string | undefined;
   /** General advice for this kind of problem. It is only present if the run proves no cause. */
   readonly advice?: string | undefined;
-  /** The command that repeats it. */
+  /** The command line that repeats this run. */
   readonly command: string;
 }
 
@@ -194,7 +213,7 @@ export type Row = string | Arrow;
 interface Arrow extends Message {
   readonly isLost?: boolean;
   readonly isDelayed?: boolean;
-  /** Whether it is the wrong answer, or its cause speaks of it. */
+  /** Whether the diagram highlights this message, because it is the wrong answer or the cause mentions it. */
   readonly isCited?: boolean;
   readonly times?: number;
 }
@@ -205,7 +224,7 @@ export interface FunctionStats {
   readonly ok: number;
   readonly fail: number;
   readonly info: number;
-  /** Of the operations whose outcome is `ok`, in ms. Absent if there are none. */
+  /** The latencies of the successful operations, in milliseconds. Absent if none succeeded. */
   readonly latencyMs?: Quantiles;
 }
 
@@ -227,7 +246,10 @@ export function functionStats(operations: readonly Operation[]): FunctionStats {
   return { count: operations.length, ...counts, ...(latencyMs && { latencyMs }) };
 }
 
-/** By nearest rank: the p-quantile is the smallest value that at least a share p of all values does not exceed. */
+/**
+ * Computes quantiles by the nearest-rank method: the p-quantile is the smallest value that is greater than or equal to
+ * a fraction p of all values. Returns undefined for an empty list.
+ */
 function quantiles(values: readonly number[]): Quantiles | undefined {
   const sorted = new Float64Array(values).toSorted();
   const max = sorted.at(-1);

@@ -1,4 +1,6 @@
-/** Challenge 2: all ids that nodes generate differ, and each request gets one, also in a partition. */
+/**
+ * Defines challenge 2, unique ids: every request must get an id that no other request gets, even during a partition.
+ */
 import { because, type Finding } from '../causes/causes.ts';
 import { ExactNumber, toJson } from '../hosts/node-lines.ts';
 import type { Event, Operation } from '../run/trace.ts';

@@ -1,21 +1,28 @@
-/** Gives a whole run of any challenge its two verdicts, and words them for the terminal and the report. */
+/**
+ * Computes the two verdicts on a run of `test`, Maelstrom's check and the strict check, with the text that explains
+ * each.
+ */
 import type { Operation, Trace } from '../run/trace.ts';
 import { counted, grouped, seconds } from '../run/words.ts';
 import type { Challenge, Check, Problem, Review, Violation } from './challenge.ts';
 
 export interface Verdict {
-  /** Of the check. */
+  /** The name of the check as it is printed, such as `Maelstrom's check`. */
   readonly name: string;
   /**
-   * `unknown`: nothing was wrong, but the run was cut short or shows too little. `crashed`: a node ended or did not start, for
-   * which Maelstrom gives no verdict but an error.
+   * Whether the run passed this check. `unknown` means that nothing was wrong, but the run was interrupted or contains
+   * too little to judge. `crashed` means that a node exited or did not start, in which case Maelstrom reports an error
+   * instead of a verdict.
    */
   readonly valid: boolean | 'unknown' | 'crashed';
-  /** Why it is not valid, one sentence each. */
+  /** The reasons why the run is not valid, one sentence each. */
   readonly problems: readonly string[];
-  /** Why a pass proves less than it seems to, one clause each. */
+  /** Caveats that weaken a pass, such as `no final read was answered`. */
   readonly remarks: readonly string[];
-  /** What the run has shown, or why it is not valid, without a full stop. */
+  /**
+   * The summary that is printed after the verdict, without a full stop: what a valid run has shown, or why the run is
+   * not valid.
+   */
   readonly reason: string;
 }
 
@@ -31,11 +38,14 @@ interface RunVerdicts {
   readonly verdicts: Readonly<Record<Check, Verdict>>;
   /** The problems that the strict check found. */
   readonly problems: readonly Problem[];
-  /** How often each anomaly was found, if the checker names them. */
+  /** How often each kind of anomaly was found. Absent for counters. */
   readonly anomalies?: Readonly<Record<string, number>>;
 }
 
-/** `unavailable` says that too few operations succeeded, if that is so. */
+/**
+ * Computes both verdicts on a run. `unavailable` contains an error message if fewer operations succeeded than
+ * `--availability` requires, and is empty otherwise.
+ */
 export function judge(
   trace: Trace,
   challenge: Challenge,
@@ -61,7 +71,10 @@ export function judge(
       ? { name, valid: 'unknown', problems: [review.unknown], remarks: [], reason: review.unknown }
       : { name, valid: all.length === 0, problems: all, remarks, reason: all.length === 0 ? claim : summary };
 
-  /** Maelstrom judges only runs that come to their end, and does not ask whether nodes keep to the protocol. */
+  /**
+   * Computes Maelstrom's verdict. Maelstrom only judges runs that finish, and a protocol violation alone does not fail
+   * a run.
+   */
   const maelstrom = (name: string): Verdict => {
     if (stopped !== undefined) {
       const [valid, reason] =
@@ -112,7 +125,10 @@ export function judge(
   return { verdicts, problems, ...(anomalies && { anomalies }) };
 }
 
-/** How many operations have a problem, if they are all of one kind. */
+/**
+ * Returns a phrase such as `, in 3 of 200 reads` if all problems concern the same kind of request, and an empty string
+ * otherwise.
+ */
 function shareOf(problems: readonly Problem[], { operations }: Trace): string {
   const wrong = new Set(problems.map(({ operation }) => operation));
   const [f, other] = new Set([...wrong].map((operation) => operation.f));
@@ -135,13 +151,13 @@ function problemsIn(trace: Trace, { check }: Challenge): Problems {
   for (const { anomaly } of violations) anomalies[anomaly] = (anomalies[anomaly] ?? 0) + 1;
   const required = violations.map(problemOf);
   const maelstrom = required.map(({ text }) => text);
-  // A checker that demands no more at the level `strict` yields the same again.
+  // Some checkers yield the same violations at both levels, so remove the duplicates.
   const known = new Set(maelstrom);
   const more = [...check(trace, 'strict')].map(problemOf).filter(({ text }) => !known.has(text));
   return { maelstrom, strict: [...required, ...more], anomalies };
 }
 
-/** Names the kinds of operations that never succeeded. */
+/** Returns a problem for each kind of request that was sent but never succeeded. */
 const neverSucceeded = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
   kinds.flatMap((f) => {
     const all = operations.filter((operation) => operation.f === f);
@@ -149,10 +165,12 @@ const neverSucceeded = (operations: readonly Operation[], kinds: readonly string
     return hasFailed ? [`none of ${all.length} ${f} operations succeeded`] : [];
   });
 
-/** A checker passes what was not answered, so a pass with less success than this proves little. */
+/**
+ * Checkers ignore failed operations, so a pass gets a caveat if less than this fraction of a kind of request succeeded.
+ */
 const FEW = 0.9;
 
-/** Names each kind of operation that often failed before the final ones. */
+/** Returns a caveat for each kind of request that often failed, not counting final operations. */
 const frequentFailures = (operations: readonly Operation[], kinds: readonly string[]): string[] =>
   kinds.flatMap((f) => {
     const all = operations.filter((each) => each.f === f && !each.final);
@@ -168,7 +186,10 @@ function unansweredFinals(operations: readonly Operation[], f: string): string[]
   return [`${failed} of ${all.length} final ${f}s ${failed === 1 ? 'was' : 'were'} not answered`];
 }
 
-/** Names the nodes that left all their clients waiting. Such clients ask little, so the share of failures hides them. */
+/**
+ * Returns a problem for each node at which every request timed out. The overall failure rate would hide such a node,
+ * because its clients spend their time waiting and send few requests.
+ */
 const silentNodes = ({ nodeIds, operations, protocolProblems }: Trace): string[] =>
   nodeIds
     .filter((node) => operations.some((each) => each.node === node && each.failure?.kind === 'timeout'))
@@ -176,7 +197,10 @@ const silentNodes = ({ nodeIds, operations, protocolProblems }: Trace): string[]
     .filter((node) => !protocolProblems.some((problem) => problem.node === node && problem.silenced))
     .map((node) => `${node} answered nothing after init`);
 
-/** Says why Maelstrom accepts a run that the strict check does not, if only reads have lagged behind. */
+/**
+ * Returns a note that explains why Maelstrom accepts a run that the strict check rejects, if all of its problems are
+ * stale reads. Otherwise returns undefined.
+ */
 export function eventualNote(
   { maelstrom, strict }: RunVerdicts['verdicts'],
   problems: readonly Problem[],

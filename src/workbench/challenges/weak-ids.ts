@@ -1,17 +1,21 @@
-/** Finds ids that differ in a small run, and may still fail in Maelstrom. */
+/**
+ * Finds ids that were unique in our run, but may still fail in Maelstrom: objects, and random ids with too few possible
+ * values.
+ */
 import { isObject } from '../../common/runtime/json.ts';
 import { ExactNumber, toJson } from '../hosts/node-lines.ts';
 import type { Operation } from '../run/trace.ts';
 import { counted, grouped, shown } from '../run/words.ts';
 import type { Violation } from './challenge.ts';
 
-/** The course's command asks for about so many ids. */
+/** The approximate number of ids that the course's Maelstrom command requests. */
 const COURSE_IDS = 25_000;
+/** Random ids get a warning if the probability of a collision in Maelstrom's run is higher than this. */
 const MAX_CHANCE = 0.01;
-/** Fewer ids say too little about their range. */
+/** The minimum number of ids from which the number of possible ids can be estimated. */
 const MIN_IDS = 1000;
 
-/** Takes the requests that got an id. Yields one violation at most. */
+/** Yields at most one violation for the ids in `generated`, which are the successful generate operations of a run. */
 export function* weakIds(generated: readonly Operation[]): Iterable<Violation> {
   const object = generated.find(({ value }) => isObject(value) && !(value instanceof ExactNumber));
   if (object !== undefined) {
@@ -52,10 +56,16 @@ function spanOf(generated: readonly Operation[]): number {
   return ids.reduce((a, b) => Math.max(a, b)) - ids.reduce((a, b) => Math.min(a, b)) + 1;
 }
 
-/** A time in seconds, or a time of day. It stands still during a burst, and not during Maelstrom's run. */
+/**
+ * Matches a Unix time in seconds or a time of day. Such a part of an id can be constant during our short run, but it
+ * changes during Maelstrom's longer run.
+ */
 const CLOCK = /\d{9}|\d:\d\d/;
 
-/** The product of the alphabets of all positions; Infinity if a clock may add to it. */
+/**
+ * Estimates the number of possible ids, by multiplying the numbers of different characters seen at each position.
+ * Returns Infinity if the ids seem to contain a timestamp.
+ */
 function varietyOf(texts: readonly string[]): number {
   const alphabets: Set<string>[] = [];
   for (const text of texts)
@@ -64,7 +74,10 @@ function varietyOf(texts: readonly string[]): number {
   return CLOCK.test(constant) ? Infinity : alphabets.reduce((product, { size }) => product * size, 1);
 }
 
-/** A random id is below the previous one of its node in half of the cases. */
+/**
+ * The range for the fraction of ids that are lower than the previous id of the same node. For random ids, it is about
+ * half.
+ */
 const FALLING = { min: 0.4, max: 0.6 };
 
 function looksRandom(generated: readonly Operation[]): boolean {
@@ -72,7 +85,7 @@ function looksRandom(generated: readonly Operation[]): boolean {
   let [pairs, falling] = [0, 0];
   for (const operation of generated) {
     const before = previous.get(operation.node);
-    // Requests that overlap have no order.
+    // Skip overlapping requests, because we cannot tell which of their ids was generated first.
     if (before !== undefined && before.completed.index > operation.invoked.index) continue;
     previous.set(operation.node, operation);
     if (before === undefined) continue;
@@ -84,10 +97,16 @@ function looksRandom(generated: readonly Operation[]): boolean {
   return falling > FALLING.min * pairs && falling < FALLING.max * pairs;
 }
 
-/** By chance, the halves of 1,000 ids differ in about a fifth of the characters at a position, with 64 to choose from. */
+/**
+ * The threshold for `drifts`. For 1,000 random ids with 64 possible characters, the character counts of the first and
+ * second half differ by about a fifth of the number of ids, purely by chance.
+ */
 const MAX_DRIFT = 0.35;
 
-/** Whether later ids have other characters at some position than earlier ones: then a counter or a clock is in them. */
+/**
+ * Whether the characters at some position are distributed differently in the later half of the ids than in the earlier
+ * half. If so, the ids contain a counter or a timestamp.
+ */
 function drifts(texts: readonly string[]): boolean {
   const surplus: Map<string, number>[] = [];
   for (const [nth, text] of texts.entries()) {

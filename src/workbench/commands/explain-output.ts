@@ -1,4 +1,4 @@
-/** Writes what `explain` has found out: for people, as JSON, and as JUnit XML. */
+/** Formats the results of `explain` as text for the terminal, JSON, SVG and JUnit XML. */
 import { wrap } from '../../common/runtime/fold.ts';
 import { nodeNames } from '../../common/sim/network.ts';
 import { adviceOnAnomalies } from '../causes/general-advice.ts';
@@ -17,15 +17,21 @@ import { counted, listed, shownInFull } from '../run/words.ts';
 import { causeLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
-/** A wrong program, one that ended or cannot be talked to, and one without a verdict have statuses of their own. */
+/**
+ * The exit status for each verdict. `wrong` means a wrong answer, `broken` means that the program exited or could not
+ * be communicated with, and `undecided` means that no verdict was reached.
+ */
 export const EXIT = { right: 0, wrong: 1, broken: 3, undecided: 255 } as const;
 
-/** A verdict, with the program as people call it. */
+/** The result for one challenge, with the name under which the user gave the program. */
 export type Named = Explained & { readonly name: string };
 
 const smallest = ({ program }: Explained, run: Diagnosed) => smallestRun(run, program);
 
-/** The counterexample that fails a program, if there is one. The others are warnings. */
+/**
+ * Returns the counterexample that fails the program, or undefined if there is none. All other counterexamples are
+ * warnings.
+ */
 const failureOf = ({ verdict, counterexamples, measured }: Explained): Diagnosed | undefined =>
   (verdict === 'wrong' || verdict === 'broken') && measured === undefined ? counterexamples[0] : undefined;
 
@@ -36,7 +42,10 @@ const runLines = (explained: Named, run: Diagnosed): string[] => [
 
 const reasonOf = ({ cause, problem }: Diagnosed): string => cause?.id ?? problem;
 
-/** The failure of a stage, if it has one that is news. `previous` is what has been printed last. */
+/**
+ * Returns the lines that report why the program fails a stage. `previous` is the result that was printed last. If it
+ * had the same failure, there are no lines, and if it had the same cause, there is only one sentence.
+ */
 export function failureLines(explained: Named, previous: Named | undefined): string[] {
   const { name, challenge, verdict } = explained;
   const failure = failureOf(explained);
@@ -57,7 +66,10 @@ export function failureLines(explained: Named, previous: Named | undefined): str
   return [...wrap(`${heading} ${shows}`, ''), ...runLines(explained, failure)];
 }
 
-/** The result of a challenge. Each warning has the command that shows its run, unless that command is being answered. */
+/**
+ * Returns the lines that report the result for one challenge. Each warning is summarized with a command that shows its
+ * run. If the user ran such a command (`isOnePlan`), the run is shown in full instead.
+ */
 export function render(explained: Named, isOnePlan: boolean, previous?: Named): string[] {
   const { counterexamples, inconclusive, measured, verdict, leftOut } = explained;
   const failure = failureOf(explained);
@@ -81,7 +93,10 @@ export function render(explained: Named, isOnePlan: boolean, previous?: Named): 
   return paragraphs.flatMap((lines) => (lines.join('') === '' ? [] : ['', ...lines])).slice(1);
 }
 
-/** What the program solves, and why it solves no more unless a run has shown that. */
+/**
+ * Returns the sentence that says which stage the program solves. It also names the stage that the program does not
+ * solve, unless `failureLines` has already reported that.
+ */
 function headingOf(explained: Named): string {
   const { challenge, solved, verdict, passed, generated, otherWorkload, counterexamples, name } = explained;
   if (otherWorkload !== undefined) return `${name} ${otherThanCourse(otherWorkload)}.`;
@@ -124,12 +139,15 @@ const describe = ({ name, title }: Challenge): string => `${name} (${title})`;
 const otherThanCourse = (workload: string): string =>
   `answers Maelstrom’s workload ${workload}, which is not a challenge of the course, so it is not judged`;
 
-/** The figures of a stage with limits. A program that misses one also gets where its messages and its time go. */
+/**
+ * Returns the measurements for 3d or 3e. If the program does not pass, tables also show what its messages and its time
+ * were spent on.
+ */
 function measuredLines({ results, tables }: Checked, verdict: Judgement): string[] {
   const { problems, valid } = results.verdicts.maelstrom;
   return [
     ...(valid === true ? [] : ['', ...problems.slice(0, 3).flatMap((problem) => wrap(`- ${problem}`))]),
-    // The notes of the first table are for those who have not run partitions yet.
+    // The notes of the first table tell users of `test` to also try partitions, which `explain` has already done.
     ...tables
       .slice(0, verdict === 'right' ? 1 : undefined)
       .flatMap((table, at) => tableLines(at === 0 ? { ...table, notes: [] } : table)),
@@ -142,7 +160,7 @@ function measuredLines({ results, tables }: Checked, verdict: Judgement): string
   ];
 }
 
-/** Names the stages with limits: after the stage before them, or after a message to a node that only they have. */
+/** Suggests 3d and 3e if the program passed 3c, or if it sent a message to a node that only exists in those stages. */
 function nextLines({ challenge, verdict, program }: Explained, failure: Diagnosed | undefined): string[] {
   const stages = challenges.find((each) => each.includes(challenge)) ?? [];
   const next = stages.find(({ hasLimits }) => hasLimits);
@@ -174,10 +192,13 @@ function unjudged({ inconclusive, verdict, challenge }: Explained): string {
   return `${runs}. The machine may be too busy for the program’s timeouts: run explain again, or use test --challenge ${challenge.name}.`;
 }
 
-/** The sentence about a run of the course's command that fails a program. */
+/**
+ * Returns the first problem of the measured run for 3d or 3e, or undefined if the program passed or was not measured.
+ */
 const missIn = ({ measured, verdict }: Explained): string | undefined =>
   verdict === 'right' ? undefined : measured?.results.verdicts.strict.problems[0];
 
+/** Summarizes a result on one line, for a folder of programs and for JUnit XML. */
 export function inShort(explained: Named): string {
   const { challenge, solved, verdict, inconclusive, otherWorkload } = explained;
   if (otherWorkload !== undefined) return otherThanCourse(otherWorkload);
@@ -191,7 +212,7 @@ export function inShort(explained: Named): string {
   return [...solves, `${challenge.name}: ${failure?.cause?.id ?? verdict}: ${problem}`].join('; ');
 }
 
-/** The names that JSON has for two of the levels. */
+/** In the JSON output, the `demand` field uses these names for two of the levels. Other levels keep their own names. */
 const DEMANDS: Readonly<Record<string, string>> = { required: 'sum', strict: 'reads' };
 
 export const asJson = (explained: Named) => ({
@@ -216,7 +237,7 @@ export const asJson = (explained: Named) => ({
   },
 });
 
-/** Draws the run that fails a program, or else that of its first warning. */
+/** Draws the run that fails the program as SVG. If the program passes, draws the run of its first warning. */
 export function asSvg(all: readonly Named[]): string {
   const [run] = [
     ...all.flatMap((each) => failureOf(each) ?? []),

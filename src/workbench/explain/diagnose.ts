@@ -1,4 +1,7 @@
-/** Names the cause of a counterexample. The verdict has been given by then, and nothing here changes it. */
+/**
+ * Finds the cause of a counterexample, which is a run in which the program did something wrong. The verdict has already
+ * been decided, and nothing in this file changes it.
+ */
 import type { Message } from '../../common/message.ts';
 import { type Cause, causesFrom, type Finding } from '../causes/causes.ts';
 import { whyEndless } from '../causes/endless.ts';
@@ -15,7 +18,10 @@ import { inLockstep } from './attempt.ts';
 import type { Context } from './context.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
 
-/** `cause` is undefined if it is none of the known ones. `cited` are the messages that it speaks of. */
+/**
+ * A counterexample with its cause. `cause` is undefined if the trace proves none of the known causes, and `cited` lists
+ * the messages that the cause mentions.
+ */
 export type Diagnosed = Counterexample & {
   readonly cause: Cause | undefined;
   readonly cited?: readonly Message[];
@@ -23,14 +29,18 @@ export type Diagnosed = Counterexample & {
   readonly citedOperations?: readonly Operation[];
 };
 
-/** Resolves with the counterexample and its cause, or with another run of its plan that fails alike and shows the cause better. */
+/**
+ * Adds the cause to a counterexample. If the cause is unclear, this runs the same plan once more under different
+ * conditions, and resolves with that second run if it also fails and shows a cause.
+ */
 export async function diagnose(found: Counterexample, context: Context): Promise<Diagnosed> {
   const first = withCause(found);
   if (found.kind !== 'violation' || isLong(found.trace.plan)) return first;
   const { level, trace } = found;
-  // With a store that is never stale, the cause may be plainer.
+  // Stale reads can hide the real mistake, so the second run uses a store that always returns the latest value.
   const isUnclear = first.cause === undefined && !trace.timeoutFiredEarly && callsOf(trace.events).length > 0;
-  // A node that has sent nothing when a run ends without final reads may have been about to.
+  // A run without final reads ends immediately, possibly before the node's timer has sent the value. The second run
+  // waits.
   const isEarly =
     first.cause?.id === 'memory-only' && trace.hasTimers && !trace.operations.some(({ final }) => final);
   if (!isUnclear && !isEarly) return first;
@@ -45,7 +55,10 @@ export async function diagnose(found: Counterexample, context: Context): Promise
   return second.cause === undefined ? first : second;
 }
 
-/** These only say that a node did not do something. An error that ended a thread explains that better. */
+/**
+ * Causes that only say that a node failed to send something. If the node also wrote an error to stderr, that error is
+ * reported as the cause instead, because it has probably ended the thread that does the sending.
+ */
 const OMISSIONS = new Set<CauseId>(['tells-nobody', 'no-timer', 'not-passed-on']);
 
 function withCause(found: Counterexample): Diagnosed {
@@ -62,7 +75,7 @@ function withCause(found: Counterexample): Diagnosed {
     [(isOmission ? error : undefined) ?? likeliest ?? []].flat(),
     found.challenge.page,
   );
-  // A breach of the protocol is its own cause.
+  // For a protocol warning, the evidence describes the problem more precisely than the generic text does.
   const problem = (found.level === 'protocol' ? likeliest?.evidence : undefined) ?? found.problem;
   const diagnosed = {
     ...found,
@@ -82,10 +95,11 @@ function withCause(found: Counterexample): Diagnosed {
   return { ...diagnosed, cause: { ...cause, evidence, remedy } };
 }
 
-/** The likeliest comes first. */
+/** Returns the causes that the trace shows, with the most likely one first. */
 function candidatesFor(found: Counterexample): Finding[] {
   const { trace, challenge, operation } = found;
-  // Among the messages of a long run, those of one operation cannot be told from the others, so no cause could be trusted.
+  // In a long run, many operations overlap, so a message between servers cannot be attributed to one of them. Causes
+  // that depend on tracing such messages would be guesses.
   const isTraceable = !isLong(trace.plan) || trace.counted.length === 0;
   if (found.kind === 'violation') {
     if (!isTraceable) return [found.whyFromReplies?.() ?? []].flat();
@@ -93,7 +107,7 @@ function candidatesFor(found: Counterexample): Finding[] {
     const suspects = found.others?.length ? involvedIn(found) : trace.operations;
     const writes = suspects.filter(({ f }) => f === challenge.write);
     const own = found.why?.() ?? found.whyFromReplies?.();
-    // Without a fault, a message is lost only because the run dropped it as one too many.
+    // The plan has no faults, so the message was only lost because the run dropped it to stop an endless exchange.
     if (own?.id === 'told-once' && trace.isEndless && isFaultFree(trace.plan)) return whyEndless(trace);
     return [own ?? writes.flatMap((write) => whyRefusalIgnored(trace, write) ?? [])].flat();
   }

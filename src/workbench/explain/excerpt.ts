@@ -1,4 +1,7 @@
-/** Tells the few operations of a long run that make up its problem, and how often such a problem came up. */
+/**
+ * Chooses what the story of a counterexample shows. A long run has thousands of operations, so its story is an excerpt
+ * with only the few that make up the problem.
+ */
 import { isService } from '../hosts/addresses.ts';
 import { isLong } from '../run/plan.ts';
 import type { Event, Moment, Operation } from '../run/trace.ts';
@@ -7,7 +10,7 @@ import { type Counterexample, involvedIn } from './counterexample.ts';
 import type { Diagnosed } from './diagnose.ts';
 import { type Focus, type Line, sentence, storyOf } from './story.ts';
 
-/** A store has answered after so many further events. */
+/** We assume that a store's reply is recorded within this many events after the last operation of the excerpt. */
 const ANSWERS_WITHIN = 1000;
 
 /** Returns the story of a counterexample: all of a small run, or the relevant requests of a long run. */
@@ -28,7 +31,8 @@ function excerptOf(found: Counterexample, focus: Focus): Line[] {
   const involved = [...new Set(focus.operations)];
   const first = Math.min(...involved.map(({ invoked }) => invoked.index));
   const last = Math.max(...involved.map(({ completed }) => completed.index));
-  // A long run has several faults, one after the other. Only those that met one of the requests matter.
+  // A long run can have several faults in sequence. Only those that overlap with one of the shown requests are
+  // included.
   const isHeal = (event: Event): boolean => event.kind === 'step' && event.step.f === 'heal';
   const lastAsked = Math.max(first, ...involved.map(({ final, completed }) => (final ? 0 : completed.index)));
   // A node can crash or hang because of a partition that has already healed, so earlier faults are shown in that case.
@@ -37,13 +41,13 @@ function excerptOf(found: Counterexample, focus: Focus): Line[] {
   const faultsTo = trace.events.findIndex((event, at) => at > lastAsked && isHeal(event));
   const isShown = (event: Event, at: number): boolean => {
     if (event.kind === 'step') return at > faultsFrom && (at <= faultsTo || faultsTo === -1);
-    // The requests that were open when a node ended have no end of their own.
+    // Requests that were still open when a node exited have no result to show.
     if (event.kind === 'ended' && event.operation.outcome !== 'ok' && event.operation.failure === undefined)
       return false;
     if (event.kind === 'settle') return at === trace.events.findLastIndex((each) => each.kind === 'settle');
     if (event.kind !== 'message')
       return involved.some(({ invoked, completed }) => at === invoked.index || at === completed.index);
-    // The story tells the answer of a store with its request.
+    // Keep the replies of stores, because the story shows each of them on the line of its request.
     if (isService(event.delivery.message.src)) return at > first && at < last + ANSWERS_WITHIN;
     const { src, dest } = event.delivery.message;
     return involved.some(

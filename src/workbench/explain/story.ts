@@ -1,4 +1,7 @@
-/** Tells what happened in a small run: as lines for a terminal, and as rows for a diagram. */
+/**
+ * Turns the trace of a run into a story: a step-by-step account of the requests, messages and faults. Each line of a
+ * story has text for the terminal and rows for the diagram.
+ */
 import type { Body, Message } from '../../common/message.ts';
 import { COLUMNS, wrap } from '../../common/runtime/fold.ts';
 import { isObject } from '../../common/runtime/json.ts';
@@ -17,9 +20,12 @@ import { type PlanTrace, REST_STEP_MS, WAIT_MS } from '../run/planned-run.ts';
 import type { Control, Event, Operation } from '../run/trace.ts';
 import { counted, duration, FULL_LENGTH, listed, shown, shownInFull } from '../run/words.ts';
 
-/** A program that polls sends any number of messages, and a burst any number of requests. */
+/**
+ * The maximum number of consecutive messages, or identical requests, that a story lists. Without a limit, a program
+ * that polls would fill the screen.
+ */
 const MAX_IN_A_ROW = 12;
-/** A story is printed with an indent. */
+/** The maximum length of a line. A story is printed with an indent of two spaces. */
 const WIDTH = COLUMNS - 2;
 
 const HEALS = 'the network heals';
@@ -188,7 +194,7 @@ const withoutRepetitions = (entries: readonly Entry[]): Entry[] =>
     return equal.length > MAX_IN_A_ROW ? [repeated(entry, equal.length)] : equal;
   });
 
-/** The diagram has one lane for all clients. */
+/** The name that stands for every client in the diagram, where all clients share one column. */
 const CLIENT = 'c0';
 
 interface EventContext extends Focus {
@@ -266,14 +272,17 @@ const stepLines: Readonly<Record<Control['f'], (step: Control) => string[]>> = {
   kill: (step) => [`${nodeOf(step)} is killed and started again`],
   heal: () => [HEALS],
   rest: () => [`${duration(REST_STEP_MS)} pass`],
-  // The messages show these.
+  // These steps need no line of their own, because the lines of the affected messages show what happened.
   wait: () => [],
   lose: () => [],
   delay: () => [],
   'delay-told': () => [],
 };
 
-/** A message between servers; the answers of stores stand with the requests. */
+/**
+ * Returns the line for a message between nodes, or for a request to a store together with its reply. Returns no line
+ * for any other message.
+ */
 function messageLines(
   { message, sentMs, receivedMs = Infinity }: Delivery,
   call: StoreCall | undefined,
@@ -325,7 +334,10 @@ function callLine(
   return `${node} ${action} in ${store}: ${answer}${lost}`;
 }
 
-/** Random values and times differ in each run, so they get names in the order in which they come. */
+/**
+ * Replaces random values and timestamps by the names `random-1`, `random-2` and so on, in order of appearance. This
+ * keeps the story of a plan the same from one run to the next.
+ */
 class StableNames {
   readonly #names = new Map<string, string>();
 
@@ -333,7 +345,10 @@ class StableNames {
     return this.#named(value ?? null);
   }
 
-  /** Only the content gets names: the story shows no numbers of messages. */
+  /**
+   * Replaces the random values in a message body. Message ids are removed or normalized, because stories do not show
+   * them.
+   */
   inBody(body: Body): Body {
     const { type, msg_id: _, in_reply_to: of, key, text, ...content } = body;
     return { type, ...(of !== undefined && { in_reply_to: 1 }), key, ...Object(this.#named(content)), text };
@@ -362,7 +377,9 @@ class StableNames {
   }
 }
 
-/** Long words with a digit: ids and times. */
+/** Matches words of at least eight characters that contain a digit. These are usually ids or timestamps. */
 const RANDOM_WORD = /(?=[\w.:+=-]*\d)[\w.:+=-]{8,}/g;
-/** No sum of a small run is larger, also if nodes count one add again and again. */
+/**
+ * Larger numbers are treated as random. No sum in a small run gets this large, even if an add is counted many times.
+ */
 const MAX_PLAIN = 1_000_000;

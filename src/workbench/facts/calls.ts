@@ -1,31 +1,37 @@
-/** Pairs what nodes asked of the stores in a small run with the answers, and with what the stores held. */
+/**
+ * Reconstructs the requests that nodes sent to key-value stores, with each reply and the value that the key held at the
+ * time.
+ */
 import type { Message } from '../../common/message.ts';
 import { parseJson } from '../../common/runtime/json.ts';
 import { isNode, isService } from '../hosts/addresses.ts';
 import { isEqual, mapKey } from '../run/services.ts';
 import { messagesOf, oncePerRun } from './messages.ts';
 
-/** A request of a node to a store. Places are indexes of the run's events. */
+/** A request from a node to a key-value store, together with its outcome. */
 export interface StoreCall {
   readonly node: string;
   readonly store: string;
   readonly type: string;
   readonly key: unknown;
   readonly request: Message;
-  /** Where it arrived at the store. */
+  /** The index of the event at which the request reached the store. */
   readonly at: number;
   readonly reply: Message | undefined;
-  /** Where the answer arrived at the node; Infinity if it is lost. */
+  /** The index of the event at which the reply reached the node, or Infinity if the reply was lost. */
   readonly answeredAt: number;
-  /** What the newest state held under the key just before; undefined if there was no such key. */
+  /**
+   * The latest value of the key just before this call, or undefined if the key did not exist. A stale read returns an
+   * older value than this.
+   */
   readonly held: unknown;
-  /** What the call put there, if it changed anything. */
+  /** The new value of the key, or undefined if this call did not change it. */
   readonly written: unknown;
-  /** Whether it succeeded, although the key held that value already. */
+  /** Whether this is a successful write or cas that changed nothing, because the new value equals the old one. */
   readonly isNoOp: boolean;
 }
 
-/** All calls that reached a store, in order. */
+/** Returns all calls that reached a store, in the order of their arrival. */
 export const callsOf = oncePerRun((events): readonly StoreCall[] => {
   const newest = new Map<string, Map<unknown, unknown>>();
   return messagesOf(events)
@@ -41,7 +47,8 @@ export const callsOf = oncePerRun((events): readonly StoreCall[] => {
       const held = content.get(mapKey(key));
       const next = reply?.body['type'] === 'write_ok' ? body['value'] : body['to'];
       const isDone = ['write_ok', 'cas_ok'].includes(String(reply?.body['type']));
-      // A value can be swapped for itself in an old state too.
+      // In seq-kv, a cas from a value to itself can succeed against a stale state, so that value need not be the
+      // latest.
       const isNoOp = isDone && held !== undefined && (isEqual(held, next) || isEqual(body['from'], next));
       const written = isDone && !isNoOp ? next : undefined;
       if (written !== undefined) content.set(mapKey(key), written);
@@ -65,7 +72,9 @@ export const callsOf = oncePerRun((events): readonly StoreCall[] => {
 export const hasSameKey = (one: StoreCall, other: StoreCall): boolean =>
   one.store === other.store && isEqual(one.key, other.key);
 
-/** Whether a stored or sent value has a number that is looked for, at any depth. */
+/**
+ * Whether `value` contains a number that satisfies `isIt`, at any depth. Strings that contain JSON are searched too.
+ */
 export function hasNumber(value: unknown, isIt: (number: number) => boolean): boolean {
   if (typeof value === 'number') return isIt(value);
   if (typeof value === 'string') return /^[\d{["]/.test(value) && hasNumber(parsed(value), isIt);
@@ -74,7 +83,9 @@ export function hasNumber(value: unknown, isIt: (number: number) => boolean): bo
   );
 }
 
-/** Some programs store JSON as text. */
+/**
+ * Parses a string as JSON, because some programs store their data that way. Returns undefined if it is not valid JSON.
+ */
 function parsed(text: string): unknown {
   try {
     return parseJson(text);

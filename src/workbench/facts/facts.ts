@@ -1,7 +1,8 @@
 /**
- * Names the facts of a trace that verdicts rest on.
+ * Extracts the facts from a trace that `explain` uses to reach a verdict.
  *
- * Causes read them too. A change here can change who passes; a change to a cause cannot.
+ * The code that names causes uses some of these functions too. Take care: a change in this file can change which
+ * programs pass, whereas a change in causes/ only affects the explanation.
  */
 import { isClient } from '../../common/sim/network.ts';
 import { isNode } from '../hosts/addresses.ts';
@@ -12,34 +13,42 @@ import { type StoreCall, callsOf, hasSameKey } from './calls.ts';
 import { type Exchange, messagesOf } from './messages.ts';
 import { isWithin } from './peer-messages.ts';
 
-/** A program may need this long to start, and to write a line. */
+/** How long a program may take to start or to finish writing a line before its silence counts as a mistake. */
 export const START_TIMEOUT_MS = 3000;
 
 export const lacksLineEnd = ({ unfinished }: Output): boolean => (unfinished?.ageMs ?? 0) >= START_TIMEOUT_MS;
 
-/** Whether a node wrote something that is no message, or sent a client anything but one reply to its request. */
+/**
+ * Whether a node wrote a line that is not a valid message, or sent a client anything other than one reply per request.
+ */
 export function hasBrokenProtocol({ events, protocolProblems, outputs }: Trace): boolean {
   const { all, replies } = messagesOf(events);
   const hasStray = all.some((message) => isClient(message.dest) && !replies.has(message));
   return hasStray || protocolProblems.length > 0 || outputs.some(lacksLineEnd);
 }
 
-/** What a node said when it stopped the run, if that was that it has no handler. Libraries end a program so. */
+/**
+ * If a node stopped the run with a "no handler" error, returns the stderr or the reply that contains the error.
+ * Maelstrom's client libraries use those words for an unknown type of message.
+ */
 export function missingHandlerIn({ stopped }: Pick<Trace, 'stopped'>): string | undefined {
   if (stopped?.kind !== 'exit' && stopped?.kind !== 'refusal') return undefined;
   const said = stopped.kind === 'exit' ? stopped.stderr.join('\n') : toJson(stopped.reply ?? null);
   return /\bno handler\b/i.test(said) ? said : undefined;
 }
 
-/** What Go said when it ended a node, if that was that two goroutines used a map at once. */
+/** If a node exited with Go's "concurrent map" error, returns the text of that error. */
 export const dataRaceIn = ({ stopped }: Trace): string | undefined =>
   stopped?.kind === 'exit' ? /concurrent map[a-z ]*/.exec(stopped.stderr.join('\n'))?.[0] : undefined;
 
-/** The first write to the store that may lose it. */
+/** Returns the first write to lww-kv, the store that can lose writes, or undefined if there was none. */
 export const lossyWriteIn = ({ events }: Trace): StoreCall | undefined =>
   callsOf(events).find(({ store, written }) => store === 'lww-kv' && written !== undefined);
 
-/** Whether a store's last word to a node on some key, before the node gave an answer, was an old state. */
+/**
+ * Whether the node that served the given operation was relying on stale data: for some key, the last reply that it
+ * received from a store before it answered was out of date.
+ */
 export function wasToldOldState({ events }: Trace, { node, completed }: Operation): boolean {
   const heard = callsOf(events).filter((call) => call.node === node && call.answeredAt < completed.index);
   const isOld = ({ type, held, reply, isNoOp, request }: StoreCall): boolean =>
@@ -49,7 +58,10 @@ export function wasToldOldState({ events }: Trace, { node, completed }: Operatio
   return heard.some((call) => isOld(call) && heard.findLast((other) => hasSameKey(call, other)) === call);
 }
 
-/** Whether a write replaced a larger number, or a value that its node had never seen, under a key that nodes read. */
+/**
+ * Whether a plain write lost an update to a key that nodes also read. That is assumed if the write replaced a larger
+ * number, or a value that the writing node had never seen.
+ */
 export function hasLostUpdate({ events }: Trace): boolean {
   const calls = callsOf(events);
   return calls.some((write) => {
@@ -67,9 +79,9 @@ export function hasLostUpdate({ events }: Trace): boolean {
 const isLowering = ({ type, held, written }: StoreCall): boolean =>
   type === 'write' && typeof held === 'number' && typeof written === 'number' && written < held;
 
-/** Whether a node wrote a smaller total over that of another node. */
+/** Whether a node overwrote a counter total that another node had written with a smaller one. */
 export function hasLoweredOthersTotal({ events, operations }: Trace): boolean {
-  // Larger numbers are no totals: some write random ones, so that they read what is new.
+  // A number above the sum of all adds is not a total. Some programs write large random numbers to avoid stale reads.
   const most = operations.reduce((sum, { fields }) => sum + Number(fields['delta'] ?? 0), 0);
   const writes = callsOf(events).filter(({ written }) => written !== undefined);
   return writes.some((write, index) => {
@@ -78,7 +90,10 @@ export function hasLoweredOthersTotal({ events, operations }: Trace): boolean {
   });
 }
 
-/** The swap that a store refused while its node worked on a request, if the node acknowledged that without another. */
+/**
+ * Returns the cas that a store rejected during `operation`, if the node acknowledged the operation without making
+ * another attempt to change that key. Otherwise returns undefined.
+ */
 export function ignoredRefusalIn(
   { events }: Pick<Trace, 'events'>,
   operation: Operation,
@@ -95,16 +110,19 @@ export function ignoredRefusalIn(
   return isMadeUpFor ? undefined : refused;
 }
 
-/** No small run has so many calls in a row that change nothing, unless they go round. */
+/** A small run only has this many consecutive store calls without any change if a node is stuck in a loop. */
 const LOOP = 300;
 
-/** Whether nodes ask a store again and again, and nothing changes. */
+/** Whether the run ends with a long series of store calls that change nothing, which indicates an endless loop. */
 export function isSpinning({ events }: Trace): boolean {
   const calls = callsOf(events);
   return calls.length > LOOP && calls.slice(-LOOP).every(({ written }) => written === undefined);
 }
 
-/** Whether a node was killed before it had sent anything but replies to clients. Nobody else can know its state then. */
+/**
+ * Whether a node was killed before any node had sent a message to a store or to another node. In that case, the state
+ * of the killed node cannot have been saved anywhere.
+ */
 export function wasKilledUnheard({ events }: Trace): boolean {
   const killed = events.findIndex((event) => event.kind === 'step' && event.step.f === 'kill');
   const begun = events.findIndex(({ kind }) => kind === 'begun');
@@ -112,11 +130,14 @@ export function wasKilledUnheard({ events }: Trace): boolean {
   return killed !== -1 && sent.every(({ message }) => isClient(message.src) || isClient(message.dest));
 }
 
-/** Whether a node went on without an answer: it repeated its request, or answered the only one who waited for it. */
+/**
+ * Whether a node stopped waiting for a reply that was still on its way, which indicates that one of its timeouts fired.
+ * The node either repeated its request, or answered the only request that it was serving.
+ */
 export function hasGivenUp({ events }: Trace): boolean {
   const asked = messagesOf(events).exchanges.filter(({ request }) => request.body['msg_id'] !== undefined);
   const answeredMsOf = ({ replies: [reply] }: Exchange): number => reply?.sentMs ?? Infinity;
-  // Nobody can wait for a message that is lost.
+  // Lost requests and lost replies are excluded, because giving up on those is correct.
   const isAwaited = ({ request, replies: [reply] }: Exchange, node: string, atMs: number): boolean =>
     request.src === node &&
     request.sentMs <= atMs &&

@@ -1,4 +1,4 @@
-/** Pairs the requests of a run with their replies. */
+/** Lists the messages of a run, and matches each request with its replies. */
 import type { Message } from '../../common/message.ts';
 import type { Delivery } from '../../common/sim/network.ts';
 import { isService } from '../hosts/addresses.ts';
@@ -6,29 +6,34 @@ import { rounded } from '../hosts/node-lines.ts';
 import type { Event } from '../run/trace.ts';
 import { shown } from '../run/words.ts';
 
-/** A message with the fate of its first copy that arrived. Ids ascend in the order of sending. */
+/**
+ * A message with its delivery times. If the network duplicated the message, the times are those of the first copy that
+ * arrived. Ids increase in the order of sending.
+ */
 export interface SentMessage extends Message, Omit<Delivery, 'message'> {
-  /** Its place among the events of the run. */
+  /** The index of this message in the events of the trace. */
   readonly at: number;
-  /** As it was written, with all digits of its numbers. */
+  /** The original message. Unlike `body`, it keeps all digits of numbers that JavaScript would round. */
   readonly exact: Message;
 }
 
 export interface Exchange {
   readonly request: SentMessage;
-  /** Several if the request arrived more than once. */
+  /** The replies to the request. There can be several, for example if the network duplicated the request. */
   readonly replies: readonly SentMessage[];
 }
 
 export interface Messages {
-  /** Each message once, in the order of sending. */
+  /** All messages in the order of sending, without the duplicates that the network made. */
   readonly all: readonly SentMessage[];
   readonly exchanges: readonly Exchange[];
   /** The first reply to each request. */
   readonly replies: ReadonlySet<SentMessage>;
 }
 
-/** Remembers what `compute` returns for the events of a run: verdicts and causes ask many times. */
+/**
+ * Caches the result of `compute` for each list of events, because verdicts and causes need the same results many times.
+ */
 export function oncePerRun<T>(compute: (events: readonly Event[]) => T): (events: readonly Event[]) => T {
   const known = new WeakMap<readonly Event[], T>();
   return (events) => {
@@ -44,11 +49,13 @@ export const messagesOf = oncePerRun((events): Messages => {
   return { all, exchanges, replies: new Set(exchanges.flatMap(({ replies }) => replies.slice(0, 1))) };
 });
 
-/** Each message once: a copy that was duplicated arrives under the same id. */
+/**
+ * Returns the messages in the order of sending. Duplicates that the network made share an id, and are merged into one.
+ */
 function merged(events: readonly Event[]): SentMessage[] {
   const byId = new Map<number, SentMessage>();
   for (const [at, event] of events.entries()) {
-    // They come in the order of arrival, so the first that arrived stays.
+    // Events are in the order of arrival, so this keeps the first copy that was delivered.
     if (event.kind !== 'message' || byId.get(event.delivery.id)?.receivedMs !== undefined) continue;
     const { id, message: exact, sentMs, receivedMs } = event.delivery;
     const { src, dest, body } = exact;
@@ -57,7 +64,7 @@ function merged(events: readonly Event[]): SentMessage[] {
   return [...byId.values()].toSorted((a, b) => a.id - b.id);
 }
 
-/** Whether a message calls itself a reply. Go writes a field that was not set as 0. */
+/** Whether a message has an `in_reply_to` field. The value 0 does not count, because Go writes 0 for an unset field. */
 export const isReply = ({ body }: Message): boolean => (body['in_reply_to'] ?? 0) !== 0;
 
 function exchangesAmong(messages: readonly SentMessage[]): Exchange[] {
@@ -68,7 +75,8 @@ function exchangesAmong(messages: readonly SentMessage[]): Exchange[] {
   for (const message of messages) {
     const { src, dest, body } = message;
     const asked = byNumber.get(`${dest} ${src} ${shown(body['in_reply_to'])}`) ?? [];
-    // Programs can use a number again. The oldest open request gets the reply, or else the latest.
+    // Programs may reuse a msg_id. The reply then belongs to the oldest unanswered request with that id, or to the
+    // latest request if all have been answered.
     while (asked.length > 1 && !isOpen(asked[0])) asked.shift();
     asked[0]?.replies.push(message);
     if (asked.length > 0 || (isReply(message) && !isService(dest))) continue;
@@ -80,7 +88,7 @@ function exchangesAmong(messages: readonly SentMessage[]): Exchange[] {
   return exchanges;
 }
 
-/** Returns the list under a name, and creates it if there is none. */
+/** Returns the list that `lists` holds for `name`, after inserting an empty list if there is none. */
 export function listIn<Name, T>(lists: Map<Name, T[]>, name: Name): T[] {
   const list = lists.get(name) ?? [];
   lists.set(name, list);

@@ -1,8 +1,8 @@
-/** Finds the messages between two places of a trace. */
+/** Selects messages from a range of the events in a trace. A peer message is a message from one node to another. */
 import { isBetweenNodes } from '../hosts/addresses.ts';
 import type { Event, Operation } from '../run/trace.ts';
 
-/** Whether a place lies between the beginning of an operation and its end. */
+/** Whether the event at index `at` happened after the operation began and before it ended. */
 export const isWithin = ({ invoked, completed }: Operation, at: number): boolean =>
   at > invoked.index && at < completed.index;
 
@@ -11,7 +11,7 @@ export type MessageEvent = Event & { readonly kind: 'message' };
 export const isPeerMessage = (event: Event): event is MessageEvent =>
   event.kind === 'message' && isBetweenNodes(event.delivery.message);
 
-/** All messages from a node between two places. */
+/** Returns the messages that `node` sent to anyone, among the events from index `from` up to but excluding `to`. */
 export const sentBy = (
   events: readonly Event[],
   node: string,
@@ -23,7 +23,9 @@ export const sentBy = (
     .filter((event) => event.kind === 'message')
     .filter(({ delivery }) => delivery.message.src === node);
 
-/** The messages from a node to other nodes between two places. */
+/**
+ * Returns the messages that `node` sent to other nodes, among the events from index `from` up to but excluding `to`.
+ */
 export const peerMessagesFrom = (
   events: readonly Event[],
   node: string,
@@ -31,7 +33,10 @@ export const peerMessagesFrom = (
   to: number,
 ): MessageEvent[] => sentBy(events, node, from, to).filter(isPeerMessage);
 
-/** The messages from others that reached a node between two places. */
+/**
+ * Returns the messages that `node` received from other nodes, among the events from index `from` up to but excluding
+ * `to`.
+ */
 export const peerMessagesTo = (
   events: readonly Event[],
   node: string,
@@ -45,6 +50,7 @@ export const peerMessagesTo = (
 
 export const typeOf = ({ delivery }: MessageEvent): unknown => delivery.message.body['type'];
 
+/** Returns the destination and body of a message without its ids, so that a resent message equals the original. */
 export function contentOf({ delivery }: MessageEvent): unknown {
   const { dest, body } = delivery.message;
   const { msg_id: _, in_reply_to: __, ...content } = body;

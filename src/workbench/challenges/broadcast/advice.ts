@@ -1,11 +1,11 @@
-/** Says what to change first in a broadcast that misses the limits of 3d or 3e. */
+/** Gives advice for a broadcast solution that misses the limits on messages or latency of challenge 3d or 3e. */
 import { because, type Finding } from '../../causes/causes.ts';
 import type { CauseId } from '../../causes/remedies.ts';
 import { counted, duration } from '../../run/words.ts';
 import { median, type Spread } from '../challenge.ts';
 import type { Traffic } from './traffic.ts';
 
-/** The three figures of the course, or the limits that they must stay below. */
+/** The three figures that 3d and 3e limit. The type is used both for measured values and for the limits. */
 export interface Speed {
   readonly messagesPerOperation: number;
   readonly medianMs: number;
@@ -16,20 +16,32 @@ export interface Measurement {
   readonly speed: Speed;
   readonly stage: string;
   readonly limits: Speed;
-  /** Both are undefined if the values cannot be followed. */
+  /**
+   * The analysis of the messages. This and `slowest` are undefined if the values could not be found in the messages.
+   */
   readonly traffic: Traffic | undefined;
   readonly slowest: Spread | undefined;
-  /** Of one hop. */
+  /** The network latency of one hop between two nodes. */
   readonly latencyMs: number;
   readonly isOverloaded: boolean;
 }
 
+/**
+ * How a figure compares with its limit. `close` is within the measuring error, and `unsure` is a latency above the
+ * limit on an overloaded machine.
+ */
 export type Standing = 'met' | 'close' | 'unsure' | 'MISSED';
 
-/** Reads only sample a latency, so runs of one program differ by up to this share, in Maelstrom too. */
+/**
+ * Latencies are only sampled by reads, so they vary between runs of the same program by up to this fraction. The same
+ * is true in Maelstrom.
+ */
 const MARGIN = 0.1;
 
-/** Only `MISSED` fails a program. On a machine that cannot keep up, a latency says little. */
+/**
+ * Compares one measured figure with its limit. Only the result `MISSED` fails a program. A high latency on an
+ * overloaded machine gives `unsure`, because it may not be the program's fault.
+ */
 export function standingOf(
   key: keyof Speed,
   { speed, limits, isOverloaded }: Pick<Measurement, 'speed' | 'limits' | 'isOverloaded'>,
@@ -40,10 +52,13 @@ export function standingOf(
   return isLatency && isOverloaded ? 'unsure' : 'MISSED';
 }
 
-/** More would be a list to work through, where one change alters all other figures. */
+/** The maximum number of suggestions. More would not help, because each change affects all the other figures. */
 const MAX_ADVICE = 3;
 
-/** Returns advice for the limits that are missed. The ways come first: another topology changes the messages, too. */
+/**
+ * Returns advice for the limits that the run missed. Advice on latency comes first, because it may call for a new
+ * topology, which also changes the number of messages.
+ */
 export function adviceOn(run: Measurement): Finding[] {
   const advice = [...onLatency(run), ...onMessages(run)].slice(0, MAX_ADVICE);
   const keys = ['messagesPerOperation', 'medianMs', 'maxMs'] as const;
@@ -53,6 +68,7 @@ export function adviceOn(run: Measurement): Finding[] {
   ];
 }
 
+/** Returns the total time that a value waited at nodes on its path to the last node. */
 export const waitOf = ({ way }: Spread): number => way.reduce((sum, { waitedMs }) => sum + waitedMs, 0);
 
 function onLatency(run: Measurement): Finding[] {
@@ -70,7 +86,7 @@ function onLatency(run: Measurement): Finding[] {
   const limit = `${stage} needs a ${figure} latency below ${duration(limitMs)}`;
   const path = `${who} took ${counted(hops, 'hop')} to reach all nodes`;
   const wireMs = hops * latencyMs;
-  // On a busy machine, values wait for a core, but not for many times the limit.
+  // On an overloaded machine, values also wait for the CPU, so only a much longer wait is attributed to the program.
   const isSlow = waitMs >= (isOverloaded ? 5 : 1) * limitMs;
   if (wireMs >= limitMs)
     return [
@@ -81,23 +97,25 @@ function onLatency(run: Measurement): Finding[] {
     ];
   if (isOverloaded && !isSlow) return [];
   const evidence = `${path}: ${duration(wireMs)} in the network, and ${duration(waitMs)} waiting at nodes. ${limit}.`;
-  // A shorter interval costs messages. Where none are to spare, a shorter way is the one that helps.
+  // Sending batches more often costs messages. If the program has few messages to spare, recommend a shorter path
+  // instead.
   const isLong =
     hops > 3 && !isSlow && (waitMs < wireMs || speed.messagesPerOperation >= limits.messagesPerOperation / 2);
   return [{ id: isLong ? 'too-many-hops' : 'waits-at-nodes', evidence }];
 }
 
-/** A smaller share of the messages is not worth a change. */
+/** A kind of unnecessary message is only reported if it makes up at least this fraction of all messages. */
 const WORTH = 0.1;
 
 function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: Measurement): Finding[] {
   const { messagesPerOperation } = speed;
   if (!traffic || messagesPerOperation < limits.messagesPerOperation) return [];
   const { messages, uses, sentBack, repeatedAfterMs, batches, singles } = traffic;
-  // A message that is not sent needs no reply.
+  // Converts a count of messages to messages per operation, including the replies that they cause.
   const withReplies = (count: number): number => (count * messagesPerOperation) / (messages - uses.reply);
   const roundTripMs = 2 * latencyMs;
-  // An answer needs a little more than the wire. Without answers, a repeat is no retry.
+  // A reply takes slightly longer than the round trip. If the program never replies, its repeats are gossip, not
+  // retries.
   const early = uses.reply === 0 ? [] : repeatedAfterMs.filter((ms) => ms < 1.05 * roundTripMs);
   const wastes: readonly (readonly [id: CauseId, count: number, what: string])[] = [
     [
@@ -120,7 +138,7 @@ function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: 
   const worthwhile = wastes
     .filter(([, count]) => withReplies(count) >= WORTH * messagesPerOperation)
     .toSorted((a, b) => b[1] - a[1]);
-  // On a machine that cannot keep up, answers come late, and a node is right to repeat.
+  // On an overloaded machine, replies arrive late, so a node is right to resend its values.
   const isExcused = (id: CauseId): boolean => id === 'sends-no-news' && isOverloaded && uses.reply > 0;
   const advice = worthwhile
     .filter(([id]) => !isExcused(id))
@@ -129,7 +147,7 @@ function onMessages({ speed, stage, limits, traffic, latencyMs, isOverloaded }: 
       evidence: `${counted(count, 'message')} ${what}. That costs ${withReplies(count).toFixed(1)} of the ${messagesPerOperation.toFixed(1)} messages per operation${uses.reply === 0 ? '' : ', including replies'}.`,
     }));
   const left = messagesPerOperation - withReplies(worthwhile.reduce((sum, [, count]) => sum + count, 0));
-  // Where clients hardly get through, the messages per operation say too little about what would be left.
+  // An overloaded run completes few operations, so the estimate in `left` is too unreliable to recommend batching.
   if (left < limits.messagesPerOperation || (isOverloaded && advice.length > 0)) return advice;
   const need = `${stage} needs fewer than ${limits.messagesPerOperation} messages per operation`;
   const batching =

@@ -1,4 +1,4 @@
-/** Challenge 3: every value that a client gives to one node reaches all. */
+/** Defines challenge 3, broadcast: every value that a client sends to one node must reach all nodes. */
 import { type Challenge, challenge } from '../challenge.ts';
 import { lostValues } from './checker.ts';
 import { reviewBroadcast } from './efficiency.ts';
@@ -6,7 +6,7 @@ import { neighboursIn } from './topology.ts';
 
 const base = {
   requests: {
-    // Other numbers in messages are small.
+    // Plans use values from 1001 up, which are easy to tell apart from the small ids and counters in messages.
     broadcast: {
       fields([value, ...more], nth) {
         if (value === undefined) return { message: 1001 + nth };
@@ -43,7 +43,7 @@ const base = {
 } satisfies Partial<Challenge>;
 
 const alone = ['broadcast n0', 'broadcast 0 n0', 'broadcast n0, broadcast n0', 'broadcast n0 + broadcast n0'];
-// As in the course. With fewer nodes, Maelstrom's grid has no circle in which messages could run for ever.
+// The course uses five nodes. With fewer, a program that forwards values forever might have no cycle in which to do so.
 const among = {
   ...base,
   nodes: 5,
@@ -57,7 +57,7 @@ const measured = {
   first: ['broadcast n0'],
 };
 
-/** From 3c on, nodes lose each other now and then. */
+/** The stages of the broadcast challenge. From 3c on, they include network partitions. */
 export const broadcast: readonly Challenge[] = [
   challenge({ ...base, name: '3a', title: 'broadcast to one node', first: alone }),
   challenge({
@@ -73,7 +73,8 @@ export const broadcast: readonly Challenge[] = [
     title: 'broadcast with partitions',
     course: { rate: 10, seconds: 20, hasPartitions: true },
     isAskedBy: ({ nodeIds, faults }) => nodeIds.length > 1 && faults.size > 0,
-    // Some tell again what a client gave them, but not what they pass on: n2 is two steps away.
+    // Some programs retry the values that they got from a client, but not the values that they forward. The second plan
+    // catches this, because n2 is two hops away from n0.
     plans: {
       required: [
         'partition n0, broadcast n1 + wait n1',
@@ -82,7 +83,7 @@ export const broadcast: readonly Challenge[] = [
       ],
     },
   }),
-  // The course has one command for both, which stands for the first.
+  // The course uses the same command for 3d and 3e, so a run with that command counts as 3d.
   challenge({
     ...measured,
     name: '3d',

@@ -1,4 +1,4 @@
-/** Names why a read of a small run lacks a value. */
+/** Explains why a read in the broadcast challenge is missing a value. */
 import type { Message } from '../../../common/message.ts';
 import { isObject } from '../../../common/runtime/json.ts';
 import { callsOf, hasNumber } from '../../facts/calls.ts';
@@ -10,9 +10,15 @@ import { toJson } from '../../hosts/node-lines.ts';
 import type { Event, Operation, Trace } from '../../run/trace.ts';
 import { listed, shown } from '../../run/words.ts';
 
+/** Returns the value that a broadcast request carries. */
 export const valueOf = ({ fields }: Operation): number => Number(fields['message']);
+/** Returns the values that a read returned, or an empty array for any other operation. */
 export const listOf = ({ value }: Operation): readonly unknown[] => (Array.isArray(value) ? value : []);
 
+/**
+ * Returns the reason why `read` is missing the value of the broadcast `add`, or undefined if the trace does not show
+ * it.
+ */
 export function whyLost({ events, nodeIds }: Trace, read: Operation, add: Operation): Finding | undefined {
   const value = valueOf(add);
   const includes = (stored: unknown): boolean => has(stored, value);
@@ -30,11 +36,11 @@ export function whyLost({ events, nodeIds }: Trace, read: Operation, add: Operat
   const wasKilled = events
     .slice(add.completed.index)
     .some((event) => event.kind === 'step' && event.step.f === 'kill' && event.step.node === add.node);
-  // The other causes that all challenges share are about stores.
+  // `whyMissing` only knows causes that involve a store or a killed node.
   return calls.length > 0 || wasKilled ? whyMissing(missing) : whyNotSpread(missing, nodeIds);
 }
 
-/** Whether something that was sent or stored has the value, also as text or as the name of a field. */
+/** Whether a message or a stored value contains `value`, as a number, as a string or as the key of an object. */
 const has = (json: unknown, value: number): boolean =>
   hasNumber(json, (number) => number === value) ||
   (isObject(json) && Object.entries(json).some(([key, each]) => key === String(value) || has(each, value))) ||
@@ -45,7 +51,7 @@ const isArrivalAt =
   ({ delivery: { message, receivedMs } }: MessageEvent): boolean =>
     message.dest === node && receivedMs !== undefined;
 
-/** Follows a value from node to node. */
+/** Traces a missing value through the messages between nodes, to find where it stopped spreading. */
 function whyNotSpread(
   { events, calls, read, add, name, includes }: MissingValue,
   nodeIds: readonly string[],
@@ -87,7 +93,7 @@ function whyNotSpread(
     return because('forgets', evidence, ...(heard === undefined ? [] : [heard]));
   }
   if (all.length === 0) {
-    // The value may travel in a form that we do not know, such as a range.
+    // The value may have been sent in an encoding that we do not recognize, such as a range.
     const isUnclear = calls.length > 0 || isReadElsewhere(events, add);
     return isUnclear
       ? undefined
@@ -105,7 +111,7 @@ function whyNotSpread(
   );
 }
 
-/** Whether another node than the one that got the value returned it. */
+/** Whether any node other than the one that received the broadcast `add` has returned its value in a read. */
 const isReadElsewhere = (events: readonly Event[], add: Operation): boolean =>
   events.some(
     (event) =>

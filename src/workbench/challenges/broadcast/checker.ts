@@ -1,8 +1,9 @@
 /**
- * Finds lost values, and measures how long values take to become stable, by the rules of Jepsen's `set-full`.
+ * Finds lost values, and measures how long it takes until every read returns a value, following Jepsen's `set-full`
+ * checker.
  *
- * One rule differs. Jepsen orders even the final reads, and misses a lost value if the last of them happens to have it. Here, a
- * value is lost if any final read lacks it.
+ * One rule differs. Jepsen puts even the final reads in order, so it misses a lost value if the last of them happens to
+ * contain it. Here, a value is lost if any final read does not contain it.
  */
 import { listIn } from '../../facts/messages.ts';
 import type { Moment, Operation, Trace } from '../../run/trace.ts';
@@ -10,19 +11,28 @@ import { counted, listed, shownInFull } from '../../run/words.ts';
 import { succeeded, type Violation } from '../challenge.ts';
 import { listOf, valueOf, whyLost } from './causes.ts';
 
-/** What the reads of a run say of one value. */
+/** What the reads of a run show about one broadcast value. */
 export interface Sighting {
   readonly add: Operation;
-  /** When it was acknowledged, or a read first returned it. */
+  /**
+   * The moment at which the value was acknowledged or first returned by a read, whichever came first. Undefined if
+   * neither happened.
+   */
   known: Moment | undefined;
-  /** The reads that were invoked last, of those with the value and of those without it. */
+  /** The last read to be invoked that returned the value. `lastAbsent` is the last one that did not return it. */
   lastPresent: Operation | undefined;
   lastAbsent: Operation | undefined;
-  /** Where the read ended that was looked at last, of those with the value. */
+  /**
+   * Working state of `sightingsAmong`: the completion index of the most recently examined read that contained the
+   * value.
+   */
   seenAt: number;
 }
 
-/** Both checks and the figures need them, and the reads of a long run hold many millions of values. */
+/**
+ * Caches the sightings of each trace. Both checks and the statistics need them, and they are expensive to compute,
+ * because the reads of a long run contain millions of values.
+ */
 const sightingsByTrace = new WeakMap<Trace, readonly Sighting[]>();
 
 export function sightingsIn(trace: Trace): readonly Sighting[] {
@@ -31,9 +41,12 @@ export function sightingsIn(trace: Trace): readonly Sighting[] {
   return sightings;
 }
 
-/** Takes as long as reading the answers: a value is looked for only until a read lacks it. */
+/**
+ * Computes the sighting of each value. The reads are processed from last to first, and a value leaves the `open` list
+ * at the first read that lacks it, so the time is linear in the total size of the replies.
+ */
 function sightingsAmong(operations: readonly Operation[]): readonly Sighting[] {
-  // An array is faster than a map.
+  // Values are small integers, so an array indexed by value works, and it is faster than a Map.
   const byValue: Sighting[] = [];
   const all: Sighting[] = [];
   for (const add of operations) {
@@ -65,16 +78,19 @@ function sightingsAmong(operations: readonly Operation[]): readonly Sighting[] {
 
 const indexOf = (read: Operation | undefined): number => read?.invoked.index ?? -1;
 
-/** From when a value was known to the invocation of the last read without it, in whole ms; undefined if it is not stable. */
+/**
+ * Returns the stable latency of a value in whole milliseconds: the time from when the value was known until the last
+ * read without it was invoked. Returns undefined if the value never became stable.
+ */
 export function stableLatencyOf({ known, lastPresent, lastAbsent }: Sighting): number | undefined {
   if (known === undefined || indexOf(lastAbsent) >= indexOf(lastPresent)) return undefined;
   return Math.max(0, Math.floor((lastAbsent?.invoked.timeMs ?? 0) - known.timeMs));
 }
 
-/** More would not fit a line. */
+/** The maximum number of lost values that a problem lists, so that it fits on one line. */
 const VALUES_SHOWN = 5;
 
-/** Yields each read that shows values to be lost. */
+/** Yields a violation for each read that proves that values were lost. */
 export function* lostValues(trace: Trace): Iterable<Violation> {
   const sightings = sightingsIn(trace);
   const lacking = new Map<Operation, Operation[]>();
@@ -89,13 +105,14 @@ export function* lostValues(trace: Trace): Iterable<Violation> {
         lost.map(({ add }) => add),
       );
   }
-  // Without final reads, as in a run that was cut short, a value may still be on its way.
+  // If the run was cut short before its final reads, a missing value may simply not have arrived yet.
   const hasEnded = trace.operations.some(({ final }) => final);
   for (const { add, known, lastPresent, lastAbsent } of hasEnded ? sightings : []) {
     const isLost = known !== undefined && indexOf(lastAbsent) > Math.max(indexOf(lastPresent), known.index);
     if (isLost && lastAbsent?.final === false) listIn(lacking, lastAbsent).push(add);
   }
-  // A node that lacks what it was given itself is why others lack it too.
+  // Report first a node that lost a value that it received from a client, since that also explains why other nodes lack
+  // it.
   const isOwn = ([read, [add]]: [Operation, Operation[]]): number => Number(add?.node === read.node);
   for (const [read, adds] of [...lacking].toSorted((a, b) => isOwn(b) - isOwn(a))) {
     const more = adds.length > VALUES_SHOWN ? [`${adds.length - VALUES_SHOWN} more`] : [];
@@ -105,7 +122,7 @@ export function* lostValues(trace: Trace): Iterable<Violation> {
         ? counted(listOf(read).length, 'value')
         : shownInFull(read.value);
     const problem = `${read.node} returned ${returned}, without ${values}`;
-    // One lost value is enough to show it.
+    // The story and the cause only need one of the lost values.
     const [add] = adds;
     yield {
       operation: read,

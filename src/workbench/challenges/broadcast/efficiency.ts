@@ -1,4 +1,7 @@
-/** Measures a whole broadcast as 3d and 3e do, and shows where its messages and its time go. */
+/**
+ * Measures the messages and latency of a broadcast run, as challenges 3d and 3e do, and builds the tables that break
+ * them down.
+ */
 import type { RunOptions } from '../../run/options.ts';
 import { counted, cut } from '../../run/words.ts';
 import { type Review, type Spread, succeeded, type Table, type WholeRun } from '../challenge.ts';
@@ -8,7 +11,7 @@ import { listOf, valueOf } from './causes.ts';
 import { sightingsIn, stableLatencyOf } from './checker.ts';
 import { type Traffic, trafficIn, type Use } from './traffic.ts';
 
-/** The course's limits. Maelstrom does not check them. */
+/** The limits that the course sets for 3d and 3e. Maelstrom prints the figures, but does not check them. */
 const LIMITS: Readonly<Record<string, Speed>> = {
   '3d': { messagesPerOperation: 30, medianMs: 400, maxMs: 600 },
   '3e': { messagesPerOperation: 20, medianMs: 1000, maxMs: 2000 },
@@ -20,7 +23,7 @@ const FIGURES: readonly (readonly [key: keyof Speed, name: string, write: (value
   ['maxMs', 'longest stable latency', (ms) => `${ms} ms`],
 ];
 
-/** Whether a run is the one that the limits are made for. */
+/** Whether a run has the settings for which the course states the limits of 3d and 3e. */
 const hasLimits = ({ nodeIds, rate, latencyMs, faults }: RunOptions): boolean =>
   nodeIds.length === 25 && rate === 100 && latencyMs === 100 && faults.size === 0;
 
@@ -57,7 +60,7 @@ export function reviewBroadcast(run: WholeRun): Review {
     .map(({ value }) => traffic?.spreads.get(value))
     .find((each) => each !== undefined);
   const [stage, limits] = stages.find(([, each]) => !isMet(each)) ?? [];
-  /** The figures that stand so against the limits of the stage that the user has named. */
+  /** Describes each figure that has the standing `wanted`. The result is empty unless the user named 3d or 3e. */
   const figuresThatAre = (wanted: Standing): string[] =>
     (isNamed ? stages : []).flatMap(([, each]) =>
       FIGURES.filter(([key]) => standing(key, each) === wanted).map(

@@ -1,6 +1,9 @@
-/** Builds the topologies that Maelstrom offers to nodes. */
+/** Builds the topologies that Maelstrom suggests to nodes in its `topology` message. */
 
-/** Returns the places of a node's neighbours, in Maelstrom's order. Places without a node are dropped later. */
+/**
+ * Returns the indexes of the neighbours of node number `at`, in Maelstrom's order. `count` is the number of nodes. The
+ * result may contain indexes that are out of range, which `neighboursIn` drops.
+ */
 type Shape = (at: number, count: number) => readonly number[];
 
 const tree =
@@ -11,7 +14,7 @@ const tree =
   ];
 
 const shapes: Readonly<Record<string, Shape>> = {
-  // With five nodes, n2 hangs on n1, and the others form a circle.
+  // With five nodes, n2 is connected only to n1, and the other four nodes form a cycle.
   grid(at, count) {
     const side = Math.ceil(Math.sqrt(count));
     return [at + side, at - side, at % side === side - 1 ? -1 : at + 1, at % side === 0 ? -1 : at - 1];

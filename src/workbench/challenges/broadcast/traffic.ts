@@ -1,4 +1,7 @@
-/** Follows every value through the messages between servers: what each message was good for, and which way each value took. */
+/**
+ * Traces every broadcast value through the messages between servers, to classify each message and to find the path that
+ * each value took.
+ */
 import { isClient } from '../../../common/sim/network.ts';
 import { listIn, messagesOf, type SentMessage } from '../../facts/messages.ts';
 import { isNode } from '../../hosts/addresses.ts';
@@ -8,53 +11,67 @@ import { valueOf } from './causes.ts';
 import { inOrderOfTime, valueReader } from './value-fields.ts';
 
 /**
- * What a message was good for. The first that fits counts.
- *   lost: it never arrived; new: it had a value that its receiver lacked; reply: it answers or acknowledges another;
- *   empty: it had no value; repeat: the sender had sent all its values to this receiver before; known: the receiver had them all.
+ * The purpose that a message served. The first category that applies is used:
+ * - `lost`: the message never arrived;
+ * - `new`: it contained a value that the receiver did not have;
+ * - `reply`: it answered or acknowledged another message;
+ * - `empty`: it contained no values;
+ * - `repeat`: the sender had already sent all of its values to this receiver;
+ * - `known`: the receiver already had all of its values.
  */
 export type Use = 'new' | 'known' | 'reply' | 'repeat' | 'empty' | 'lost';
 
 export interface Traffic {
-  /** The number of messages that were followed. */
+  /** The number of messages that were analysed. */
   readonly messages: number;
   readonly uses: Readonly<Record<Use, number>>;
-  /** Of the known messages: those with only values that had come from their receiver. */
+  /** How many of the `known` messages only returned values to the node that they had come from. */
   readonly sentBack: number;
-  /** Of the repeats: how long after the first try each was sent. */
+  /** For each `repeat` message, the time since its values were first sent to the same receiver. */
   readonly repeatedAfterMs: readonly number[];
-  /** Of the new and known messages that are no replies: how many there are, and how many were sent for one value. */
+  /**
+   * The number of `new` and `known` messages that are not replies. `singles` counts those of them that passed on only
+   * one value.
+   */
   readonly batches: number;
   readonly singles: number;
-  /** The values that reached all nodes. */
+  /** How each value spread, for the values that reached all nodes. */
   readonly spreads: ReadonlyMap<number, Spread>;
 }
 
-/** The messages of one type. */
+/** Statistics about all messages with the same `type` field. */
 interface Kind {
-  /** How many were sent just after a message from their receiver had arrived. */
+  /**
+   * How many of these messages were sent right after a message from their receiver had arrived, as an acknowledgement
+   * would be.
+   */
   prompt: number;
   readonly notes: Note[];
 }
 
-/** What is known of one message. */
+/** The analysis of one message. */
 interface Note {
   use: Use;
-  /** How many of its values went this way for the first time. */
+  /** How many of the message's values were sent from this sender to this receiver for the first time. */
   readonly firsts: number;
-  /** How many were new to its receiver. */
+  /** How many of the message's values were new to the receiver. */
   news: number;
   readonly isReply: boolean;
+  /** Whether the sender had received all of the message's values from the node that it is now sending them to. */
   readonly isBack: boolean;
-  /** How long ago its newest value went this way for the first time. */
+  /** The time since the most recent of the message's values was first sent from this sender to this receiver. */
   readonly ageMs: number;
 }
 
-/** A node acknowledges a message within this time, also on a busy machine. */
+/** We assume that a node sends an acknowledgement within this time, even on a busy machine. */
 const PROMPT_MS = 50;
 
 /**
- * Returns undefined if most of the values that reached all nodes cannot be found in the messages, for example because they are
- * packed as ranges. In a slow broadcast, the other values never leave a queue.
+ * Analyses the messages between servers in a broadcast run. Returns undefined if most values cannot be found in the
+ * messages, for example because the program encodes them as ranges.
+ *
+ * Only the values for which `hasReachedAll` is true count towards that decision, because a slow program may never have
+ * sent the others.
  */
 export function trafficIn(
   { events, operations, nodeIds }: Trace,
@@ -63,7 +80,8 @@ export function trafficIn(
   const messages = messagesOf(events).all.filter(({ src, dest }) => !isClient(src) && !isClient(dest));
   const adds = new Map(operations.filter(({ f }) => f === 'broadcast').map((add) => [valueOf(add), add]));
   const valuesIn = valueReader(messages, adds);
-  // Lists by value: the first arrival at each node, and when each link first carried it.
+  // Both maps hold arrays that are indexed by value. `arrivals` has the hop by which each value first reached each
+  // node, and `firstSentMs` has the time at which each value was first sent over each link.
   const arrivals = new Map<string, (Hop | undefined)[]>();
   const firstSentMs = new Map<string, (number | undefined)[]>();
   const hopsOf = new Map<number, Hop[]>();
@@ -131,7 +149,7 @@ export function trafficIn(
   return { messages: messages.length, spreads, ...countsOf([...kinds.values()]) };
 }
 
-/** Returns nothing for a value that has not reached all nodes. */
+/** Returns an array with the spread of the value of `add`, or an empty array if that value did not reach all nodes. */
 function spreadOf(add: Operation, hops: readonly Hop[], nodeIds: readonly string[]): Spread[] {
   const atNodes = hops.filter(({ to }) => isNode(to));
   if (atNodes.length < nodeIds.length - 1) return [];
@@ -147,7 +165,8 @@ function countsOf(kinds: readonly Kind[]): Omit<Traffic, 'messages' | 'spreads'>
   const repeatedAfterMs: number[] = [];
   let [sentBack, batches, singles] = [0, 0, 0];
   for (const { prompt, notes } of kinds) {
-    // Many programs acknowledge without in_reply_to: with a type that brings no news, and follows what it answers at once.
+    // Many programs acknowledge without in_reply_to. A type of message counts as an acknowledgement if it never carries
+    // a new value and almost always follows a message in the opposite direction at once.
     const isAcknowledgement = prompt >= 0.9 * notes.length && notes.every(({ use }) => use !== 'new');
     for (const { use: seen, firsts, news, isReply, isBack, ageMs } of notes) {
       const use = seen !== 'new' && seen !== 'lost' && (isReply || isAcknowledgement) ? 'reply' : seen;

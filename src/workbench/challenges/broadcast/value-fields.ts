@@ -1,8 +1,8 @@
 /**
- * Finds out where a program puts broadcast values in its own messages.
+ * Works out which fields of a program's own messages contain broadcast values.
  *
- * Values are small numbers, and so are sequence numbers and versions. A field holds values if its numbers behave like them: a
- * node sends only those that it has been given or has received.
+ * Broadcast values are small integers, but so are sequence numbers and versions. We tell them apart by their behaviour:
+ * a node can only send a broadcast value that it has already received from a client or from another node.
  */
 import type { Body } from '../../../common/message.ts';
 import { isObject } from '../../../common/runtime/json.ts';
@@ -10,9 +10,12 @@ import type { SentMessage } from '../../facts/messages.ts';
 import { ExactNumber } from '../../hosts/node-lines.ts';
 import type { Operation } from '../../run/trace.ts';
 
-/** The first messages of a run are enough to learn from. */
+/** How many messages from the start of a run are examined to classify the fields. */
 const SAMPLE = 4000;
-/** The share of a field's numbers that their sender must have known. */
+/**
+ * A field is taken to contain broadcast values if the sender had already received at least this fraction of its
+ * numbers.
+ */
 const PLAUSIBLE = 0.95;
 const ENVELOPE: ReadonlySet<string> = new Set(['type', 'msg_id', 'in_reply_to']);
 
@@ -23,11 +26,14 @@ const numberIn = (json: unknown): number =>
     ? Number(json)
     : NaN;
 
-/** Visits the numbers in a value. A field's name has `[]` for a list, `{}` for the keys of an object, and `*` for varying keys. */
+/**
+ * Calls `visit` for the numbers in a JSON value, with the path of the field that contains them. In a path, `[]` stands
+ * for the elements of an array, `{}` for the keys of an object, and `*` for any key that contains a digit.
+ */
 function walk(json: unknown, field: string, visit: Visit): void {
   if (!Number.isNaN(numberIn(json))) visit(field, [numberIn(json)]);
   else if (Array.isArray(json)) {
-    // A list can have thousands of values, so it is visited at once.
+    // An array can have thousands of values, so pass them all in one call.
     if (json.every((each) => typeof each === 'number')) visit(`${field}[]`, json);
     else for (const each of json) walk(each, `${field}[]`, visit);
   } else if (isObject(json)) {
@@ -47,7 +53,9 @@ function visitBody(body: Body, visit: Visit): void {
   for (const key in body) if (!ENVELOPE.has(key)) walk(body[key], `${String(body['type'])}.${key}`, visit);
 }
 
-/** Calls `onSend` and `onArrive` for the messages in the order of time. `messages` are in the order of sending. */
+/**
+ * Replays the sending and the arrival of `messages` in chronological order. `messages` must be in the order of sending.
+ */
 export function inOrderOfTime(
   messages: readonly SentMessage[],
   onSend: (sent: SentMessage) => void,
@@ -72,14 +80,18 @@ export function inOrderOfTime(
   arriveUntil(Infinity, Infinity);
 }
 
-/** Returns a function that lists the broadcast values in a body. `adds` has the request of each value. */
+/**
+ * Returns a function that extracts the broadcast values from a message body. `adds` maps each value to the client
+ * request that introduced it.
+ */
 export function valueReader(
   messages: readonly SentMessage[],
   adds: ReadonlyMap<number, Operation>,
 ): (body: Body) => readonly number[] {
   const sample = messages.slice(0, SAMPLE);
   const rejected = new Set<string>();
-  // A field that is rejected has made others look plausible, so they are tested again.
+  // The numbers in a rejected field were counted as received values, which may have made other fields look plausible.
+  // Repeat the test until no more fields are rejected.
   for (let before = -1; rejected.size > before;) {
     before = rejected.size;
     for (const field of implausibleFields(sample, adds, rejected)) rejected.add(field);
@@ -130,7 +142,8 @@ function implausibleFields(
     },
   );
   const implausible = [...scores].filter(([, { all, known }]) => known < PLAUSIBLE * all);
-  // A counter that lags behind the values names only values that all know. Lists that do so are acknowledgements, and stay.
+  // A sequence number that grows more slowly than the values passes the test above, but it is almost never new to the
+  // receiver, so reject such fields too. Arrays and object keys are kept, because they may acknowledge values.
   const idle = [...scores].filter(
     ([field, { all, fresh }]) => !/[\]}]$/.test(field) && fresh < ((1 - PLAUSIBLE) * all) / 5,
   );

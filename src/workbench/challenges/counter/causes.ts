@@ -1,4 +1,4 @@
-/** Names what is wrong with a sum of a small run. */
+/** Explains why a read of the counter returned a wrong sum in a small run. */
 import { includes as isOneOf, subsetSums } from '../../../common/sim/ranges.ts';
 import { type StoreCall, callsOf, hasNumber } from '../../facts/calls.ts';
 import { lossyWriteIn } from '../../facts/facts.ts';
@@ -18,7 +18,10 @@ import type { Operation, Trace } from '../../run/trace.ts';
 import { counted, listed, shown } from '../../run/words.ts';
 import { deltaOf } from './every-read.ts';
 
-/** Returns why a read did not return the sum, if the trace shows it. `sum` is that of all adds. */
+/**
+ * Returns the reason why `read` returned a wrong value, or undefined if the trace does not show it. `sum` is the sum of
+ * all adds in the run.
+ */
 export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | undefined {
   const { events, operations, isEndless } = trace;
   const value = Number(read.value);
@@ -56,7 +59,10 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | 
   return wrongAmount(calls, adds, read) ?? firstOf(missing.map((add) => whyMissing(caseOf(add))));
 }
 
-/** The read added up totals, and a node had changed one of them by an amount that nobody asked for. */
+/**
+ * Finds a node that changed a stored total by an amount that no client requested. This only applies if the result of
+ * the read is the sum of the totals that it fetched from the store.
+ */
 function wrongAmount(
   calls: readonly StoreCall[],
   adds: readonly Operation[],
@@ -88,7 +94,10 @@ function wrongAmount(
   );
 }
 
-/** Whether a stored or sent value has an add in it: each add has a bit of the sum to itself. */
+/**
+ * Whether a stored or sent value contains a total that includes the add of `delta`. The adds of a small run are
+ * distinct powers of two, so each add corresponds to one bit of a total. Numbers above `sum` cannot be totals.
+ */
 const includesAdd = (value: unknown, delta: number, sum: number): boolean =>
   hasNumber(value, (number) => number <= sum && (number & delta) !== 0);
 
@@ -97,7 +106,10 @@ const numberIn = (stored: unknown): number => (typeof stored === 'object' ? 0 : 
 const firstOf = (causes: readonly (Finding | undefined)[]): Finding | undefined =>
   causes.find((cause) => cause !== undefined);
 
-/** The read returned what another node had told, though its own node knew of this add too. */
+/**
+ * Finds a node that keeps one total for the whole cluster: it knew about the missing add, but returned exactly the
+ * total that a different node had sent it.
+ */
 function oneTotal({ read, add, events, includes }: MissingValue): Finding | undefined {
   const heard = peerMessagesTo(events, read.node, 0, read.completed.index);
   const totalIn = (event: MessageEvent): number | undefined => {
@@ -120,7 +132,10 @@ function oneTotal({ read, add, events, includes }: MissingValue): Finding | unde
   );
 }
 
-/** A node that knew of the add got an older message about the adding node. */
+/**
+ * Finds a node that knew about the missing add, but then received a message with an older total that did not include
+ * it.
+ */
 function outOfOrder({ read, add, events, includes }: MissingValue): Finding | undefined {
   const isOwn = read.node === add.node;
   const heard = peerMessagesTo(events, read.node, isOwn ? add.invoked.index : 0, read.completed.index).filter(
@@ -129,7 +144,7 @@ function outOfOrder({ read, add, events, includes }: MissingValue): Finding | un
   );
   const first = heard.find((event) => includes(contentOf(event)));
   if (first === undefined && !isOwn) return undefined;
-  // Other messages need not have totals in them.
+  // Only compare messages of the same type, because other types may not contain totals at all.
   const last = heard.findLast((event) => first === undefined || typeOf(event) === typeOf(first));
   if (last === undefined || includes(contentOf(last))) return undefined;
   return because(
@@ -141,7 +156,10 @@ function outOfOrder({ read, add, events, includes }: MissingValue): Finding | un
   );
 }
 
-/** The read asked a node that did not answer. */
+/**
+ * Finds a read during which a message to the node with the missing add was lost, so that this node's total was left
+ * out.
+ */
 function silent({ events, read, add }: MissingValue): Finding | undefined {
   const asked = peerMessagesFrom(events, read.node, read.invoked.index, read.completed.index).find(
     ({ delivery }) => delivery.message.dest === add.node && delivery.receivedMs === undefined,
@@ -154,7 +172,10 @@ function silent({ events, read, add }: MissingValue): Finding | undefined {
   );
 }
 
-/** The sum is too large, because of this add. */
+/**
+ * Explains how the given add was counted more than once: the node repeated a write whose reply was lost, or it sent the
+ * add to another node repeatedly.
+ */
 function countedTwice(missing: MissingValue): Finding | undefined {
   const { add, read, calls, events, includes } = missing;
   const { node } = add;
@@ -198,7 +219,10 @@ function countedTwice(missing: MissingValue): Finding | undefined {
   );
 }
 
-/** The reading node had the add from several messages, and asked nobody. */
+/**
+ * Finds a node that received the same add in several messages, or got its own add back, and then answered the read from
+ * memory.
+ */
 function receivedTwice({ read, add, calls, events, includes }: MissingValue): Finding | undefined {
   const { node, invoked, completed } = read;
   if (calls.some((call) => call.node === node && isWithin(read, call.at))) return undefined;

@@ -1,4 +1,4 @@
-/** Challenge 4: a grow-only counter. */
+/** Defines challenge 4, the grow-only counter. */
 import type { Random } from '../../../common/runtime/random.ts';
 import { below } from '../../../common/sim/random.ts';
 import { isBetweenNodes } from '../../hosts/addresses.ts';
@@ -15,7 +15,9 @@ import { checkFinalReads } from './final-reads.ts';
 import { negativeAddWarnings } from './negative-adds.ts';
 import { sharedKeys } from './shared-key.ts';
 
-/** Larger sums would have as many digits as ids. */
+/**
+ * How many different powers of two the adds of a plan use. With more, stories would mistake large sums for random ids.
+ */
 const BITS = 18;
 
 export const counter = challenge({
@@ -29,7 +31,10 @@ export const counter = challenge({
   course: { rate: 100, seconds: 20, hasPartitions: true },
   requests: {
     add: {
-      /** Each of the first has a bit of the sum to itself, unless its amount is given, so a wrong sum tells which are missing. */
+      /**
+       * Unless the plan gives an amount, the first `BITS` adds use distinct powers of two, so a wrong sum shows exactly
+       * which of them were lost.
+       */
       fields([amount, ...more], nth) {
         if (amount === undefined) return { delta: 2 ** ((nth % BITS) + 1) };
         return more.length === 0 && /^\d{1,4}$/.test(amount) ? { delta: Number(amount) } : undefined;
@@ -44,19 +49,19 @@ export const counter = challenge({
   },
   generator,
   /**
-   * In programs with a leader, that is mostly n0, so an add elsewhere takes more messages. Two clients at one node come
-   * last, since Maelstrom has them only with `--concurrency`.
+   * The leader, if a program has one, is usually n0, so an add at n1 takes a different code path. The plan with two
+   * clients at one node comes last, because Maelstrom only does that with `--concurrency`.
    */
   first: ['add n0', 'add n1', 'add n0, add n1', 'add n0 + add n1', 'add n0 + add n0'],
   afterStart: 'rest, add n0, add n1, add n2, add n0',
   plans: {
     required: [
-      // What was told before the add arrives after it.
+      // A message that n0 sent before the add is delayed until after the add.
       'delay-told, wait n0, add n0',
       'read n1, add n0, add n0, add n1, add n0, add n2, add n0 + add n1 + add n2',
-      // Equal amounts: the store then holds what a node wanted to write, though another wrote it.
+      // With equal amounts, the store holds the value that one node wanted to write, although the other node wrote it.
       'add 2 n0 + add 2 n1',
-      // The partition lasts until n0 has told of its add, which a timer may do.
+      // The partition lasts until n0 has sent a message about its add, which it may do from a timer.
       'partition n0, add n0 + wait n0',
     ],
     strict: [
@@ -70,14 +75,15 @@ export const counter = challenge({
   variations: {
     required: [
       { f: 'lose', plan: 'add n1', isHit: isBetweenNodes },
-      // Latencies vary with `--latency-dist`, and a total can overtake a smaller one. A swap is refused then.
+      // With `--latency-dist`, a message or write with a new total can overtake one with an older total. A cas is not
+      // delayed, because the store would reject it if it arrived out of order.
       {
         f: 'delay',
         plan: 'add n0 + add n0',
         isHit: (message) => isBetweenNodes(message) || message.body['type'] === 'write',
       },
     ],
-    // A partition can lose messages between nodes, but no answer of a store.
+    // Maelstrom's partitions never lose the reply of a store, so this fault can only produce a warning.
     faults: [
       {
         f: 'lose',
@@ -112,7 +118,10 @@ export const counter = challenge({
   wasteIn: async (run, simulate) => [...sharedKeys(run.trace), ...(await comparedWithBest(run, simulate))],
 });
 
-/** Words the findings of the same two checkers for a whole run, where adds can be negative and have no bit to themselves. */
+/**
+ * Reports the results of the final-read check and the every-read check for a run of `test`. The violations from `check`
+ * are not suitable for that, because they assume positive adds that are distinct powers of two.
+ */
 function review({ trace, options }: WholeRun): Review {
   const operations = trace.operations.filter(({ extra }) => !extra);
   const { problems, acceptable, reads } = checkFinalReads(operations);
@@ -137,16 +146,19 @@ function review({ trace, options }: WholeRun): Review {
   };
 }
 
-/** How often a client asks again on a slow network. */
+/** How many times a client tries each of the strict check's closing requests when the network is slow. */
 const MAX_TRIES = 10;
 
 /**
- * Draws reads and adds of −5 to 4 in equal shares. For g-counter, negative adds are skipped, so there are two reads for each add,
- * and a fifth of the adds add 0. For the strict check, every client adds and reads once more at the very end.
+ * Generates Maelstrom's counter workload: reads and adds are equally likely, and deltas range from -5 to 4. For
+ * g-counter, negative adds are skipped, which leaves two reads for each add, and a fifth of the adds have a delta of 0.
+ * For the strict check, every client adds and reads once more at the very end.
  */
 function generator(options: RunOptions, random: Random): Script {
   const isWell = (session: Session): boolean => session.isWell;
-  /** Sends a request that has to succeed, on a slow network in one of several tries. */
+  /**
+   * Sends a request from each session. On a slow network, sessions whose request fails retry up to `MAX_TRIES` times.
+   */
   const askWithRetries = async (sessions: readonly Session[], f: string, fields: Fields): Promise<void> => {
     let left = sessions;
     for (let tries = isSlow(options) ? MAX_TRIES : 1; tries > 0; tries--) {
@@ -164,7 +176,8 @@ function generator(options: RunOptions, random: Random): Script {
     },
     final: ({ ask }) => ask('read', {}, { final: true }),
     async extra(sessions) {
-      // A client that had no answer has shown enough.
+      // Skip clients whose last request failed, because that failure is already reported. On a slow network, they try
+      // again.
       const asking = isSlow(options) ? sessions : sessions.filter(isWell);
       await askWithRetries(asking, 'add', { delta: 1 });
       await askWithRetries(asking.filter(isWell), 'read', {});

@@ -1,36 +1,49 @@
 /**
- * Checks every read of a run: the strict check.
+ * Implements the strict check for counters, which checks every read of a run.
  *
- * Maelstrom demands of the final reads that they return all acknowledged adds plus some of the unknown ones
- * (final-reads.ts). This check demands it of *every* read, counting only what was possible at its time:
- *   1. it includes every add acknowledged before it began;
- *   2. it includes no add invoked after it ended, none that definitely failed, and none twice;
- *   3. it is not less than any read that ended before it began, plus the adds invoked and acknowledged in between.
- * And every final operation must succeed; on a slow network, only those that clients have tried again and again.
+ * Maelstrom only checks the final reads: they must return the sum of all acknowledged adds, plus any of the adds with
+ * an unknown outcome (see final-reads.ts). The strict check applies this to every read, based on what was possible at
+ * that time:
+ * 1. The read includes every add that was acknowledged before the read began.
+ * 2. It includes no add that was invoked after the read ended, no add that definitely failed, and no add twice.
+ * 3. It returns at least as much as any read that ended before it began, plus the adds that were both invoked and
+ *    acknowledged in between.
+ *
+ * In addition, every final operation must succeed. On a slow network, this only applies to the operations that clients
+ * have retried several times.
  */
 import { formatRanges, includes, type Ranges, shifted, withOptional } from '../../../common/sim/ranges.ts';
 import type { Operation } from '../../run/trace.ts';
 import type { Problem } from '../challenge.ts';
 
-/** What an add adds; 0 for a read. */
+/** Returns the delta of an add, or 0 for a read. */
 export const deltaOf = ({ fields }: Operation): number => Number(fields['delta'] ?? 0);
 
-/** What a read returned; undefined for an add, and for a read that failed. */
+/** Returns the result of a read, or undefined if the operation is an add or a failed read. */
 export const sumOf = ({ value }: Operation): number | undefined =>
   typeof value === 'number' ? value : undefined;
 
 export interface ReadProblem extends Problem {
   readonly kind: 'misses' | 'exceeds' | 'no sum' | 'goes back' | 'unanswered';
-  /** The values that the read could have returned, as far as adds go; none if it is unanswered. */
+  /**
+   * The values that the read could correctly have returned, considering only the adds and not earlier reads. Empty if
+   * the operation was not answered.
+   */
   readonly allowed: Ranges;
-  /** For a read that goes back: the earlier read, and the least that follows from it. */
+  /**
+   * Set if the read returned less than an earlier read implies. Holds that earlier read and the minimum that follows
+   * from it.
+   */
   readonly earlier?: { readonly read: Operation; readonly atLeast: number };
 }
 
 export const isReadProblem = (problem: Problem | undefined): problem is ReadProblem =>
   problem !== undefined && 'allowed' in problem;
 
-/** Returns the problems. `growOnly`: no add is negative, so reads must never go back. */
+/**
+ * Returns the problems with all reads of a run. `growOnly` means that no add is negative, so a read must never return
+ * less than an earlier one. `isSlow` means that the network is so slow that an ordinary final read may time out.
+ */
 export function checkEveryRead(
   operations: readonly Operation[],
   growOnly = true,
@@ -42,18 +55,21 @@ export function checkEveryRead(
   ];
 }
 
-/** A read that has begun, with the state at its beginning and the adds acknowledged since. */
+/** The state that is tracked for a read while it is in progress. */
 interface ReadUnderWay {
-  /** The sum of all adds acknowledged before it began. */
+  /** The sum of all adds that were acknowledged before the read began. */
   readonly acknowledged: number;
-  /** The least that it can correctly return, and the earlier read from which that follows. */
+  /**
+   * The smallest value that the read may return, given earlier reads. `minimumSetBy` is the earlier read that sets this
+   * bound.
+   */
   readonly minimum: number;
   readonly minimumSetBy: Operation | undefined;
-  /** The deltas acknowledged since. */
+  /** The deltas of the adds that have been acknowledged since the read began. */
   readonly concurrent: number[];
 }
 
-/** Goes through the history once, event by event. */
+/** Checks all reads in a single pass over the start and end of every operation, in chronological order. */
 function checkReads(operations: readonly Operation[], minimum: MinimumRead | undefined): ReadProblem[] {
   const problems: ReadProblem[] = [];
   let acknowledged = 0;
@@ -87,7 +103,7 @@ function checkReads(operations: readonly Operation[], minimum: MinimumRead | und
     if (known === undefined || value === undefined) return;
     const pending = known.concurrent;
     for (const add of unacknowledged) pending.push(deltaOf(add));
-    // Most reads have none or all of the pending adds, and need no list of the possible sums.
+    // Most reads include either none or all of the pending adds. For those, we can skip computing all possible sums.
     const gain = value - known.acknowledged;
     const isPlain = gain === 0 || gain === pending.reduce((sum, delta) => sum + delta, 0);
     if (!isPlain || value < known.minimum) {
@@ -99,7 +115,7 @@ function checkReads(operations: readonly Operation[], minimum: MinimumRead | und
     minimum?.readEnded(read);
   };
 
-  /** The operations by the indexes of their moments: no two moments share one. */
+  /** A sparse array that maps the event index of each start and end to its operation. Event indexes are unique. */
   const events: Operation[] = [];
   for (const operation of operations) {
     const { f, outcome, invoked, completed } = operation;
@@ -115,7 +131,7 @@ function checkReads(operations: readonly Operation[], minimum: MinimumRead | und
   return problems;
 }
 
-/** Returns what is wrong with `value`, or undefined. */
+/** Returns what is wrong with a read that returned `value`, or undefined if the value is correct. */
 function problemWith(
   value: number,
   allowed: Ranges,
@@ -175,12 +191,14 @@ function describe(read: Operation): string {
 const seconds = (timeMs: number): string => (timeMs / 1000).toFixed(3);
 
 /**
- * The least that a read of a counter which only grows may return, given the reads that ended before it began: for
- * each of them, what it returned plus every add that was invoked after it ended and has been acknowledged since.
+ * Tracks the smallest value that a new read of a grow-only counter may return. Each finished read sets a lower bound:
+ * its result, plus every add that was invoked after it ended and has since been acknowledged. The minimum is the
+ * highest of these bounds.
  *
- * Only the reads that can still decide are kept. An add counts on top of all reads that ended before it was invoked,
- * so a read drops out once an earlier one has caught up with it. The kept reads ascend with time and are stored as
- * differences, so that an add changes only two of them.
+ * Only the reads that can still set the minimum are kept. An add raises the bounds of all reads that ended before it
+ * was invoked, so an earlier read gains at least as much as a later one, and the later read can be dropped once the
+ * earlier bound has caught up. The remaining bounds increase with time. Each is stored as its difference from the
+ * previous bound (`gain`), so an add only has to update a few entries.
  */
 class MinimumRead {
   readonly #ended: { readonly read: Operation; gain: number }[] = [];
@@ -191,7 +209,7 @@ class MinimumRead {
     return this.#value;
   }
 
-  /** The read that sets the minimum; undefined while none has returned more than 0. */
+  /** The read that sets the minimum, or undefined if no read has returned more than 0 yet. */
   get setBy(): Operation | undefined {
     return this.#ended.at(-1)?.read;
   }
@@ -211,7 +229,8 @@ class MinimumRead {
     if (first === undefined || next === 0) return;
     first.gain += delta;
     this.#value += delta;
-    // Reads from `next` on may have counted this add already, so it does not raise them.
+    // The reads from index `next` on ended after this add was invoked, so they may include it already. Their bounds
+    // must not rise, so take the delta back out of their gains.
     for (let excess = delta; excess > 0;) {
       const later = this.#ended[next];
       if (later === undefined) return;

@@ -1,8 +1,8 @@
 /**
- * Compares a correct node's messages and latency with the shipped node's.
+ * Compares the messages and latency of a user's correct counter with those of this project's node, `bin/g-counter`.
  *
- * The shipped node is simulated with the same options. Only nodes that use a service are compared: how much gossiping
- * nodes send depends on time, not on operations.
+ * Our node is simulated with the same options. Only programs that use a store are compared, because the number of
+ * messages that a gossiping program sends depends on time rather than on the number of operations.
  */
 import { silent } from '../../../common/runtime/log.ts';
 import { counterNodeDefaults, createCounterNode } from '../../../node/options.ts';
@@ -16,15 +16,21 @@ import { counted } from '../../run/words.ts';
 import { median, type Simulate, type Summary } from '../challenge.ts';
 
 const MIN_MESSAGES_RATIO = 1.5;
-/** A smaller difference hardly costs anything. */
+/** A program must also send at least this many more messages per operation before it is reported. */
 const MIN_EXTRA_MESSAGES = 1;
 const MIN_EXTRA_ROUND_TRIPS = 1;
-/** With less latency, parallel requests cannot be told from sequential ones. */
+/**
+ * Round trips are only counted if the network latency is at least this high. Below it, parallel and sequential requests
+ * look the same.
+ */
 const LEAST_LATENCY_MS = 5;
-/** Bounds the time of the comparison, which grows with the number of operations and of nodes. */
+/** Limits the simulated run to this product of operations and nodes, so that the comparison stays quick. */
 const OPERATIONS_BY_NODES = 6000;
 
-/** Resolves with a cause if the node needs noticeably more. */
+/**
+ * Resolves with a `far-from-best` finding if the program needs clearly more messages or round trips than our node does,
+ * and with an empty array otherwise.
+ */
 export async function comparedWithBest(run: Summary, simulate: Simulate): Promise<Finding[]> {
   if (!isComparable(run)) return [];
   const { options } = run;
@@ -45,7 +51,10 @@ export async function comparedWithBest(run: Summary, simulate: Simulate): Promis
   return [because('far-from-best', evidence)];
 }
 
-/** Faults that cut a node off from the store decide more than its design does. */
+/**
+ * Whether a run is suitable for the comparison: it is valid, uses a store, and has no faults other than partitions.
+ * Other faults affect the figures more than the program's design does.
+ */
 const isComparable = ({ trace, options, isValid }: Summary): boolean =>
   isValid &&
   trace.operations.some(({ outcome, extra }) => outcome === 'ok' && !extra) &&
@@ -68,7 +77,10 @@ const shippedNode =
       log: silent,
     });
 
-/** Returns the messages between servers per operation, and the round trips of the median add and read. */
+/**
+ * Returns the number of messages between servers per operation, and the median number of round trips for an add and for
+ * a read.
+ */
 function figuresOf({
   trace,
   options,
@@ -81,7 +93,10 @@ function figuresOf({
   return { messages: messagesPerOperation, add: medianOf('add'), read: medianOf('read') };
 }
 
-/** Counts the round trips, one after the other, that a node needed for each operation of a type. Adding 0 needs none. */
+/**
+ * For each operation of the given type at `node`, counts the sequential round trips that the node made before it
+ * replied. Adds of 0 are skipped, because they need none.
+ */
 function roundTrips(node: string, type: string, { events }: Trace): number[] {
   const { exchanges } = messagesOf(events);
   const asked = exchanges.filter(({ request }) => request.src === node);

@@ -11,11 +11,11 @@ import { deltaOf } from './every-read.ts';
 
 export interface FinalReads {
   readonly reads: readonly Operation[];
-  /** The sums that they can correctly return. */
+  /** The sums that a final read may correctly return. */
   readonly acceptable: Ranges;
-  /** The reads that returned something else. */
+  /** The final reads whose result is not in `acceptable`. */
   readonly wrong: readonly Operation[];
-  /** One sentence for each of these. */
+  /** One sentence for each read in `wrong`. */
   readonly problems: readonly string[];
 }
 

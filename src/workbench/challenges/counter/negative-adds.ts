@@ -1,17 +1,18 @@
 /**
- * Notices nodes that refuse negative adds under the workload pn-counter.
+ * Detects nodes that refuse all negative adds in the pn-counter workload.
  *
- * Such a run can be valid, since a refused add need not show in any read. So users must be told.
+ * Such a run can still be valid, because a refused add does not have to appear in any read. Without a warning, the user
+ * would believe that decrements work.
  */
 import type { Operation } from '../../run/trace.ts';
 import { deltaOf } from './every-read.ts';
 
-/** How many refusals in a row are no coincidence. */
+/** The warning is printed after this many negative adds have been refused and none has succeeded. */
 const ENOUGH = 3;
 
 /**
- * Returns a function to call with each completed operation. It calls `say` at most once, when the node has refused
- * enough.
+ * Returns a function that must be called with each completed operation. That function calls `say` with a warning, at
+ * most once, if the first few negative adds are all refused.
  */
 export function watchNegativeAdds(say: (text: string) => void): (operation: Operation) => void {
   let refused = 0;

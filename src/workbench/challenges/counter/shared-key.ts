@@ -1,4 +1,4 @@
-/** Finds nodes that disturb each other with swaps of one key. */
+/** Detects contention: several nodes use compare-and-swap on the same key, so that many attempts fail. */
 import { errorCodes } from '../../../common/error-codes.ts';
 import { type Finding, keyName } from '../../causes/causes.ts';
 import { type Exchange, listIn, messagesOf } from '../../facts/messages.ts';
@@ -6,7 +6,10 @@ import type { Trace } from '../../run/trace.ts';
 import { counted, listed } from '../../run/words.ts';
 
 const REFUSED = errorCodes['precondition-failed'].code;
-/** Some refusals are normal: seq-kv may judge a swap by an old state. */
+/**
+ * Contention is only reported if at least `MANY` attempts, and at least the fraction `MANY_SHARE` of all attempts, were
+ * rejected. A few rejections are normal, because seq-kv can return stale values.
+ */
 const MANY = 5;
 const MANY_SHARE = 0.2;
 
@@ -14,7 +17,7 @@ export function sharedKeys({ events, nodeIds }: Trace): Finding[] {
   const byKey = new Map<string, Exchange[]>();
   for (const exchange of messagesOf(events).exchanges) {
     const { src, dest, body } = exchange.request;
-    // Nodes that ask each other can share a key, with one of them swapping for many.
+    // Nodes that talk to each other may have a leader that updates the shared key for all of them, so report nothing.
     if (nodeIds.includes(src) && nodeIds.includes(dest)) return [];
     if (body['type'] === 'cas') listIn(byKey, `${keyName(body['key'])} in ${dest}`).push(exchange);
   }

@@ -1,4 +1,4 @@
-/** Names why the log of a small run lost a message, has two at one place, or returns them out of order. */
+/** Explains why a log lost a message, gave two messages the same offset, or returned messages out of order. */
 import type { Message } from '../../../common/message.ts';
 import { type StoreCall, callsOf, hasNumber, hasSameKey } from '../../facts/calls.ts';
 import { type Finding, keyName } from '../../causes/causes.ts';
@@ -17,7 +17,7 @@ const hasMessage = (json: unknown, { fields }: Operation): boolean =>
 const sendsTo = ({ operations }: Trace, key: string): readonly Operation[] =>
   operations.filter((operation) => operation.f === 'send' && keyOf(operation) === key);
 
-/** A poll returned all pairs of a key the other way round. */
+/** Finds a poll that returned every entry of `key` as [message, offset] instead of [offset, message]. */
 export function whySwapped(trace: Trace, key: string): Finding | undefined {
   const sends = sendsTo(trace, key);
   const isSent = (at: unknown, message: unknown): boolean =>
@@ -37,11 +37,11 @@ export function whySwapped(trace: Trace, key: string): Finding | undefined {
   );
 }
 
-/** A node read the message in a store for a final poll, and did not return it. */
+/** Finds a node that fetched the message of `send` from a store during a final poll, but did not return it. */
 export function whyDropped(trace: Trace, send: Operation): Finding | undefined {
   const { events, operations } = trace;
   const { msg } = send.fields;
-  // In a store, a small message looks like an offset, or like a message of another key.
+  // Messages are numbers. If this one equals an offset or another message, finding it in a stored value proves nothing.
   const isAmbiguous = operations.some(
     (other) =>
       other.f === 'send' &&
@@ -64,7 +64,10 @@ export function whyDropped(trace: Trace, send: Operation): Finding | undefined {
   };
 }
 
-/** The node that took a message returns nothing when it is asked from a lower offset that no send got. */
+/**
+ * Finds a poll that only works from an exact offset: the node that accepted `send` returned nothing when it was polled
+ * from a lower offset at which there is no message.
+ */
 export function whyStuckAtHole(trace: Trace, send: Operation): Finding | undefined {
   const key = keyOf(send);
   const poll = succeeded(trace.operations, 'poll').findLast(({ final, node }) => final && node === send.node);
@@ -75,7 +78,10 @@ export function whyStuckAtHole(trace: Trace, send: Operation): Finding | undefin
   return { id: 'needs-exact-offset', evidence, operations: [poll] };
 }
 
-/** Operations at different nodes contradict each other, and the nodes share nothing. */
+/**
+ * Finds nodes that each keep their own log: the contradicting operations in `involved` went to different nodes, and no
+ * node ever contacted a store or another node.
+ */
 export function whySeparateLogs({ events }: Trace, involved: readonly Operation[]): Finding | undefined {
   const isApart = new Set(involved.map(({ node }) => node)).size > 1;
   if (!isApart || events.some(isPeerMessage) || callsOf(events).length > 0) return undefined;
@@ -83,7 +89,10 @@ export function whySeparateLogs({ events }: Trace, involved: readonly Operation[
   return { id: 'own-logs', evidence };
 }
 
-/** A node overwrote what it had not read, or read an old state, while it worked on the log of a key. */
+/**
+ * Finds a race in a store: during a send to `key`, a node overwrote a value that it had not read, or a node got a stale
+ * value from seq-kv.
+ */
 export function whyRaced(trace: Trace, key: string): Finding | undefined {
   const calls = callsOf(trace.events);
   const sends = sendsTo(trace, key);
@@ -99,7 +108,7 @@ export function whyRaced(trace: Trace, key: string): Finding | undefined {
     );
     const last = before.findLast(({ written }) => written !== undefined);
     if (last === undefined || isForCommits(call)) return false;
-    // A node may remember what it wrote for an earlier request.
+    // A node does not need to read a value that it wrote itself for an earlier request, because it may remember it.
     if (last.node === call.node && !during.some((send) => isWithin(send, last.at))) return false;
     return !before.some(({ node, type, at }) => node === call.node && type === 'read' && at > last.at);
   });
@@ -133,14 +142,17 @@ export function whyRaced(trace: Trace, key: string): Finding | undefined {
   );
 }
 
-/** A poll returned the message of a send that had ended with a definite error. */
+/** Returns the finding for a send that failed with a definite error, although a poll later returned its message. */
 export function whyRefused(send: Operation): Finding {
   const code = send.failure?.kind === 'error' ? ` (code ${shown(send.failure.reply['code'])})` : '';
   const evidence = `${send.node} answered the send with a definite error${code}, which means that it had no effect, but ${nameOf(send)} was stored.`;
   return { id: 'refused-but-stored', evidence };
 }
 
-/** Names why answers disagree about an offset or a message of a key. `involved` are these answers, and the sends behind them. */
+/**
+ * Explains why an offset of `key` has two messages, or a message has two offsets. `involved` are the operations that
+ * contradict each other, including the sends of those messages.
+ */
 export function whyTwice(trace: Trace, key: string, involved: readonly Operation[]): Finding | undefined {
   const sends = involved.filter(({ f }) => f === 'send');
   const polls = succeeded(trace.operations, 'poll');
@@ -180,11 +192,11 @@ const offsetsOf = (polls: readonly Operation[], send: Operation): number[] => [
   ),
 ];
 
-/** A log has the message twice, or once at another offset than its send answered. */
+/** Finds a message that is in the log twice, or that is at a different offset than the one that its send returned. */
 function whyMisplaced({ events }: Trace, polls: readonly Operation[], send: Operation): Finding | undefined {
   const { node, outcome, value, invoked, completed } = send;
   const finals = polls.filter(({ final }) => final);
-  // The final polls of a node return its log in parts.
+  // A node may return its log in several parts, so the final polls of each node are also examined together.
   const views = [
     ...polls.map((poll) => [poll]),
     ...finals.map((poll) => finals.filter((other) => other.node === poll.node)),
@@ -203,7 +215,10 @@ function whyMisplaced({ events }: Trace, polls: readonly Operation[], send: Oper
   return { id: 'wrong-offset', evidence };
 }
 
-/** A poll left out the message of `send`, which had not been sent, or not reached a store or the polled node yet. */
+/**
+ * Explains why `poll` skipped `offset`, which belongs to `send`. At the time of the poll, the message had not been sent
+ * yet, or had not yet reached the store or the polled node.
+ */
 export function whySkipped(
   trace: Trace,
   poll: Operation,
@@ -222,7 +237,8 @@ export function whySkipped(
     ({ at, held, written }) =>
       at > send.invoked.index && hasMessage(written, send) && !hasMessage(held, send),
   );
-  // The counter of offsets may equal a small message. It is written first.
+  // The stored offset counter can equal the message by coincidence. The counter is written first, so take the last
+  // match.
   const stored = writes.findLast(({ at }) => isWithin(send, at)) ?? writes[0];
   if (stored !== undefined && stored.at > poll.invoked.index)
     return because('was not stored yet', stored.request);

@@ -1,7 +1,8 @@
 /**
- * Finds what Jepsen's Kafka checker refuses in logs, under its names.
+ * Checks the log challenge for the anomalies that Jepsen's Kafka checker reports, and uses the same names for them.
  *
- * Offsets can have gaps of any size, so they count by their rank among the offsets of their key that anybody was told of.
+ * Offsets do not have to be consecutive. A poll therefore only skips an offset if some reply in the run shows that
+ * there is a message at that offset.
  */
 import { isObject } from '../../../common/runtime/json.ts';
 import { listIn } from '../../facts/messages.ts';
@@ -27,15 +28,21 @@ import {
 } from './causes.ts';
 import { entriesOf, type LogEntry, fromOf, keyOf, keysIn } from './entries.ts';
 
-/** All that the answers of a run say of one key. Messages stand as keys of maps. */
+/**
+ * Everything that the replies of a run reveal about the log of one key. Where a message is the key of a map, it is
+ * converted with `mapKey`.
+ */
 interface Log {
-  /** The first message that was named for each offset, and the other way round. */
+  /**
+   * The first message that any reply reported for each offset. `offsetOf` is the first offset reported for each
+   * message.
+   */
   readonly messageAt: Map<number, unknown>;
   readonly offsetOf: Map<unknown, number>;
-  /** The operations that named them. */
+  /** The operation that first reported each offset. `sourceOfMessage` is the same for each message. */
   readonly sourceOfOffset: Map<number, Operation>;
   readonly sourceOfMessage: Map<unknown, Operation>;
-  /** The send of each message, whatever its outcome. */
+  /** The send operation of each message, including sends that failed. */
   readonly sendOf: Map<unknown, Operation>;
   readonly polled: Set<unknown>;
   highestPolled: number;
@@ -57,7 +64,7 @@ function logIn(logs: Logs, key: string): Log {
   return log;
 }
 
-/** The send of the message that was first named for an offset. */
+/** Returns the send of the message that was first reported at offset `at`, or undefined if there is none. */
 const sendAt = ({ sendOf, messageAt }: Log, at: number | undefined): Operation | undefined =>
   at === undefined ? undefined : sendOf.get(mapKey(messageAt.get(at)));
 
@@ -73,7 +80,10 @@ export function* anomaliesInLog(trace: Trace): Iterable<Violation> {
   yield* sendsOutOfOrder(trace);
 }
 
-/** Fills `logs`. Yields answers that name another message for an offset, or another offset for a message, than an earlier one. */
+/**
+ * Records all sends and polls in `logs`. Yields a violation if a reply contradicts an earlier one, by reporting a
+ * different message for an offset or a different offset for a message.
+ */
 function* conflictingOffsets(trace: Trace, logs: Logs): Iterable<Violation> {
   const reported = new Set<string>();
   for (const operation of trace.operations) {
@@ -99,7 +109,7 @@ function* conflictingOffsets(trace: Trace, logs: Logs): Iterable<Violation> {
         const otherAt = log.offsetOf.get(name);
         const isTaken = !isEqual(other, message);
         if (!isTaken && otherAt === at) continue;
-        // Every later poll would show the same again.
+        // Report each offset only once, because every later poll would show the same conflict.
         if (reported.has(`${key} ${at}`)) continue;
         reported.add(`${key} ${at}`);
         const others = isTaken
@@ -122,7 +132,10 @@ function* conflictingOffsets(trace: Trace, logs: Logs): Iterable<Violation> {
   }
 }
 
-/** Yields polls whose offsets do not ascend. They come first, since they also seem to skip offsets. */
+/**
+ * Yields a violation for each poll whose offsets are not strictly increasing. This check runs before `badPolls`, which
+ * would describe such a poll less clearly, as skipping offsets.
+ */
 function* pollsOutOfOrder(trace: Trace, logs: Logs): Iterable<Violation> {
   for (const operation of succeeded(trace.operations, 'poll')) {
     for (const key of keysIn(operation)) {
@@ -148,7 +161,10 @@ function* pollsOutOfOrder(trace: Trace, logs: Logs): Iterable<Violation> {
   }
 }
 
-/** Yields polls that go back or leave something out: since the client's last poll, or within their answer (`int-`). */
+/**
+ * Yields a violation for each poll that starts below the requested offset or skips a message. A skip within one reply
+ * is called `int-poll-skip`, and a skip between two polls of a client is called `poll-skip`.
+ */
 function* badPolls(trace: Trace, logs: Logs): Iterable<Violation> {
   const { operations } = trace;
   const successors = new Map<string, Map<number, number | undefined>>();
@@ -156,7 +172,7 @@ function* badPolls(trace: Trace, logs: Logs): Iterable<Violation> {
     const offsets = [...messageAt.keys()].toSorted((a, b) => a - b);
     successors.set(key, new Map(offsets.map((at, rank) => [at, offsets[rank + 1]])));
   }
-  // A client goes on behind the last offset that it got, so that offset leads to its previous poll.
+  // A client polls from its last offset plus 1, so its previous poll can be looked up by node, key and last offset.
   const endedAt = new Map<string, Operation>();
   for (const operation of succeeded(operations, 'poll')) {
     for (const key of keysIn(operation)) {
@@ -178,7 +194,7 @@ function* badPolls(trace: Trace, logs: Logs): Iterable<Violation> {
           whyFromReplies: () => whyAsText(operation, from, got),
         };
       }
-      // A client that begins at 0 may miss what comes before its first message: no offset is followed from −1.
+      // Offset -1 has no successor, so a poll from 0 may start at any message without counting as a skip, as in Jepsen.
       const afterLast = (index: number): number =>
         successors.get(key)?.get(got[index - 1] ?? from - 1) ?? Infinity;
       const gaps = got.flatMap((at, index) => (afterLast(index) < at ? [index] : []));
@@ -203,7 +219,7 @@ function* badPolls(trace: Trace, logs: Logs): Iterable<Violation> {
   }
 }
 
-/** Yields acknowledged messages that no poll returned, not even a final one. */
+/** Yields a violation for each acknowledged message that no poll returned, not even a final one. */
 function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
   const { operations } = trace;
   const polls = succeeded(operations, 'poll');
@@ -230,7 +246,7 @@ function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
   }
 }
 
-/** Yields the first poll that returns each message whose send was refused for good. */
+/** Yields a violation for each message that a poll returned although its send had failed with a definite error. */
 function* refusedButPolled({ operations }: Trace, logs: Logs): Iterable<Violation> {
   const refused = new Map<string, Operation>();
   for (const send of operations)
@@ -258,7 +274,7 @@ function* refusedButPolled({ operations }: Trace, logs: Logs): Iterable<Violatio
   }
 }
 
-/** Yields sends that got a lower offset than the same client's send before. */
+/** Yields a violation for each send that got a lower offset than the same client's previous send to that key. */
 function* sendsOutOfOrder({ operations }: Trace): Iterable<Violation> {
   const lastSends = new Map<number, Map<string, Operation>>();
   for (const operation of operations) {
@@ -266,7 +282,7 @@ function* sendsOutOfOrder({ operations }: Trace): Iterable<Violation> {
     if (outcome !== 'ok') continue;
     const own = lastSends.get(process) ?? new Map<string, Operation>();
     lastSends.set(process, own);
-    // Jepsen forgets the keys that a client is not assigned to any more.
+    // A `list` assigns the client a new set of keys. As in Jepsen, its earlier sends to other keys are then forgotten.
     if (f === 'list')
       for (const key of own.keys()) if (![fields['keys']].flat().includes(key)) own.delete(key);
     if (f !== 'send') continue;
@@ -278,7 +294,10 @@ function* sendsOutOfOrder({ operations }: Trace): Iterable<Violation> {
   }
 }
 
-/** Finds what Maelstrom overlooks: in the end every node returns all messages, and lists return what was committed. */
+/**
+ * Checks two properties that Maelstrom does not: every node eventually returns all messages, and
+ * `list_committed_offsets` returns offsets that were committed.
+ */
 export function* overlookedInLog(trace: Trace): Iterable<Violation> {
   const { operations } = trace;
   const finals = new Map<string, Operation[]>();
@@ -306,7 +325,10 @@ export function* overlookedInLog(trace: Trace): Iterable<Violation> {
   yield* forgottenCommits(operations);
 }
 
-/** Clients commit side by side, so after the first commit of a key, a list may return any offset that one of them has sent. */
+/**
+ * Yields a violation if `list_committed_offsets` returns an offset that no client has committed, after a commit of that
+ * key was acknowledged. Clients commit concurrently, so the offset of any commit is accepted, not just the latest.
+ */
 function* forgottenCommits(operations: readonly Operation[]): Iterable<Violation> {
   const firstSent = new Map<string, number>();
   const firstAcknowledged = new Map<string, Operation>();
@@ -322,7 +344,7 @@ function* forgottenCommits(operations: readonly Operation[]): Iterable<Violation
     for (const key of [list.fields['keys']].flat().map(String)) {
       const commit = firstAcknowledged.get(key);
       if (commit === undefined || commit.completed.index > list.invoked.index) continue;
-      // Without an entry, clients begin at 0.
+      // Clients treat a missing entry as offset 0.
       const offset = isObject(list.value) ? Number(list.value[key] ?? 0) : 0;
       if ((firstSent.get(`${key} ${offset}`) ?? Infinity) < list.completed.index) continue;
       const hasEntry = isObject(list.value) && list.value[key] !== undefined;

@@ -1,8 +1,8 @@
-/** Reads the entries of a log out of polls. */
+/** Provides accessors for the keys, offsets and entries in the requests and replies of the log challenge. */
 import { isObject } from '../../../common/runtime/json.ts';
 import type { Operation } from '../../run/trace.ts';
 
-/** The key of a send. */
+/** Returns the key that a send appends to. */
 export const keyOf = ({ fields }: Operation): string => String(fields['key']);
 
 export type LogEntry = readonly [offset: number, message: unknown];
@@ -10,10 +10,13 @@ export const entriesOf = ({ value }: Operation, key: string): readonly LogEntry[
   const entries = isObject(value) ? value[key] : undefined;
   return Array.isArray(entries) ? entries.map(([at, message]) => [Number(at), message]) : [];
 };
-/** Where a poll was asked to begin, or which offset a commit has. */
+/**
+ * Returns the offset that a request gives for `key`: the starting offset of a poll, or the committed offset of a
+ * commit.
+ */
 export const fromOf = ({ fields: { offsets } }: Operation, key: string): number =>
   isObject(offsets) ? Number(offsets[key] ?? 0) : 0;
 
-/** The keys in the answer to a poll. */
+/** Returns the keys in the reply to a poll. */
 export const keysIn = ({ value }: Operation): readonly string[] =>
   isObject(value) ? Object.keys(value) : [];

@@ -1,8 +1,8 @@
 /**
- * Generates the operations of a whole run on logs, as Jepsen's Kafka workload does.
+ * Generates the client operations for the log challenge, in the same way as Jepsen's Kafka workload.
  *
- * Each client sends, and polls the keys that it is assigned to. It commits what it has polled. Now and then it is assigned to
- * other keys, or crashes and forgets its offsets.
+ * Each client sends messages, polls the keys that are assigned to it, and commits the offsets that it has polled.
+ * Occasionally a client is assigned different keys, or it crashes and forgets its offsets.
  */
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import { isObject } from '../../../common/runtime/json.ts';
@@ -12,12 +12,13 @@ import type { Completion, Fields } from '../../run/trace.ts';
 import type { Script, Session, When } from '../../run/workload.ts';
 import { accesses } from '../keys.ts';
 
+/** The fraction of operations that assign new keys to a client. */
 const ASSIGN_SHARE = 1 / 64;
-/** The share of assignments that also take the keys with messages that nobody has polled. */
+/** The fraction of assignments that also include all keys with messages that no client has polled yet. */
 const UNSEEN_SHARE = 1 / 3;
 /** The mean time between two crashes of one client. */
 const CRASH_INTERVAL_MS = 30_000;
-/** The final polls go on for this long at most, with this mean time between them. */
+/** The maximum duration of the final polls. `FINAL_GAP_MS` is the mean pause between two of them. */
 const FINAL_POLLS_MS = 10_000;
 const FINAL_GAP_MS = 200;
 
@@ -30,14 +31,17 @@ const raise = (offsets: Offsets, key: string, offset: number): void => {
 
 export function consumers(options: RunOptions, random: Random, clock: Clock): Script {
   const nextAccess = accesses(options, random);
-  /** Where each client's next poll begins. */
+  /** For each client, the offsets at which its next poll starts. */
   const positions = new Map<Session, Offsets>();
-  /** The highest offsets that any client has been told of, and has polled. */
+  /** The highest offset of each key in any reply. `polled` is the highest offset that a poll has returned. */
   const highest: Offsets = new Map();
   const polled: Offsets = new Map();
   let crashMs = 0;
 
-  /** A client whose request has an unknown outcome is replaced by one that knows nothing. */
+  /**
+   * Sends a request. If its outcome is unknown, Jepsen replaces the client with a new one, so its offsets are
+   * forgotten.
+   */
   const ask = async (session: Session, f: string, fields: Fields, when?: When): Promise<Completion> => {
     const completion = await session.ask(f, fields, when);
     if (completion.outcome === 'info') positions.delete(session);

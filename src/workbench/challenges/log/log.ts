@@ -1,4 +1,4 @@
-/** Challenge 5: logs whose messages keep their offsets. */
+/** Defines challenge 5, the Kafka-style log: clients append messages to keys and poll them by offset. */
 import { errorCodes } from '../../../common/error-codes.ts';
 import { isObject } from '../../../common/runtime/json.ts';
 import { isClient } from '../../../common/sim/network.ts';
@@ -14,7 +14,10 @@ import { anomaliesInLog, overlookedInLog } from './checker.ts';
 import { entriesOf, fromOf, keysIn } from './entries.ts';
 import { consumers } from './generator.ts';
 
-/** `k1` in plans. Maelstrom's keys are numbers as text, and some programs count on that. */
+/**
+ * Converts the keys of a plan, such as `k1`, to Maelstrom's form, such as `"1"`, on which some programs rely. Returns
+ * undefined if a word is not a key.
+ */
 const keysOf = (words: readonly string[]): readonly string[] | undefined => {
   const keys = words.map((word) => word.slice(1));
   return words.every((word) => /^k\d{1,4}$/.test(word)) ? keys : undefined;
@@ -29,13 +32,16 @@ const isLog = (json: unknown): boolean =>
   json === null ||
   (Array.isArray(json) &&
     json.every((pair) => Array.isArray(pair) && pair.length === 2 && isOffset(pair[0])));
-/** An object whose values all fit. */
+/** Returns a validator that accepts an object if all of its values satisfy `fits`, and returns undefined otherwise. */
 const objectOf =
   (fits: (json: unknown) => boolean) =>
   (json: unknown): Readonly<Record<string, unknown>> | undefined =>
     isObject(json) && Object.values(json).every(fits) ? json : undefined;
 
-/** Clients commit what they have polled. */
+/**
+ * A plan that uses all four requests. It polls before it commits, because clients only commit offsets that they have
+ * polled.
+ */
 const COMMITTED = 'send k1 n0, poll n0, commit k1 n0, list n0';
 
 /** A story lists at most this many keys of a request. */
@@ -67,7 +73,7 @@ const base = {
       words: ({ key }) => wordsFor([key]),
       returns: offset,
     },
-    // Each client goes on where its last poll ended. The final polls begin at 0.
+    // A poll continues where the previous poll at the same node ended. The final polls start again at offset 0.
     poll: {
       fields(words, _, before, node) {
         const sent = [
@@ -89,7 +95,7 @@ const base = {
       words: offsetWords,
       fields(words, _, before, node) {
         const keys = words.length === 0 ? ['1'] : keysOf(words);
-        // As in Maelstrom, a node is only asked to commit what it has returned.
+        // As in Maelstrom, a client only commits offsets that the same node has returned in a poll.
         const polled = keys
           ?.map((key) => [key, nextOf(before, key, node) - 1] as const)
           .filter(([, last]) => last >= 0);
@@ -112,13 +118,14 @@ const base = {
   },
   describeRequest,
   last: 'poll',
-  // A node may hand out a log in parts.
+  // A node may return a log in several parts, so it is polled again as long as it returns messages.
   hasMore: (poll) => keysIn(poll).some((key) => entriesOf(poll, key).some(([at]) => at >= fromOf(poll, key))),
   afterStart: 'rest, send k1 n0, pause 1000, poll n0, commit k1 n0, list n0',
   course: { rate: 1000, seconds: 20, clients: 2 },
   workloads: ['kafka'],
   defaults: keyDefaults,
-  // In the course, a client rarely polls a key that is still being written.
+  // With the course's settings, a client rarely polls a key that is still being written. These settings make that
+  // common.
   dense: { keyCount: 2, assignShare: 1 / 8 },
   generator: consumers,
   check: (trace, level) => (level === 'strict' ? overlookedInLog(trace) : anomaliesInLog(trace)),
@@ -156,10 +163,13 @@ const nextOf = (before: readonly Operation[], key: string, node: string): number
   );
 
 const REFUSED = errorCodes['precondition-failed'].code;
-/** Rarer kinds of messages share a row. */
+/** The table of messages has a row for this many of the most frequent kinds, and one more row for all others. */
 const KINDS_SHOWN = 8;
 
-/** 5c names no limits. It asks for fewer messages, and swaps that are refused cost most. */
+/**
+ * Counts the messages between servers by kind, and the rejected cas requests. Challenge 5c asks for fewer messages
+ * without setting a limit, and rejected cas requests are usually the largest waste.
+ */
 function review(run: WholeRun): Review {
   const { operations, events } = run.trace;
   const claim = `${counted(succeeded(operations, 'send').length, 'message')}, each polled at its offset`;

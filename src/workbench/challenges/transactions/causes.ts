@@ -1,4 +1,4 @@
-/** Names why a transaction of a small run saw a part of another, or why nodes end with different values. */
+/** Explains why a transaction saw only part of another transaction, or why the nodes ended up with different values. */
 import { callsOf, hasNumber } from '../../facts/calls.ts';
 import type { Finding } from '../../causes/causes.ts';
 import { contentOf, isPeerMessage, type MessageEvent } from '../../facts/peer-messages.ts';
@@ -9,20 +9,24 @@ import { shown, shownInFull } from '../../run/words.ts';
 import { succeeded } from '../challenge.ts';
 import { partsOf } from './parts.ts';
 
-/** A write of a transaction. */
+/** A write of `value` to `key` by the transaction `operation`. */
 interface KeyWrite {
   readonly operation: Operation;
   readonly key: unknown;
   readonly value: unknown;
 }
 
-/** The last write of a transaction to a key, if it has one. */
+/** Returns an array with the transaction's last write to `key`, or an empty array if it did not write that key. */
 function writtenBy(operation: Operation, key: unknown): KeyWrite[] {
   const last = partsOf(operation).findLast(([f, each]) => f === 'w' && isEqual(each, key));
   return last === undefined ? [] : [{ operation, key, value: last[2] }];
 }
 
-/** Whether some part of a message has the key, with the value below or beside it. Both are small numbers, as are versions. */
+/**
+ * Whether the content of a message contains a write: some object or array in it must have the key, with the value
+ * nested under it or next to it. Finding the value alone is not enough, because keys, values and versions are all small
+ * numbers.
+ */
 function carries(json: unknown, write: KeyWrite): boolean {
   if (typeof json !== 'object' || json === null) return false;
   const entries = Object.entries(json);
@@ -35,14 +39,17 @@ function carries(json: unknown, write: KeyWrite): boolean {
   });
 }
 
-/** The messages between nodes that have a write. */
+/** Returns the messages between nodes that contain `write`. */
 const carrying = (events: readonly Event[], write: KeyWrite): MessageEvent[] =>
   events
     .slice(write.operation.invoked.index)
     .filter(isPeerMessage)
     .filter((event) => carries(contentOf(event), write));
 
-/** The places at which a write reached a node, before the end of the operation that asks there. */
+/**
+ * Returns the event indexes at which `write` reached the node of the given operation, before that operation ended. A
+ * node's own write counts as arriving when its transaction completes.
+ */
 function arrivalsOf(events: readonly Event[], write: KeyWrite, { node, completed }: Operation): number[] {
   if (write.operation.node === node) return [write.operation.completed.index];
   return carrying(events, write)
@@ -51,7 +58,10 @@ function arrivalsOf(events: readonly Event[], write: KeyWrite, { node, completed
     .filter((at) => at < completed.index);
 }
 
-/** `reader` returned a value that its writer had replaced. That value was told without the last one, or read before it came. */
+/**
+ * Explains why `reader` returned the intermediate write `seen`, which its transaction later overwrote. Either a message
+ * carried that write without the final one, or the read began before the final write had arrived.
+ */
 export function whyHalf({ events }: Trace, reader: Operation, seen: KeyWrite): Finding | undefined {
   const isHalf = (last: KeyWrite): boolean =>
     carrying(events, seen).some((event) => !carries(contentOf(event), last)) ||
@@ -79,7 +89,10 @@ function halfApplied(reader: Operation, { operation: writer, key, value }: KeyWr
   return { id: 'half-applied', evidence };
 }
 
-/** Names why the final reads of a key differ, or return nothing that was written. */
+/**
+ * Explains why the final reads of `key` differ between nodes, or return a value that no transaction wrote. Returns
+ * undefined if the trace does not show the reason.
+ */
 export function whyDifferent(trace: Trace, key: unknown): Finding | undefined {
   const { events } = trace;
   const answered = succeeded(trace.operations, 'txn');

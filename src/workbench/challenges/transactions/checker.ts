@@ -1,9 +1,11 @@
 /**
- * Finds what read uncommitted and read committed forbid, by Elle's rules and under Adya's names.
+ * Checks transactions for the anomalies that read uncommitted and read committed forbid. The rules follow Elle,
+ * Jepsen's transaction checker, and the names come from Adya's definitions of isolation levels.
  *
- * Each value is written once, so a read names its writer. A transaction that reads one version of a key and writes another puts
- * the two in order. Read uncommitted forbids circles in that order (G0). Read committed also forbids reading what was aborted
- * (G1a) or replaced within its transaction (G1b), and circles that include who has read from whom (G1c).
+ * Each value is written to a key only once, so a read identifies the transaction that wrote it. If a transaction reads
+ * a key and then writes it, its write must come after the one that it read. Read uncommitted forbids cycles in this
+ * order of writes (G0). Read committed also forbids reading a write of an aborted transaction (G1a), reading a write
+ * that its own transaction later overwrote (G1b), and cycles of transactions that read from each other (G1c).
  */
 import { listIn } from '../../facts/messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
@@ -19,11 +21,11 @@ const nameOf = (key: unknown, value: unknown): string =>
 
 interface Write {
   readonly operation: Operation;
-  /** Whether its transaction wrote the key no more. */
+  /** Whether this is the transaction's last write to the key. */
   readonly isLast: boolean;
 }
 
-/** Each write, by key and value. */
+/** Indexes all writes by `nameOf(key, value)`. */
 function writesIn(operations: readonly Operation[]): Map<string, Write> {
   const writes = new Map<string, Write>();
   for (const operation of operations) {
@@ -37,7 +39,10 @@ function writesIn(operations: readonly Operation[]): Map<string, Write> {
   return writes;
 }
 
-/** What a transaction read before it touched each key itself, and the keys that it wrote. */
+/**
+ * Returns the keys that a transaction wrote, and its external reads: the first value that it read from each key that it
+ * had not written yet.
+ */
 function accessesOf(operation: Operation): {
   readonly read: Map<unknown, unknown>;
   readonly written: Set<unknown>;
@@ -51,7 +56,7 @@ function accessesOf(operation: Operation): {
   return { read, written };
 }
 
-/** Returns the checker of read committed, or of read uncommitted. */
+/** Returns the checker for read committed if `isCommitted` is true, and for read uncommitted otherwise. */
 export const checkerOf =
   (isCommitted: boolean): Challenge['check'] =>
   (trace, level) =>
@@ -63,7 +68,8 @@ function* anomaliesIn(trace: Trace, isCommitted: boolean): Iterable<Violation> {
   const answered = succeeded(operations, 'txn');
   yield* refusedAnswers(answered);
   if (isCommitted) for (const operation of answered) yield* dirtyReads(trace, operation, writes);
-  // For each transaction, those that overwrote it, and those that read from it.
+  // The dependency graphs. They map each transaction to those that overwrote its writes, and to those that read its
+  // writes.
   const overwriters = new Map<Operation, Operation[]>();
   const readers = new Map<Operation, Operation[]>();
   for (const operation of answered) {
@@ -128,14 +134,19 @@ function* violationOf(cycle: readonly Operation[], anomaly: 'G0' | 'G1c'): Itera
   };
 }
 
-/** Each further circle takes another search of the graph, and proves nothing new. */
+/**
+ * The maximum number of cycles to report. Each costs another search of the graph, and one is enough for the verdict.
+ */
 const MAX_CYCLES = 10;
 
-/** Returns some circles of a graph, each the shortest through one of its members. */
+/**
+ * Returns up to `MAX_CYCLES` cycles of the graph whose edges are in `next`. Each is the shortest cycle through one of
+ * its members.
+ */
 function cyclesIn<T>(next: ReadonlyMap<T, readonly T[]>): T[][] {
   const cycles: T[][] = [];
   const inCycles = new Set<T>();
-  // Depth first, without recursion: a chain can have thousands of members.
+  // The depth-first search is iterative, because a path can have thousands of members and would overflow the stack.
   const isOnPath = new Map<T, boolean>();
   for (const root of next.keys()) {
     const path = isOnPath.has(root) ? [] : [{ member: root, done: 0 }];
@@ -170,8 +181,9 @@ function shortestCycle<T>(next: ReadonlyMap<T, readonly T[]>, start: T): T[] {
 }
 
 /**
- * Elle refuses a run whose graph has no transaction. One enters it if it reads what another wrote, reads a key as empty that
- * any transaction writes, or reads a key before it writes that key itself, whatever it has read.
+ * Whether Elle's dependency graph for this run would contain any transaction. If not, Elle reports the run as invalid.
+ * A transaction is in the graph if it reads a write of a transaction, reads null from a key that some transaction
+ * writes, or reads a key and then writes it.
  */
 export function hasDependencies({ operations }: Trace): boolean {
   const answered = succeeded(operations, 'txn');
@@ -196,7 +208,10 @@ const changed = (operation: Operation, evidence: string): Violation => ({
 
 const hasWrite = (json: unknown): boolean => partsIn(json).some(([f]) => f === 'w');
 
-/** Yields the changed answers for which Maelstrom refuses a run: keys are text, or no answer has any write. */
+/**
+ * Yields a violation for the two kinds of altered reply that make Maelstrom fail a run: keys that are returned as
+ * strings, and writes that are missing from all replies.
+ */
 function* refusedAnswers(answered: readonly Operation[]): Iterable<Violation> {
   const showsWrites = answered.some(({ value }) => hasWrite(value));
   for (const operation of answered) {
@@ -207,7 +222,10 @@ function* refusedAnswers(answered: readonly Operation[]): Iterable<Violation> {
   }
 }
 
-/** An answer has to be its request with the reads filled in, and in the end, all nodes return the same. */
+/**
+ * Checks two properties that Maelstrom does not: each reply equals its request with the reads filled in, and in the end
+ * all nodes return the same values, which transactions must have written.
+ */
 function* overlookedIn(trace: Trace): Iterable<Violation> {
   const answered = succeeded(trace.operations, 'txn');
   for (const operation of answered) {

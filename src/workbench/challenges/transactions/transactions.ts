@@ -1,4 +1,4 @@
-/** Challenge 6: transactions that always succeed, also in a partition. */
+/** Defines challenge 6, totally available transactions: every transaction must succeed, even during a partition. */
 import { below } from '../../../common/sim/random.ts';
 import { counted, listed, shown } from '../../run/words.ts';
 import { type Challenge, challenge, succeeded } from '../challenge.ts';
@@ -6,7 +6,10 @@ import { type Access, accesses, keyDefaults } from '../keys.ts';
 import { checkerOf, hasDependencies } from './checker.ts';
 import type { Part } from './parts.ts';
 
-/** `w1 r2`, with a value of its own for each write. */
+/**
+ * Parses the words of a plan, such as `w1 r2`, into the operations of the `nth` transaction. Each write gets a unique
+ * value. Returns undefined if a word is invalid.
+ */
 function partsFrom(words: readonly string[], nth: number): readonly Part[] | undefined {
   const parts = words.flatMap((word, at): Part[] => {
     const [, f, key] = /^([rw])(\d{1,4})$/.exec(word) ?? [];
