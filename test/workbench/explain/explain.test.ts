@@ -407,7 +407,7 @@ test.each([
     'an older total of its own from another',
     OvertakingTables,
     'told-out-of-order',
-    /^n\d counted the add of \d, then got an older message without it from n\d, and believed that\.$/,
+    /^n\d counted the add of \d, then received a message without that add from n\d, and returned a sum without it\.$/,
   ],
   [
     'an add from several nodes',
