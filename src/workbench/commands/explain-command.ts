@@ -22,17 +22,17 @@ import * as flag from '../../common/cli/flags.ts';
 export const explainFlags = {
   bin: flag.custom(
     '--bin FILE',
-    'the program to explain, a command such as python3 x.py, or a folder of programs; the flag can be left out',
+    'the program, a command such as python3 x.py, or a folder of programs. You can also give it without --bin',
     String,
   ),
   challenge: challengeFlag(
-    `what it has to solve: ${stageNames.join(', ')}, or any stage of 5 or kafka (default: found out)`,
+    `the stage to check: ${stageNames.join(', ')}. A name such as 5 or kafka accepts any of its stages (default: detected)`,
   ),
   check: {
     ...checkFlag,
-    help: 'what a program has to pass: maelstrom, the right result in the end (default), or strict, also every read and all faults',
+    help: 'maelstrom demands what Maelstrom does (default); strict also checks every read, and faults that Maelstrom lacks',
   },
-  plan: flag.custom('--plan STEPS', 'play only this plan, such as "add n0, read n1"', String),
+  plan: flag.custom('--plan STEPS', 'run only this plan, such as "add n0, read n1"', String),
   json: flag.toggle('--json', 'print the result as JSON'),
   junit: flag.custom('--junit FILE', 'also write the result as JUnit XML, for CI', String),
   svg: flag.custom('--svg FILE', 'also draw the smallest run that fails, as SVG', String),
@@ -40,22 +40,23 @@ export const explainFlags = {
 
 export const explainHelp = `Usage: g-counter-workbench explain FILE [options] [-- ARGUMENTS]
 
-Starts the program as several nodes, in any language, and plays small runs and
-long ones until one shows something wrong. Then it shrinks that run, and says
-what happened, why, and what to change. ARGUMENTS go to the program. It can
-solve any challenges of Gossip Glomers; explain finds out which, or takes the
-stage from the flags of the course's command.
+Finds the smallest run in which a solution of Gossip Glomers fails, and shows
+what happened, why, and what to change. The program can be in any language, and
+ARGUMENTS are passed to it. explain detects which challenges the program
+implements. To choose a stage, use --challenge or the course's own flags.
 
 ${helpOf(explainFlags, 20, COLUMNS)}
 
 ${wrap(`Steps of a plan: ${stepsHelp(counter)}.`, '').join('\n')}
 
-A counter passes if it does what Maelstrom asks for: in the end, every node
-returns the sum. With --check strict, every read has to include what was
-acknowledged before it, also after kills and lost answers of the store.
+A program passes if it does what Maelstrom demands. For a counter, that means
+that every node returns the sum at the end. With --check strict, every read must
+also include all adds that were acknowledged before it, even after a node is
+killed or a reply from the store is lost.
 
-Exit status: 0 every program passes, 1 one is wrong, 2 a bad command line,
-3 one ends by itself or cannot be understood, 255 one could not be judged.`;
+Exit status: 0 if every program passes, 1 after a wrong answer, 2 after a bad
+command line, 3 if a program crashes, hangs or violates the protocol, and 255
+if a program could not be judged.`;
 
 /** Explains one program or several, and resolves with the exit status. */
 export async function explainCommand(args: string[], stop: AbortSignal): Promise<number> {
@@ -67,22 +68,23 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   const given = new Settings(values).valuesOf(explainFlags);
   const { challenge: name, check, plan, json, junit, svg } = given;
   const [bin, ...others] = [given.bin ?? [], positionals].flat();
-  if (bin === undefined) throw new UsageError('which program? For example, explain ./my-node');
+  if (bin === undefined) throw new UsageError('no program given; for example, run: explain ./my-node');
   const [second = ''] = [...others, ...(args.includes('--') ? [] : forNode)];
   if (isFile(bin) && isProgram(second))
-    throw new UsageError('explain takes one program or a folder; arguments that are programs follow --');
+    throw new UsageError('explain takes one program or one folder; put arguments for the program after --');
   const asked = values['workload'] === undefined ? undefined : [challengeOf(maelstromOptions(0, values))];
   if (asked === undefined) {
     const { challenge: _, check: __, ...ofRuns } = maelstromFlags;
     new Settings(values).refuse(
       [ofRuns],
-      'is a flag of test; explain takes it only with -w, to find the stage',
+      'is a flag of test; explain only accepts it together with -w, to select the stage',
     );
   }
   const demanded = name === undefined ? asked : stagesNamed(name);
   const stages = plan === undefined ? demanded : [stageWith(plan, demanded)];
   const programs = programsIn(bin, [...others, ...forNode]);
-  if (svg !== undefined && programs.length > 1) throw new UsageError('--svg draws one program, not a folder');
+  if (svg !== undefined && programs.length > 1)
+    throw new UsageError('--svg requires a single program, not a folder');
   // Report an unwritable output file now, instead of after the search.
   for (const file of [junit, svg]) if (file !== undefined) appendFileSync(file, '');
   const all: Named[] = [];
@@ -93,12 +95,12 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
     const progress = showProgress(process.stderr, systemClock, () =>
       programs.length > 1 ? `${program}: ${status}` : status,
     );
-    let told: Named | undefined;
+    let printed: Named | undefined;
     const print = (lines: readonly string[], explained: Named): void => {
       if (json || programs.length > 1 || lines.length === 0) return;
       eraseLine(process.stderr);
-      console.log([...(told === undefined ? [] : ['']), ...lines].join('\n'));
-      told = explained;
+      console.log([...(printed === undefined ? [] : ['']), ...lines].join('\n'));
+      printed = explained;
     };
     const named = (each: Explained): Named => ({ ...each, name: program });
     const results = await explain(words, {
@@ -108,8 +110,8 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
       plan,
       stop,
       onStatus: (text) => void (status = text),
-      onFailed: (each) => print(failureLines(named(each), told), named(each)),
-      onJudged: (each) => print(render(named(each), plan !== undefined, told), named(each)),
+      onFailed: (each) => print(failureLines(named(each), printed), named(each)),
+      onJudged: (each) => print(render(named(each), plan !== undefined, printed), named(each)),
     }).finally(() => progress.end());
     all.push(...results.map(named));
     if (!json && programs.length > 1)

@@ -174,7 +174,7 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
     warnings.push({ ...base, level: 'errors', operation, problem });
   }
   if (!trace.isEndless) return warnings;
-  const problem = `the nodes sent each other ${counted(trace.events.filter(isPeerMessage).length, 'message')}, and went on`;
+  const problem = `the nodes sent each other ${counted(trace.events.filter(isPeerMessage).length, 'message')} and did not stop`;
   return [...warnings, { ...base, level: 'endless', problem }];
 }
 

@@ -142,7 +142,7 @@ async function byStage(
   const budget = new AbortController();
   const end = systemClock.after(SEARCH_BUDGET_MS, () => budget.abort());
   const onStatus = (text: string): void => task.onStatus?.(`${challenge.name}: ${text}`);
-  onStatus('playing the first run');
+  onStatus('running the first plan');
   const above = higher?.challenge.nodes === challenge.nodes ? higher.attempts : undefined;
   const context = { ...task, challenge, onStatus };
   const single = plan === undefined ? undefined : planFrom(plan, challenge);
@@ -154,7 +154,7 @@ async function byStage(
   const explained = { ...findings, program, challenge, verdict: verdictOf(findings, check) };
   if (explained.verdict !== 'right' || !challenge.hasLimits || single !== undefined) return explained;
   // This run measures latency, so it starts only after all other runs have finished.
-  onStatus('measuring messages and latency, for 30 s');
+  onStatus('measuring messages and latency, which takes 30 s');
   const settings = { program, check, stop, stage: challenge.name, keepsMessages: true };
   const measured = await simulate(courseOptions(challenge), { hostsOn: inRealTime }, settings);
   if (stop.aborted) throw new Interrupted('interrupted');

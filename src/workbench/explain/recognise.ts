@@ -19,7 +19,7 @@ import { isEqual } from '../run/services.ts';
 import { Queue } from './scheduler.ts';
 import { playStepped } from './stepped.ts';
 
-export type Recognised =
+export type Recognition =
   /**
    * The challenges that the program implements, each as a list of stages. If it implements none, it is assumed to be a
    * counter.
@@ -131,7 +131,7 @@ function findingOf({ requests, returns }: Probe, reactions: readonly Reaction[],
   return { type: requests.at(-1)?.type, hasResult, isKnown, isSolved: hasResult && isKnown, score };
 }
 
-export async function recognise(given: Hosts, stop: AbortSignal): Promise<Recognised> {
+export async function recognise(given: Hosts, stop: AbortSignal): Promise<Recognition> {
   const hosts = { ...given, stop };
   const candidates = challenges
     .map((stages) => stages.filter(({ hasLimits }) => !hasLimits))

@@ -63,7 +63,7 @@ const withCause = async (found: Counterexample, context: Context): Promise<Diagn
  * too. The reason for waiting comes first, because a long line is truncated.
  */
 const statusOf = (found: Counterexample): string =>
-  `${maySettle(found) ? 'waiting up to 10 s, as timers may mend this' : 'checking whether this happens in real time'}: ${found.problem.split('\n')[0]}`;
+  `${maySettle(found) ? 'waiting up to 10 s in case a timer fixes this' : 'checking whether this happens again'}: ${found.problem.split('\n')[0]}`;
 
 /** How often --plan runs a long plan that passes, because a race does not show in every run. */
 const TRIES_OF_LONG = 3;
@@ -240,18 +240,18 @@ class Search {
     queue = new Queue(1),
   ): Promise<PlanTrace[]> {
     const { check, startMs } = this.#context;
-    const isThrifty = check !== 'strict' && (startMs?.() ?? 0) > SLOW_START_MS;
+    const startsSlowly = check !== 'strict' && (startMs?.() ?? 0) > SLOW_START_MS;
     const trials: Trial[] = [];
     for (const [at, { level, plan }] of testCases.entries()) {
       if (!this.#levels.includes(level) || (this.#scope.isSmallOnly && isLong(plan))) continue;
       // Long plans are never skipped, because a data race in a burst with extra clients can still fail the program.
-      const isSpare =
+      const isOptional =
         level !== 'required' && !isLong(plan) && this.#trials.some((trial) => trial.level === level);
       const trial = { level, plan, rank: rank + at, abort: new AbortController() };
-      if (isThrifty && isSpare) this.#leftOut++;
+      if (startsSlowly && isOptional) this.#leftOut++;
       else for (const list of [trials, this.#trials]) list.push(trial);
     }
-    this.#abortNeedless();
+    this.#cancelUnneeded();
     await this.settled(trials.map((trial) => this.#try(trial, queue)));
     return trials.flatMap(({ result }) =>
       result === undefined || result.kind === 'failed' ? [] : [result.trace],
@@ -360,7 +360,7 @@ class Search {
         if (result.kind !== 'failed' && trial.level !== 'strict')
           this.#settleMs = Math.max(this.#settleMs ?? 0, result.settleMs);
         if (result.kind === 'inconclusive' && budget?.aborted) this.#givenUp.abort();
-        this.#abortNeedless();
+        this.#cancelUnneeded();
       });
       this.#showStatus();
     } catch (error) {
@@ -370,17 +370,17 @@ class Search {
 
   #showStatus(): void {
     const open = this.#inOrder().filter(({ result, abort }) => result === undefined && !abort.signal.aborted);
-    const played = counted(this.#trials.filter(({ result }) => result !== undefined).length, 'run');
+    const finished = counted(this.#trials.filter(({ result }) => result !== undefined).length, 'run');
     const waits =
       open.length > 0 && open.every(({ plan }) => isLong(plan))
-        ? '; waiting for long runs, of up to 12 s'
+        ? '; waiting for the long runs, which take about 12 s'
         : '';
     const [suspected] = open.flatMap((trial) => trial.suspected ?? []);
-    this.#context.onStatus?.(suspected ? statusOf(suspected) : `${played} played${waits}`);
+    this.#context.onStatus?.(suspected ? statusOf(suspected) : `${finished} finished${waits}`);
   }
 
   /** Once a required plan has failed, cancels the plans whose results would not be reported. */
-  #abortNeedless(): void {
+  #cancelUnneeded(): void {
     const failed = this.#inOrder().find((trial) => problemIn(trial).some(isRequired));
     if (failed === undefined) return;
     for (const trial of this.#trials)

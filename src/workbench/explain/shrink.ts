@@ -41,7 +41,7 @@ export async function shrink(
   const stop = AbortSignal.any([late.signal, context.stop ?? []].flat());
   const shrinker = new Shrinker(found, { ...context, stop }, passed);
   try {
-    const small = isLong(plan) ? await shrinker.writtenDown() : found;
+    const small = isLong(plan) ? await shrinker.asSmallPlan() : found;
     if (small === undefined) return found;
     const smallest = await shrinker.smallest(small);
     // If the smallest plan needs no more clients than the course has, the warning becomes a failure.
@@ -71,7 +71,7 @@ class Shrinker {
   }
 
   /** Resolves with a small plan that fails like the long run, or with undefined if none is found. */
-  async writtenDown(): Promise<Counterexample | undefined> {
+  async asSmallPlan(): Promise<Counterexample | undefined> {
     const { trace, challenge } = this.#found;
     const selections = slicesOf(this.#found);
     const slices = selections.map((slice) => stepsFor(slice, trace, challenge));
@@ -144,7 +144,7 @@ class Shrinker {
    */
   async #attempt(
     groups: Groups,
-    needless: AbortSignal | undefined,
+    cancelled: AbortSignal | undefined,
     onWait: OnWait = () => {},
   ): Promise<Attempt | undefined> {
     const { challenge, kind, level } = this.#found;
@@ -152,7 +152,7 @@ class Shrinker {
     if (plan === undefined || requestsIn(plan) === 0 || systemClock.nowMs() > this.#endMs) return undefined;
     if (kind === 'warning' || levelOf(plan, challenge, level) !== level) return undefined;
     const { stop } = this.#context;
-    const signals = [needless ?? [], stop ?? []].flat();
+    const signals = [cancelled ?? [], stop ?? []].flat();
     const context: Context = {
       ...this.#context,
       // A candidate for a `clients` warning can turn it into a failure, so it needs the full proof.

@@ -79,7 +79,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
     const reportEnd = (): void => {
       if (killed) return;
       killed = true;
-      const exit = { status: child.exitCode ?? undefined, stderr: lastWords(logFile) };
+      const exit = { status: child.exitCode ?? undefined, stderr: stderrExcerpt(logFile) };
       events.onEnd(`${describeEnd(child)}${mistakeIn(bin, wasRefused)}${quoted(exit.stderr)}`, exit);
     };
     child.once('close', reportEnd);
@@ -220,7 +220,7 @@ const hasCode = (error: unknown, code: string): boolean =>
  * is missing.
  */
 const describeError = (error: Error): string =>
-  hasCode(error, 'ENOENT') ? 'the interpreter that its first line names is not found' : error.message;
+  hasCode(error, 'ENOENT') ? 'the interpreter in its #! line was not found' : error.message;
 
 function describeEnd({ exitCode, signalCode }: ChildProcess): string {
   return signalCode === null ? `exited with status ${exitCode}` : `was ended by ${signalCode}`;
@@ -257,10 +257,10 @@ function mistakeIn(bin: string, wasRefused: boolean): string {
   if (COMPILED.test(bytes.toString('latin1', 0, 4)))
     return wasRefused || isForeignOnLinux(bytes) ? ', because it is built for another processor' : '';
   const start = String(bytes);
-  if (/^#!.*\r\n/.test(start)) return ', because its lines end as on Windows: save it with line feeds only';
+  if (/^#!.*\r\n/.test(start)) return ', because it has Windows line endings: save it with LF line endings';
   if (start.startsWith('#!')) return '';
   return /\.(?:js|mjs|cjs|lua|php|pl|py|rb|ts)$/.test(bin)
-    ? ', because a shell ran it: its first line names no interpreter, such as #!/usr/bin/env python3'
+    ? ', because it ran as a shell script: add a first line such as #!/usr/bin/env python3'
     : '';
 }
 
@@ -287,7 +287,7 @@ const lastLinesOf = (logFile: string): string[] => String(partOf(logFile, 'end')
 export const lastReason = (lines: readonly string[]): string | undefined =>
   lines.findLast((line) => REASON.test(line));
 
-function lastWords(logFile: string): string[] {
+function stderrExcerpt(logFile: string): string[] {
   const all = lastLinesOf(logFile);
   const lines = all.slice(-STDERR_LINES_SHOWN);
   // Go and JavaScript print the error before a long stack trace, so it may not be among the last lines.

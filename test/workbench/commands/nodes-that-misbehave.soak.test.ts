@@ -56,13 +56,13 @@ test.each([
   [
     'no-interpreter',
     '#!/no/such/interpreter\n',
-    'could not be started: the interpreter that its first line names is not found',
+    'could not be started: the interpreter in its #! line was not found',
   ],
-  ['windows', '#!/usr/bin/env node\r\n', 'exited with status 127, because its lines end as on Windows'],
+  ['windows', '#!/usr/bin/env node\r\n', 'exited with status 127, because it has Windows line endings'],
   [
     'counter.py',
     'if True:\n  pass\n',
-    'exited with status 2, because a shell ran it: its first line names no interpreter, such as',
+    'exited with status 2, because it ran as a shell script: add a first line such as',
   ],
 ])('a script without its interpreter ends the run with that reason: %s', async (name, text, reason) => {
   const script = join(workbenches.path, name);

@@ -391,7 +391,7 @@ test('a problem without a cause is not told again for the stage below', async ()
   ]);
 });
 
-test('while a timer may mend an answer, the status says what was seen and why it waits', async () => {
+test('while a timer may fix an answer, the status says what was seen and why it waits', async () => {
   const statuses: string[] = [];
   const hostsOn = hosted(broadcast({ tells: () => [] }));
   await findCounterexamples({
@@ -399,7 +399,7 @@ test('while a timer may mend an answer, the status says what was seen and why it
     hostsOn: (clock) => ({ ...hostsOn(clock), hasTimers: true }),
     onStatus: (text) => statuses.push(text),
   });
-  expect(statuses).toContain('waiting up to 10 s, as timers may mend this: n1 returned [], without 1001');
+  expect(statuses).toContain('waiting up to 10 s in case a timer fixes this: n1 returned [], without 1001');
 });
 
 test('a program that starts slowly gets fewer plans that can only warn, all that decide, and is told so', async () => {
