@@ -76,12 +76,15 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
     reruns.push(step);
     const affectsVerdict: boolean =
       shrinksFor === undefined ? decides(level, check) : shrinksFor === 'verdict';
+    // A long run that is alone holds up the small plans for 20 s. After a slow answer, that is not needed, because the
+    // result is at worst inconclusive, and the search repeats inconclusive plans alone at its end.
+    const wouldStall: boolean = isLongPlan && facts.problem === 'slow answer';
     const again = (own: Context): Promise<Attempt> =>
       isLongPlan
         ? longRun(testCase, own)
         : inRealTime(testCase, own, first, settleTimeFor(first, reruns, settleMs));
     if (step === 'full settle') run = await withFullSettle(testCase, context, first);
-    else run = await (step === 'confirm' && affectsVerdict ? alone : shared)(context, again);
+    else run = await (step === 'confirm' && affectsVerdict && !wouldStall ? alone : shared)(context, again);
   }
 }
 

@@ -19,7 +19,7 @@ import type { Counterexample } from './counterexample.ts';
  *
  * - `real time`: the plan runs as it would under Maelstrom, with enough time to settle for the pending timer to fire.
  * - `full settle`: the nodes get up to Maelstrom's 10 s to settle before the final reads.
- * - `confirm`: the previous run is repeated. If the verdict depends on it, no other run is in progress meanwhile.
+ * - `confirm`: the previous run is repeated. If this run could fail the program, no other run is in progress meanwhile.
  */
 export type Rerun = 'real time' | 'full settle' | 'confirm';
 

@@ -164,10 +164,12 @@ async function tryOthers(
   // Bursts start last, because they use all CPU cores. They are skipped if the nodes already send messages forever.
   const bursts = simplest.isEndless || challenge.hasLimits ? [] : plans.burstsOf(challenge);
   const turn = (atOnce?: number): Promise<void> => queue.run(async () => {}, atOnce);
+  const small = [tryFirst(), search.tryAll(RANKS.others, others.filter(isRequired), queue)];
+  // A load drops no messages, so endless messages would use all the CPU time that the small plans need.
+  const loadsTurn = simplest.isEndless ? Promise.all(small) : turn(1);
   await search.settled([
-    tryFirst(),
-    search.tryAll(RANKS.others, others.filter(isRequired), queue),
-    turn(1).then(() => tryLoads(simplest)),
+    ...small,
+    loadsTurn.then(() => tryLoads(simplest)),
     search.tryAll(RANKS.warning, warning, queue),
     turn().then(() => search.tryAll(RANKS.bursts, casesOf('required', bursts))),
   ]);
@@ -213,7 +215,7 @@ interface Trial extends plans.TestCase {
 const keyOf = ({ level, plan }: plans.TestCase): string => `${level} ${plan.text}`;
 
 class Search {
-  /** Called when the simplest plan begins to wait for timers. */
+  /** Called when the simplest plan starts waiting to see whether a timer fixes a wrong final read. */
   onLongWait = (): void => {};
   readonly #context: Context;
   readonly #scope: Scope;
@@ -348,8 +350,9 @@ class Search {
     try {
       await queue.run(async (leaveRoom) => {
         const onWait = (isWaiting: boolean): void => {
-          if (isWaiting && trial.rank === RANKS.first && (!trial.suspected || maySettle(trial.suspected)))
-            this.onLongWait();
+          const { rank, suspected } = trial;
+          const waitsForTimers = isWaiting && suspected !== undefined && maySettle(suspected);
+          if (waitsForTimers && rank === RANKS.first && !suspected.trace.isEndless) this.onLongWait();
           leaveRoom(isWaiting);
         };
         const result =

@@ -9,7 +9,7 @@ import type { Message } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import { type Delivery, isClient, Network } from '../../common/sim/network.ts';
-import { isBetweenNodes, isNode } from '../hosts/addresses.ts';
+import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
 import type { Hosting } from '../hosts/host.ts';
 import type { Control } from './trace.ts';
 
@@ -77,6 +77,7 @@ export class PlannedNetwork extends Network {
   readonly #overtaken = new Set<Message>();
   /** The queue of messages in flight for each pair of sender and receiver. It keeps them in order. */
   readonly #links = new Map<string, { isDue: boolean; readonly arrive: () => void }[]>();
+  #usesServices = false;
   #areFaultsOn = false;
   #arePeersLate = false;
   #loadLatencyMs: (() => number) | undefined;
@@ -169,8 +170,17 @@ export class PlannedNetwork extends Network {
     });
   }
 
+  /**
+   * Whether the nodes cannot exchange anything until the next request: the network is dropping all their messages because
+   * those were endless, and the nodes have never used a service.
+   */
+  get isSilenced(): boolean {
+    return this.isEndless && this.#peerMessages > MAX_PEER_MESSAGES && !this.#usesServices;
+  }
+
   #copiesMs(latencyMs: number, message: Message): readonly number[] {
     const isPeers = isBetweenNodes(message);
+    this.#usesServices ||= isService(message.dest);
     if (isPeers && this.#loadLatencyMs === undefined && !this.#admit(message)) return [];
     if (isPeers) this.#onPeerMessage?.(message.src);
     if (!this.#areFaultsOn) return [latencyMs];

@@ -388,16 +388,16 @@ class PlannedRun {
 
   /**
    * Waits for `ms`. In real time, it tells `onWait` that the machine is free meanwhile, and it returns early once the
-   * nodes have no timers left.
+   * nodes have no timers left, or once `isPointless` returns true.
    */
-  async #wait(ms: number): Promise<void> {
+  async #wait(ms: number, isPointless = (): boolean => false): Promise<void> {
     if (this.#hosting.realClock === undefined || ms <= GRACE_MS) return pause(this.#clock, ms);
     this.#options.onWait?.(true);
     const endMs = this.#clock.nowMs() + ms;
     while (this.#clock.nowMs() < endMs) {
       await pause(this.#clock, Math.min(endMs - this.#clock.nowMs(), IDLE_CHECK_MS));
       // If no node has a timer, nothing can happen any more, so further waiting is pointless.
-      if (!this.#hosting.hasTimers) break;
+      if (!this.#hosting.hasTimers || isPointless()) break;
     }
     this.#options.onWait?.(false);
   }
@@ -428,7 +428,7 @@ class PlannedRun {
     const store = this.#stores['seq-kv'];
     store.readWeight = Math.round(FULL_SETTLE_MS / (GRACE_MS + ms));
     await pause(this.#clock, GRACE_MS);
-    await this.#wait(ms);
+    await this.#wait(ms, () => this.#network.isSilenced);
     store.readWeight = 1;
   }
 
