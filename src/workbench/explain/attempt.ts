@@ -172,7 +172,8 @@ async function withFullSettle(testCase: TestCase, context: Context, first: Count
   const triedMs = settleTimeFor(first, [], context.settleMs ?? SETTLE_MS);
   context.onWait?.(true);
   const full = settleFor(FULL_SETTLE_MS);
-  const shorter = SHORTER_SETTLE_MS.filter((ms) => ms > triedMs).map(settleFor);
+  // A cluster with endless messages keeps a CPU core busy, so it gets only one run.
+  const shorter = SHORTER_SETTLE_MS.filter((ms) => ms > triedMs && !first.trace.isEndless).map(settleFor);
   const ended = Promise.allSettled([...shorter, full]);
   try {
     for (const run of shorter) if ((await run).kind === 'passed') return await run;

@@ -14,7 +14,7 @@ import {
 import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { type Plan, planFrom } from '../../../src/workbench/run/plan.ts';
-import { type PlanTrace, play } from '../../../src/workbench/run/planned-run.ts';
+import { type PlanTrace, runPlan } from '../../../src/workbench/run/planned-run.ts';
 import { broadcast, hosted, ids, lighter, type Node, transactions } from '../challenges/nodes.ts';
 
 type Flag = 'wasDeterministic' | 'mayHaveTimedOut' | 'isWarning' | 'isLastRun';
@@ -79,7 +79,7 @@ async function problemIn(
   const cluster = lighter(stage);
   const options = { cluster, hostsOn: hosted(node), settleMs: 1000, storeModel: 'latest' } as const;
   const found = counterexampleIn(
-    { ...(await play(planOf(text, stage), options)), ...changes },
+    { ...(await runPlan(planOf(text, stage), options)), ...changes },
     cluster,
     level,
   );
