@@ -156,14 +156,22 @@ export class Slots {
   }
 
   async #renew(): Promise<void> {
-    const { endpoints, clock, warn } = this.#options;
+    const { endpoints, keys, clock, warn } = this.#options;
     const lease = this.#lease;
     if (lease === undefined) return;
     const startMs = clock.nowMs();
     let hasEnded = false;
     try {
-      hasEnded = (await endpoints.keepLeaseAlive(lease.id, startMs + lease.durationMs / 3)).ttlSeconds === 0;
-      lease.renewedMs = startMs;
+      const untilMs = startMs + lease.durationMs / 3;
+      const { ttlSeconds } = await endpoints.keepLeaseAlive(lease.id, untilMs);
+      if (ttlSeconds > 0) {
+        lease.renewedMs = startMs;
+      } else {
+        // Another cluster at one of our addresses does not know the lease either. Only transactions are checked for
+        // their cluster (see store-location.ts), so confirm the loss by reading the slot's key.
+        const [holder] = await endpoints.range({ range: keys.of('holder', this.name) }, untilMs);
+        hasEnded = holder?.lease !== lease.id;
+      }
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
       hasEnded = error.code === 'not_found';

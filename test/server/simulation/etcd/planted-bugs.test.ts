@@ -13,14 +13,13 @@ import { eachIsFound } from '../../../support/workbench/planted-bugs.ts';
 
 /** The others are found at once in the run of seed 1, which is short. */
 const firstSeeds = {
-  'place-not-compared': 2,
-  'cut-not-noticed': 2,
-  'restore-not-noticed': 125,
-  'one-login': 7,
-  'keeps-token': 9,
-  'serializable-reads': 2,
-  'unknown-is-refused': 11,
-  'repeats-late': 27,
+  'place-not-compared': 26,
+  'cut-not-noticed': 16,
+  'restore-not-noticed': 210,
+  'keeps-token': 16,
+  'serializable-reads': 13,
+  'unknown-is-refused': 16,
+  'repeats-late': 725,
 };
 
 eachIsFound(

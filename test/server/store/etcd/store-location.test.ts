@@ -117,6 +117,16 @@ describe('a running server', () => {
     ]);
   });
 
+  test('keeps its slot when a stray does not know its lease', async () => {
+    const site = new Addresses('a');
+    const { store } = await site.counting();
+    site.only({ a: site.cluster() });
+    await site.pass(4000);
+    site.only({ a: site.model });
+    await site.pass(20_000);
+    expect(store.statistics).toMatchObject({ slot: 'node-1', claimsLost: 0 });
+  });
+
   test('opens a new connection when a load balancer has connected it to a stray', async () => {
     const site = new Addresses('a');
     const { client } = await site.counting();
