@@ -333,7 +333,7 @@ describe('in a long run', () => {
     ).toEqual(['required']);
   });
 
-  /** Sends each peer a heartbeat with everything that the peer has not confirmed, and crashes on a large backlog. */
+  /** Sends each peer heartbeats that say how many were lost. After a long gap, the peer crashes on its next write. */
   const crashingOnBacklog =
     (node: Node): Node =>
     (ports) => {
