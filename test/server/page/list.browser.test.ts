@@ -39,6 +39,23 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await page.close();
   });
 
+  test('shows all of a long error on a phone, without becoming wider than the screen', async () => {
+    const server = await startServer();
+    const page = await browser.newPage({ viewport: { width: 320, height: 600 } });
+    await page.goto(`http://127.0.0.1:${server.port}`);
+    await page.route('**/counters/incr', (route) => route.abort());
+    await page.locator('#new-key').fill('tea');
+    await page.locator('#new button').click();
+    await page.getByText('may or may not have been counted').waitFor();
+    const endOfText = `(() => {
+      const range = document.createRange();
+      range.selectNodeContents(document.querySelector('#new-error'));
+      return range.getBoundingClientRect().right;
+    })()`;
+    expect(await page.evaluate(endOfText)).toBeLessThanOrEqual(320);
+    await page.close();
+  });
+
   test.each([
     [390, 'part-17'],
     [390, 'WWWWWWMMMMMM'],
