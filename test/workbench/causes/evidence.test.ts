@@ -1,4 +1,4 @@
-/** A cause is named only if the trace proves it, every failure gets advice, and the story shows what the failure is about. */
+/** Causes need evidence in the trace, every failure gets advice, and stories show what the failure is about. */
 import assert from 'node:assert';
 import { expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';

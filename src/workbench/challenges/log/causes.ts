@@ -251,7 +251,7 @@ export function whySkipped(
   return isInFlight ? because('had not arrived yet') : whySeparateLogs(trace, [poll, send]);
 }
 
-/** Explains a skipped offset by the timing of `send`, which got that offset, if the send had not finished before the poll. */
+/** Explains a skipped offset if `send`, which got that offset, had not finished when the poll began. */
 export function whySkippedFromReplies(poll: Operation, send: Operation, offset: number): Finding | undefined {
   if (send.completed.index < poll.invoked.index) return undefined;
   const evidence =
