@@ -251,8 +251,8 @@ export const STARTUP_REMEDY =
 
 /** The remedy of `swap-given-up` for a node that keeps sending the same cas. */
 export const REPEATED_CAS_REMEDY =
-  'After error 22 (precondition-failed), read the key again, and compute both from and to from the value ' +
-  'that you read. The same cas can only succeed if some node sets the key back to its old value.';
+  'After error 22 (precondition-failed), read the key again, and build a new cas from the value that you ' +
+  'read. The same cas can only succeed if some node sets the key back to its old value.';
 
 export type Page = keyof typeof REMEDIES;
 export type CauseId = { [P in Page]: keyof (typeof REMEDIES)[P] }[Page];

@@ -97,8 +97,8 @@ export function plainCause(trace: Trace, failed: Operation | undefined): Finding
   const { node, status } = stopped;
   const id = status === 0 ? 'leaves' : 'crashes';
   const reason = exitReason(trace);
-  const stderr = reason === undefined ? '' : `, and its stderr says ${reason}`;
   if (hasExitedAtStartup(trace)) {
+    const stderr = reason === undefined ? '' : `, and its stderr says ${reason}`;
     // The trace cannot show whether the node got as far as reading init, so no message is blamed.
     const finding = because(id, `${node} exited before it wrote any message${stderr}.`);
     return [id === 'crashes' ? { ...finding, remedy: STARTUP_REMEDY } : finding];
@@ -109,7 +109,9 @@ export function plainCause(trace: Trace, failed: Operation | undefined): Finding
     last === undefined
       ? ''
       : ` The last message sent to it was ${shownUpTo(LAST_MESSAGE_LENGTH, { ...last.body, msg_id: undefined })}, from ${isClient(last.src) ? 'a client' : last.src}.`;
-  return [because(id, `${node} exited during the run${stderr}.${lastMessage}`)];
+  const observed =
+    reason === undefined ? `${node} exited during the run` : `The stderr of ${node} says ${reason}`;
+  return [because(id, `${observed}.${lastMessage}`)];
 }
 
 /** Whether a node exited without ever having written a message, not even its reply to init. */

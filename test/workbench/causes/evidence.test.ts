@@ -232,7 +232,7 @@ const resultWith = (found: Diagnosed, verdict: Named['verdict']): Named => ({
 test('a warning about a node that exits quotes its reason in whole sentences', async () => {
   const found = await foundOn('1', 'echo n0', exitingAt('echo', ['queue is full']));
   expect(render(resultWith(found, 'right'), false).join(' ').replaceAll(/ +/g, ' ')).toContain(
-    'n0 exited with status 1. n0 exited during the run, and its stderr says “queue is full”.',
+    'n0 exited with status 1. The stderr of n0 says “queue is full”.',
   );
 });
 

@@ -142,7 +142,7 @@ test('a program that ends is told with its error, and with the message that it c
     hostsOn: hosted(fails),
   });
   expect(counterexamples[0]?.cause?.evidence).toBe(
-    'n0 exited during the run, and its stderr says “TypeError: no such text”. The last message sent to it was {"echo":"Please echo 1","type":"echo"}, from a client.',
+    'The stderr of n0 says “TypeError: no such text”. The last message sent to it was {"echo":"Please echo 1","type":"echo"}, from a client.',
   );
 });
 

@@ -418,7 +418,7 @@ test('a program that starts slowly gets fewer plans that can only warn, all that
   expect(await judged(900, 'maelstrom')).toEqual({
     required: quick.required,
     leftOut: 2,
-    text: expect.stringContaining('It starts slowly, so 2 plans'),
+    text: expect.stringContaining('The program starts slowly, so explain skipped 2 plans'),
   });
   expect((await judged(900, 'strict')).leftOut).toBe(0);
 });

@@ -108,7 +108,7 @@ function speedTable(
       ...stages.map(([, limits]) => `< ${write(limits[key])} ${standing(key, limits).padStart(6)}`),
     ]),
     notes: [
-      'The stable latency of a value is the time until every read returns it. Half of the operations are reads, so the number of messages per value is twice the number per operation.',
+      'The stable latency of a value is the time until all reads return it. Half of the operations are reads, so the number of messages per value is twice the number per operation.',
       ...(stages.length === 0
         ? []
         : ['The program must also survive partitions: run it with --nemesis partition, too.']),
