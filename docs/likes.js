@@ -46,6 +46,8 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   const unread = new Set();
   /** The action that each button was last seen with. */
   const actions = new WeakMap();
+  /** For each URL, an object that identifies the latest call of `ask`. */
+  const latestCalls = new Map();
 
   const actionOf = (form) => new URL(form.getAttribute('action'), document.baseURI).href;
   const postOf = (action) => new URL(action).pathname;
@@ -64,8 +66,13 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   const formatted = (count) => count.toLocaleString('en');
   const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-  /** Repeats a request until the server accepts or refuses it. */
+  /**
+   * Sends a request, and retries it with backoff until the server accepts or refuses it. If a later call asks for the
+   * same URL in the meantime, the later call takes over the retries, and this one resolves with `{ ok: false }`.
+   */
   async function ask(url, request) {
+    const call = {};
+    latestCalls.set(url, call);
     for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LONGEST_WAIT_MS)) {
       const signal = AbortSignal.timeout?.(TIMEOUT_MS);
       const answer = await fetch(url, { ...request, signal }).catch(() => undefined);
@@ -74,6 +81,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
       if (isFinal) return { ok: answer.ok, status: answer.status, json };
       // The visitors of a page should not all come back at once.
       await pause(waitMs * (0.5 + Math.random() / 2));
+      if (latestCalls.get(url) !== call) return { ok: false };
     }
   }
 
@@ -90,10 +98,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
         // The site uses the form again, for another post.
         if (output && actions.has(button)) output.value = '';
         actions.set(button, action);
-        if (unread.size === 0) setTimeout(readAll, GATHER_MS);
-        unread.add(action);
-        // The page was left before the server had answered.
-        if (recall(post) === 'sent' && !sending.has(post)) void like(action);
+        catchUp(action);
       }
       const pressed = String(Boolean(recall(post)));
       if (button.getAttribute('aria-pressed') !== pressed) button.setAttribute('aria-pressed', pressed);
@@ -108,9 +113,44 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     }
   }
 
+  /** Schedules a read of a form's count. */
+  function readSoon(action) {
+    if (unread.size === 0) setTimeout(readAll, GATHER_MS);
+    unread.add(action);
+  }
+
+  /** Reads a form's count, and sends the visitor's like again if they left a page before the server had answered. */
+  function catchUp(action) {
+    const post = postOf(action);
+    readSoon(action);
+    if (recall(post) === 'sent' && !sending.has(post)) void like(action);
+  }
+
+  const allActions = () => [...document.querySelectorAll(FORMS)].map(actionOf);
+
+  /** Brings the page up to date when the visitor returns to it, with the Back button or from another tab. */
+  function onReturn() {
+    if (document.hidden) return;
+    for (const action of allActions()) catchUp(action);
+    update();
+  }
+
+  function onPageShow({ persisted }) {
+    if (persisted) onReturn();
+  }
+
+  /** Shows a like that the visitor has given in another tab or window. That tab is responsible for sending it. */
+  function onStorage({ key, newValue }) {
+    for (const action of allActions()) if (postOf(action) === key && newValue === 'liked') readSoon(action);
+    update();
+  }
+
   function learn(post, count) {
-    // Answers can arrive in another order.
-    likes.set(post, Math.max(count, likes.get(post) ?? 0));
+    const known = likes.get(post);
+    // Responses can arrive out of order, and counters only grow, so the largest count is the newest.
+    if (known !== undefined && count <= known) return;
+    likes.set(post, count);
+    if (known !== undefined) changed.add(post);
   }
 
   /** Reads the likes of the new forms, in as few requests as their servers and tokens permit. */
@@ -140,7 +180,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
       const { ok, status, json } = await ask(routeOf(batch[0], `counters/values?${queryOf(batch)}`));
       if (ok) for (const [index, { value }] of json.counters.entries()) learn(postOf(batch[index]), value);
       // One key that is invalid, or that the token may not read, makes the server refuse them all.
-      else if (status !== 401) for (const action of batch) void read([action]);
+      else if (status && status !== 401) for (const action of batch) void read([action]);
     }
     update();
   }
@@ -196,6 +236,8 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     if (!recall(postOf(action))) {
       remember(postOf(action), 'sent');
       void like(action);
+    } else if (!sending.has(postOf(action))) {
+      catchUp(action);
     }
     update();
   }
@@ -204,6 +246,10 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   return () => {
     // In the capture phase, the site's own listeners cannot keep a click from it.
     document.addEventListener('click', onClick, true);
+    // Browsers fire `visibilitychange` for a page from the back/forward cache too, but not all do so reliably.
+    document.addEventListener('visibilitychange', onReturn);
+    globalThis.addEventListener('pageshow', onPageShow);
+    globalThis.addEventListener('storage', onStorage);
     observer.observe(document, { subtree: true, childList: true, attributeFilter: ['action'] });
     update();
   };

@@ -6,8 +6,9 @@ import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium, servePages } from './support/http/chromium.ts';
 import { textOf } from './support/docs/documents.ts';
+import { policyOfRecipe } from './support/docs/recipes.ts';
 import { eventually } from './support/eventually.ts';
-import { blocksOf, spansOf } from './support/docs/markdown.ts';
+import { blocksOf } from './support/docs/markdown.ts';
 import { run, temporaryDirectory } from './support/process/program.ts';
 import { type ServerProcess, startServer } from './support/process/server-process.ts';
 
@@ -33,10 +34,7 @@ const blog = likesPage.replace(
 
 const SCRIPT = '<script src="/likes.js"></script>';
 const formOf = (post: string): string => form.replaceAll('counting', post);
-const recipes = textOf('docs/recipes.md');
-const pathRecipe = blocksOf(recipes).find(({ info }) => info === 'js');
-const showBadge = spansOf(recipes).find((span) => span.includes('currentScript'));
-const viewedPage = `<body><script>${pathRecipe?.lines.join('\n').replace('https:', 'http:')}\n${showBadge}</script>`;
+const viewedPage = '<script src="/views.js"></script><g-counter-views></g-counter-views>';
 
 /** Paths of pages, each with the text that a file has for it, and its count there. */
 const VIEWED: readonly (readonly [path: string, inFile: string, count: number])[] = [
@@ -62,6 +60,10 @@ const foreignPages = {
   '/own-visitor': `<script>localStorage.visitor ??= 'returning'</script>${formOf('chess')}${SCRIPT}`,
   '/two-buttons': `${formOf('fog')}${formOf('ink')}${formOf('fog')}${SCRIPT}`,
   '/unknown-post': `${formOf('unknown')}${SCRIPT}`,
+  '/list': `<a href="/post">tea</a>${formOf('tea')}${SCRIPT}
+    <script>addEventListener('pageshow', ({ persisted }) => (document.title = persisted ? 'restored' : 'loaded'))</script>`,
+  '/post': `${formOf('tea')}${SCRIPT}`,
+  '/strict': likesPage.replace('<title>', `<meta http-equiv="Content-Security-Policy" content="${policyOfRecipe()}"><title>`),
   '/many': SCRIPT + MANY.map(buttonOf).join(''),
   ...Object.fromEntries(VIEWED.map(([path]) => [path, viewedPage])),
 };
@@ -83,6 +85,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
       '/without-token': likesPage.replace(/\?token=\w+/, ''),
       '/likes.css': readFileSync('docs/likes.css', 'utf8'),
       '/likes.js': readFileSync('docs/likes.js', 'utf8'),
+      '/views.js': readFileSync('docs/views.js', 'utf8').replace('https:', 'http:'),
     });
     directory = temporaryDirectory();
     const commands = blocksOf(textOf('docs/recipes.md')).flatMap(({ lines }) => lines);
@@ -251,6 +254,69 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     expect(await likesOf('counting')).toBe(before + 1);
     await page.close();
   });
+
+  test.each([
+    ['after the server has answered', true],
+    ['while the like is still unanswered', false],
+  ])('a page from the back/forward cache shows a like given on the next page, %s', async (_, isAnswered) => {
+    const before = await likesOf('tea');
+    const page = await visit('/list');
+    await shown(page, `♥ ${before}`);
+    await page.locator('a').click();
+    await page.waitForURL(`${ORIGIN}/post`);
+    if (!isAnswered) await page.evaluate('void (globalThis.fetch = () => new Promise(() => {}))');
+    await page.locator('button').click();
+    if (isAnswered) await shown(page, `♥ ${before + 1}`);
+    await page.evaluate('history.back()');
+    const state = `[document.title, document.querySelector('button').ariaPressed, document.querySelector('output').value]`;
+    await eventually(async () =>
+      expect(await page.evaluate(state)).toEqual(['restored', 'true', String(before + 1)]),
+    );
+    expect(await likesOf('tea')).toBe(before + 1);
+    await page.close();
+  });
+
+  test('a second tab shows the like of the first, in its button and its badge, without sending it again', async () => {
+    const before = await likesOf('counting');
+    const { page: second, sent } = await watchedVisit('/counting');
+    await shown(second, `♥ ${before}`);
+    const first = await second.context().newPage();
+    await first.goto(`${ORIGIN}/counting`);
+    await first.locator('button').click();
+    await second.locator('button[aria-pressed=true]', { hasText: `♥ ${before + 1}` }).waitFor();
+    expect(await second.locator('img').getAttribute('src')).toContain(`likes=${before + 1}`);
+    expect([sent, await likesOf('counting')]).toEqual([[], before + 1]);
+    await second.context().close();
+  });
+
+  test('a tab that becomes visible again shows the likes of other visitors', async () => {
+    const before = await likesOf('counting');
+    const page = await visit('/counting');
+    await shown(page, `♥ ${before}`);
+    await server.post('/counter/incr/likes%2Fcounting', {}, { authorization: `Bearer ${TOKEN}` });
+    // Playwright keeps every tab visible.
+    await page.evaluate(`document.dispatchEvent(new Event('visibilitychange'))`);
+    await shown(page, `♥ ${before + 1}`);
+    expect(await page.locator('button').getAttribute('aria-pressed')).toBe('false');
+    await page.close();
+  });
+
+  test.each([true, false])(
+    'counts under the Content-Security-Policy of the recipe (JavaScript: %s)',
+    async (javaScriptEnabled) => {
+      const before = await likesOf('counting');
+      const page = await visitor({ javaScriptEnabled });
+      const violations: string[] = [];
+      page.on('console', (message) => {
+        if (message.text().includes('Content Security Policy')) violations.push(message.text());
+      });
+      await page.goto(`${ORIGIN}/strict`);
+      await page.locator('button').click();
+      await (javaScriptEnabled ? shown(page, `♥ ${before + 1}`) : page.waitForURL(`${ORIGIN}/counting`));
+      expect([violations, await likesOf('counting')]).toEqual([[], before + 1]);
+      await page.close();
+    },
+  );
 
   /** Visits a page, and notes the likes that it sends and its errors. */
   async function watchedVisit(path: string): Promise<{ page: Page; sent: string[]; errors: Error[] }> {

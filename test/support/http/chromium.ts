@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { createServer } from 'node:http';
 import { extname } from 'node:path';
 import { type Browser, chromium } from 'playwright-core';
-import { atEnd } from '../process/program.ts';
+import { atEnd, Program, temporaryDirectory } from '../process/program.ts';
 import { listen, portOf } from './proxy.ts';
 
 const executablePath = spawnSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).stdout.trim();
@@ -23,6 +23,28 @@ export async function launchChromium(...args: readonly string[]): Promise<Browse
   });
   atEnd(() => browser.close());
   return browser;
+}
+
+/**
+ * Opens a page in a Chromium that Playwright does not control, because Chromium does not prerender pages while Playwright
+ * is attached. The flags are a subset of those that `launchChromium` gets from Playwright.
+ */
+export function openUnattended(url: string): Program {
+  const flags = [
+    '--headless',
+    '--no-sandbox',
+    '--no-first-run',
+    '--disable-background-networking',
+    '--disable-breakpad',
+    '--disable-component-update',
+    '--disable-default-apps',
+    '--disable-dev-shm-usage',
+    '--disable-extensions',
+    '--disable-sync',
+    '--password-store=basic',
+    `--user-data-dir=${temporaryDirectory()}`,
+  ];
+  return new Program(executablePath, [...flags, url], { isGroup: true });
 }
 
 const TYPES: Readonly<Record<string, string>> = { '.css': 'text/css', '.js': 'text/javascript' };

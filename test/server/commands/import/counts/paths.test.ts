@@ -1,24 +1,29 @@
-/** `import --paths` and the snippet of the recipe make the same key of an address. */
+/** `import --paths` and docs/views.js make the same key from an address. */
+import { readFileSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { keyOfPath } from '../../../../../src/server/commands/import/counts/paths.ts';
-import { textOf } from '../../../../support/docs/documents.ts';
-import { blocksOf } from '../../../../support/docs/markdown.ts';
 
-const snippet = blocksOf(textOf('docs/recipes.md')).find(({ info }) => info === 'js');
-const count: unknown = runInNewContext(`(location, Image) => {${snippet?.lines.join('\n')}}`);
+const runViewsScript: unknown = runInNewContext(
+  `(globalThis, document, location, Image, HTMLElement) => {${readFileSync('docs/views.js', 'utf8')}}`,
+);
 
 const locationOf = (address: string): URL =>
   new URL(address.startsWith('/') ? `https://www.example.org${address}` : address);
 
-/** Returns the key that the snippet counts under, on the page at this address. */
+/** Returns the key that the script counts under, on the page at this address. */
 function keyOnPage(address: string): string {
   const image = { src: '' };
   function Image(): object {
     return image;
   }
-  if (typeof count === 'function') Reflect.apply(count, undefined, [locationOf(address), Image]);
+  const ignore = (): void => {};
+  const window = { history: {}, addEventListener: ignore, customElements: { define: ignore } };
+  const document = { addEventListener: ignore, querySelector: ignore };
+  if (typeof runViewsScript === 'function') {
+    Reflect.apply(runViewsScript, undefined, [window, document, locationOf(address), Image, Object]);
+  }
   return decodeURIComponent(/\/views\/(.*)\.svg$/.exec(image.src)?.[1] ?? '');
 }
 
