@@ -24,11 +24,11 @@ try {
         .end(JSON.stringify({ nodes, floor }));
     });
     const body = await text(response);
-    if (response.statusCode !== 200) fail(`${key}: ${body.trim()}; it is safe to repeat this`);
+    if (response.statusCode !== 200) fail(`${key}: ${body.trim()}; it is safe to run this script again`);
   }
   console.log(`merged ${counters.length} counters`);
 } catch (error) {
-  fail(`${String(error)}; it is safe to repeat this`);
+  fail(`${String(error)}; it is safe to run this script again`);
 }
 
 /** @param {string} why */

@@ -63,7 +63,10 @@ const foreignPages = {
   '/list': `<a href="/post">tea</a>${formOf('tea')}${SCRIPT}
     <script>addEventListener('pageshow', ({ persisted }) => (document.title = persisted ? 'restored' : 'loaded'))</script>`,
   '/post': `${formOf('tea')}${SCRIPT}`,
-  '/strict': likesPage.replace('<title>', `<meta http-equiv="Content-Security-Policy" content="${policyOfRecipe()}"><title>`),
+  '/strict': likesPage.replace(
+    '<title>',
+    `<meta http-equiv="Content-Security-Policy" content="${policyOfRecipe()}"><title>`,
+  ),
   '/many': SCRIPT + MANY.map(buttonOf).join(''),
   ...Object.fromEntries(VIEWED.map(([path]) => [path, viewedPage])),
 };

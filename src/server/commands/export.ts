@@ -22,7 +22,7 @@ type Pages = AsyncIterable<readonly NamedCounter[]>;
 
 export const exportFlags = {
   format: withoutVariable(flag.choice<Format>('--format FORMAT', 'csv or json', ['csv', 'json'], 'json')),
-  prefix: prefixFlag('only the counters whose keys begin with this'),
+  prefix: prefixFlag('export only the counters whose keys begin with this text'),
   help: helpFlag,
 };
 const forEtcd = etcdCommandFlags('from');
@@ -30,16 +30,16 @@ const forEtcd = etcdCommandFlags('from');
 const exportHelp = `Usage: g-counter-server export --url URL [options] > FILE
        g-counter-server export --store etcd://HOST:PORT,.../PREFIX [options] > FILE
 
-Prints counters, sorted by key, while servers count on. CSV has the columns key and value. JSON has the totals, whose sum
-is the value: {"KEY": {"NAME": TOTAL, ...}, ...}. Import reads both. If it fails it says so, ends with status 1, and has
-printed no CSV and no valid JSON.
+Prints the counters, sorted by key. Servers can keep counting during an export. CSV has the columns key and value. JSON
+has the named totals that add up to each value: {"KEY": {"NAME": TOTAL, ...}, ...}. Import reads both formats. If an
+export fails, it exits with status 1, and its output is empty (CSV) or invalid (JSON), so it cannot pass for complete.
 
 ${helpOf(exportFlags, HELP_COLUMN)}
 
-From a server, page by page:
+To export from a running server, which is read one page of counters at a time:
 ${helpOf(urlFlags, HELP_COLUMN)}
 
-From etcd itself, as they are at one moment:
+To export directly from etcd, which gives all counters as they were at a single moment:
 ${helpOf(forEtcd, HELP_COLUMN)}
 
 Try it:
@@ -49,15 +49,18 @@ Try it:
 /** Throws a UsageError, or an Error that says why the output is incomplete. */
 export async function exportCounters(args: string[], environment: Environment): Promise<void> {
   const { values } = parseOptions(args, [exportFlags, urlFlags, forEtcd]);
-  if (values['help']) return void stdout.write(`${exportHelp}\n`);
+  if (values['help']) {
+    stdout.write(`${exportHelp}\n`);
+    return;
+  }
   const settings = new Settings(values, environment);
   const { format, prefix } = settings.valuesOf(exportFlags);
   const server = remoteServerFrom(settings);
   if (server !== undefined) {
-    settings.refuse([forEtcd], 'is for etcd itself, not for --url');
+    settings.refuse([forEtcd], 'is for exporting directly from etcd, and cannot be used with --url');
     return print(server.list(prefix), format);
   }
-  settings.refuse([urlFlags], 'is given with --url http://HOST:PORT');
+  settings.refuse([urlFlags], 'requires --url http://HOST:PORT');
   const etcd = await connectEtcd(etcdCommandFrom('export', settings));
   try {
     await print(countersIn(etcd, prefix), format);
@@ -125,5 +128,5 @@ async function* withLowerBounds(pages: Pages): Pages {
 
 const reasonOf = (error: unknown): string =>
   error instanceof EtcdError && error.code === 'compacted'
-    ? 'etcd was compacted while its counters were read: repeat this, or give it a longer --auto-compaction-retention'
+    ? 'etcd was compacted while its counters were read: repeat the export, or give etcd a longer --auto-compaction-retention'
     : asError(asApiError(error)).message;

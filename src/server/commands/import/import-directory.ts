@@ -35,14 +35,15 @@ export async function importDirectory(from: string, options: EtcdCliOptions): Pr
   try {
     const files = await openDirectory(from);
     const found = await readDirectory(files, pause).catch(explain);
-    if (found === undefined) throw new Error(`${from} is not a data directory: no server has counted in it`);
+    if (found === undefined)
+      throw new Error(`${from} is not a data directory: it has no data files of a server. Check --from`);
     etcd = await connectEtcd(options);
     const directory = await withOwnReplicaId(files, found).catch(explain);
     const name = carriedOverAs(directory.identity) ?? '';
     const total = directory.counters.size;
     const created = await carryOver(directory, name, etcd).catch((error: unknown) => {
       const { message } = asError(asApiError(error));
-      throw new Error(`${message}; it is safe to repeat the import: everything counts once`, {
+      throw new Error(`${message}; it is safe to repeat the import, which counts nothing twice`, {
         cause: error,
       });
     });
@@ -59,7 +60,7 @@ async function checkIsThere(directory: string): Promise<void> {
   await readdir(directory).catch((error: unknown) => {
     if (error instanceof Error && 'code' in error && error.code === 'ENOTDIR') {
       throw new UsageError(
-        `--from ${directory} is not a directory: a file is imported with --url, not --store`,
+        `--from ${directory} is not a directory: to import a file, use --url instead of --store`,
       );
     }
     throw new UsageError(`--from ${directory} cannot be read: ${asError(error).message}`);
@@ -97,7 +98,10 @@ async function withOwnReplicaId(files: Files, found: Directory): Promise<Directo
   await store.useRandomReplicaId();
   await store.close();
   const after = await readDirectory(files, pause);
-  if (after?.isUnique !== true) throw new Error('cannot give the directory a unique replica id');
+  if (after?.isUnique !== true)
+    throw new Error(
+      'could not store a unique replica id in the data directory: check that it is writable, and repeat the import',
+    );
   return after;
 }
 

@@ -30,40 +30,45 @@ const toggle = (usage: string, help: string) => withoutVariable(flag.toggle(usag
 
 export const fileFlags = {
   dryRun: toggle('--dry-run', 'show what would happen, and write nothing'),
-  yes: toggle('--yes', 'in a terminal, write without asking'),
-  prefix: prefixFlag('put this before each key'),
-  paths: toggle('--paths', 'the keys are paths or URLs: write them as pages do'),
+  yes: toggle('--yes', 'do not ask for confirmation in a terminal'),
+  prefix: prefixFlag('put this text before each key'),
+  paths: toggle('--paths', 'convert paths and URLs to the keys that docs/views.js counts under'),
   source: text(
     '--source NAME',
-    'a name for where the counts come from; those of different sources add up',
+    'a name for where the counts come from; different sources add up',
     sourceFrom,
   ),
-  update: toggle('--update', 'the file has newer totals of --source: raise its counts'),
-  keyColumn: text('--key-column COLUMN', 'the column with the keys: its name, or its number from 1', String),
-  countColumn: text('--count-column COLUMN', 'the column with the counts', String),
-  countRows: toggle('--count-rows', 'each row is one visit, and counts 1'),
+  update: toggle('--update', 'the file has newer totals, which replace the counts from --source'),
+  keyColumn: text(
+    '--key-column COLUMN',
+    'the column with the keys, by name or by number (the first is 1)',
+    String,
+  ),
+  countColumn: text('--count-column COLUMN', 'the column with the counts, by name or by number', String),
+  countRows: toggle('--count-rows', 'count each row as 1, for a file with one row per visit or like'),
   skipEmpty: toggle('--skip-empty', 'leave out rows whose key or count is empty'),
-  thousands: text('--thousands MARK', 'comma if 1,352 means 1352, point if 1.352 does', (word, name) =>
-    choiceFrom(word, name, MARKS),
+  thousands: text(
+    '--thousands MARK',
+    'the thousands separator: comma as in 1,352, or point as in 1.352',
+    (word, name) => choiceFrom(word, name, MARKS),
   ),
   encoding: text(
     '--encoding NAME',
-    'for a file that is neither UTF-8 nor UTF-16, such as windows-1252',
+    'the encoding, such as windows-1252, if it is not UTF-8 or UTF-16',
     encodingFrom,
   ),
   table: text('--table PATH', 'the part of a JSON file that has the counts, such as data.Counter', String),
-  sumTotals: toggle('--sum-totals', 'each key of a JSON object has several totals: add them up'),
-  force: toggle('--force', 'import rows that look like sums, or an --update that looks like an export'),
+  sumTotals: toggle('--sum-totals', 'add up the inner numbers of JSON such as {"tea": {"a": 1, "b": 2}}'),
+  force: toggle('--force', 'import a row labeled as a total, or totals that the server already has'),
 };
 
 type FileOptions = ValuesOf<typeof fileFlags>;
 
 /** Throws a UsageError, or an Error that says why the import is incomplete. */
 export async function importFile(path: string, server: RemoteServer, options: FileOptions): Promise<void> {
-  if (options.update && options.source === undefined)
-    throw new UsageError('--update is given with --source NAME');
+  if (options.update && options.source === undefined) throw new UsageError('--update requires --source NAME');
   if (options.countRows && options.countColumn !== undefined) {
-    throw new UsageError('give either --count-rows or --count-column');
+    throw new UsageError('--count-rows and --count-column cannot be used together');
   }
   const name = path === STDIN ? 'standard input' : path;
   const refuse = (error: unknown): never => {
@@ -143,7 +148,7 @@ async function write({ changes, totalName }: Plan, server: RemoteServer): Promis
   try {
     for await (const merged of server.merge(totals())) done += merged;
   } catch (error) {
-    const remedy = 'it is safe to repeat the import: everything counts once';
+    const remedy = 'it is safe to repeat the import, which counts nothing twice';
     throw new Error(`${asError(error).message}, after ${state()}; ${remedy}`, { cause: error });
   } finally {
     progress.end();
@@ -159,7 +164,7 @@ function describe(counts: Counts, plan: Plan): void {
   const zeros = byKey.size - changes.length - same - larger;
   const notes: readonly (readonly [count: number, what: string])[] = [
     [same, 'imported before'],
-    [larger, 'with a larger count from this source, which stays'],
+    [larger, 'with a larger count from this source on the server'],
     [zeros, 'with a count of 0'],
   ];
   say(
@@ -195,7 +200,7 @@ const say = (line: string): void => void stdout.write(`${wrap(line).join('\n')}\
 
 function sourceFrom(source: string, name: string): string {
   if (/^[\p{L}\p{N}][\p{L}\p{N}._ -]{0,49}$/u.test(source)) return source;
-  throw notOf('up to 50 letters, digits, dots and dashes', source, name);
+  throw notOf('a name of up to 50 letters, digits, dots and dashes', source, name);
 }
 
 function encodingFrom(label: string, name: string): string {

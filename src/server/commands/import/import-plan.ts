@@ -1,215 +1,292 @@
 /**
- * Decides under which name a file's counts go into a server, and which.
+ * Compares a file of counts with the server, and works out what an import would change.
  *
- * A source has a total of its own in each counter, so merging it again changes nothing, and increments count on top. Without
- * a name from the user, the counts themselves name the source: a file can be renamed, and two files can have one name.
- * Where counts could be doubled or swallowed, the user has to say what is meant.
+ * A source is the place that counts come from, such as an analytics service. Each source has its own total in every
+ * counter, named `SOURCE~imported`. The server keeps the larger of two totals with the same name and adds up totals with
+ * different names. So repeating an import changes nothing, and increments count on top of the imported counts.
+ *
+ * Without `--source`, the source is named after a checksum of the keys and counts. The name of the file would not do,
+ * because a file can be renamed and two files can have the same name.
+ *
+ * A second file with the same keys may hold newer totals, which replace the first counts, or another period, which adds
+ * to them. The numbers cannot show which it is, so the user has to say.
  */
+import assert from 'node:assert';
 import { createHash } from 'node:crypto';
 import { plus } from '../../../common/crdt/g-counter.ts';
 import type { NamedCounter } from '../../store/store.ts';
 import type { Counts } from './counts/counts.ts';
 import { asArgument, BadFile, shown } from './counts/table.ts';
+import { OwnExport } from './own-export.ts';
 
-/** No server counts under a name that ends in this, so a merge never disturbs one. */
+/** Ends the name of every imported total. No replica id ends like this, so an import cannot change a server's own total. */
 const SUFFIX = '~imported';
 
 export interface SourceOptions {
   readonly source: string | undefined;
-  /** Whether the file is a later state of the source. */
+  /** Whether the file has newer totals of `source`, which replace the counts that were imported from it before. */
   readonly update: boolean;
-  /** Whether an update is meant although it looks like the server's own export. */
+  /** Whether to import a JSON export even if the server already has some of its totals. */
   readonly force: boolean;
 }
 
 export interface Plan {
   readonly source: string;
-  /** The name of the source's totals. */
+  /** The name under which the counts are stored in each counter: `SOURCE~imported`. */
   readonly totalName: string;
-  /** The counters that grow, in the order of the keys. */
+  /** The counters that the import increases, sorted by key. */
   readonly changes: readonly Change[];
-  /** How many counters have the file's count from this source already, and how many have more. */
+  /** The number of counters that already have exactly the file's count from this source. */
   readonly same: number;
+  /** The number of counters that already have more than the file's count from this source. They stay as they are. */
   readonly larger: number;
   readonly warnings: readonly string[];
 }
 
 export interface Change {
   readonly key: string;
+  /** The count in the file, which becomes the source's total in this counter. */
   readonly total: number;
-  /** The value of the counter. */
+  /** The value of the counter before the import. */
   readonly before: number;
   readonly after: number;
 }
 
-/** A key of the file that the server has too. */
+/** A counter that both the file and the server have. */
 interface Overlap {
   readonly key: string;
   /** The count in the file. */
-  readonly total: number;
-  /** The value of the counter. */
+  readonly count: number;
+  /** The value of the counter on the server. */
   readonly value: number;
-  /** The counter's totals from imports, by source. */
-  readonly imported: readonly (readonly [source: string, total: number])[];
-  /** Its total from the source of this file. */
-  readonly held: number;
+  /** The counter's totals from earlier imports, by their names, which end in `SUFFIX`. */
+  readonly imported: ReadonlyMap<string, number>;
 }
 
+/** How the counts in the file compare with the totals that were imported earlier from one source. */
+interface EarlierImport {
+  readonly source: string;
+  /** The numbers of keys whose count in the file is larger than the earlier total, equal to it, and smaller. */
+  grown: number;
+  same: number;
+  shrunk: number;
+  /** The counter to show in messages. It has the largest count among those that differ, or among all if none differs. */
+  example: Overlap;
+}
+
+interface Comparison {
+  /** The values on the server of the counters that the import would increase. New counters are not included. */
+  readonly values: ReadonlyMap<string, number>;
+  /** For the same counters, the totals that were imported earlier from this source. Zeros are not included. */
+  readonly earlierTotals: ReadonlyMap<string, number>;
+  /** The keys for which the server already has at least the file's count from this source. */
+  readonly unchanged: ReadonlySet<string>;
+  /** The number of counters whose value is at least the count in the file. */
+  readonly covered: number;
+  /** The earlier imports into the file's counters, by the names of their totals. */
+  readonly imports: ReadonlyMap<string, EarlierImport>;
+  readonly ownExport: OwnExport;
+}
+
+/** Yields the server's counters whose keys begin with `prefix`, in pages that are sorted by key. */
 type List = (prefix: string) => AsyncIterable<readonly NamedCounter[]>;
 
-/** `list` yields the server's counters with a prefix, sorted by key. Rejects with a BadFile, or like `list`. */
+/** Writes nothing. Rejects with a BadFile if the import is refused, or with the error of `list` if the server fails. */
 export async function planImport(file: Counts, list: List, options: SourceOptions): Promise<Plan> {
   const { byKey: counts } = file;
   const keys = [...counts.keys()].filter((key) => counts.get(key) !== 0).toSorted();
   const source = options.source ?? fingerprintOf(keys, counts);
   const totalName = source + SUFFIX;
-  const overlaps = new Map<string, Overlap>();
-  for await (const { key, value, nodes } of countersAround(keys, list)) {
-    const total = counts.get(key) ?? 0;
-    if (total === 0) continue;
-    const imported = [...nodes]
-      .filter(([name]) => name.endsWith(SUFFIX))
-      .map(([name, each]) => [name.slice(0, -SUFFIX.length), each] as const);
-    overlaps.set(key, { key, total, value, imported, held: nodes.get(totalName) ?? 0 });
+  const comparison = await compare(file, countersAround(keys, list), totalName);
+  const { values, earlierTotals, unchanged, imports } = comparison;
+  const own = imports.get(totalName);
+  const warnings = checkSource(file, keys.length, comparison, own, options);
+
+  const changes: Change[] = [];
+  for (const key of keys) {
+    if (unchanged.has(key)) continue;
+    const total = counts.get(key);
+    assert(total !== undefined);
+    const before = values.get(key) ?? 0;
+    const after = plus(before, total - (earlierTotals.get(key) ?? 0));
+    if (after === undefined) {
+      throw new BadFile(
+        `${shown(key)} would exceed 2^53 - 1, the largest value of a counter, when its count is added to the value on the server: correct or remove its row`,
+      );
+    }
+    changes.push({ key, total, before, after });
   }
-  const all = [...overlaps.values()];
-  const warnings = checkSource(file, keys.length, all, options);
-  const changes = keys.flatMap((key) => {
-    const total = counts.get(key) ?? 0;
-    const { value: before = 0, held = 0 } = overlaps.get(key) ?? {};
-    if (held >= total) return [];
-    const after = plus(before, total - held);
-    if (after === undefined) throw new BadFile(`${shown(key)} would pass 2^53 - 1 with what the server has`);
-    return { key, total, before, after };
-  });
-  const same = all.filter(({ held, total }) => held === total).length;
-  const larger = all.filter(({ held, total }) => held > total).length;
-  return { source, totalName, changes, same, larger, warnings };
+  return { source, totalName, changes, same: own?.same ?? 0, larger: own?.shrunk ?? 0, warnings };
 }
 
-const NEW_SOURCE = 'another period or another part';
-const NEWER = 'newer totals of the same counters';
+/** Keeps only a few numbers for each counter, because the file and the server can have millions of keys in common. */
+async function compare(
+  file: Counts,
+  counters: AsyncIterable<NamedCounter>,
+  totalName: string,
+): Promise<Comparison> {
+  const values = new Map<string, number>();
+  const earlierTotals = new Map<string, number>();
+  const unchanged = new Set<string>();
+  const imports = new Map<string, EarlierImport>();
+  const ownExport = new OwnExport(file);
+  let covered = 0;
+  for await (const counter of counters) {
+    const { key, value, nodes } = counter;
+    const count = file.byKey.get(key);
+    if (count === undefined || count === 0) continue;
+    const imported = new Map([...nodes].filter(([name]) => name.endsWith(SUFFIX)));
+    addToImports(imports, { key, count, value, imported });
+    ownExport.add(counter, count, imported);
+    if (value >= count) covered++;
 
-/** Throws a BadFile if counts could be doubled or swallowed. Returns warnings for doubts that the user has overruled. */
+    const earlierTotal = imported.get(totalName) ?? 0;
+    if (earlierTotal >= count) {
+      unchanged.add(key);
+      continue;
+    }
+    values.set(key, value);
+    if (earlierTotal > 0) earlierTotals.set(key, earlierTotal);
+  }
+  return { values, earlierTotals, unchanged, covered, imports, ownExport };
+}
+
+function addToImports(imports: Map<string, EarlierImport>, overlap: Overlap): void {
+  const { count } = overlap;
+  for (const [name, total] of overlap.imported) {
+    const source = name.slice(0, -SUFFIX.length);
+    const earlier = imports.get(name) ?? { source, grown: 0, same: 0, shrunk: 0, example: overlap };
+    imports.set(name, earlier);
+
+    const [differs, exampleDiffers] = [count !== total, hasDifferences(earlier)];
+    if (differs === exampleDiffers ? count > earlier.example.count : differs) earlier.example = overlap;
+    if (count > total) earlier.grown++;
+    else if (count < total) earlier.shrunk++;
+    else earlier.same++;
+  }
+}
+
+const hasDifferences = ({ grown, shrunk }: EarlierImport): boolean => grown + shrunk > 0;
+
+const sharedKeysOf = ({ grown, same, shrunk }: EarlierImport): number => grown + same + shrunk;
+
+const totalIn = ({ imported }: Overlap, source: string): number => imported.get(source + SUFFIX) ?? 0;
+
+const LIKE_OWN_EXPORT = 'the server already has these counts, as if the file were its own export';
+
+/**
+ * Throws a BadFile if the import could double counts or drop them, and the flags do not say what the user wants.
+ * Otherwise returns warnings. `keys` is the number of the file's counts that are not 0, and `own` describes the earlier
+ * import from the same source, if there was one.
+ */
 function checkSource(
   file: Counts,
   keys: number,
-  overlaps: readonly Overlap[],
+  { unchanged, covered, imports, ownExport }: Comparison,
+  own: EarlierImport | undefined,
   { source, update, force }: SourceOptions,
 ): string[] {
-  const isKnown = overlaps.some(({ held }) => held > 0);
-  if (update && !isKnown) {
+  const shared = unchanged.size === keys ? [] : ownExport.sharedTotals();
+  if (shared.length > 0 && !force) {
     throw new BadFile(
-      `none of its counters has counts from the source ${source}: correct --source, or leave out --update`,
+      `the server already has the file's totals named ${shared.map(shown).join(', ')}, so the file seems to be its own export, and importing it would count them twice: check --from and --url. If the file is from another server, remove those totals from it`,
     );
   }
-  const differing = overlaps.find(({ held, total }) => held > 0 && held !== total);
-  const ownExport = 'the server has these counts already, as if the file were its own export';
-  const isOwnExport = looksLikeOwnExport(file, keys, overlaps);
-  // A repeat completes an import that was permitted.
-  if (keys === 0 || (isKnown && differing === undefined && !update)) return isOwnExport ? [ownExport] : [];
+  const isLikeExport = shared.length > 0 || ownExport.resemblesExport(keys);
+  const exportWarning = `${LIKE_OWN_EXPORT}. If it is, the import doubles them`;
+  const earlier = [...imports.values()].toSorted((a, b) => sharedKeysOf(b) - sharedKeysOf(a));
 
-  const isMeant = isKnown ? update && force : source !== undefined;
-  if (isOwnExport && !isMeant) {
-    const remedy = isKnown ? '--update --force' : '--source NAME';
-    throw new BadFile(
-      `${ownExport}, and an import would double them. If they are other counts, add ${remedy}`,
-    );
+  if (update) {
+    if (own === undefined) throw unknownSourceRefusal(source ?? '', earlier);
+    // Nightly totals often match the server's values by chance, so only warn if the file has the form of an export.
+    return [...(isLikeExport && file.isExport ? [exportWarning] : []), ...shrunkWarning(own)];
   }
-  if (differing !== undefined && !update) {
-    throw secondFile(
-      `${shown(differing.key)} has ${differing.held} from the source ${source}`,
-      differing,
-      overlaps,
-      source,
-    );
-  }
-  const earlier = overlaps.find(({ imported }) => imported.length > 0);
-  if (source === undefined && earlier !== undefined) {
-    throw secondFile(`${shown(earlier.key)} has counts from an earlier import`, earlier, overlaps);
-  }
-  const covered = overlaps.filter(({ value, total }) => value >= total).length;
-  if (source === undefined && covered === keys) {
-    throw new BadFile(
-      'the server has at least these counts already, as if the file were its own export. If they are other counts, add --source NAME',
-    );
-  }
+  if (own !== undefined && hasDifferences(own)) throw secondFileRefusal([own], isLikeExport);
+  // If the source has the same counts already, this repeats or completes an import that was allowed before.
+  if (source !== undefined || own !== undefined || keys === 0) return isLikeExport ? [exportWarning] : [];
 
-  if (isOwnExport) return [ownExport];
-  if (source === undefined && 2 * covered > keys) {
-    return [
-      'the server has at least these counts for most keys: if the file is its own export, this doubles them',
-    ];
+  if (earlier.length > 0) throw secondFileRefusal(earlier, isLikeExport);
+  if (isLikeExport || covered === keys) {
+    throw new BadFile(
+      `${LIKE_OWN_EXPORT}, and importing that would double them. If the counts are from somewhere else, add --source NAME`,
+    );
   }
-  const smaller = overlaps.find(({ held, total }) => held > total);
-  if (smaller === undefined) return [];
+  if (2 * covered <= keys) return [];
   return [
-    `${shown(smaller.key)} had ${smaller.held} from this source, but has ${smaller.total} in the file. --update is for ${NEWER}; ${NEW_SOURCE} needs a new --source`,
+    "for most keys, the server already has at least the count in the file. If the file is the server's own export, the import doubles them",
   ];
 }
 
-/** Counts that add up to no more than 1, 2 and 3 do are equal by chance. */
-const MAX_SUM_BY_CHANCE = 6;
-/** Two counts of this size are not. */
-const MIN_TELLING_COUNT = 10;
-/** How much a counter can have grown since an export, and still give it away. */
-const GROWTH = 1.1;
-
-/** Whether the file has the server's own imports, or most of its counts are the values of the server's counters. */
-function looksLikeOwnExport({ totalNames }: Counts, keys: number, overlaps: readonly Overlap[]): boolean {
-  // A count that an import has brought can come from that file again.
-  const unexplained = overlaps.filter(({ imported, total }) => !imported.some(([, each]) => each === total));
-  if (unexplained.some(({ imported }) => imported.some(([source]) => totalNames.has(source + SUFFIX)))) {
-    return true;
-  }
-  // Newer totals are close to the value of a counter that has the older ones.
-  const equal = unexplained.filter(
-    ({ value, total, imported }) => value >= total && value <= total * (imported.length > 0 ? 1 : GROWTH),
-  );
-  const others = keys - overlaps.length + unexplained.length - equal.length;
-  const sum = equal.reduce((all, { total }) => all + total, 0);
-  if (equal.length > others && sum > MAX_SUM_BY_CHANCE) return true;
-  // Rows may have been added, or keys changed.
-  const exact = equal.filter(({ value, total }) => value === total);
-  const telling = exact.filter(({ total }) => total >= MIN_TELLING_COUNT);
-  return 2 * exact.length > unexplained.length && telling.length > 1;
+function shrunkWarning({ shrunk, source }: EarlierImport): string[] {
+  if (shrunk === 0) return [];
+  return [
+    `the file has a smaller count than before for ${shrunk} of the keys from the source ${source}, and --update never lowers a count. If the file covers another period or part instead of newer totals, it needs a new --source`,
+  ];
 }
 
-/** Asks what a file is that has other counts for imported counters. */
-function secondFile(
-  why: string,
-  { total, imported }: Overlap,
-  overlaps: readonly Overlap[],
-  named?: string,
-): BadFile {
-  const sources = named === undefined ? imported.map(([source]) => source) : [named];
-  const [source = 'NAME'] = sources.length === 1 ? sources : [];
-  const changes = overlaps.flatMap((each) =>
-    each.imported.filter(([name]) => name === source).map(([, before]) => each.total - before),
+function secondFileRefusal(earlier: readonly EarlierImport[], isLikeExport: boolean): BadFile {
+  const caution = isLikeExport ? ` Note that ${LIKE_OWN_EXPORT}: if it is, do not import it.` : '';
+  return new BadFile(
+    `some of the file's keys have counts from an earlier import.${caution} Say whether the file has newer totals or covers another period, with the flags above`,
+    undefined,
+    choicesFor(earlier, 'add --source NAME, with a new name'),
   );
-  const found = `${why}, and ${total} in this file`;
-  const choices = sources.length === 1 ? '' : `, with one of ${sources.map(asArgument).join(', ')}`;
-  const adding = `If the file is ${NEW_SOURCE}, add --source NAME with a new name: the counts add up`;
-  const updating = `If the file has ${NEWER}, which include the earlier counts, add --source ${asArgument(source)} --update${choices}`;
-  if (2 * changes.filter((change) => change === 0).length > changes.length) {
-    return new BadFile(`${found}. Most counts are the same as before. ${updating}. ${adding}`);
-  }
-  if (changes.some((change) => change < 0)) {
-    return new BadFile(
-      `${found}. Some counts are smaller than before, so these are not newer totals. ${adding}`,
-    );
-  }
-  return new BadFile(`${found}. ${adding}. ${updating}`);
 }
 
-/** Servers keep this in the names of totals: computed in another way, a repeated import would not be recognised. */
+function unknownSourceRefusal(source: string, earlier: readonly EarlierImport[]): BadFile {
+  const found = `--update found no counts from the source ${source} in the file's counters`;
+  if (earlier.length === 0) return new BadFile(`${found}: for the first import, leave out --update`);
+  return new BadFile(
+    `${found}: correct --source or leave out --update, as shown above`,
+    undefined,
+    choicesFor(earlier, 'leave out --update'),
+  );
+}
+
+/** The number of earlier sources that a refusal offers to update. */
+const MAX_SOURCES = 5;
+
+/**
+ * Returns lines that show, for one real key, the result of updating each earlier source and the result of adding the
+ * file as a new source. `howToAdd` says how to change the command for the latter.
+ */
+function choicesFor(earlier: readonly EarlierImport[], howToAdd: string): string[] {
+  const [first] = earlier;
+  assert(first !== undefined);
+  const { example, grown, same, shrunk } = first;
+  const { count, value } = example;
+  const key = shown(example.key);
+  const outcome = (added: number): string =>
+    added > 0 ? `${key} becomes ${BigInt(value) + BigInt(added)}` : `${key} stays ${value}`;
+  const updates = earlier
+    .slice(0, MAX_SOURCES)
+    .flatMap(({ source }) => [
+      `As newer totals${earlier.length > 1 ? ` of ${source}` : ''}, which include the earlier counts, ${outcome(count - totalIn(example, source))}:`,
+      `  add --source ${asArgument(source)} --update`,
+    ]);
+  return [
+    `${key} has ${totalIn(example, first.source)} from the source ${first.source}, and ${count} in this file.`,
+    `Counts in this file compared with that source: ${grown} larger, ${same} equal, ${shrunk} smaller.`,
+    ...updates,
+    `As another period or part, ${outcome(count)}:`,
+    `  ${howToAdd}`,
+  ];
+}
+
+/**
+ * Returns the name of the source for an import without `--source`. Do not change how it is computed: servers store the
+ * name, so a file that an earlier release has imported would no longer be recognized.
+ */
 function fingerprintOf(keys: readonly string[], counts: ReadonlyMap<string, number>): string {
   const hash = createHash('sha256');
   for (const key of keys) hash.update(`${key}\t${counts.get(key)}\n`);
   return hash.digest('hex').slice(0, 8);
 }
 
-/** Yields the server's counters with sorted `keys`, and as few others as a list permits. */
+/**
+ * Yields the server's counters that have one of the sorted `keys`, along with some other counters. It lists the longest
+ * prefix that all keys share, and stops after the page that reaches the last key.
+ */
 async function* countersAround(
   keys: readonly string[],
   list: List,

@@ -12,7 +12,7 @@ import { remoteServerFrom, urlFlags, withoutVariable } from '../url-command.ts';
 
 const common = {
   from: withoutVariable(
-    flag.custom('--from PATH', 'the file, - for standard input, or the data directory', String),
+    flag.custom('--from PATH', 'the file to import (- for standard input), or the data directory', String),
   ),
   help: helpFlag,
 };
@@ -24,26 +24,26 @@ const importHelp = `Usage: g-counter-server import --from FILE --url URL [option
 
 ${helpOf(common, HELP_COLUMN)}
 
-With --url, adds the counts in a CSV or JSON file of up to ${MAX_FILE_MIB} MiB to a running server. It finds the columns of keys and
-counts, or says which flags choose them, and sums rows with one key. It stops at a bad row before it writes anything.
-Counters only grow, so an import cannot be undone: in a terminal, it shows what it will do, and asks. Repeating it
-counts nothing twice.
+With --url, import adds the counts in a CSV or JSON file of up to ${MAX_FILE_MIB} MiB to a running server. It finds the columns of
+keys and counts, or tells you which flags choose them, and it sums rows that have the same key. It checks the whole file
+before it writes anything; docs/moving.md lists the reasons for a refusal. Counters only grow, so an import cannot be
+undone. In a terminal, import shows what it will do and asks for confirmation. Repeating an import counts nothing twice.
 
 ${helpOf(forFile, HELP_COLUMN)}
 
-With --store, carries the counters of a data directory over to etcd. The server on DIR must be stopped; servers on etcd
-can count meanwhile. Cut off at any point, it can be repeated, and so it can when DIR has been counted on: everything
-counts once.
+With --store, import copies the counters of a data directory to etcd. Stop the server that uses DIR first. Servers on
+etcd can keep counting. You can repeat the import after an interruption, or after DIR has received more increments, and
+nothing is counted twice.
 
-In etcd, DIR counts as NODE-ID~RANDOM, the replica id that DIR has or is given now. Totals of other nodes keep their
-names, but node-2 becomes node-2~1, since a server on etcd may count as node-2. A lower bound that is ahead of the sum
-becomes part of DIR's own total. Idempotency keys are not carried over: a request that DIR has answered must not be
-retried on etcd.
+In etcd, the increments of DIR are stored under its random replica id, NODE-ID~RANDOM. If DIR has no such id, import
+gives it one. The totals of other nodes keep their names, except that a name such as node-2 becomes node-2~1, because a
+server on etcd may be counting as node-2. If a counter has a lower bound above the sum of its totals, the difference is
+added to the total of DIR. Idempotency keys are not copied, so do not retry a request on etcd that was sent to DIR.
 
 ${helpOf(forDirectory, HELP_COLUMN)}
 
-Of a directory and its copies or backups from before the first import, import one. Of the servers of a cluster one is
-enough once they agree: if there is one, that which was imported before it had peers.
+If DIR was copied or backed up before its first import, import only one of the copies. For a cluster, wait until all
+servers show the same values, and import just one server. If you imported a server before it had peers, use that server.
 
 Try it:
   g-counter-server import --from views.csv --url http://localhost:8080 --dry-run
@@ -52,17 +52,22 @@ Try it:
 /** Throws a UsageError, or an Error that says why the import is incomplete. */
 export async function importCounters(args: string[], environment: Environment): Promise<void> {
   const { values } = parseOptions(args, [common, forFile, forDirectory]);
-  if (values['help']) return void stdout.write(`${importHelp}\n`);
+  if (values['help']) {
+    stdout.write(`${importHelp}\n`);
+    return;
+  }
   const settings = new Settings(values, environment);
   const { from } = settings.valuesOf(common);
   if (from === undefined || from === '') {
-    throw new UsageError('import takes --from DIR, a data directory, or --from FILE, counts in CSV or JSON');
+    throw new UsageError(
+      'import requires --from DIR (a data directory) or --from FILE (counts in CSV or JSON)',
+    );
   }
   const server = remoteServerFrom(settings);
   if (server !== undefined) {
-    settings.refuse([forDirectory], 'is for a data directory, not for --url');
+    settings.refuse([forDirectory], 'is for importing a data directory, and cannot be used with --url');
     return importFile(from, server, settings.valuesOf(fileFlags));
   }
-  settings.refuse([forFile], 'is given with --url http://HOST:PORT');
+  settings.refuse([forFile], 'requires --url http://HOST:PORT');
   return importDirectory(from, etcdCommandFrom('import', settings));
 }

@@ -5,13 +5,17 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { nameFault } from '../../../../src/common/crdt/names.ts';
+import { streams } from '../../../../src/common/sim/random.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { counterFrom, listFrom, objectFrom, textFrom } from '../../../support/json.ts';
 import { type Exit, Program, run, temporaryDirectory } from '../../../support/process/program.ts';
+import { hasReleases, launcherOf, releasesSuffix } from '../../../support/process/releases.ts';
 import { type Fate, Proxy } from '../../../support/http/proxy.ts';
 import { jsonOf, type ServerProcess, startServer } from '../../../support/process/server-process.ts';
 import { addressOf, freePort, trio } from '../../../support/process/servers.ts';
+import { historyOf, valuesAfter } from './honest-files.ts';
+import { isListedRefusal } from './refusals.ts';
 
 const SERVER = 'bin/g-counter-server';
 
@@ -64,7 +68,7 @@ test('a second source is neither swallowed nor doubled: the user says what it is
   const refusal = async (text: string, ...args: string[]): Promise<string> => {
     const before = await valuesOf(server);
     const { status, stderr } = await importing(server, text, ...args);
-    expect([status, await valuesOf(server)]).toEqual([1, before]);
+    expect([status, await valuesOf(server), isListedRefusal(stderr)]).toEqual([1, before, true]);
     return stderr;
   };
   await importing(server, '/a,5\n/b,5\n');
@@ -78,7 +82,7 @@ test('a second source is neither swallowed nor doubled: the user says what it is
   expect(await valuesOf(server)).toEqual({ '/a': 14, '/b': 5, '/c': 1, '/d': 1 });
   await server.increment('/e', 3);
   expect(await refusal((await exporting(server, '--prefix', '/e')).stdout)).toContain('its own export');
-  expect(await refusal(`/0,1\n/e,${Number.MAX_SAFE_INTEGER}\n`)).toContain('would pass 2^53 - 1');
+  expect(await refusal(`/0,1\n/e,${Number.MAX_SAFE_INTEGER}\n`)).toContain('would exceed 2^53 - 1');
   expect(await refusal('/x,1\n/y,2\n/z,many\n')).toMatch(
     /^g-counter-server: \S+, line 3: .* Nothing was imported\n$/,
   );
@@ -116,14 +120,30 @@ describe('a refusal writes nothing, and each command that it proposes does what 
     { file: '/a\n/b\n/a\n', results: [{ '/a': 2, '/b': 1 }] },
     { file: `${encodeURI(long)}/,40\n`, results: [{ [long]: 40 }] },
     { file: '/a;1.000\n', results: [{ '/a': 1000 }] },
-    { file: '/a,10\n/b,5\nalles,15\n', results: [{ '/a': 10, '/b': 5, alles: 15 }] },
-    { earlier: '/a,100\n/b,50\n', file: '/a,80\n/b,70\n', results: [{ '/a': 180, '/b': 120 }] },
+    { file: '/a,10\n/b,5\nSum,15\n', results: [{ '/a': 10, '/b': 5, Sum: 15 }] },
+    {
+      earlier: '/a,100\n/b,50\n',
+      file: '/a,80\n/b,70\n',
+      results: [
+        { '/a': 100, '/b': 70 },
+        { '/a': 180, '/b': 120 },
+      ],
+    },
+    {
+      earlier: '/a,54\n/b,28\n',
+      counted: { '/a': 1 },
+      file: '/a,55\n/b,28\n',
+      results: [
+        { '/a': 56, '/b': 28 },
+        { '/a': 110, '/b': 56 },
+      ],
+    },
     {
       earlier: '/a,100\n/b,50\n',
       file: '/a,110\n/b,70\n',
       results: [
-        { '/a': 210, '/b': 120 },
         { '/a': 110, '/b': 70 },
+        { '/a': 210, '/b': 120 },
       ],
     },
     {
@@ -152,6 +172,9 @@ describe('a refusal writes nothing, and each command that it proposes does what 
         `${SERVER} import --from ${fileOf(file)} --url ${urlOf(server)} ${proposals[index]}`,
       ]);
       expect(await valuesOf(server)).toEqual(expected);
+      const [, key, value] = [...stderr.matchAll(/"(.*)" (?:becomes|stays) (\d+):/g)][index] ?? [];
+      const predicted = key === undefined ? {} : { [key]: Number(value) };
+      expect([expected, key !== undefined]).toMatchObject([predicted, earlier !== undefined]);
       await server.kill('SIGKILL');
     }
   });
@@ -176,13 +199,51 @@ test("the server's own export is not added to it, edited or not", async () => {
     (await exporting(server, '--prefix', 'v/', '--format', format)).stdout;
   const [csv, json] = [await exported('csv'), await exported('json')];
   const update = ['--source', 'old', '--update'];
-  expect([await isRefused(csv), await isRefused(csv, ...update)]).toEqual([true, true]);
+  expect(await isRefused(csv)).toBe(true);
+  // Another server could have exported the same CSV file, so with --source it only gets a warning.
+  expect((await importing(server, csv, ...update, '--dry-run')).stdout).toMatch(/warning: .* own\s+export/);
   await server.increment('v/ink', 50);
   expect([await isRefused(json), await isRefused(json, ...update)]).toEqual([true, true]);
   expect(await isRefused('v/ink,120\nv/moss,30\n', ...update)).toBe(false);
   await importing(server, json, ...update, '--force');
   expect(await valuesOf(server)).toMatchObject({ 'v/ink': 160, 'v/moss': 30 });
 });
+
+test.skipIf(!hasReleases)(
+  `honest files give the same counts as in version 0.2.0${releasesSuffix}`,
+  async () => {
+    const random = streams(2)('honest files');
+    const histories = Array.from({ length: 4 }, () => historyOf(random, 3));
+    const expected = histories.flatMap((steps, site) =>
+      Object.entries(valuesAfter(steps)).map(([key, value]) => [`${site}:${key}`, value]),
+    );
+    async function valuesWith(launcher: string): Promise<Record<string, number>> {
+      const server = await startServer();
+      for (const [site, steps] of histories.entries()) {
+        for (const { increments, file, source, update, countRows } of steps) {
+          for (const [key, amount] of increments) await server.increment(`${site}:${key}`, amount);
+          const args = [
+            '--from',
+            fileOf(file),
+            '--url',
+            urlOf(server),
+            '--prefix',
+            `${site}:`,
+            '--source',
+            source,
+          ];
+          if (update) args.push('--update');
+          if (countRows) args.push('--count-rows');
+          expect(await run(launcher, ['import', ...args])).toMatchObject({ status: 0 });
+        }
+      }
+      return valuesOf(server);
+    }
+    for (const values of await Promise.all([SERVER, launcherOf('a7cf8b44')].map(valuesWith))) {
+      expect(values).toEqual(Object.fromEntries(expected));
+    }
+  },
+);
 
 test('--from - reads the standard input', async () => {
   const server = await startServer();
@@ -280,10 +341,10 @@ test('a file past the limit, a missing server and a wrong command line get one l
     [[small, ...url], 1, 'does not respond'],
     [[small, '--url', 'localhost:8080'], 2, 'such as http://localhost:8080'],
     [[small], 2, 'or --url'],
-    [[small, '--store', 'etcd://127.0.0.1:1/a'], 2, 'a file is imported with --url'],
+    [[small, '--store', 'etcd://127.0.0.1:1/a'], 2, 'to import a file, use --url'],
     // An import into etcd has no dry run, and must not ignore the flag.
-    [['src', '--store', 'etcd://127.0.0.1:1/a', '--dry-run'], 2, '--dry-run is given with --url'],
-    [[small, ...url, '--update'], 2, 'with --source'],
+    [['src', '--store', 'etcd://127.0.0.1:1/a', '--dry-run'], 2, '--dry-run requires --url'],
+    [[small, ...url, '--update'], 2, '--update requires --source'],
   ];
   for (const [args, status, words] of cases) {
     const exit = await run(SERVER, ['import', '--from', ...args]);

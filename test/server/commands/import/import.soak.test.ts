@@ -279,7 +279,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     const { status, stderr } = await importFrom(directory);
     expect([status, stderr]).toEqual([
       1,
-      'g-counter-server: the value of "huge" would pass 2^53 - 1; it is safe to repeat the import: everything counts once\n',
+      'g-counter-server: the value of "huge" would pass 2^53 - 1; it is safe to repeat the import, which counts nothing twice\n',
     ]);
   });
 
@@ -314,13 +314,13 @@ describe('import refuses', () => {
     const { status, stderr } = await run(SERVER, ['import', '--from', empty, ...STORE]);
     expect([status, stderr]).toEqual([
       1,
-      `g-counter-server: ${empty} is not a data directory: no server has counted in it\n`,
+      `g-counter-server: ${empty} is not a data directory: it has no data files of a server. Check --from\n`,
     ]);
     expect(readdirSync(empty).filter((name) => !name.startsWith('lock-'))).toEqual([]);
   });
 
   test.each([
-    [[], 'import takes --from DIR'],
+    [[], 'import requires --from DIR'],
     [['--from', 'src'], 'import takes --store etcd://'],
     [['--from', 'src', '--store', 'disk'], 'import takes --store etcd://'],
     [['--from', 'none', ...STORE], '--from none cannot be read'],

@@ -27,5 +27,13 @@ export const isLabelName = (name: string): boolean =>
   isPeriodName(name) ||
   /\b(?:index|rank|row|status|code)$|^(?:#|unnamed.*)$/.test(wordsOf(name));
 
-/** In a table of attributes, such a column says what is counted, and another says of which thing. */
-export const isAttributeName = (name: string): boolean => /\bkey$/.test(wordsOf(name));
+/**
+ * Whether a name contains a word such as "key" or "URL", but only to describe something else. "Key events", "URL clicks"
+ * and `date_key` are such names, but `key`, `post_key` and `path_id` are not.
+ */
+export function onlyMentionsKey(name: string): boolean {
+  if (!isKeyName(name) || isIdName(name)) return false;
+  const words = wordsOf(name);
+  const endsInKeyWord = /\b(?:key|path|pathname|url|uri|slug)$|^(?:page|counter|name)$/.test(words);
+  return !endsInKeyWord || /\b(?:per|by|sort|date|time|day|week|month|year) \w+$/.test(words);
+}

@@ -1,5 +1,5 @@
 /** Chooses the columns of keys and of counts, or says which flags choose them. */
-import { isCountName, isIdName, isKeyName, isLabelName } from './column-names.ts';
+import { isCountName, isIdName, isKeyName, isLabelName, onlyMentionsKey } from './column-names.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
 import { asArgument, BadFile, type Cell, firstRows, shown, someOf, type Table } from './table.ts';
@@ -54,16 +54,22 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
     if (given === undefined) return undefined;
     const found = only(all.filter(({ name }) => isSameName(name, given))) ?? all[Number(given) - 1];
     if (found !== undefined) return found;
-    throw refusal(`${shown(given)} names no single column: give ${flag} a name or a number`, columns);
+    throw refusal(
+      `${shown(given)} does not match exactly one column: give ${flag} one of the names or numbers above`,
+      columns,
+    );
   };
   const givenKey = find('--key-column', keyColumn);
   const givenCount = find('--count-column', countColumn);
   if (givenKey !== undefined && givenKey === givenCount)
-    throw new BadFile('keys and counts need a column each');
+    throw new BadFile('--key-column and --count-column name the same column: choose two different columns');
 
-  const others = columns.filter((each) => each !== givenKey && !isKeyName(each.name));
+  const others = columns.filter((each) => each !== givenKey && (!isKeyName(each.name) || isMetric(each)));
   const counts = others.filter(({ name, isNumeric }) => isNumeric || isCountName(name));
-  const count = countRows ? undefined : (givenCount ?? plainCount(counts, columns));
+  // A column such as "Key events" does not compete with a column such as "Views".
+  const likelyCounts = counts.filter((each) => !isMetric(each));
+  const foundCount = plainCount(likelyCounts, columns) ?? plainCount(counts, columns);
+  const count = countRows ? undefined : (givenCount ?? foundCount);
   const keyBeside = (other: Column | undefined): Column | undefined =>
     givenKey ?? plainKey(columns.filter((each) => each !== other));
   const key = keyBeside(count);
@@ -72,7 +78,7 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
 
   if (hasUnsplitPairs(columns)) {
     throw refusal(
-      'keys and counts are not in columns: put each pair on a line, with a comma between',
+      'the keys and counts are not in separate columns: put each pair on a line, with a comma between the key and the count',
       columns,
     );
   }
@@ -85,14 +91,14 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   if (sole !== undefined && soleKey !== undefined && !hasRepeats(soleKey)) {
     const flags = `${tableFlag}--count-column ${argumentFor(sole, all)}`;
     throw refusal(
-      `only column ${labelOf(sole.name, sole.index)} can have counts: if it does, add ${flags}`,
+      `only column ${labelOf(sole.name, sole.index)} could have the counts: if it does, add ${flags}`,
       columns,
     );
   }
   const flags = tableFlag + (key === undefined ? '--key-column COLUMN ' : '');
   const why =
     counts.length === 0
-      ? 'no column has counts, as in the row /tea,5'
+      ? 'no column has counts: each row needs a key and a count, such as /tea,5'
       : `it is not clear which column has the counts: add ${flags}--count-column COLUMN`;
   if (!mayBeVisits(key, counts, columns)) throw refusal(why, columns);
   const caution = columns.length > 1 ? 'remove any rows of bots and events, which would count too, and ' : '';
@@ -106,8 +112,7 @@ function mayBeVisits(
 ): boolean {
   if (counts.some(({ name }) => isCountName(name))) return false;
   const keys = key === undefined ? columns.filter(({ isNumeric }) => !isNumeric) : [key];
-  const isPaths = ({ cells }: Column): boolean => cells.some((cell) => looksLikePath(String(cell)));
-  return hasMoments(columns) || keys.some(hasRepeats) || (counts.length === 0 && keys.some(isPaths));
+  return hasMoments(columns) || keys.some(hasRepeats) || (counts.length === 0 && keys.some(hasPaths));
 }
 
 /** Whether keys and counts take turns in one row or one column, or share their cells. */
@@ -136,7 +141,7 @@ const hasMoments = (columns: readonly Column[]): boolean =>
 const hasRepeats = ({ cells }: Column): boolean => new Set(cells).size < cells.length;
 
 /** The name of a column if it can stand on a command line, or else its number. */
-function argumentFor({ name, index }: Column, all: readonly Column[]): string {
+export function argumentFor({ name, index }: Column, all: readonly Column[]): string {
   const isUnique = all.filter((each) => isSameName(each.name, name)).length === 1;
   return isUnique && /^[^-\p{Cc}]\P{Cc}*$/u.test(name) ? asArgument(name) : String(index + 1);
 }
@@ -156,10 +161,21 @@ function plainCount(candidates: readonly Column[], columns: readonly Column[]): 
   return columns.length === 2 || isCountName(column.name) ? column : undefined;
 }
 
-const plainKey = (columns: readonly Column[]): Column | undefined =>
-  only(columns) ??
-  only(columns.filter(({ name }) => isKeyName(name))) ??
-  only(columns.filter(({ name, isNumeric }) => !isNumeric && !isLabelName(name)));
+/** Returns the column of keys, or undefined if the names and contents of the columns do not single one out. */
+function plainKey(columns: readonly Column[]): Column | undefined {
+  if (columns.length === 1) return columns[0];
+  const named = only(columns.filter(({ name }) => isKeyName(name)));
+  const text = only(columns.filter(({ name, isNumeric }) => !isNumeric && !isLabelName(name)));
+  if (named === undefined) return text;
+  if (!isMetric(named)) return named;
+  // The numbers may still be ids, so only a column of paths is certain enough to replace them without asking.
+  return text !== undefined && hasPaths(text) ? text : undefined;
+}
+
+/** Whether a column has numbers that are not keys, although its name contains a word such as "key": "Key events". */
+const isMetric = ({ name, isNumeric }: Column): boolean => isNumeric && onlyMentionsKey(name);
+
+const hasPaths = ({ cells }: Column): boolean => cells.some((cell) => looksLikePath(String(cell)));
 
 /** Names a column for people. */
 export const labelOf = (name: string, index: number): string => (name === '' ? `${index + 1}` : shown(name));
@@ -167,12 +183,12 @@ export const labelOf = (name: string, index: number): string => (name === '' ? `
 const MAX_LISTED = 30;
 
 /** Returns a BadFile that lists the columns. */
-export function refusal(message: string, columns: readonly Column[]): BadFile {
+function refusal(message: string, columns: readonly Column[]): BadFile {
   const lines = columns
     .slice(0, MAX_LISTED)
     .map(
       ({ name, index, cells }) => `  ${index + 1}${name === '' ? '' : ` ${shown(name)}`}: ${someOf(cells)}`,
     );
   const rest = columns.length > MAX_LISTED ? [`  and ${columns.length - MAX_LISTED} more`] : [];
-  return new BadFile(message, undefined, ['The columns:', ...lines, ...rest]);
+  return new BadFile(message, undefined, ['The columns, with their first values:', ...lines, ...rest]);
 }

@@ -6,9 +6,9 @@ import { csvTable } from './csv.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
-import { type KeyOptions, remarksOnKeys } from './remarks.ts';
-import { checkSummedKeys } from './summed-keys.ts';
-import { checkSums, type CountedRow, MAX_CHECKED_ROWS } from './sums.ts';
+import { type KeyOptions, KeyRemarks } from './key-remarks.ts';
+import { SharedKeys } from './shared-keys.ts';
+import { TotalRows } from './total-rows.ts';
 import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 
 export interface ReadOptions extends JsonOptions, KeyOptions {
@@ -24,8 +24,13 @@ export interface Counts {
   readonly rows: number;
   /** The rows that were left out, for lack of a key or a count. */
   readonly skipped: number;
-  /** The names of the totals, if the file is an export that has them. */
-  readonly totalNames: ReadonlySet<string>;
+  /** Whether the file has the form of a server's export. */
+  readonly isExport: boolean;
+  /**
+   * For a JSON export, the totals that may show which server it came from: by the name of the total, then by key. It is
+   * empty for other files, and when `--prefix` makes the keys differ from the exported keys.
+   */
+  readonly exportedTotals: ReadonlyMap<string, ReadonlyMap<string, number>>;
   /** Lines that tell people how the file was read. */
   readonly reading: readonly string[];
   /** Warnings, and other lines about what may be wrong. */
@@ -35,17 +40,24 @@ export interface Counts {
 /** Throws a BadFile. */
 export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const table = looksLikeJson(text) ? jsonTable(text, options) : csvTable(text, options);
-  const { format, totalNames = new Set<string>() } = table;
+  const { format, isExport } = table;
   const byKey = new Map<string, number>();
   if (firstRows(table.rows()).length === 0) {
-    return { byKey, rows: 0, skipped: 0, totalNames, reading: [format], remarks: [] };
+    return {
+      byKey,
+      rows: 0,
+      skipped: 0,
+      isExport,
+      exportedTotals: new Map(),
+      reading: [format],
+      remarks: [],
+    };
   }
   const columns = chooseColumns(table, options);
   const reader = new CountReader(options.thousands, table.mayHaveDecimalComma);
-  const counted: CountedRow[] = [];
-  // The first name of each key, as the file has it. With --paths, a key can have further ones.
-  const firstNames: string[] = [];
-  const furtherNames = new Set<string>();
+  const keyRemarks = new KeyRemarks(options);
+  const sharedKeys = new SharedKeys(table, columns);
+  const totalRows = new TotalRows();
   let rows = 0;
   let skipped = 0;
   for (const { line, cells } of table.rows()) {
@@ -59,37 +71,62 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     }
     const key = keyOf(name, line, options);
     const count = reader.read(cell, line);
-    const sum = plus(byKey.get(key) ?? 0, count);
-    if (sum === undefined) throw new BadFile(`the rows of ${shown(key)} add up to more than 2^53 - 1`, line);
-    if (!byKey.has(key)) firstNames.push(String(name));
-    else if (options.paths) furtherNames.add(String(name));
-    // Of a longer file, the last row is the one that can be a total.
-    counted[Math.min(rows, MAX_CHECKED_ROWS)] = { name: String(name), count, line };
+    const earlier = byKey.get(key);
+    const sum = plus(earlier ?? 0, count);
+    if (sum === undefined) {
+      throw new BadFile(
+        `the rows of ${shown(key)} add up to more than 2^53 - 1, the largest value of a counter: correct or remove them`,
+        line,
+      );
+    }
     byKey.set(key, sum);
     rows++;
+    if (earlier !== undefined) sharedKeys.addRepeat(String(name), line);
+    // With --paths, rows that are written differently can have the same key.
+    if (earlier === undefined || options.paths) keyRemarks.add(String(name), key);
+    totalRows.add({ name: String(name), count, line });
   }
-  const names = firstNames.concat([...furtherNames]);
-  if (options.keyColumn === undefined && byKey.size < rows) checkSummedKeys(table, columns, names);
-  const remarks = remarksOnKeys(names, options);
-  if (columns.count !== undefined) remarks.push(...checkSums(table, counted, options.force ?? false));
-  else if (table.names.length > 1) remarks.push('warning: all rows count, also any of bots or events');
-  // Only now is it certain that this flag leads to an import.
+  const remarks = [
+    ...sharedKeys.check({ isOneCounter: byKey.size === 1, isKeyChosen: options.keyColumn !== undefined }),
+    ...keyRemarks.lines(),
+  ];
+  if (columns.count !== undefined) remarks.push(...totalRows.check(table, options.force ?? false));
+  else if (table.names.length > 1) {
+    remarks.push('warning: every row counts as one visit, including any rows of bots or events');
+  }
+  // This refusal comes last, so that the flag is only suggested if the import will succeed with it.
   if (table.missingFlag !== undefined) {
-    throw new BadFile(`only one part of it has counts: add ${table.missingFlag}`);
+    throw new BadFile(`the counts are in a nested part of the file: add ${table.missingFlag}`);
   }
   const reading = [format, ...readingOf(table, columns)];
-  return { byKey, rows, skipped, totalNames, reading, remarks };
+  const exportedTotals = options.prefix ? new Map() : exportedTotalsOf(table);
+  return { byKey, rows, skipped, isExport, exportedTotals, reading, remarks };
+}
+
+/** Keeps only the totals with a `~` in their names: those of random replica ids and of imports. */
+function exportedTotalsOf(table: Table): Counts['exportedTotals'] {
+  const byName = new Map<string, Map<string, number>>();
+  for (const { key, name, total } of table.totals?.() ?? []) {
+    if (!name.includes('~') || total === 0) continue;
+    const byKey = byName.get(name) ?? new Map<string, number>();
+    byName.set(name, byKey.set(key, total));
+  }
+  return byName;
 }
 
 /** Throws a BadFile. */
 function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOptions): string {
   // A larger number has been rounded.
   if (typeof cell === 'number' && !Number.isSafeInteger(cell)) {
-    throw new BadFile('the key is a fraction or a very large number: put quotes around it', line);
+    throw new BadFile(
+      'the key is a fraction or a very large number, which JSON may round: put quotes around it',
+      line,
+    );
   }
   const name = String(cell);
   const key = paths ? keyOfPath(prefix, name) : prefix + name;
-  if (key === undefined) throw new BadFile(`${shown(name)} is not a URL: correct or remove the row`, line);
+  if (key === undefined)
+    throw new BadFile(`${shown(name)} is not a valid URL: correct or remove the row`, line);
   const fault = nameFault(key);
   if (fault === undefined) return key;
   const isEncoded = looksLikePath(name) && !/\p{Cc}/u.test(name) && !nameFault(keyOfPath(prefix, name) ?? '');
@@ -103,6 +140,6 @@ function readingOf({ names }: Table, { key, count }: Columns): string[] {
   const label = (index: number): string => labelOf(names[index] ?? '', index);
   const counts = count === undefined ? 'each row counts 1' : `counts from column ${label(count)}`;
   const unused = [...names.keys()].filter((index) => index !== key && index !== count).map(label);
-  const others = `not used: ${unused.slice(0, 10).join(', ')}${unused.length > 10 ? ', …' : ''}`;
+  const others = `columns not used: ${unused.slice(0, 10).join(', ')}${unused.length > 10 ? ', …' : ''}`;
   return [`keys from column ${label(key)}, ${counts}`, ...(unused.length > 0 ? [others] : [])];
 }

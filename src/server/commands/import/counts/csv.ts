@@ -56,9 +56,11 @@ function* rowsOf(text: string, delimiter: string): Generator<CsvRow, void, void>
   let at = 0;
   let followsGap = false;
   const readPlain = (): string => {
-    plain.lastIndex = at;
+    const start = at;
+    plain.lastIndex = start;
     plain.test(text);
-    return text.slice(at, (at = plain.lastIndex));
+    at = plain.lastIndex;
+    return text.slice(start, at);
   };
   for (let next = 1; at < text.length; next++) {
     const line = next;
@@ -78,8 +80,12 @@ function* rowsOf(text: string, delimiter: string): Generator<CsvRow, void, void>
         if (close === -1) fault = 'a quote is never closed';
         else if (readPlain().trim() !== '') fault = 'text follows a closing quote';
       }
-      if (cells.push(unguarded(cell)) > MAX_CELLS)
-        throw new BadFile(`the row has more than ${MAX_CELLS} cells`, line);
+      cells.push(unguarded(cell));
+      if (cells.length > MAX_CELLS)
+        throw new BadFile(
+          `the row has more than ${MAX_CELLS} cells: put each key and its count on a line of their own`,
+          line,
+        );
     } while (text[at++] === delimiter);
     if (text[at - 1] === '\r' && text[at] === '\n') at++;
     const width = cells.findLastIndex((cell) => cell !== '') + 1;
@@ -101,7 +107,7 @@ export function csvTable(marked: string, options: ColumnOptions): Table {
     .filter(([, mark]) => mark !== '\t' || /[^,;\s] *\t/.test(text))
     .map(([each, mark]) => [each, mark, firstRows(uncommented(rowsOf(text, mark)))] as const)
     .reduce((best, other) => (splitRows(other[2]) > splitRows(best[2]) ? other : best));
-  if (sample.length === 0) throw new BadFile('it has no rows');
+  if (sample.length === 0) throw new BadFile('the file has no rows: check --from');
   // Titles are at the top, so the later rows tell the shape.
   const later = sample.slice(sample.length >> 1);
   const usualWidth = commonest(later.map(({ width }) => width));
@@ -114,8 +120,10 @@ export function csvTable(marked: string, options: ColumnOptions): Table {
   const names = header?.cells.slice(0, width) ?? Array.from({ length: width }, () => '');
   const mostCells = Math.max(header?.cells.length ?? 0, commonest(later.map(({ cells }) => cells.length)));
   const faultOf = ({ cells, fault, isRemark, width: filled }: CsvRow): string | undefined => {
-    if (fault !== undefined) return `${fault}: write a quote within quotes as ""`;
-    if (isRemark) return 'this can be a comment or a counter: remove it, or put quotes around its key';
+    if (fault !== undefined)
+      return `${fault}: enclose the whole cell in quotes, and write each quote inside it as ""`;
+    if (isRemark)
+      return 'the row begins with # but has a number, so it could be a comment or a counter: remove it, or put quotes around its key';
     if (filled > width && cells[0] === '') {
       return 'the row begins with an empty cell, and has more cells than the table: if it is the total, remove it';
     }
@@ -123,9 +131,10 @@ export function csvTable(marked: string, options: ColumnOptions): Table {
     if (filled > width || (width > 2 && cells.length > mostCells)) {
       return `the row has more cells than the table: put quotes around a cell that contains ${name}`;
     }
-    if (cells.length === 1 && usualWidth > 1) return `the row has no ${name}: correct or remove it`;
+    if (cells.length === 1 && usualWidth > 1)
+      return `the row has only one cell, but the other rows are separated by ${name}: correct or remove it`;
     const isHeader = names.every((each, index) => each === cells[index]) && !cells.some(looksLikeNumber);
-    return isHeader ? 'the header stands here again: remove it, or import each table by itself' : undefined;
+    return isHeader ? 'the header is repeated here: remove it, or import each table separately' : undefined;
   };
   const where = header === undefined ? 'no header' : `a header in line ${header.line}`;
   return {
@@ -183,7 +192,7 @@ function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
     .slice(0, MAX_LISTED)
     .map(({ first, lastLine }) => `  lines ${first.line} to ${lastLine}: ${someOf(first.cells, 5)}`);
   throw new BadFile(
-    'a second table begins here: keep only the table with the counts. If they are parts of one, remove the later headers',
+    'a second table begins here: keep only the table with the counts. If the tables are parts of one table, remove the later headers',
     second.line,
     ['The tables:', ...listed],
   );
@@ -257,7 +266,7 @@ function headerOf(
   if (sample.filter((row) => isFull(row) && isNames(row)).length === 1 && sample.length > 1) return header;
   if (keyColumn !== undefined) return undefined;
   throw new BadFile(
-    `${shown(header.cells[0] ?? '')} can be a header or a key: give --key-column the name of a column, or its number if there is no header`,
+    `${shown(header.cells[0] ?? '')} could be a header or a key: if it is a header, give --key-column the name of the column; if not, give it the number of the column`,
     header.line,
   );
 }

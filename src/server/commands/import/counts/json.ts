@@ -16,6 +16,7 @@ import {
   type Cell,
   lineBreaksIn,
   MAX_LISTED,
+  type NamedTotal,
   type Row,
   shown,
   someOf,
@@ -67,25 +68,35 @@ function parse(text: string): Json {
   let [at, line] = [lead.length, 1 + lineBreaksIn(lead)];
   let values = 0;
   const take = (pattern: RegExp): string => {
-    pattern.lastIndex = at;
+    const start = at;
+    pattern.lastIndex = start;
     pattern.test(text);
-    return text.slice(at, (at = pattern.lastIndex));
+    at = pattern.lastIndex;
+    return text.slice(start, at);
   };
   const peek = (): string | undefined => {
     if (text.charCodeAt(at) <= 32) line += lineBreaksIn(take(SPACE));
     return text[at];
   };
-  const takes = (mark: string): boolean => peek() === mark && ++at > 0;
+  const skipIf = (mark: string): boolean => {
+    if (peek() !== mark) return false;
+    at++;
+    return true;
+  };
   const fail = (expected: string): never => {
     const found =
       at >= text.length
         ? 'the file ends'
-        : `it has ${shown(text.slice(at, at + 20).split(/[\r\n]/)[0] ?? '')}`;
-    throw new BadFile(`this is not JSON: ${expected} is expected, but ${found}`, line);
+        : `found ${shown(text.slice(at, at + 20).split(/[\r\n]/)[0] ?? '')}`;
+    throw new BadFile(`the file is not valid JSON: expected ${expected}, but ${found}`, line);
   };
   const quoted = (): string => {
     const start = at++;
-    for (take(UNESCAPED); text[at] === '\\' && at + 2 <= text.length; take(UNESCAPED)) at += 2;
+    take(UNESCAPED);
+    while (text[at] === '\\' && at + 2 <= text.length) {
+      at += 2;
+      take(UNESCAPED);
+    }
     if (text[at] === '"') at++;
     return text.slice(start, at);
   };
@@ -93,7 +104,8 @@ function parse(text: string): Json {
     const token = text[at] === '"' ? quoted() : take(WORD);
     try {
       const json = parseJson(token);
-      return typeof json === 'number' || typeof json === 'string' ? json : json === null ? '' : token;
+      if (typeof json === 'number' || typeof json === 'string') return json;
+      return json === null ? '' : token;
     } catch {
       at -= token.length;
       return fail('a value');
@@ -101,16 +113,21 @@ function parse(text: string): Json {
   };
   const member = (isInList: boolean, depth: number): Member => {
     if (peek() !== '"' && !isInList) fail('a name in double quotes');
-    if (++values > MAX_VALUES) throw new BadFile(`it has more than ${MAX_VALUES} values: split it`);
+    if (++values > MAX_VALUES)
+      throw new BadFile(`the file has more than ${MAX_VALUES} JSON values: split it, and import each part`);
     const start = line;
     const name = isInList ? '' : String(scalar());
-    if (!isInList && !takes(':')) fail('a colon');
-    const isList = takes('[');
-    if (!isList && !takes('{')) return { name, line: start, json: scalar() };
-    if (depth === MAX_DEPTH) throw new BadFile(`it is nested more than ${MAX_DEPTH} levels deep`, line);
+    if (!isInList && !skipIf(':')) fail('a colon');
+    const isList = skipIf('[');
+    if (!isList && !skipIf('{')) return { name, line: start, json: scalar() };
+    if (depth === MAX_DEPTH)
+      throw new BadFile(
+        `the JSON is nested more than ${MAX_DEPTH} levels deep: copy the counts into a file of their own`,
+        line,
+      );
     const [members, close]: [Member[], string] = [[], isList ? ']' : '}'];
-    while (!takes(close)) {
-      if (members.length > 0 && !takes(',')) fail(`a comma or ${close}`);
+    while (!skipIf(close)) {
+      if (members.length > 0 && !skipIf(',')) fail(`a comma or ${close}`);
       members.push(member(isList, depth + 1));
     }
     // A copy has no spare room, of which a million small objects would have much.
@@ -119,7 +136,7 @@ function parse(text: string): Json {
   const members: Member[] = [];
   do members.push(member(true, 0));
   while (peek() === '{' || peek() === '[');
-  if (at < text.length) fail('the end');
+  if (at < text.length) fail('the end of the file');
   const [first, second] = members;
   return first !== undefined && second === undefined ? first.json : { isList: true, members };
 }
@@ -129,7 +146,7 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const branches = [...branchesOf(parse(text), '')];
   const { table: given } = options;
   const tableAt = ([path, branch]: Part): Table | undefined => {
-    const rows = branch.isList ? listTable(branch) : objectTable(branch, options);
+    const rows = branch.isList ? listTable(branch, options) : objectTable(branch, options);
     return rows && { ...rows, format: path === '' ? 'JSON' : `JSON, below ${shown(path)}` };
   };
   const chosen = given === undefined ? branches[0] : branches.find(([path]) => path === given);
@@ -147,8 +164,8 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   if (first === undefined) {
     throw new BadFile(
       given === undefined
-        ? 'it has no table of counts: write an object such as {"/tea": 5}, or a list of rows'
-        : 'it has no parts to choose from: leave out --table',
+        ? 'the file has no table of counts: write an object such as {"/tea": 5}, or a list of rows'
+        : 'the file has no nested parts for --table to choose from: leave out --table',
     );
   }
   const [path, { members }] = first;
@@ -156,10 +173,14 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const beside = chosen?.[1].members.filter(({ json }) => !isBranch(json) && looksLikeNumber(json)) ?? [];
   const sole = chosen && !second && members.length > Math.max(1, beside.length) ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
-  throw new BadFile('it is not clear which part has the counts: add --table PATH', undefined, [
-    'The parts:',
-    ...parts.slice(0, MAX_LISTED).map(([each, branch]) => `  ${shown(each)}: ${outlineOf(branch)}`),
-  ]);
+  throw new BadFile(
+    'it is not clear which part of the file has the counts: add --table PATH, with one of the paths above',
+    undefined,
+    [
+      'The parts of the file:',
+      ...parts.slice(0, MAX_LISTED).map(([each, branch]) => `  ${shown(each)}: ${outlineOf(branch)}`),
+    ],
+  );
 }
 
 type Part = readonly [path: string, branch: Branch];
@@ -236,7 +257,8 @@ function rowsTable(members: readonly Member[], hasKeys: boolean): Rows {
       if (!indexes.has(path) && indexes.size < MAX_COLUMNS) indexes.set(path, first + indexes.size);
       const index = indexes.get(path);
       if (index === undefined) return;
-      if (cells[index] !== undefined) throw new BadFile(`${shown(path)} stands twice: remove one`, line);
+      if (cells[index] !== undefined)
+        throw new BadFile(`${shown(path)} appears twice in one object: remove one of them`, line);
       cells[index] = json;
     };
     add(row, '');
@@ -247,13 +269,24 @@ function rowsTable(members: readonly Member[], hasKeys: boolean): Rows {
   return tableOf([...(hasKeys ? ['key'] : []), ...indexes.keys()], members, cellsOf);
 }
 
-function listTable({ members }: Branch): Rows {
+function listTable({ members }: Branch, { countColumn = '' }: JsonOptions): Rows {
   const rows = rowsTable(members, false);
-  // As `GET /counters` lists them.
-  return {
-    ...rows,
-    isExport: rows.names[0] === 'key' && rows.names.some((name) => name.startsWith('nodes.')),
-  };
+  // A response of `GET /counters` has a row such as {"key": "tea", "value": 5, "nodes": {"node-1": 5}} for each counter.
+  const isExport = rows.names[0] === 'key' && rows.names.some((name) => name.startsWith('nodes.'));
+  if (!isExport || countColumn.startsWith('nodes.')) return { ...rows, isExport };
+  function* totals(): Generator<NamedTotal, void, void> {
+    for (const row of members) {
+      const [key, nodes] = ['key', 'nodes'].map((field) => innerOf(row).find(({ name }) => name === field));
+      if (typeof key?.json === 'string' && nodes !== undefined) yield* totalsIn(key.json, nodes);
+    }
+  }
+  return { ...rows, isExport, totals };
+}
+
+/** Yields the numbers in the object `member` as the totals of the counter `key`. */
+function* totalsIn(key: string, member: Member): Generator<NamedTotal, void, void> {
+  for (const { name, json } of innerOf(member))
+    if (typeof json === 'number') yield { key, name, total: json };
 }
 
 const innerOf = ({ json }: Member): readonly Member[] => (isBranch(json) ? json.members : []);
@@ -296,7 +329,13 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   for (const member of members) for (const { name } of innerOf(member)) names.add(name);
   const all = [...names];
   // A server can have any node id, but hardly one such as `views`.
-  const totals = { ...pairs(valueOfTotals), isExport: !all.every(isCountName), totalNames: names };
+  const totals: Rows = {
+    ...pairs(valueOfTotals),
+    isExport: !all.every(isCountName),
+    *totals() {
+      for (const member of members) yield* totalsIn(member.name, member);
+    },
+  };
   if (sumTotals) return totals;
   if (!members.every(isNumbers) || countColumn !== undefined) return rowsTable(members, true);
   if (all.some(isReplicaId)) return totals;
@@ -308,10 +347,10 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
     members.every((member) => innerOf(member).some((each) => each.name === name));
   if (members.length > 1 && all.filter(isCountName).some(isCommon)) return rowsTable(members, true);
   throw new BadFile(
-    'it is not clear what the inner names are. For columns, add --count-column COLUMN; for keys, add --table with an outer name; for totals of servers, add --sum-totals',
+    'it is not clear what the names in the inner objects mean. If they are columns, add --count-column COLUMN; if they are keys, add --table with the name of the outer object; if they are totals of servers, add --sum-totals',
     undefined,
     [
-      'The outer names, with the inner:',
+      'The first outer names, each with its inner object:',
       ...members
         .slice(0, 5)
         .flatMap(({ name, json }) => (isBranch(json) ? `  ${shown(name)}: ${outlineOf(json)}` : [])),
@@ -327,8 +366,13 @@ function valueOfTotals(member: Member): number {
   const { line } = member;
   const totals = new Map<string, number>();
   for (const { name, json: total } of innerOf(member)) {
-    if (totals.has(name)) throw new BadFile(`${shown(name)} stands twice: remove one`, line);
-    if (!isTotal(total)) throw new BadFile(`${shown(name)} needs a whole number from 0 to 2^53 - 1`, line);
+    if (totals.has(name))
+      throw new BadFile(`${shown(name)} appears twice in one object: remove one of them`, line);
+    if (!isTotal(total))
+      throw new BadFile(
+        `the total ${shown(name)} is not a count: write a whole number from 0 to 2^53 - 1`,
+        line,
+      );
     totals.set(name, total);
   }
   const lowerBound = totals.get(LOWER_BOUND) ?? 0;

@@ -11,12 +11,19 @@ export interface Table {
   readonly isReport: boolean;
   /** Whether it has the form that a server exports. Then each row is a counter, even one that is the sum of others. */
   readonly isExport: boolean;
-  /** The names of the totals that its counts are sums of. */
-  readonly totalNames?: ReadonlySet<string>;
   /** The flag that chooses this table, if the user has yet to give it. */
   readonly missingFlag?: string;
   /** Starts at the first row each time. Throws a BadFile. */
   rows(): Iterable<Row>;
+  /** If the file is a JSON export, yields the named totals that make up each count. */
+  readonly totals?: () => Iterable<NamedTotal>;
+}
+
+/** One of the totals of an exported counter. `name` is a replica id, or the name under which a source was imported. */
+export interface NamedTotal {
+  readonly key: string;
+  readonly name: string;
+  readonly total: number;
 }
 
 export interface Row {
@@ -33,7 +40,10 @@ export const SAMPLE_ROWS = 200;
 
 export function firstRows<T>(rows: Iterable<T>): T[] {
   const first: T[] = [];
-  for (const row of rows) if (first.push(row) === SAMPLE_ROWS) break;
+  for (const row of rows) {
+    first.push(row);
+    if (first.length === SAMPLE_ROWS) break;
+  }
   return first;
 }
 

@@ -16,13 +16,13 @@ export const STDIN = '-';
 /** Works for pipes too, whose length is unknown. Rejects with a BadFile. */
 export async function readBytes(path: string): Promise<Buffer> {
   const refuse = (error: unknown): never => {
-    throw new BadFile(`it cannot be read: ${asError(error).message}`);
+    throw new BadFile(`the file cannot be read: ${asError(error).message}`);
   };
   const found = path === STDIN ? undefined : await stat(path).catch(refuse);
   if (found?.isDirectory()) throw new BadFile('it is a directory: name a CSV or JSON file');
   const bytes = await upToLimit(path === STDIN ? stdin : createReadStream(path)).catch(refuse);
   if (bytes !== undefined) return bytes;
-  throw new BadFile(`it is larger than ${MAX_FILE_MIB} MiB: split it, and import each part`);
+  throw new BadFile(`the file is larger than ${MAX_FILE_MIB} MiB: split it, and import each part`);
 }
 
 async function upToLimit(stream: Readable): Promise<Buffer | undefined> {
@@ -40,11 +40,14 @@ async function upToLimit(stream: Readable): Promise<Buffer | undefined> {
 const NOT_COUNTS: readonly (readonly [starts: readonly string[], remedy: string])[] = [
   [['PK\x03\x04'], 'it is a workbook or a zip archive: save the sheet as CSV, or unpack it'],
   [['\xd0\xcf\x11\xe0'], 'it is a workbook: save the sheet as CSV'],
-  [['```'], 'it is a code block of Markdown: remove the lines with ```'],
+  [['```'], 'it is a Markdown code block: remove the lines with ```'],
   [['\x1f\x8b'], 'it is compressed: unpack it with gunzip'],
   [['\xfd7zXZ', '(\xb5\x2f\xfd', '7z\xbc\xaf', 'Rar!\x1a', 'BZh91AY'], 'it is compressed: unpack it'],
   [['SQLite format 3\0', '\0\x01\0\0Standard '], 'it is a database: export the table as CSV'],
-  [['PGDMP\x01', 'REDIS00'], 'it is the dump of a database: load it, and export the counts as CSV'],
+  [
+    ['PGDMP\x01', 'REDIS00'],
+    'it is a database dump: load it into the database, and export the counts as CSV',
+  ],
   [['PAR1\x15'], 'it is a Parquet file: convert it to CSV'],
   [['%PDF-'], 'it is a PDF document: export the counts as CSV'],
   [['\x89PNG', '\xff\xd8\xff'], 'it is a picture: export the counts as CSV'],
@@ -64,18 +67,18 @@ export function textOf(bytes: Buffer, named: string | undefined): string {
     const lossy = new TextDecoder(encoding).decode(bytes);
     if (hasControls(lossy)) throw new BadFile(BINARY);
     const line = lineAt(lossy, lossy.indexOf('\ufffd'));
-    const why = `this is not ${encoding.toUpperCase()}: save the file as UTF-8`;
+    const why = `the text is not valid ${encoding.toUpperCase()}: save the file as UTF-8`;
     if (marked !== undefined) throw new BadFile(why, line);
     const listing = [`Line ${line} in other encodings:`, ...readingsOf(bytes, line)];
     throw new BadFile(
-      `${why}, or add --encoding NAME with the encoding in which it reads right`,
+      `${why}, or add --encoding NAME with the encoding above that shows the line correctly`,
       line,
       listing,
     );
   }
   if (text.includes('\0')) throw new BadFile(BINARY);
   if (/^(?:[\da-f]{8} ){3}\{"segment"/.test(text))
-    throw new BadFile('it is a backup: use g-counter-server restore');
+    throw new BadFile('it is a backup of a server: use g-counter-server restore instead of import');
   // The `copy` command of Windows ends a text with Ctrl-Z.
   return text.endsWith('\x1a') ? text.slice(0, -1) : text;
 }

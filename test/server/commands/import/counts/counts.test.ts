@@ -7,13 +7,16 @@ import { BadFile } from '../../../../../src/server/commands/import/counts/table.
 import { textOf } from '../../../../../src/server/commands/import/counts/text.ts';
 import { exportText } from '../../../../../src/server/commands/export.ts';
 import type { NamedCounter } from '../../../../../src/server/store/store.ts';
+import { isListedRefusal } from '../refusals.ts';
 
-/** The counts, or the refusal with its line and its listing. */
+/** Returns the counts, or the refusal with its line and its listing. Every refusal must be in the manual's table. */
 function read(file: string | Buffer, options: ReadOptions = {}, encoding?: string): object | string {
   try {
     return Object.fromEntries(countsOf(textOf(Buffer.from(file), encoding), options).byKey);
   } catch (error) {
     if (!(error instanceof BadFile)) throw error;
+    if (!isListedRefusal(error.message))
+      throw new Error('docs/moving.md lacks this refusal', { cause: error });
     return [`${error.line ?? '-'}: ${error.message}`, ...error.listing].join('\n');
   }
 }
@@ -135,11 +138,11 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
   ['/a,\n/b,5\n/c,5\n', /^1: "\/a" has no count/],
   ['title,path,views\n"a\nb",/a,5\nc,,5\n', /^4: the key is empty/],
   ['path,count\n/a,5\n"/b,5\n/c,5\n', /^3: a quote is never closed/],
-  ['path,count\n/a,5\n/b,6\nTotal,11\n', /^4: "Total" looks like the sum/],
-  ['path,users\nGrand total,8\n/a,5\n/b,6\n', /^2: "Grand total" looks like the sum/],
+  ['path,count\n/a,5\n/b,6\nTotal,11\n', /^4: "Total" is labeled as a total/],
+  ['path,users\nGrand total,8\n/a,5\n/b,6\n', /^2: "Grand total" is labeled as a total/],
   ['path,count\n/a,5\npath,count\n/a,5\n', /^3: a second table begins here/],
-  ['path,count\n/a,5\npath,count\n', /^3: the header stands here again/],
-  ['# Saved Jan 5, 2026\n/a,5\n', /^1: this can be a comment or a counter/],
+  ['path,count\n/a,5\npath,count\n', /^3: the header is repeated here/],
+  ['# Saved Jan 5, 2026\n/a,5\n', /^1: .* could be a comment or a counter/],
   ['path,count\n/a\x1b[2J\x9b,5\n', /^2: the key "\/a\\u001b\[2J\\u009b" has control characters/],
   [`/${'a'.repeat(250)},5\n`, /^1: the key .* is longer than 256 bytes/, { prefix: 'views/' }],
   ['/a,9007199254740991\n/a,1\n', /^2: the rows of "\/a" add up to more/],
@@ -152,29 +155,29 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
   ['/a,1733047200\n/a,1733047201\n', /--count-rows$/m],
   ['Land,Stadt,views\nDE,Ulm,5\n', /has the keys: add --key-column COLUMN$/m],
   ["path,title,It's $(x)\n/a,A,50\n", /--count-column 'It'\\''s \$\(x\)'$/m],
-  ['path,count\n/a,5\n', /"hits" names no single column/, { countColumn: 'hits' }],
-  ['tea\nfog\ntea\n', /^1: "tea" can be a header or a key/, { countRows: true }],
+  ['path,count\n/a,5\n', /"hits" does not match exactly one column/, { countColumn: 'hits' }],
+  ['tea\nfog\ntea\n', /^1: "tea" could be a header or a key/, { countRows: true }],
   ['{\n"/a": 5,\n"/b": 1.5\n}', /^3: "1.5" is not a count/],
   ['{"/a": 4.9999999999999999999}', /is not a count/],
   ['{\n"/a": 5,\n"/b": null\n}', /^3: "\/b" has no count/],
-  ['[\n{"x": "/a", "y": 5},\n{"x": "/b"', /^3: this is not JSON: .* the file ends$/],
-  ['[{"x": "/a", "y": 5, "y": 6}]', /"y" stands twice/],
+  ['[\n{"x": "/a", "y": 5},\n{"x": "/b"', /^3: the file is not valid JSON: .* the file ends$/],
+  ['[{"x": "/a", "y": 5, "y": 6}]', /"y" appears twice/],
   ['[{"id": 12345678901234567890, "views": 5}]', /put quotes around it/],
   ['{"/a": {"users": 3, "views": 5}}', /--count-column COLUMN; .* --sum-totals/],
-  ['{"data": {"tea": 5}}', /--table with an outer name[^]*data.: 1 row; tea 5$/],
+  ['{"data": {"tea": 5}}', /--table with the name of the outer object[^]*data.: 1 row; tea 5$/],
   [
     '{"data": {"Users": [{"a": 1}], "Counter": [{"a": 1}]}}',
-    /--table PATH\n.*\n {2}.data.Users.: 1 row; a 1\n {2}.data.Counter/,
+    /--table PATH.*\n.*\n {2}.data.Users.: 1 row; a 1\n {2}.data.Counter/,
   ],
   ['['.repeat(40), /nested more than/],
-  [Buffer.from(PLAIN, 'latin1'), /^3: this is not UTF-8: .* --encoding NAME/],
-  [Buffer.from(`\ufeff${PLAIN}`, 'utf16le').subarray(0, -1), /this is not UTF-16/],
+  [Buffer.from(PLAIN, 'latin1'), /^3: the text is not valid UTF-8: .* --encoding NAME/],
+  [Buffer.from(`\ufeff${PLAIN}`, 'utf16le').subarray(0, -1), /the text is not valid UTF-16/],
   ['00000081 7f545edf 13ca6e06 {"segment":{"format":2}}', /use g-counter-server restore/],
   ['SQLite format 3\0\x10', /it is a database: export the table as CSV/],
   [Buffer.from('%PDF-1.7\n\xe2\xe3', 'latin1'), /it is a PDF/],
   [Buffer.from('\x7fELF\x02\x01\x01\x00\xff', 'latin1'), /^-: it is a binary file[^\n]*$/],
   ['PK\x03\x04', /save the sheet as CSV/],
-  ['\n\n', /it has no rows/],
+  ['\n\n', /the file has no rows/],
 ])('%j is refused with %s', (file, refusal, options) => {
   expect(read(file, options)).toMatch(refusal);
 });
@@ -198,76 +201,103 @@ test.each([
   expect(read(file, {}, encoding)).toEqual({ [key]: 5 });
 });
 
-describe('a sum of other rows', () => {
+const remarksOn = (file: string, options?: ReadOptions): string => countsOf(file, options).remarks.join('\n');
+
+describe('a row of totals', () => {
   test.each([
     ['Seite;Aufrufe\n/a;10\n/b;5\nInsgesamt;15\n', [4]],
-    ['页面\t浏览量\n全部\t15\n/a\t10\n/b\t5\n', [2]],
-    ['10,tea\n15,Yhteensä\n5,fog\n', [2]],
-    ['tea,1207\nfog,335\nrazem,1542\n', [3]],
-    ['post_id,likes\n17,10\n18,5\n0,0\nσύνολο,15\n', [5]],
-    ['/a,1207\n/b,335\n/c,18\n/all,1560\n', [4]],
-    ['{"tea": 10,\n"fog": 5,\n"total": 15}', [3]],
-    ['[{"page": "/a", "n": 10},\n{"page": "/b", "n": 5},\n{"page": "*", "n": 15}]', [3]],
-    ['{"/a": {"views": 10},\n"/b": {"views": 5},\n"alle": {"views": 15}}', [3]],
-    ['/a,5\n/a,5\n/a Ergebnis,10\n/b,3\n/b Ergebnis,3\n', [3, 5]],
-    ['/a,5\n/a,2\n/a 集計,7\n/b,3\n/b 集計,3\n総計,10\n', [3, 5, 6]],
-    ['tea,5\ntea,2\ntea summa,7\nfog,3\nfog summa,3\n', [3, 5]],
-    ['/a,10\n/b,6\nSumma,16\nMedel,8\n', [3]],
-    ['Blog,15\n/blog/a,10\n/blog/b,5\nShop,7\n/shop/a,3\n/shop/b,4\n', [1, 4]],
-  ])('in %j is refused by its lines, unless it is forced', (file, lines) => {
+    ['Страница\tВизиты\nИтого и средние\t12\n/a\t10\n/b\t5\n', [2]],
+    ['10,tea\n15,TOTAL\n5,fog\n', [2]],
+    ['/a,5\n/a,2\n/a 集計,7\n/b,3\n/b 集計,3\n総計,10\n', [6, 3, 5]],
+    ['Total views,15\n/a,10\n/b,5\nTotal pages,2\n', [1, 4]],
+  ])('with a label, as in %j, is refused by its lines, unless it is forced', (file, lines) => {
     const refusal = JSON.stringify(read(file));
-    expect(refusal).toMatch(/sums? of other rows.* --force/);
+    expect(refusal).toMatch(/labeled as a total.* --force/);
     const named = [...refusal.matchAll(/(?:^"|line )(\d+):/g)].map(([, line]) => Number(line));
     expect([...new Set(named)]).toEqual(lines);
-    expect(countsOf(file, { force: true }).remarks.join()).toContain('looks like the sum');
+    expect(remarksOn(file, { force: true })).toContain('if it is a total, remove it');
   });
 
   test.each([
-    'a,1\nb,2\nc,3\n',
-    '/a,1\n/b,2\nhome,3\n',
-    'fog,100\nink,200\ntea,300\n',
-    'tea,10\nfog,5\ngreen tea,15\n',
-    'tea,10\nfog,5\n404,15\n',
-    '/,15\n/a,10\n/b,5\n',
-    'a,7\nb,7\nc,50\nd,50\n',
-    'a,1\nb,2\nc,3\nd,1\ne,2\nf,3\n',
-    'key,value\nhits,1542\nhits/a,1207\nhits/b,335\n',
-    '{"Hits": {"web": 1542}, "a": {"web": 1207}, "b": {"web": 335}}',
-  ])('is not seen in %j', (file) => expect(read(file)).toBeTypeOf('object'));
-
-  test('is seen by chance in few files of three to eight counters', () => {
-    const counts = fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 3, maxLength: 8 });
-    const files = fc.sample(fc.noBias(counts), { seed: 71, numRuns: 1000 });
-    const refused = files.filter(
-      (all) => typeof read(all.map((n, i) => `p${i},${n}\n`).join('')) === 'string',
-    );
-    expect(refused.length).toBeLessThan(5);
+    ['页面\t浏览量\n全部\t15\n/a\t10\n/b\t5\n', '"全部" in line 2 equals the sum'],
+    ['tea,11\nink,20\nfog,31\n', '"fog" in line 3 equals the sum'],
+    ['tea,100\nink,200\nall,300\n', '"all" in line 3 equals the sum'],
+    ['post_id,likes\n17,10\n18,5\n0,0\nσύνολο,15\n', '"σύνολο" in line 5 equals the sum'],
+    ['{"tea": 10,\n"fog": 5,\n"total": 15}', '"total" in line 3 equals the sum'],
+    ['{"tea": 10,\n"fog": 5,\n"total": 12}', '"total" in line 3 is labeled like a total'],
+    ['key,value\nhits,1542\nhits/a,1207\nhits/b,335\n', '"hits" in line 2 equals the sum'],
+    ['/a,5\n/a,5\n/a Total,10\n/b,3\n/b Total,3\n', '"/a Total" in line 3 is labeled like a total'],
+    ['/a,10\n/b,6\nSumma,16\nMedel,8\n', '"Summa" in line 3 is not a path'],
+  ])('that %j may have gets the warning %j', (file, warning) => {
+    expect(remarksOn(file)).toContain(`warning: ${warning}`);
   });
+
+  test.each(['tea,10\nink,19\nfog,28\n', 'a,7\nb,7\n', 'key,value\ntotal,9\nerrors,2\n'])(
+    'is not suspected in %j',
+    (file) => expect(remarksOn(file)).toBe(''),
+  );
 });
 
-describe('a column that was taken for the keys', () => {
+describe('rows with the same key', () => {
   test.each([
     ['row_id,page_id,meta_key,meta_value\n1,7,hits,5\n2,8,hits,6\n3,9,hits,7\n', 'page_id'],
-    ['row_id;page_id;meta_key;meta_value\n1;7;hits;5\n2;7;likes;6\n3;9;hits;7\n', 'page_id'],
     [
       'url,post,views\nhttps://a.example/,tea,5\nhttps://a.example/,fog,6\nhttps://a.example/,ink,7\n',
       'post',
     ],
-    ['post,key,value\ntea,views,4\ntea,likes,1\nfog,views,5\n', 'post'],
     ['views,name,ID\n5,Notes,7\n6,Notes,8\n', 'ID'],
+    ['post_id,type,day,views\n7,post,2026-01-01,5\n8,post,2026-01-02,6\n', 'post_id'],
     ['[{"postId": 7, "title": "Notes", "likes": 5}, {"postId": 8, "title": "Notes", "likes": 6}]', 'postId'],
-  ])('is refused if it adds up different things: %j', (file, keyColumn) => {
-    expect(read(file)).toMatch(new RegExp(`one counter.* choose .*"${keyColumn}".* --key-column`));
+  ])('are refused if the whole file would become one counter: %j', (file, keyColumn) => {
+    expect(read(file)).toMatch(new RegExp(`one counter.*\\n.*\\n  --key-column ${keyColumn} gives`));
     expect(Object.keys(read(file, { keyColumn })).length).toBeGreaterThan(1);
+    const [, own] = /--key-column (\S+) sums/.exec(JSON.stringify(read(file))) ?? [];
+    expect(Object.keys(read(file, { keyColumn: own }))).toHaveLength(1);
   });
 
   test.each([
-    ['id,path,views\n1,/a,5\n2,/a,6\n3,/a,7\n', { '/a': 18 }],
-    ['date,post,likes\n2026-01-01,tea,5\n2026-01-02,tea,6\n2026-01-03,tea,7\n', { tea: 18 }],
-    ['slug,likes\ntea,5\ntea,6\ntea,7\n', { tea: 18 }],
-    ['id,slug,likes\n1,tea,5\n2,tea,6\n3,fog,7\n', { tea: 11, fog: 7 }],
+    ['id,title,views\n7,Notes,5\n8,Notes,6\n9,Fog,7\n', { Notes: 11, Fog: 7 }, 'column "id"'],
+    ['post,key,value\ntea,views,4\ntea,likes,1\nfog,views,5\n', { views: 9, likes: 1 }, 'column "post"'],
+    ['id,path,views\n1,/a,5\n2,/a,6\n3,/a,7\n', { '/a': 18 }, 'column "id"'],
+    ['id,slug,likes\n1,tea,5\n2,tea,6\n', { tea: 11 }, 'column "id"'],
+    ['id,name,day,count\n1,up,2026-01-01,5\n2,up,2026-01-02,6\n', { up: 11 }, 'columns "id", "day"'],
+    ['date,post,likes\n2026-01-01,tea,5\n2026-01-02,tea,6\n', { tea: 11 }, 'column "date"'],
+  ])('are summed with a warning if another column tells them apart: %j', (file, counts, columns) => {
+    expect(read(file)).toEqual(counts);
+    expect(remarksOn(file)).toContain(`although they differ in ${columns}.`);
+  });
+
+  test.each([
+    ['post,likes\ntea,5\ntea,6\ntea,7\n', { tea: 18 }],
     ['id,title,likes\n1,Tea,5\n1,Tea,6\n2,Fog,7\n', { Tea: 11, Fog: 7 }],
-  ])('adds up the rows of one thing: %j', (file, counts) => expect(read(file)).toEqual(counts));
+  ])('are summed without a warning if nothing tells them apart: %j', (file, counts) => {
+    expect([read(file), remarksOn(file)]).toEqual([counts, '']);
+  });
+});
+
+describe('a column of numbers with "key" or a similar word in its name', () => {
+  test.each([
+    'Key events',
+    'Session key event rate',
+    'URL clicks',
+    'Path length',
+    'date_key',
+    'Hits per URL',
+  ])('is not taken for the keys if it is called %j', (name) => {
+    const file = (first: string, second: string): string =>
+      `Landing page,Sessions,${name}\n${first},940,6\n${second},311,0\n`;
+    expect(read(file('/', '/tea'), { countColumn: 'Sessions' })).toEqual({ '/': 940, '/tea': 311 });
+    expect(read(file('Home', 'Tea'), { countColumn: 'Sessions' })).toMatch(/add --key-column COLUMN/);
+  });
+
+  test.each(['key', 'post_key', 'path_id', 'Key ID'])('is taken for the keys if it is called %j', (name) => {
+    expect(read(`${name},title,views\n17,Tea,5\n18,Fog,6\n`)).toEqual({ 17: 5, 18: 6 });
+  });
+
+  test('has the counts only if no other column can have them', () => {
+    expect(read('Landing page,Key events\n/a,6\n')).toEqual({ '/a': 6 });
+    expect(read('path,Key events,views\n/a,6,50\n')).toEqual({ '/a': 50 });
+  });
 });
 
 describe('a second table', () => {
@@ -315,20 +345,20 @@ test.each([
   '/a;120;/b;15\n',
   '["/a", "120", "/b", "15"]',
 ])('the pairs in %j are not taken for visits', (file) => {
-  expect(read(file)).toMatch(/put each pair on a line|can be a header or a key/);
+  expect(read(file)).toMatch(/put each pair on a line|could be a header or a key/);
   expect(read(file)).not.toContain('--count-rows');
 });
 
 test.each<[file: string, options: ReadOptions, remark: string]>([
-  ['/a/,5\n/b,6\n', { prefix: 'v' }, 'miss 1 of these keys. For such pages, --paths turns "v/a/" into "v/a"'],
-  ['/a,5\n', { prefix: 'v/' }, '--paths turns "v//a" into "v/a"'],
+  ['/a/,5\n/b,6\n', { prefix: 'v' }, 'under 1 of these keys'],
+  ['/a,5\n', { prefix: 'v/' }, '--paths, which turns "v//a" into "v/a"'],
   ['/a,5\n', {}, '--paths is not needed'],
-  ['/?p=1,5\n/?p=2,6\n', {}, 'but adds up "/?p=1" and "/?p=2"'],
+  ['/?p=1,5\n/?p=2,6\n', {}, 'also adds up "/?p=1" and "/?p=2"'],
   ['http://a.example/x,5\nhttp://b.example/x,6\n', { paths: true }, 'become one counter'],
   ['/a,5\n(not set),3\n', { paths: true }, 'neither a path nor a URL'],
   ['tea,5\n', { prefix: 'likes' }, 'in "likestea": end --prefix with a slash'],
   ['path_id,count\n31,5\n', {}, 'If they are ids'],
-  ['/a,5\n/b,6\nВсего,8\n', {}, 'if it is a total, remove it'],
+  ['/a,5\n/b,6\nKaikki,8\n', {}, 'if it is a total, remove it'],
   ['path,bot\n/a,1\n', { countRows: true }, 'bots or events'],
 ])('%j with %j is read with the remark %j', (file, options, remark) => {
   expect(countsOf(file, options).remarks).toContainEqual(expect.stringContaining(remark));

@@ -1,0 +1,124 @@
+/**
+ * Checks the rows that share a key, whose counts import adds up.
+ *
+ * Adding them up is usually correct, for example when a file has one row for each page and day. It is a mistake if
+ * import has chosen the wrong column for the keys, such as the titles of posts when two posts have the same title.
+ */
+import { isIdName, isPeriodName, isPlainKeyName } from './column-names.ts';
+import { type Column, type Columns, columnsOf, argumentFor, isDate, isUsed, labelOf } from './columns.ts';
+import { looksLikePath } from './paths.ts';
+import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
+
+/** The warning is based on this many repeated keys at most, which limits the time and memory that a large file needs. */
+const MAX_REPEATS = 1000;
+
+/** The number of columns that the warning names. */
+const MAX_NAMED_COLUMNS = 4;
+
+/** The columns in which rows with the same key differ, and the first key that has such rows. */
+interface Differences {
+  readonly example: string;
+  readonly columns: readonly Column[];
+}
+
+export class SharedKeys {
+  readonly #table: Table;
+  readonly #chosen: Columns;
+  /** Keys that occur in more than one row, as the file writes them. */
+  readonly #repeated = new Set<string>();
+  #lastLine = 0;
+
+  constructor(table: Table, chosen: Columns) {
+    this.#table = table;
+    this.#chosen = chosen;
+  }
+
+  /** Records that the row in `line` has the same key as an earlier row. */
+  addRepeat(name: string, line: number): void {
+    if (this.#repeated.size === MAX_REPEATS) return;
+    this.#repeated.add(name);
+    this.#lastLine = line;
+  }
+
+  /**
+   * Returns a warning if rows with the same key differ in another column. Throws a BadFile instead if the whole file
+   * would become one counter, the user has not chosen the key column, and another column could have the keys.
+   */
+  check({ isOneCounter, isKeyChosen }: { isOneCounter: boolean; isKeyChosen: boolean }): string[] {
+    if (this.#repeated.size === 0) return [];
+    const all = columnsOf(this.#table);
+    const key = all[this.#chosen.key];
+    const others = all.filter((each) => isUsed(each) && each !== key && each.index !== this.#chosen.count);
+    const differences = others.length === 0 ? undefined : this.#differencesIn(others);
+    if (key === undefined || differences === undefined) return [];
+
+    const { example, columns } = differences;
+    const candidates = keyCandidatesAmong(columns);
+    if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
+      throw oneCounterRefusal(example, key, candidates, all);
+    }
+    const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
+    const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
+    return [
+      `warning: rows with the same key, such as ${shown(example)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
+    ];
+  }
+
+  /** Reads the rows again, and compares each row that has a repeated key with the first row that has that key. */
+  #differencesIn(others: readonly Column[]): Differences | undefined {
+    const firstRows = new Map<string, readonly Cell[]>();
+    const differing = new Set<Column>();
+    let example: string | undefined;
+    for (const { cells, line } of this.#table.rows()) {
+      if (line > this.#lastLine || differing.size === others.length) break;
+      const name = String(cells[this.#chosen.key] ?? '');
+      if (!this.#repeated.has(name)) continue;
+      const first = firstRows.get(name) ?? cells;
+      firstRows.set(name, first);
+      for (const column of others) {
+        if ((cells[column.index] ?? '') === (first[column.index] ?? '')) continue;
+        differing.add(column);
+        example ??= name;
+      }
+    }
+    return example === undefined
+      ? undefined
+      : { example, columns: others.filter((column) => differing.has(column)) };
+  }
+}
+
+/** Whether a key is the path or slug of a page, so that a file about that page alone is plausible. */
+function namesOnePage(name: string, column: Column): boolean {
+  if (!looksLikePath(name)) return isPlainKeyName(column.name);
+  const isWholeSite = /^https?:\/\/[^/]*\/?$/i.test(name);
+  return !isWholeSite;
+}
+
+/**
+ * Returns the columns that could have the keys, out of those in which the rows differ. Dates are not keys. If the rows
+ * differ in a date, the file is a history, and a column that is named just `id` only numbers its rows.
+ */
+function keyCandidatesAmong(differing: readonly Column[]): Column[] {
+  const undated = differing.filter(({ name, cells }) => !isPeriodName(name) && !cells.every(isDate));
+  const isHistory = undated.length < differing.length;
+  const candidates = undated.filter(({ name }) => !(isHistory && /^(?:_|row[ _]?)?id$/i.test(name)));
+  // An id in the first column is usually the row id of a database table, so it is the least likely choice.
+  const isRowId = ({ name, index }: Column): boolean => index === 0 && isIdName(name);
+  return [...candidates.filter((each) => !isRowId(each)), ...candidates.filter(isRowId)];
+}
+
+function oneCounterRefusal(
+  name: string,
+  key: Column,
+  candidates: readonly Column[],
+  all: readonly Column[],
+): BadFile {
+  const choices = candidates
+    .slice(0, MAX_LISTED)
+    .map((column) => `  --key-column ${argumentFor(column, all)} gives the keys ${someOf(column.cells)}`);
+  return new BadFile(
+    `all rows would become one counter, ${shown(name)}: choose the column of keys with one of the flags above`,
+    undefined,
+    ['The choices:', ...choices, `  --key-column ${argumentFor(key, all)} sums all rows into one counter`],
+  );
+}

@@ -1,0 +1,97 @@
+/**
+ * Looks for the rows of totals that reports and spreadsheets add to a table. Such a row would become a counter.
+ *
+ * Only a label such as "Total" leads to a refusal. Numbers add up by chance, so a row that merely equals the sum of the
+ * other rows gets a warning.
+ */
+import { looksLikePath } from './paths.ts';
+import { BadFile, MAX_LISTED, shown, type Table } from './table.ts';
+
+export interface CountedRow {
+  /** The key as the file has it, before `--prefix` and `--paths` are applied. */
+  readonly name: string;
+  readonly count: number;
+  readonly line: number;
+}
+
+/** Matches the keys that label a row as a total. docs/moving.md lists these labels. */
+const TOTAL_LABEL =
+  /^(?:(?:(?:grand |sub)?totals?|итого|всего)(?: .*)?|totale|totaal|sum|summe|insgesamt|gesamt(?:summe|ergebnis)?|[合总總総][计計]|[합총]계):?$/i;
+
+/** Matches the labels that spreadsheets give to the subtotal of one key, such as "/tea Total". */
+const SUBTOTAL_LABEL = / (?:(?:sub)?total|ergebnis|summe|итог|集計|汇总)$/i;
+
+/** Is given each row of a file, and keeps only the few rows that it needs, so that its memory use is constant. */
+export class TotalRows {
+  /** The first `MAX_LISTED` rows that are labeled as a total or a subtotal. */
+  readonly #labeled: CountedRow[] = [];
+  #largestTotal: CountedRow | undefined;
+  #largest: CountedRow | undefined;
+  #largestNonPath: CountedRow | undefined;
+  /** The largest count among the rows that are not labeled as a total. */
+  #largestOtherCount = 0;
+  #largestPathCount = 0;
+  #sum = 0;
+  #rowsAboveZero = 0;
+
+  add(row: CountedRow): void {
+    const { name, count } = row;
+    if (count === 0) return;
+    this.#sum += count;
+    this.#rowsAboveZero++;
+    this.#largest = larger(this.#largest, row);
+
+    const isTotal = TOTAL_LABEL.test(name);
+    if (isTotal) this.#largestTotal = larger(this.#largestTotal, row);
+    else this.#largestOtherCount = Math.max(this.#largestOtherCount, count);
+    if ((isTotal || SUBTOTAL_LABEL.test(name)) && this.#labeled.length < MAX_LISTED) this.#labeled.push(row);
+
+    if (looksLikePath(name)) this.#largestPathCount = Math.max(this.#largestPathCount, count);
+    else this.#largestNonPath = larger(this.#largestNonPath, row);
+  }
+
+  /**
+   * Throws a BadFile if a row of a report is labeled as a total and no other row has a larger count, unless `force` is
+   * set. The count does not have to be the exact sum, because a report can omit rows or count a visitor of two pages
+   * once. Otherwise returns warnings about rows that may be totals.
+   */
+  check({ isReport, isExport }: Table, force: boolean): string[] {
+    const total = this.#largestTotal;
+    const isLargest = this.#largestOtherCount > 0 && (total?.count ?? 0) >= this.#largestOtherCount;
+    if (total !== undefined && isLargest && isReport && !force) throw this.#refusal(total);
+
+    const suspects = new Map<CountedRow, string>();
+    if (this.#largestPathCount > 0 && this.#largestNonPath !== undefined) {
+      if (this.#largestNonPath.count >= this.#largestPathCount) {
+        suspects.set(this.#largestNonPath, 'is not a path, and has the largest count');
+      }
+    }
+    const [labeled] = this.#labeled;
+    if (labeled !== undefined && !isExport) suspects.set(labeled, 'is labeled like a total');
+    if (this.#largest !== undefined && this.#rowsAboveZero > 2 && 2 * this.#largest.count === this.#sum) {
+      suspects.set(this.#largest, 'equals the sum of all other rows');
+    }
+    return [...suspects].map(
+      ([{ name, line }, reason]) =>
+        `warning: ${shown(name)} in line ${line} ${reason}. It becomes a counter: if it is a total, remove it from the file`,
+    );
+  }
+
+  #refusal(total: CountedRow): BadFile {
+    const found = `${shown(total.name)} is labeled as a total of other rows`;
+    if (this.#labeled.length === 1) {
+      return new BadFile(`${found}: remove the row. If it is a counter, add --force`, total.line);
+    }
+    return new BadFile(
+      `${found}: remove it and any subtotals. If they are counters, add --force`,
+      total.line,
+      [
+        'Rows that are labeled as totals:',
+        ...this.#labeled.map(({ name, count, line }) => `  line ${line}: ${shown(name)}, ${count}`),
+      ],
+    );
+  }
+}
+
+const larger = (known: CountedRow | undefined, row: CountedRow): CountedRow =>
+  known === undefined || row.count > known.count ? row : known;

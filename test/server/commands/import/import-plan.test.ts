@@ -1,0 +1,127 @@
+/** What import decides when it compares a file with a server, whose counters are in memory here. */
+import { describe, expect, test } from 'vitest';
+import { streams } from '../../../../src/common/sim/random.ts';
+import { countsOf, type ReadOptions } from '../../../../src/server/commands/import/counts/counts.ts';
+import { BadFile } from '../../../../src/server/commands/import/counts/table.ts';
+import { planImport, type SourceOptions } from '../../../../src/server/commands/import/import-plan.ts';
+import type { NamedCounter } from '../../../../src/server/store/store.ts';
+import { historyOf, valuesAfter } from './honest-files.ts';
+import { isListedRefusal } from './refusals.ts';
+
+class Server {
+  readonly #counters = new Map<string, Map<string, number>>();
+
+  constructor(counters: Record<string, Record<string, number>> = {}) {
+    for (const [key, totals] of Object.entries(counters))
+      this.#counters.set(key, new Map(Object.entries(totals)));
+  }
+
+  increment(key: string, amount: number): void {
+    this.#set(key, 'node-1', (this.#counters.get(key)?.get('node-1') ?? 0) + amount);
+  }
+
+  /** Resolves with the text of the refusal, or with '' after a successful import. */
+  async import(file: string, options: ReadOptions & Partial<SourceOptions> = {}): Promise<string> {
+    const counters = this.#list();
+    async function* list(prefix: string): AsyncGenerator<NamedCounter[]> {
+      yield counters.filter(({ key }) => key.startsWith(prefix));
+    }
+    try {
+      const all = { source: undefined, update: false, force: false, ...options };
+      const { changes, totalName } = await planImport(countsOf(file, all), list, all);
+      for (const { key, total } of changes) this.#set(key, totalName, total);
+      return '';
+    } catch (error) {
+      if (!(error instanceof BadFile)) throw error;
+      return [...error.listing, error.message].join('\n');
+    }
+  }
+
+  values(): Record<string, number> {
+    return Object.fromEntries(this.#list().map(({ key, value }) => [key, value]));
+  }
+
+  #set(key: string, name: string, total: number): void {
+    this.#counters.set(key, (this.#counters.get(key) ?? new Map<string, number>()).set(name, total));
+  }
+
+  #list(): NamedCounter[] {
+    return [...this.#counters]
+      .map(([key, nodes]) => ({
+        key,
+        nodes,
+        lowerBound: 0,
+        value: [...nodes.values()].reduce((a, b) => a + b),
+      }))
+      .toSorted((a, b) => (a.key < b.key ? -1 : 1));
+  }
+}
+
+test('with --source, no honest file is refused, and each source counts once', async () => {
+  const random = streams(Number(process.env['FUZZ_SEED'] ?? 1))('honest files');
+  for (let site = 0; site < 150; site++) {
+    const server = new Server();
+    const steps = historyOf(random, 15);
+    for (const step of steps) {
+      for (const [key, amount] of step.increments) server.increment(key, amount);
+      expect([step.file, await server.import(step.file, step)]).toEqual([step.file, '']);
+    }
+    expect(server.values()).toEqual(valuesAfter(steps));
+  }
+});
+
+describe('a second file', () => {
+  const counters = {
+    tea: { 'blog~imported': 120, 'node-1': 2 },
+    fog: { 'blog~imported': 12, 'shop~imported': 5 },
+  };
+
+  test.each([{}, { source: 'blog' }, { source: 'bolg', update: true }])(
+    'with %j is refused with the result of both choices, even if a count has shrunk',
+    async (options) => {
+      const refusal = await new Server(counters).import('tea,141\nfog,11\n', options);
+      expect(refusal).toMatch(/"tea" becomes 143:\n {2}add --source blog --update\n/);
+      expect(refusal).toContain('another period or part, "tea" becomes 263:');
+      expect(isListedRefusal(refusal)).toBe(true);
+    },
+  );
+
+  test('is offered as an update of each source that its keys have', async () => {
+    const refusal = await new Server(counters).import('tea,141\nfog,11\n');
+    expect(refusal.match(/(?<=--source )\w+(?= --update)/g)).toEqual(['blog', 'shop']);
+  });
+});
+
+describe('a JSON export with --source', () => {
+  const counters = {
+    tea: { 'old~imported': 100, 'node-1': 5 },
+    fog: { 'old~imported': 30 },
+    ink: { 'node-1~k3f9qz': 4 },
+  };
+
+  test.each([
+    ['all totals of an earlier import', '{"tea": {"old~imported": 90, "node-1": 2}}', 'old~imported'],
+    ['a total of the same random replica id', '{"ink": {"node-1~k3f9qz": 6}}', 'node-1~k3f9qz'],
+    [
+      'such a total in a response of the API',
+      '{"counters": [{"key": "ink", "value": 4, "nodes": {"node-1~k3f9qz": 4}}]}',
+      'node-1~k3f9qz',
+    ],
+  ])('is refused if it has %s, unless it is forced', async (_, file, name) => {
+    const server = new Server(counters);
+    const options = { source: 'new', countColumn: file.includes('value') ? 'value' : undefined };
+    const refusal = await server.import(file, options);
+    expect([refusal, isListedRefusal(refusal)]).toEqual([expect.stringContaining(`named "${name}"`), true]);
+    expect(await server.import(file, { ...options, force: true })).toBe('');
+    expect(await server.import(file, options)).toBe('');
+  });
+
+  test.each<[string, string, ReadOptions?]>([
+    ['the same plain replica id', '{"tea": {"node-1": 5}}'],
+    ['another import with the same name', '{"tea": {"old~imported": 7}, "fog": {"old~imported": 31}}'],
+    ['other keys because of --prefix', '{"k": {"node-1~k3f9qz": 4}}', { prefix: 'in' }],
+    ['a chosen total', '{"ink": {"node-1": 3, "node-1~k3f9qz": 4}}', { countColumn: 'node-1' }],
+  ])('is imported if it has %s', async (_, file, options) => {
+    expect(await new Server(counters).import(file, { source: 'new', ...options })).toBe('');
+  });
+});
