@@ -1,17 +1,24 @@
-/** Counts the likes of likes.html. Without this script, its forms count, and its badges show the values. */
-// A site that navigates by script may load this again: the first copy goes on. Nothing else here is global.
+/**
+ * Makes the like buttons in likes.html count each visitor once and show the current count. Without this script, each
+ * form still counts a like when it is submitted, and the badges show the counts.
+ */
+// A site that navigates by script may run this file again. Only the first run sets everything up. It stores a
+// function under a symbol, which cannot clash with the site's own variables, and every run calls that function.
 globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   const FORMS = 'form[action*="/counter/incr/"]';
   const VISITOR = 'g-counter.visitor';
   const FIRST_WAIT_MS = 1000;
   const LONGEST_WAIT_MS = 10_000;
   const TIMEOUT_MS = 15_000;
-  /** Forms that appear within this time share their requests. */
+  /** The counts of all forms that appear within this time are read together. */
   const GATHER_MS = 50;
-  /** Proxies refuse addresses of more than 8 KiB. */
+  /** The maximum length of the query in a request for counts. Many proxies reject URLs longer than 8 KiB. */
   const MAX_QUERY_LENGTH = 6000;
 
-  /** What local storage has refused, because it is blocked or full. It is known until the page is left. */
+  /**
+   * Values that could not be saved because local storage is blocked or full. They last until the visitor leaves the
+   * page.
+   */
   const unsaved = new Map();
   function recall(name) {
     try {
@@ -30,21 +37,26 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   }
   function visitor() {
     if (!recall(VISITOR)) {
-      // Earlier versions keep the id as `visitor`, a name that the site may use too.
+      // Older versions of this script stored the id as `visitor`. The site may use that name too, so check its
+      // format.
       const [earlier] = /^(?:\d+-){3}\d+$/.exec(recall('visitor')) ?? [];
       remember(VISITOR, earlier ?? crypto.getRandomValues(new Uint32Array(4)).join('-'));
     }
     return recall(VISITOR);
   }
 
-  /** The likes of each post, and the posts whose like is on its way. */
+  /**
+   * The latest known count of each post. A post is identified by the path of its form's action. Local storage has the
+   * visitor's state under the same path: 'sent' until the server has confirmed the like, and then 'liked'.
+   */
   const likes = new Map();
+  /** The posts for which this page is sending a like and has no response yet. */
   const sending = new Set();
   /** The posts whose badges are out of date. */
   const changed = new Set();
-  /** The actions of the forms whose likes are yet to be asked for. */
+  /** The action URLs of the forms whose counts are waiting to be read. */
   const unread = new Set();
-  /** The action that each button was last seen with. */
+  /** The action URL that each button's form had when `update` last ran, to detect new and reused forms. */
   const actions = new WeakMap();
   /** For each URL, an object that identifies the latest call of `ask`. */
   const latestCalls = new Map();
@@ -58,11 +70,11 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     return url.href;
   }
 
-  /** Returns the address of another route on the server of an action, with the action's token. */
+  /** Returns the URL of another route on the same server as a form's action URL, keeping the action's token. */
   const routeOf = (action, route) =>
     action.replace(/counter\/incr\/[^?]*\??/, () => `${route}&`).replace(/&$/, '');
   const keyOf = (action) => postOf(action).replace(/^.*?\/counter\/incr\//, '');
-  /** As on the badge. */
+  /** Formats a count the way the server's badge does, such as 1,234. */
   const formatted = (count) => count.toLocaleString('en');
   const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -79,13 +91,16 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
       const json = await answer?.json().catch(() => undefined);
       const isFinal = answer?.ok ? json : answer && ![408, 429, 500, 502, 503, 504].includes(answer.status);
       if (isFinal) return { ok: answer.ok, status: answer.status, json };
-      // The visitors of a page should not all come back at once.
+      // The random factor keeps all visitors from retrying at the same moment.
       await pause(waitMs * (0.5 + Math.random() / 2));
       if (latestCalls.get(url) !== call) return { ok: false };
     }
   }
 
-  /** Brings all forms up to date. It changes only what differs, because each change calls it again. */
+  /**
+   * Makes every form show the current state, and starts reading the counts of new forms. It only writes values that
+   * differ, because each change to the page triggers the MutationObserver, which calls this function again.
+   */
   function update() {
     for (const form of document.querySelectorAll(FORMS)) {
       const [button, output, badge] = ['button', 'output', 'img[src*="/badge/"]'].map((each) =>
@@ -95,7 +110,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
       const action = actionOf(form);
       const post = postOf(action);
       if (actions.get(button) !== action) {
-        // The site uses the form again, for another post.
+        // If the button is known already, the site has reused the form for another post, so clear the old count.
         if (output && actions.has(button)) output.value = '';
         actions.set(button, action);
         catchUp(action);
@@ -105,7 +120,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
       if (!likes.has(post)) continue;
       const count = likes.get(post);
       if (output && output.value !== formatted(count)) output.value = formatted(count);
-      // A badge that is complete without a width has failed to load.
+      // Reload the badge if the count has changed, or if the image failed to load (it is complete but has no width).
       if (badge && (changed.has(post) || (badge.complete && badge.naturalWidth === 0))) {
         const picture = withQuery(badge.src, 'likes', count);
         if (badge.src !== picture) badge.src = picture;
@@ -153,7 +168,10 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     if (known !== undefined) changed.add(post);
   }
 
-  /** Reads the likes of the new forms, in as few requests as their servers and tokens permit. */
+  /**
+   * Reads the counts of all forms in `unread`. Forms with the same server and token share a request, up to the URL
+   * limit.
+   */
   function readAll() {
     const all = [...unread];
     unread.clear();
@@ -168,7 +186,10 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     void showMost(all[0]);
   }
 
-  /** A plus is itself in a path, but a space in a query. */
+  /**
+   * Returns the query that asks for the counts of these forms. `+` and `&` are literal in a path, but must be escaped
+   * in a query.
+   */
   const queryOf = (batch) =>
     batch.map((action) => `key=${keyOf(action).replace(/[+&]/g, encodeURIComponent)}`).join('&');
 
@@ -179,15 +200,15 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     } else if (batch.length > 1) {
       const { ok, status, json } = await ask(routeOf(batch[0], `counters/values?${queryOf(batch)}`));
       if (ok) for (const [index, { value }] of json.counters.entries()) learn(postOf(batch[index]), value);
-      // One key that is invalid, or that the token may not read, makes the server refuse them all.
+      // The server rejects the whole request if one key is invalid or not permitted, so read each key separately.
       else if (status && status !== 401) for (const action of batch) void read([action]);
     }
     update();
   }
 
-  /** Lists the posts that are liked most, if the page has such a list. */
+  /** Fills the element `#most-liked` with the ten most liked posts, if the page has that element. */
   async function showMost(action) {
-    // While the page is loading, the list may be yet to come.
+    // While the page is loading, the parser may not have reached the list yet.
     if (document.readyState === 'loading') {
       await new Promise((resolve) => document.addEventListener('DOMContentLoaded', resolve));
     }
@@ -210,7 +231,8 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   async function like(action) {
     const post = postOf(action);
     sending.add(post);
-    // The server counts each visitor once, so it does no harm to repeat this, nor to leave the page meanwhile.
+    // The server counts each visitor once, so retries are safe. `keepalive` lets the request finish if the visitor
+    // leaves.
     const request = { method: 'POST', keepalive: true };
     const { ok, status, json } = await ask(withQuery(action, 'once', visitor()), request);
     sending.delete(post);
@@ -225,14 +247,15 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     update();
   }
 
-  // Clicks, because a sandboxed frame can forbid forms, which then submit nothing and say nothing.
+  // This handles clicks instead of submit events, because a sandboxed frame that forbids forms never fires a submit
+  // event.
   function onClick(event) {
     const button = event.target.closest?.('button');
     const form = button?.closest(FORMS);
     if (!form || button !== form.querySelector('button')) return;
     event.preventDefault();
     const action = actionOf(form);
-    // One request is enough: it is repeated until the server answers.
+    // Only the first click starts a like, which is retried until the server answers. Later clicks refresh the count.
     if (!recall(postOf(action))) {
       remember(postOf(action), 'sent');
       void like(action);
@@ -244,7 +267,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
 
   const observer = new MutationObserver(update);
   return () => {
-    // In the capture phase, the site's own listeners cannot keep a click from it.
+    // Listen in the capture phase, so that the site's own listeners cannot stop the click from arriving.
     document.addEventListener('click', onClick, true);
     // Browsers fire `visibilitychange` for a page from the back/forward cache too, but not all do so reliably.
     document.addEventListener('visibilitychange', onReturn);

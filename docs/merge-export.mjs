@@ -1,4 +1,5 @@
-// Merges a JSON export into a server of any version, with the names of its totals. To repeat it does no harm.
+// Merges a JSON export into a server of any version. Unlike `import`, it keeps the name of each total, so totals that the
+// server already has are not counted again. It is safe to repeat.
 //
 //   [TOKEN=...] node merge-export.mjs counters.json http://HOST:PORT
 import { readFileSync } from 'node:fs';
@@ -15,7 +16,7 @@ const headers = { 'content-type': 'application/json', ...(TOKEN && { authorizati
 
 try {
   const counters = Object.entries(JSON.parse(readFileSync(file, 'utf8')));
-  // An export has the lower bound under the empty name.
+  // An export stores a counter's lower bound among its totals, under the empty name. The API calls it `floor`.
   for (const [key, { '': floor, ...nodes }] of counters) {
     const path = `${url.pathname.replace(/\/$/, '')}/counter/merge/${encodeURIComponent(key)}`;
     const response = await new Promise((resolve, reject) => {

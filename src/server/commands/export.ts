@@ -46,7 +46,10 @@ Try it:
   g-counter-server export --url http://localhost:8080 --format csv > counters.csv
   g-counter-server export --store etcd://localhost:2379/g-counter > counters.json`;
 
-/** Throws a UsageError, or an Error that says why the output is incomplete. */
+/**
+ * Runs the `export` command. Rejects with a UsageError for a mistake on the command line, or with an Error that says
+ * why the output is incomplete.
+ */
 export async function exportCounters(args: string[], environment: Environment): Promise<void> {
   const { values } = parseOptions(args, [exportFlags, urlFlags, forEtcd]);
   if (values['help']) {
@@ -71,11 +74,14 @@ export async function exportCounters(args: string[], environment: Environment): 
 
 const PAGE_COUNTERS = 1000;
 
-/** Yields the counters with a prefix, with what earlier versions have stored. Writes nothing to etcd. */
+/**
+ * Yields pages of the counters in etcd whose keys begin with `prefix`. This includes totals that older releases
+ * stored in their own layout and that no server has migrated yet. Writes nothing to etcd.
+ */
 async function* countersIn(etcd: ConnectedEtcd, prefix: string): Pages {
   const { log } = etcd;
   await log.catchUp();
-  // From here on, the state is this command's own.
+  // Closing the log stops further updates, so the export shows one moment and this command may modify the state.
   await log.close();
   const { state, needsUpgrade } = log;
   for await (const totals of needsUpgrade ? earlierTotals(etcd, unexpected, { isOfOneMoment: true }) : []) {
@@ -105,17 +111,21 @@ async function print(pages: Pages, format: Format): Promise<void> {
 export const exportText = (pages: Pages, format: Format): AsyncIterable<string> =>
   format === 'csv' ? csvText(pages) : snapshotText(withLowerBounds(pages));
 
-/** Yields nothing before the last page has come: nobody could tell that a part of a CSV file is missing. */
+/**
+ * Yields the CSV text only after the last page has arrived. If the export failed partway, a truncated CSV file would
+ * look complete.
+ */
 async function* csvText(pages: Pages): AsyncGenerator<string, void, void> {
   const texts = [`${EXPORT_HEADER}\n`];
   for await (const page of pages)
     texts.push(page.map(({ key, value }) => `${csvCell(key)},${value}\n`).join(''));
-  // Excel reads UTF-8 only after a byte-order mark. Scripts trip over the mark, so ASCII goes without.
+  // Excel reads a file as UTF-8 only if it begins with a byte-order mark. The mark confuses many scripts, so it is
+  // omitted if the text is pure ASCII.
   if (texts.some((text) => /\P{ASCII}/u.test(text))) yield '\ufeff';
   yield* texts;
 }
 
-/** Puts the lower bound among the totals, as `counters.json` does. */
+/** Adds each counter's lower bound to its totals, under the empty name, which is how `counters.json` stores it. */
 async function* withLowerBounds(pages: Pages): Pages {
   for await (const page of pages) {
     yield page.map((each) =>

@@ -1,7 +1,8 @@
 /**
- * Copies a data directory to etcd.
+ * Copies the counters of a data directory to etcd.
  *
- * It is safe to repeat, also after an interruption: nothing counts twice.
+ * The import is safe to repeat, even after an interruption. Each total always gets the same name in etcd, and etcd
+ * keeps the larger of two totals with the same name, so nothing is counted twice.
  */
 import { readdir } from 'node:fs/promises';
 import { stderr, stdout } from 'node:process';
@@ -24,7 +25,10 @@ import { type ConnectedEtcd, connectEtcd, say } from '../etcd-command.ts';
 import type { EtcdCliOptions } from '../etcd-options.ts';
 import { wasAloneAtFirst } from './import-origin.ts';
 
-/** Throws a UsageError, or an Error that says why the import is incomplete. */
+/**
+ * Copies the data directory `from` to etcd. Rejects with a UsageError if `from` is not a readable directory, or with
+ * an Error that says why the import did not finish.
+ */
 export async function importDirectory(from: string, options: EtcdCliOptions): Promise<void> {
   await checkIsThere(from);
   const explain = (error: unknown): never => {
@@ -72,9 +76,12 @@ const pause = (): Promise<void> => new Promise(afterThisTurn);
 const nowMs = (): number => systemClock.nowMs();
 
 /**
- * Returns the directory under a random replica id. Only that is unique across machines: their directories can have the same node
- * id, and even files with the same fingerprints. A directory without one, or a copy, gets a new one as it would in a cluster. The
- * id is on the disk before etcd has any totals under it.
+ * Makes sure that the directory has a random replica id of its own, and returns the directory as it is afterward.
+ *
+ * Only a random id is unique across machines, because two machines can have the same node id and even data files with
+ * the same fingerprints. A directory that has no such id, or that is a copy of another directory, gets a new id, just
+ * as it would on joining a cluster. The id is written to disk before etcd gets any totals under it, so a repeated
+ * import uses the same id.
  */
 async function withOwnReplicaId(files: Files, found: Directory): Promise<Directory> {
   if (found.isUnique) return found;
@@ -105,7 +112,10 @@ async function withOwnReplicaId(files: Files, found: Directory): Promise<Directo
   return after;
 }
 
-/** Copies the counters. Resolves with the number of those that were not in etcd yet. */
+/**
+ * Copies the directory's counters to etcd, with the directory's own totals under `name`. Resolves with the number of
+ * counters that did not exist in etcd before.
+ */
 async function carryOver(directory: Directory, name: string, etcd: ConnectedEtcd): Promise<number> {
   const { counters, identity } = directory;
   const obstacle = await upgrade(etcd, etcd.log, { info: say, warn: say });

@@ -1,8 +1,8 @@
 /**
  * Imports a file of counts into a running server.
  *
- * Counters only grow, so it checks the whole file, and compares it with the server, before it writes anything. In a
- * terminal, it shows what it will do, and asks.
+ * Counters only grow, so an import cannot be undone. The whole file is therefore checked and compared with the server
+ * before anything is written. In a terminal, the user sees a preview and has to confirm it.
  */
 import { openSync } from 'node:fs';
 import { stderr, stdin, stdout } from 'node:process';
@@ -64,7 +64,10 @@ export const fileFlags = {
 
 type FileOptions = ValuesOf<typeof fileFlags>;
 
-/** Throws a UsageError, or an Error that says why the import is incomplete. */
+/**
+ * Imports the file at `path`, or standard input if `path` is `-`. Rejects with a UsageError if the flags contradict
+ * each other, or with an Error that says why the import was refused or did not finish.
+ */
 export async function importFile(path: string, server: RemoteServer, options: FileOptions): Promise<void> {
   if (options.update && options.source === undefined) throw new UsageError('--update requires --source NAME');
   if (options.countRows && options.countColumn !== undefined) {
@@ -96,7 +99,10 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
   say(`added ${summaryOf(plan)}`);
 }
 
-/** Returns what a person answers on. Undefined in a script, where nobody would see or answer a question. */
+/**
+ * Returns the terminal from which to read the user's confirmation, or undefined in a script, where nobody would
+ * answer. If the file comes from standard input, the confirmation is read from `/dev/tty`.
+ */
 function keyboardOf(path: string): ReadStream | undefined {
   if (!stdout.isTTY) return undefined;
   if (path !== STDIN) return stdin.isTTY ? stdin : undefined;
@@ -111,7 +117,7 @@ async function isConfirmed(keyboard: ReadStream): Promise<boolean> {
   stdout.write('This cannot be undone. Import? [y/N] ');
   try {
     for await (const answer of createInterface({ input: keyboard })) return /^y(?:es)?$/i.test(answer.trim());
-    // Ctrl-D leaves the cursor behind the question.
+    // The user pressed Ctrl-D, which leaves the cursor on the line of the question.
     stdout.write('\n');
     return false;
   } finally {
@@ -126,7 +132,7 @@ async function planned(counts: Counts, server: RemoteServer, options: FileOption
     () => `import: ${server.waitsFor || 'comparing with the server'}`,
   );
   try {
-    // A dry run finds a wrong token too.
+    // An empty merge checks the token, so that even a dry run reports a token that may not write.
     await server.merge([]).next();
     return await planImport(counts, (prefix) => server.list(prefix), options);
   } finally {
@@ -155,7 +161,7 @@ async function write({ changes, totalName }: Plan, server: RemoteServer): Promis
   }
 }
 
-/** How many counters are shown. */
+/** The number of changed counters that the preview shows. */
 const EXAMPLES = 10;
 
 function describe(counts: Counts, plan: Plan): void {
@@ -171,7 +177,7 @@ function describe(counts: Counts, plan: Plan): void {
     `${some(rows, 'row')}, ${some(byKey.size, 'key')}${skipped > 0 ? `; ${some(skipped, 'row')} left out` : ''}`,
   );
   for (const [count, what] of notes) if (count > 0) say(`unchanged: ${some(count, 'key')} ${what}`);
-  // A wrong column or a row of totals shows among the largest.
+  // The largest changes are shown because they are the most likely to reveal a wrong column or a row of totals.
   for (const { key, before, after } of largestOf(changes)) say(`  ${shown(key)}: ${before} -> ${after}`);
   if (changes.length > EXAMPLES) say(`  and ${changes.length - EXAMPLES} more`);
   for (const remark of counts.remarks) say(remark);

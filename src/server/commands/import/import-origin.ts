@@ -1,8 +1,10 @@
 /**
- * Decides once whether a directory's total in etcd includes that of its plain node id.
+ * Decides how to import the increments that a data directory counted under its plain node id, such as `node-1`.
  *
- * It does if the directory had no peers at its first import. Etcd keeps that; earlier versions did not, but what they
- * imported shows it.
+ * If the directory had no peers at its first import, those increments are its own, and are added to its total in
+ * etcd. Otherwise its peers may have a copy of them, so they keep a separate name. Every later import of the
+ * directory must decide the same way, or the increments would count twice, so the decision is stored in etcd. Older
+ * releases did not store it, but it can be inferred from the totals that they imported.
  */
 import { sharedName } from '../../../common/crdt/carried-over.ts';
 import { nodesOf } from '../../../common/crdt/counter-state.ts';
@@ -12,7 +14,10 @@ import type { Directory } from '../../data-directory.ts';
 import { NODE_ID } from '../../store/etcd/log-state.ts';
 import type { ConnectedEtcd } from '../etcd-command.ts';
 
-/** Resolves when the decision is in etcd. `name` is that of the directory there. */
+/**
+ * Resolves with whether the directory had no peers when it was first imported, after making sure that this answer is
+ * stored in etcd. `name` is the name of the directory's own totals in etcd.
+ */
 export async function wasAloneAtFirst(
   directory: Directory,
   name: string,
@@ -27,7 +32,10 @@ export async function wasAloneAtFirst(
   return wasAlone;
 }
 
-/** Whether a counter in etcd has the directory's total, but not that of its plain node id. */
+/**
+ * Whether an older release imported this directory as one without peers. That is the case if some counter in etcd has
+ * the directory's own total, under `name`, but no separate total for the directory's plain node id.
+ */
 function showsAlone({ identity, counters }: Directory, name: string, inEtcd: Counters): boolean {
   for (const counter of counters.list('')) {
     const [plain, there] = [nodesOf(identity, counter).get(identity.nodeId), inEtcd.get(counter.key)];

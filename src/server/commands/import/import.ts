@@ -1,4 +1,7 @@
-/** Runs `g-counter-server import`: a file into a server, or a directory into etcd. */
+/**
+ * Runs `g-counter-server import`, which either imports a file of counts into a running server, or copies a data
+ * directory to etcd.
+ */
 import { stdout } from 'node:process';
 import { UsageError } from '../../../common/cli/arguments.ts';
 import * as flag from '../../../common/cli/flags.ts';
@@ -49,7 +52,10 @@ Try it:
   g-counter-server import --from views.csv --url http://localhost:8080 --dry-run
   g-counter-server import --from data --store etcd://localhost:2379/g-counter`;
 
-/** Throws a UsageError, or an Error that says why the import is incomplete. */
+/**
+ * Runs the `import` command. Rejects with a UsageError for a mistake on the command line, or with an Error that says
+ * why the import was refused or did not finish.
+ */
 export async function importCounters(args: string[], environment: Environment): Promise<void> {
   const { values } = parseOptions(args, [common, forFile, forDirectory]);
   if (values['help']) {

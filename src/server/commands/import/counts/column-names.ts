@@ -1,5 +1,6 @@
-/** Tells by its name what a column holds. */
+/** Guesses from the name of a column what the column holds: keys, counts, ids or dates. */
 
+/** Splits a name such as `pageViews` or `page_views` into lower-case words that are separated by spaces. */
 const wordsOf = (name: string): string =>
   name
     .replaceAll(/(?<=[a-z\d])(?=[A-Z])|[_.-]/g, ' ')
@@ -12,7 +13,10 @@ export const isKeyName = (name: string): boolean =>
 export const isCountName = (name: string): boolean =>
   /\b(?:count|value|total|(?:page)?views|hits|visits|likes|clicks|downloads)$/.test(wordsOf(name));
 
-/** Unlike `key` or `name`, these cannot mean the attribute of a thing. */
+/**
+ * Whether a column's name clearly says that it identifies a page or a counter, as `path` and `slug` do. The names
+ * `key` and `name` do not qualify, because such a column can also hold the name of an attribute, such as "views".
+ */
 export const isPlainKeyName = (name: string): boolean =>
   /\b(?:path|pathname|url|uri|slug)\b|^(?:page|counter)$/.test(wordsOf(name));
 
@@ -21,7 +25,7 @@ export const isIdName = (name: string): boolean => /\b(?:id|no|nr)$/.test(wordsO
 export const isPeriodName = (name: string): boolean =>
   /\b(?:year|month|week|day|hour|date|time|timestamp|ts|at)$/.test(wordsOf(name));
 
-/** Numbers that count nothing. */
+/** Whether a column's name says that its numbers are not counts, but ids, dates, row numbers or status codes. */
 export const isLabelName = (name: string): boolean =>
   isIdName(name) ||
   isPeriodName(name) ||

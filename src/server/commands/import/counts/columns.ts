@@ -1,23 +1,26 @@
-/** Chooses the columns of keys and of counts, or says which flags choose them. */
+/**
+ * Chooses the column of keys and the column of counts. If the choice is not clear, the refusal names the flags that
+ * make it.
+ */
 import { isCountName, isIdName, isKeyName, isLabelName, onlyMentionsKey } from './column-names.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
 import { asArgument, BadFile, type Cell, firstRows, shown, someOf, type Table } from './table.ts';
 
-/** What the user has said. A column is given by its name or by its number, from 1. */
+/** The flags that choose columns. A column is given by its name or by its number, where the first column is 1. */
 export interface ColumnOptions {
   readonly keyColumn?: string | undefined;
   readonly countColumn?: string | undefined;
   readonly countRows?: boolean;
 }
 
-/** Indexes of columns. `count` is undefined if each row counts 1. */
+/** The zero-based indexes of the chosen columns. `count` is undefined with `--count-rows`, where each row counts 1. */
 export interface Columns {
   readonly key: number;
   readonly count: number | undefined;
 }
 
-/** Seconds or milliseconds since 1970, from 2001 to 2033. */
+/** Whether a cell looks like a Unix timestamp between 2001 and 2033, in seconds or milliseconds. */
 const isTimestamp = (cell: Cell): boolean => /^1\d{9}(?:\d{3})?$/.test(String(cell));
 
 const hasTimeOfDay = (cell: Cell): boolean => isTimestamp(cell) || /(?:^|[ T])\d\d?:\d\d/.test(String(cell));
@@ -29,9 +32,12 @@ export const isDate = (cell: Cell): boolean =>
 export interface Column {
   readonly index: number;
   readonly name: string;
-  /** The first cells that are not empty. */
+  /** The column's cells in the first `SAMPLE_ROWS` rows, without the empty cells. */
   readonly cells: readonly Cell[];
-  /** True in spite of some bad rows, which must not lead to another column. */
+  /**
+   * Whether at least half of the sampled cells look like numbers. A column of counts with a few bad cells is still
+   * chosen, so that import reports those cells instead of using another column.
+   */
   readonly isNumeric: boolean;
 }
 
@@ -46,7 +52,10 @@ export function columnsOf(table: Table): Column[] {
 
 export const isUsed = ({ name, cells }: Column): boolean => name !== '' || cells.length > 0;
 
-/** Throws a BadFile. */
+/**
+ * Returns the columns that the flags name, and detects the others. Throws a BadFile that lists the columns if the
+ * keys or the counts could be in more than one column, or in none.
+ */
 export function chooseColumns(table: Table, { keyColumn, countColumn, countRows }: ColumnOptions): Columns {
   const all = columnsOf(table);
   const columns = all.filter(isUsed);
@@ -66,7 +75,7 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
 
   const others = columns.filter((each) => each !== givenKey && (!isKeyName(each.name) || isMetric(each)));
   const counts = others.filter(({ name, isNumeric }) => isNumeric || isCountName(name));
-  // A column such as "Key events" does not compete with a column such as "Views".
+  // If there is both a column such as "Key events" and a column such as "Views", the latter has the counts.
   const likelyCounts = counts.filter((each) => !isMetric(each));
   const foundCount = plainCount(likelyCounts, columns) ?? plainCount(counts, columns);
   const count = countRows ? undefined : (givenCount ?? foundCount);
@@ -105,6 +114,7 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   throw refusal(`${why}. If each row is one visit, ${caution}add ${flags}--count-rows`, columns);
 }
 
+/** Whether the file may have one row per visit and no counts, so that a refusal should suggest `--count-rows`. */
 function mayBeVisits(
   key: Column | undefined,
   counts: readonly Column[],
@@ -115,7 +125,7 @@ function mayBeVisits(
   return hasMoments(columns) || keys.some(hasRepeats) || (counts.length === 0 && keys.some(hasPaths));
 }
 
-/** Whether keys and counts take turns in one row or one column, or share their cells. */
+/** Whether keys and counts alternate within a single row or column, or share a cell, as in the output of `uniq -c`. */
 function hasUnsplitPairs(columns: readonly Column[]): boolean {
   const isOneRow = columns.every(({ name, cells }) => name === '' && cells.length === 1);
   if (columns.length > 1 && !isOneRow) return false;
@@ -126,12 +136,15 @@ function hasUnsplitPairs(columns: readonly Column[]): boolean {
   return takeTurns || (columns.length === 1 && 2 * shared.length > cells.length);
 }
 
-/** The only column of numbers besides ids, unless the rows can be visits, whose numbers count nothing. */
+/**
+ * Returns the column to suggest for `--count-column`, if exactly one column has numbers that are not ids. Returns
+ * undefined if the rows have times of day, because each row is then probably a visit, and its numbers are not counts.
+ */
 function soleCount(candidates: readonly Column[], columns: readonly Column[]): Column | undefined {
   if (hasMoments(columns)) return undefined;
   const column = only(candidates.filter(({ name }) => !isIdName(name)));
   if (column === undefined || isLabelName(column.name) || column.cells.every(isDate)) return undefined;
-  // Flags and types have few values.
+  // A column with only single digits probably holds a flag or a type code, not counts.
   return column.cells.some((cell) => !/^\d$/.test(String(cell))) ? column : undefined;
 }
 
@@ -140,7 +153,10 @@ const hasMoments = (columns: readonly Column[]): boolean =>
 
 const hasRepeats = ({ cells }: Column): boolean => new Set(cells).size < cells.length;
 
-/** The name of a column if it can stand on a command line, or else its number. */
+/**
+ * Returns the argument that selects a column on the command line: its name if that is unique and usable, or else its
+ * number.
+ */
 export function argumentFor({ name, index }: Column, all: readonly Column[]): string {
   const isUnique = all.filter((each) => isSameName(each.name, name)).length === 1;
   return isUnique && /^[^-\p{Cc}]\P{Cc}*$/u.test(name) ? asArgument(name) : String(index + 1);
@@ -150,9 +166,12 @@ const only = <T>(all: readonly T[]): T | undefined => (all.length === 1 ? all[0]
 
 export const isSameName = (a: string, b: string): boolean => a.toLowerCase() === b.trim().toLowerCase();
 
-/** The only column that can have counts. Among more than two columns, its name has to say so too. */
+/**
+ * Returns the column of counts if exactly one candidate is not an id, a date or a row number. If the table has more
+ * than two columns, the column must also have a name such as "views" or "count".
+ */
 function plainCount(candidates: readonly Column[], columns: readonly Column[]): Column | undefined {
-  // The first column of a data frame numbers the rows, and has no name.
+  // An unnamed column among named columns holds row numbers, as in files that pandas and R write.
   const hasNames = columns.some(({ name }) => name !== '');
   const isLabel = ({ name, cells }: Column): boolean =>
     !isCountName(name) && (isLabelName(name) || (hasNames && name === '') || cells.every(isTimestamp));
@@ -177,12 +196,12 @@ const isMetric = ({ name, isNumeric }: Column): boolean => isNumeric && onlyMent
 
 const hasPaths = ({ cells }: Column): boolean => cells.some((cell) => looksLikePath(String(cell)));
 
-/** Names a column for people. */
+/** Returns how messages refer to a column: by its quoted name, or by its number if it has no name. */
 export const labelOf = (name: string, index: number): string => (name === '' ? `${index + 1}` : shown(name));
 
 const MAX_LISTED = 30;
 
-/** Returns a BadFile that lists the columns. */
+/** Returns a BadFile with this message, and with a list of the columns and their first values. */
 function refusal(message: string, columns: readonly Column[]): BadFile {
   const lines = columns
     .slice(0, MAX_LISTED)

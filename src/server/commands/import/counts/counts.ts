@@ -1,4 +1,4 @@
-/** Reads the counts of a CSV or JSON text by key, and never guesses. */
+/** Reads a CSV or JSON text into a count for each key, and collects the warnings about its contents. */
 import { plus } from '../../../../common/crdt/g-counter.ts';
 import { nameFault } from '../../../../common/crdt/names.ts';
 import { chooseColumns, type Columns, labelOf } from './columns.ts';
@@ -14,15 +14,15 @@ import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 export interface ReadOptions extends JsonOptions, KeyOptions {
   readonly thousands?: Mark | undefined;
   readonly skipEmpty?: boolean;
-  /** Whether rows that look like sums are counters. */
+  /** Whether to import a row that is labeled as a total, instead of refusing the file. */
   readonly force?: boolean;
 }
 
 export interface Counts {
-  /** The sum of the rows of each key, in the order of the file. */
+  /** The count for each key, summed over the rows that have the key. The keys are in the order of the file. */
   readonly byKey: ReadonlyMap<string, number>;
   readonly rows: number;
-  /** The rows that were left out, for lack of a key or a count. */
+  /** The number of rows that `--skip-empty` left out because they have no key or no count. */
   readonly skipped: number;
   /** Whether the file has the form of a server's export. */
   readonly isExport: boolean;
@@ -31,13 +31,16 @@ export interface Counts {
    * empty for other files, and when `--prefix` makes the keys differ from the exported keys.
    */
   readonly exportedTotals: ReadonlyMap<string, ReadonlyMap<string, number>>;
-  /** Lines that tell people how the file was read. */
+  /** Lines for the user that describe the file's format and the columns that were chosen. */
   readonly reading: readonly string[];
-  /** Warnings, and other lines about what may be wrong. */
+  /** Lines for the user about possible problems in the file. Most of them begin with "warning:". */
   readonly remarks: readonly string[];
 }
 
-/** Throws a BadFile. */
+/**
+ * Parses the text of a CSV or JSON file and sums its counts by key. Throws a BadFile if the file is invalid or
+ * ambiguous.
+ */
 export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const table = looksLikeJson(text) ? jsonTable(text, options) : csvTable(text, options);
   const { format, isExport } = table;
@@ -114,9 +117,12 @@ function exportedTotalsOf(table: Table): Counts['exportedTotals'] {
   return byName;
 }
 
-/** Throws a BadFile. */
+/**
+ * Returns the counter key for a cell, after applying `--prefix` and `--paths`. Throws a BadFile if the key is
+ * invalid.
+ */
 function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOptions): string {
-  // A larger number has been rounded.
+  // A JSON number above 2^53 - 1 has been rounded by the parser, so it may not be the key that the file has.
   if (typeof cell === 'number' && !Number.isSafeInteger(cell)) {
     throw new BadFile(
       'the key is a fraction or a very large number, which JSON may round: put quotes around it',

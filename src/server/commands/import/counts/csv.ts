@@ -1,7 +1,8 @@
 /**
- * Reads CSV as programs and spreadsheets save it, and writes it.
+ * Reads CSV in the variants that programs and spreadsheets save, and formats keys for a CSV export.
  *
- * Spreadsheets run a cell that begins like a formula, so an apostrophe is written before it, and removed on reading.
+ * Spreadsheets run a cell that begins with a character such as `=` as a formula. To prevent that, export puts an
+ * apostrophe before such a key, and import removes the apostrophe again.
  */
 import { isCountName, isKeyName } from './column-names.ts';
 import { type ColumnOptions, isSameName } from './columns.ts';
@@ -20,10 +21,13 @@ import {
 
 export const EXPORT_HEADER = 'key,value';
 
-/** Apostrophes before a formula get one more, so that reading can always remove one. */
+/**
+ * Matches text that a spreadsheet would run as a formula. It also matches such text after apostrophes, so that a key
+ * like `'=1` gets another apostrophe on export and is unchanged after import removes one.
+ */
 const FORMULA = /^'*\s*[=+\-@＝＋－＠]/;
 
-/** Writes a key as a cell. */
+/** Formats a key as a CSV cell, with quotes if necessary, and with an apostrophe if the key looks like a formula. */
 export function csvCell(key: string): string {
   const text = FORMULA.test(key) ? `'${key}` : key;
   return /[",;]|^[\s#]|\s$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
@@ -32,21 +36,24 @@ export function csvCell(key: string): string {
 const unguarded = (cell: string): string =>
   cell.startsWith("'") && FORMULA.test(cell) ? cell.slice(1) : cell;
 
-/** Of two that split equally many rows, the earlier is taken: keys and numbers often contain the later. */
+/**
+ * The supported delimiters. If two of them split the same number of rows, the one listed first is chosen, because the
+ * later ones are more likely to occur inside keys and numbers.
+ */
 const DELIMITERS = { tabs: '\t', semicolons: ';', bars: '|', commas: ',' };
 
-/** As many columns as a spreadsheet has. */
+/** The maximum number of cells in a row, which is the number of columns in an Excel sheet. */
 const MAX_CELLS = 16_384;
 
 interface CsvRow extends Row {
   readonly cells: readonly string[];
-  /** The number of cells up to the last that is not empty. */
+  /** The number of cells, not counting empty cells at the end of the row. */
   readonly width: number;
-  /** Whether it begins like a comment. A key such as `#tea` does not. */
+  /** Whether the row begins like a comment, for example with `# `. A row with a key such as `#tea` does not. */
   readonly isRemark: boolean;
-  /** Whether an empty row is above it. */
+  /** Whether the row directly above this row is empty. */
   readonly followsGap: boolean;
-  /** What is wrong with its quotes. */
+  /** A description of a syntax error in the row's quotes, or undefined if there is none. */
   readonly fault: string | undefined;
 }
 
@@ -94,25 +101,32 @@ function* rowsOf(text: string, delimiter: string): Generator<CsvRow, void, void>
   }
 }
 
-/** A remark with a number in a cell of its own could also be a key with its count. */
+/**
+ * Whether a row is certainly a comment. A row that begins like a comment but has a number in a separate cell is not,
+ * because it could also be a key with its count.
+ */
 const isComment = ({ isRemark, width, cells }: CsvRow): boolean =>
   isRemark && (width === 1 || !cells.some(looksLikeNumber));
 
-/** Throws a BadFile. */
+/**
+ * Detects the delimiter and the header of a CSV text, and returns its table. Throws a BadFile if the text is empty,
+ * has several tables, or has a first row that could be either a header or data.
+ */
 export function csvTable(marked: string, options: ColumnOptions): Table {
-  // Excel reads the delimiter from such a line.
+  // Some files begin with a line such as `sep=;` for Excel. It is removed, because the delimiter is detected anyway.
   const text = marked.replace(/^"?sep=.(?:"?)(?=[\r\n])/i, '');
   const [name, delimiter, sample] = Object.entries(DELIMITERS)
-    // Tabs that each follow a comma or a semicolon only align the cells.
+    // If every tab follows a comma or a semicolon, the tabs only align the cells and are not the delimiter.
     .filter(([, mark]) => mark !== '\t' || /[^,;\s] *\t/.test(text))
     .map(([each, mark]) => [each, mark, firstRows(uncommented(rowsOf(text, mark)))] as const)
     .reduce((best, other) => (splitRows(other[2]) > splitRows(best[2]) ? other : best));
   if (sample.length === 0) throw new BadFile('the file has no rows: check --from');
-  // Titles are at the top, so the later rows tell the shape.
+  // The first rows may be titles, so the second half of the sample determines how many columns the table has.
   const later = sample.slice(sample.length >> 1);
   const usualWidth = commonest(later.map(({ width }) => width));
   const header = headerOf(sample, usualWidth, options);
-  // Rows above the header are titles, unless they have pages with counts, and the user has not named the header.
+  // Rows above the header are normally ignored as titles. If they contain paths with counts, they are another table
+  // and cause a refusal, unless the user has chosen this header by giving `--count-column` a name.
   const isTableAbove = sample.some((row) => row.line < (header?.line ?? 0) && isPageWithCount(row));
   const isChosen = /\D/.test(options.countColumn ?? '');
   checkIsOneTable(rowsOf(text, delimiter), isTableAbove && !isChosen ? 0 : (header?.line ?? 0));
@@ -127,7 +141,8 @@ export function csvTable(marked: string, options: ColumnOptions): Table {
     if (filled > width && cells[0] === '') {
       return 'the row begins with an empty cell, and has more cells than the table: if it is the total, remove it';
     }
-    // With more than two columns, even an empty cell too many can mean that the others have shifted.
+    // In a table with more than two columns, even an extra empty cell is refused, because an unquoted delimiter may
+    // have shifted the other cells.
     if (filled > width || (width > 2 && cells.length > mostCells)) {
       return `the row has more cells than the table: put quotes around a cell that contains ${name}`;
     }
@@ -157,11 +172,17 @@ export function csvTable(marked: string, options: ColumnOptions): Table {
 const isPageWithCount = ({ cells }: CsvRow): boolean =>
   cells.some(looksLikePath) && cells.some(looksLikeNumber);
 
-/** Whether a row has a number below a name in the row above. */
+/**
+ * Whether the second row is as wide as the row `names` and has a number under one of its names. This suggests that
+ * `names` is a header.
+ */
 const hasNumberBelow = (names: CsvRow, { cells, width }: CsvRow): boolean =>
   width === names.width && cells.some((cell, index) => looksLikeNumber(cell) && names.cells[index] !== '');
 
-/** Throws a BadFile if another header stands below rows of data, and above more of them. */
+/**
+ * Throws a BadFile if the rows from `firstLine` on contain a second table, that is, a header with data rows both
+ * above and below it.
+ */
 function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
   const tables: { readonly first: CsvRow; lastLine: number }[] = [];
   let candidate: CsvRow | undefined;
@@ -171,7 +192,7 @@ function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
     isCountName(cell) || (cell !== '' && tables[0]?.first.cells.indexOf(cell, 1) !== -1);
   for (const row of rows) {
     if (row.line < firstLine) continue;
-    // Comments and titles stand between tables too.
+    // A comment or a title can separate two tables, just as an empty row can.
     const isTitle = isComment(row) || row.width < 2;
     isSetApart ||= row.followsGap || isTitle;
     if (isTitle) continue;
@@ -180,7 +201,8 @@ function checkIsOneTable(rows: Iterable<CsvRow>, firstLine: number): void {
     if (first !== undefined || tables.length === 0) tables.push({ first: first ?? row, lastLine: row.line });
     const table = tables.at(-1);
     if (isData && table !== undefined) table.lastLine = row.line;
-    // Without a gap, a row of words is a header only if it has a name for counts, or one of the first header.
+    // If nothing separates a row of words from the data above it, it is only taken as a header if it has a name such
+    // as "views", or repeats a name from the first header.
     const mayBeHeader = !isData && (isSetApart || row.cells.some(isHeading));
     candidate = hasData && mayBeHeader ? row : undefined;
     hasData ||= isData;
@@ -205,13 +227,19 @@ function* uncommented(rows: Iterable<CsvRow>): Generator<CsvRow, void, void> {
 const splitRows = (rows: readonly CsvRow[]): number =>
   rows.filter(({ width, fault }) => width > 1 && fault === undefined).length;
 
-/** Of equally common numbers, the largest. */
+/**
+ * Returns the most frequent number, or the largest of them if several are equally frequent. Returns 0 for an empty
+ * list.
+ */
 function commonest(numbers: readonly number[]): number {
   const often = (number: number): number => numbers.filter((each) => each === number).length;
   return [...new Set(numbers)].toSorted((a, b) => often(b) - often(a) || b - a)[0] ?? 0;
 }
 
-/** Paths, addresses, and what stands for a missing number. */
+/**
+ * Matches cells that are data and cannot be column names: paths, URLs, booleans, and placeholders such as `n/a` and
+ * `null`.
+ */
 const NO_NAME =
   /^\/|:\/\/|^[^\s\p{Lu}/]*\/\S*$|^(?:[Nn]\/?[Aa]|NaN|nan|inf|null|NULL|None|true|false|TRUE|FALSE)$/u;
 
@@ -228,8 +256,9 @@ const isNames = ({ cells }: CsvRow): boolean =>
   );
 
 /**
- * Finds the header; rows above it are titles. A first row with a bad count must not pass for a header, nor a header for a
- * visit. Throws a BadFile.
+ * Returns the header row, or undefined if the file has no header. Rows above the header are titles. A data row with
+ * an invalid count must not be mistaken for a header, and a header must not be counted as a visit. Throws a BadFile
+ * if the first row could be either a header or a key.
  */
 function headerOf(
   sample: readonly CsvRow[],
@@ -244,7 +273,8 @@ function headerOf(
   const before = (isEnd: (row: CsvRow) => boolean): readonly CsvRow[] =>
     sample.slice(0, sample.some(isEnd) ? sample.findIndex(isEnd) : undefined);
 
-  // Names that the user has given, or that leave no doubt, can stand below titles of any shape.
+  // A row is certainly the header if it has the column names from the flags, or names for both keys and counts. It is
+  // then accepted whatever the titles above it look like.
   const isNamed = (row: CsvRow): boolean =>
     given.length > 0 &&
     isWide(row) &&
@@ -260,7 +290,7 @@ function headerOf(
     const scoreOf = (row: CsvRow): number => (isFull(row) ? 2 : 0) + (row.cells.some(isKnownName) ? 1 : 0);
     return candidates.toSorted((a, b) => scoreOf(b) - scoreOf(a))[0];
   }
-  // In a list of visits, any row can look like a header.
+  // The file has no numbers, as in a list of visits, so a data row can look just like a header.
   const header = candidates.find(isFull);
   if (header === undefined || header.cells.some(isKnownName)) return header;
   if (sample.filter((row) => isFull(row) && isNames(row)).length === 1 && sample.length > 1) return header;

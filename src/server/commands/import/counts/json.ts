@@ -1,7 +1,8 @@
 /**
  * Reads JSON and JSON Lines as a table.
  *
- * It has a parser of its own, because `JSON.parse` drops a member whose name comes again, and knows no lines.
+ * This module has its own parser, because `JSON.parse` silently drops a member whose name occurs twice, which would
+ * lose a count, and does not provide the line numbers that error messages need.
  */
 import { LOWER_BOUND } from '../../../../common/crdt/counter-state.ts';
 import { isTotal, value as sumOf } from '../../../../common/crdt/g-counter.ts';
@@ -24,22 +25,24 @@ import {
 } from './table.ts';
 
 export interface JsonOptions extends ColumnOptions {
-  /** The path to the counts: `data.Counter`. */
+  /**
+   * The value of `--table`: the dotted path of the nested object or list that has the counts, such as `data.Counter`.
+   */
   readonly table?: string | undefined;
   readonly sumTotals?: boolean;
 }
 
-/** `null` is an empty cell; `true` and `false` are text. */
+/** A parsed JSON value. `null` is represented as '', and `true` and `false` as the strings 'true' and 'false'. */
 type Json = Cell | Branch;
 
-/** An object or a list. */
+/** A JSON object or array. */
 interface Branch {
   readonly isList: boolean;
   readonly members: readonly Member[];
 }
 
 interface Member {
-  /** Empty in a list. */
+  /** The name of the member in its object, or '' for an element of an array. */
   readonly name: string;
   readonly line: number;
   readonly json: Json;
@@ -47,22 +50,31 @@ interface Member {
 
 const isBranch = (json: Json | undefined): json is Branch => typeof json === 'object';
 
-/** Comments above the JSON. */
+/** Matches up to 100 comment lines, beginning with `//` or `#`, at the start of a file. */
 const LEAD = /^(?:\s*(?:\/\/|#).*[\r\n]){0,100}/;
 
-/** Whether a text is meant as JSON. A row of CSV can begin with a bracket too: `[draft],5`, `{id},5`. */
+/**
+ * Whether a text should be parsed as JSON rather than CSV. The first character is not enough to decide, because a CSV
+ * row can begin with a bracket too: `[draft],5` or `{id},5`.
+ */
 export const looksLikeJson = (text: string): boolean =>
   /^\s*(?:\{\s*(?:["'}]|$|\w+\s*:)|\[\s*(?:[[\]{"]|$))/.test(text.replace(LEAD, ''));
 
 const MAX_DEPTH = 32;
-/** Each takes about 150 bytes of memory. */
+/** The maximum number of JSON values in a file. Each parsed value takes about 150 bytes of memory. */
 const MAX_VALUES = 10_000_000;
 const SPACE = /\s*/y;
 const WORD = /[^\s"{}[\],:]*/y;
-/** A pattern for a whole string would need stack for each escape in it. */
+/**
+ * Matches the part of a string up to the next quote or backslash. Strings are scanned in such parts, because a single
+ * pattern for a whole string overflows the stack if the string has millions of escapes.
+ */
 const UNESCAPED = /[^"\\]*/y;
 
-/** Parses a text with one value, or with several as a list. Throws a BadFile. */
+/**
+ * Parses JSON. Several top-level values, as in JSON Lines, are returned as one array. Throws a BadFile for a syntax
+ * error.
+ */
 function parse(text: string): Json {
   const [lead = ''] = LEAD.exec(text) ?? [];
   let [at, line] = [lead.length, 1 + lineBreaksIn(lead)];
@@ -130,7 +142,8 @@ function parse(text: string): Json {
       if (members.length > 0 && !skipIf(',')) fail(`a comma or ${close}`);
       members.push(member(isList, depth + 1));
     }
-    // A copy has no spare room, of which a million small objects would have much.
+    // `slice` drops the array's unused capacity, which would waste a lot of memory in a file with a million small
+    // objects.
     return { name, line: start, json: { isList, members: members.slice() } };
   };
   const members: Member[] = [];
@@ -141,7 +154,10 @@ function parse(text: string): Json {
   return first !== undefined && second === undefined ? first.json : { isList: true, members };
 }
 
-/** Throws a BadFile. */
+/**
+ * Parses a JSON text and returns the table of counts in it. Throws a BadFile if the text is invalid, has no such
+ * table, or has several parts that could be the table.
+ */
 export function jsonTable(text: string, options: JsonOptions): Table {
   const branches = [...branchesOf(parse(text), '')];
   const { table: given } = options;
@@ -169,7 +185,8 @@ export function jsonTable(text: string, options: JsonOptions): Table {
     );
   }
   const [path, { members }] = first;
-  // The numbers beside a small part can be the counts just as well.
+  // Suggest a single nested part only if it has more members than there are numbers next to it. Otherwise those
+  // numbers could just as well be the counts.
   const beside = chosen?.[1].members.filter(({ json }) => !isBranch(json) && looksLikeNumber(json)) ?? [];
   const sole = chosen && !second && members.length > Math.max(1, beside.length) ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
@@ -187,7 +204,10 @@ type Part = readonly [path: string, branch: Branch];
 
 const pathTo = (path: string, name: string): string => (path === '' ? name : `${path}.${name}`);
 
-/** Yields the outermost parts below an object that can be tables of counts. */
+/**
+ * Yields the nested objects and arrays of `outer` that could be tables of counts. It does not look inside a part that
+ * it yields.
+ */
 function* tablesIn(outer: Part | undefined, options: JsonOptions): Generator<Part, void, void> {
   if (outer === undefined || outer[1].isList) return;
   for (const { name, json } of outer[1].members.slice(0, MAX_PARTS)) {
@@ -200,7 +220,7 @@ function* tablesIn(outer: Part | undefined, options: JsonOptions): Generator<Par
   }
 }
 
-/** Shows the size of a part, and how it begins. */
+/** Describes a nested part for a list of choices, with its number of rows and its first few values. */
 function outlineOf({ isList, members }: Branch): string {
   const first = members[0]?.json;
   const shownMembers = isList && isBranch(first) ? first.members : members;
@@ -210,10 +230,13 @@ function outlineOf({ isList, members }: Branch): string {
   return `${members.length} ${members.length === 1 ? 'row' : 'rows'}; ${someOf(cells)}`;
 }
 
-/** An object with more members than this has counters, not parts to choose from. */
+/**
+ * The number of an object's members that are searched for nested tables. An object with more members is probably
+ * itself the table of counters.
+ */
 const MAX_PARTS = 100;
 
-/** Yields a value and the lists and objects that objects lead to, by path. */
+/** Yields `json` and the objects and arrays nested in it, each with its dotted path. It does not look inside arrays. */
 function* branchesOf(json: Json, path: string): Generator<Part, void, void> {
   if (!isBranch(json)) return;
   yield [path, json];
@@ -241,7 +264,10 @@ const tableOf = (
 
 const MAX_COLUMNS = 200;
 
-/** Each member is a row, and each value in it a cell: `{"page": {"path": "/"}}` has the column `page.path`. */
+/**
+ * Returns a table with one row for each member. Nested values become columns with dotted names, so `{"page": {"path":
+ * "/"}}` has the column `page.path`. If `hasKeys` is true, the members' own names form a first column named `key`.
+ */
 function rowsTable(members: readonly Member[], hasKeys: boolean): Rows {
   const indexes = new Map<string, number>();
   const first = hasKeys ? 1 : 0;
@@ -264,7 +290,7 @@ function rowsTable(members: readonly Member[], hasKeys: boolean): Rows {
     add(row, '');
     return cells;
   };
-  // Any row can bring a column.
+  // Rows can have different fields, so visit all rows once to collect the columns.
   for (const member of members) cellsOf(member);
   return tableOf([...(hasKeys ? ['key'] : []), ...indexes.keys()], members, cellsOf);
 }
@@ -293,7 +319,10 @@ const innerOf = ({ json }: Member): readonly Member[] => (isBranch(json) ? json.
 
 const isNumbers = (member: Member): boolean => innerOf(member).every(({ json }) => typeof json === 'number');
 
-/** Whether the members of an object are objects that each describe a key, unlike `{"meta": {…}, "paths": {…}}`. */
+/**
+ * Whether each member of an object is a row for one key, as in `{"/tea": {"views": 5}}`, rather than a section of the
+ * file, as in `{"meta": {…}, "paths": {…}}`.
+ */
 function hasRows({ members }: Branch, { countColumn = '' }: JsonOptions): boolean {
   const isTable = ({ json }: Member): boolean =>
     isBranch(json) && json.isList && isBranch(json.members[0]?.json);
@@ -305,19 +334,22 @@ function hasRows({ members }: Branch, { countColumn = '' }: JsonOptions): boolea
   const names = new Set(inner.map(({ name }) => name));
   if (names.has(countColumn.split('.')[0] ?? '')) return true;
   if (inner.some(({ name }) => looksLikePath(name))) return false;
-  // Rows have columns in common.
+  // If the inner objects are rows of one table, some of their field names occur more than once.
   const filled = members.filter((each) => innerOf(each).length > 0);
   return filled.length === 1 ? !inner.every(({ json }) => isBranch(json)) : names.size < inner.length;
 }
 
-/** Reads an object whose names are keys. Returns undefined if it holds something else. Throws a BadFile. */
+/**
+ * Reads an object whose member names are counter keys. Returns undefined if the object has another structure. Throws
+ * a BadFile if it is unclear whether the inner names are columns, keys or totals.
+ */
 function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   const { sumTotals, keyColumn, countColumn } = options;
   const { members } = object;
   const pairs = (countOf: (member: Member) => Cell): Rows =>
     tableOf(['key', 'value'], members, (member) => [member.name, countOf(member)]);
   if (!members.some(({ json }) => isBranch(json))) {
-    // A file of JSON Lines can have a single row.
+    // An object such as {"url": "/", "views": 7} is a JSON Lines file with a single row, not two counters.
     const isRow =
       members.some(({ name, json }) => (isKeyName(name) || name === keyColumn) && typeof json === 'string') &&
       members.some(({ name }) => isCountName(name) || name === countColumn);
@@ -328,7 +360,7 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   const names = new Set<string>();
   for (const member of members) for (const { name } of innerOf(member)) names.add(name);
   const all = [...names];
-  // A server can have any node id, but hardly one such as `views`.
+  // If all inner names are words such as `views`, they are not replica ids, so the file is not an export.
   const totals: Rows = {
     ...pairs(valueOfTotals),
     isExport: !all.every(isCountName),
@@ -339,7 +371,7 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   if (sumTotals) return totals;
   if (!members.every(isNumbers) || countColumn !== undefined) return rowsTable(members, true);
   if (all.some(isReplicaId)) return totals;
-  // The inner names can be the keys: `{"counts": {"/tea": 5}}`.
+  // Inner names with slashes are probably the keys themselves, as in `{"counts": {"/tea": 5}}`.
   if (all.some((name) => name.includes('/'))) return undefined;
   const outer = members[0]?.name ?? '';
   if (all.length <= 1 && !/^(?:data|counts|counters|results?)$/i.test(outer)) return totals;
@@ -358,10 +390,16 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   );
 }
 
-/** Whether a name shows that the file is a `counters.json` or an export, whose totals add up. */
+/**
+ * Whether an inner name is a replica id, an imported source or the lower bound. Such a name shows that the file is an
+ * export or a `counters.json`, in which the totals of each key add up.
+ */
 const isReplicaId = (name: string): boolean => name === LOWER_BOUND || /^node-\d+$|^[^/]+~\w+$/.test(name);
 
-/** Returns the value of a counter in the form of `counters.json`. Throws a BadFile. */
+/**
+ * Returns the value of a counter from an export or a `counters.json`: the sum of its totals, or its lower bound if
+ * that is larger. Throws a BadFile if a total is invalid or appears twice.
+ */
 function valueOfTotals(member: Member): number {
   const { line } = member;
   const totals = new Map<string, number>();

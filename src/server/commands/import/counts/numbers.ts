@@ -1,8 +1,9 @@
 /**
- * Reads counts as people write them: `1352`, `1,352`, `1 352`, `1352.0`.
+ * Parses counts in the forms that people and spreadsheets write: `1352`, `1,352`, `1 352`, `1352.0`.
  *
- * A comma or a point before three digits can mark thousands or decimals. The comma is taken for thousands unless the file
- * suggests a decimal comma; for the point, the user has to say so.
+ * A comma or a point before three digits can be a thousands separator or a decimal mark. A comma is taken as a
+ * thousands separator unless the file shows signs of using decimal commas. A number such as `1.352` always requires
+ * `--thousands`.
  */
 import { isTotal } from '../../../../common/crdt/g-counter.ts';
 import { BadFile, type Cell, shown } from './table.ts';
@@ -10,35 +11,45 @@ import { BadFile, type Cell, shown } from './table.ts';
 export const MARKS = ['comma', 'point'] as const;
 export type Mark = (typeof MARKS)[number];
 
-/** Whether a cell is meant as a number, valid or not: `1.2k`, `-3`, `12 %`. */
+/** Whether a cell looks like a number, even if it is not a valid count, such as `1.2k`, `-3` or `12 %`. */
 export const looksLikeNumber = (cell: Cell): boolean =>
   typeof cell === 'number' || /^[+\-−($€£]?\d[\d\s.,'’_]*(?:e[+-]?\d+|[km%)])?$/i.test(cell.trim());
 
-/** Groups of three digits, or of two before the last, as in India. Spaces and apostrophes separate them everywhere. */
+/**
+ * Returns a pattern for a number with the given thousands separator and decimal mark. Spaces, apostrophes and
+ * underscores are always accepted as separators too. Digits are grouped in threes, or in the Indian style:
+ * `12,34,567`.
+ */
 const numberWith = (thousands: string, decimal: string): RegExp =>
   new RegExp(
     String.raw`^\+?(\d+|[1-9]\d{0,2}([${thousands}\s'’_])(?:(?:\d{3}\2)*|(?:\d{2}\2)+)\d{3})(?:[${decimal}](\d*))?(?:e\+?(\d\d?))?$`,
     'i',
   );
 
-/** By the mark for thousands. */
+/** The pattern of a number for each choice of thousands separator. */
 const PATTERNS: Readonly<Record<Mark, RegExp>> = { comma: numberWith(',', '.'), point: numberWith('.', ',') };
 
-/** Returns the count that a text is with this mark for thousands, if it is one. */
+/**
+ * Parses `text` with `mark` as the thousands separator. Returns undefined unless it is a whole number from 0 to 2^53
+ * - 1.
+ */
 function countWith(mark: Mark, text: string): number | undefined {
   const [, whole, , fraction = '', exponent = '0'] = PATTERNS[mark].exec(text) ?? [];
   const shift = Number(exponent);
-  // A spreadsheet that writes 1.23457E+11 has dropped digits.
+  // Reject fractions, and numbers such as 1.23457E+11, from which a spreadsheet has dropped digits.
   if (whole === undefined || fraction.length < shift || /[^0]/.test(fraction.slice(shift))) return undefined;
   const count = Number(whole.replaceAll(/\D/g, '') + fraction.slice(0, shift));
   return isTotal(count) ? count : undefined;
 }
 
-/** Reads the counts of one file. */
+/** Parses the counts of one file. It keeps state, because one count can show that an earlier count was ambiguous. */
 export class CountReader {
   readonly #thousands: Mark | undefined;
   #mayHaveDecimalComma: boolean;
-  /** The first count whose comma was taken for thousands. A later count can cast doubt on it. */
+  /**
+   * The first count, such as `1,352`, whose comma was assumed to be a thousands separator. If a later count has a
+   * decimal comma, this count is reported as ambiguous.
+   */
   #assumed: { readonly text: string; readonly line: number } | undefined;
 
   constructor(thousands: Mark | undefined, mayHaveDecimalComma: boolean) {
@@ -46,10 +57,13 @@ export class CountReader {
     this.#mayHaveDecimalComma = mayHaveDecimalComma;
   }
 
-  /** Throws a BadFile. */
+  /**
+   * Returns the count in a cell. Throws a BadFile if the cell is not a valid count, or if its separators are
+   * ambiguous.
+   */
   read(cell: Cell, line: number): number {
     const text = String(cell).trim();
-    // JSON has no marks for thousands.
+    // A JSON number or a string of digits has no separators to interpret.
     const isPlain = typeof cell === 'number' || /^\d+$/.test(text);
     const count = isPlain ? Number(cell) : this.#marked(text, line);
     if (isTotal(count)) return count;

@@ -1,10 +1,16 @@
-/** Makes keys from paths and URLs, by the rule of the snippet in docs/recipes.md. */
+/**
+ * Converts paths and URLs to counter keys for `--paths`. The result must be the same as that of `keyOf` in
+ * docs/views.js.
+ */
 
 const HAS_ORIGIN = /^https?:\/\//i;
 
 export const looksLikePath = (text: string): boolean => text.startsWith('/') || HAS_ORIGIN.test(text);
 
-/** Returns the key that a page at this address counts under. Undefined for a URL that no browser could open. */
+/**
+ * Returns the key under which docs/views.js counts the page at `address`, or undefined if `address` is not a valid
+ * URL.
+ */
 export function keyOfPath(prefix: string, address: string): string | undefined {
   const pathname = pathnameOf(address);
   if (pathname === undefined) return undefined;
@@ -12,15 +18,18 @@ export function keyOfPath(prefix: string, address: string): string | undefined {
   return prefix.replace(/\/$/, '') + (path.replace(/\/(?:index\.html)?$/, '') || '/index.html');
 }
 
-/** Returns `location.pathname` of the page. */
+/**
+ * Returns what `location.pathname` would be in a browser that shows `address`, or undefined if `address` is not a
+ * valid URL.
+ */
 function pathnameOf(address: string): string | undefined {
-  // Most paths need no parser, which takes a second for a million.
+  // Simple paths skip the URL parser, which would take about a second for a million rows.
   if (/^\/[\w/-]*$/.test(address)) return address;
   const url = HAS_ORIGIN.test(address) ? address : `http://host/${address.replace(/^\//, '')}`;
   return URL.canParse(url) ? new URL(url).pathname : undefined;
 }
 
-/** Bytes that are not UTF-8 stay encoded. */
+/** Decodes a run of percent-encoded bytes. If the bytes are not valid UTF-8, returns them still encoded. */
 function decoded(encoded: string): string {
   try {
     return decodeURI(encoded);

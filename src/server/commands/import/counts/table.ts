@@ -1,19 +1,28 @@
-/** Defines the table that a CSV or JSON file of counts is read into. */
+/** Defines the table that CSV and JSON files are read into, and helpers for the messages that refuse a file. */
 
 export interface Table {
-  /** What the file is, for people: `CSV with semicolons`. */
+  /** A description of the file's format for the user, such as "CSV with semicolons and no header". */
   readonly format: string;
-  /** The names of the columns. A column without a name has an empty one. */
+  /** The names of the columns. The name is '' if the file does not name the column. */
   readonly names: readonly string[];
-  /** Whether a comma may mark decimals, as in countries whose spreadsheets write semicolons. */
+  /**
+   * Whether a comma in a number may be a decimal mark. This is true for CSV with semicolons, which spreadsheets write
+   * in countries that use a decimal comma.
+   */
   readonly mayHaveDecimalComma: boolean;
-  /** Whether it can be a report or a spreadsheet, in which a row called "Total" need not be an exact sum. */
+  /**
+   * Whether the file may be a report or a spreadsheet, in which a row labeled "Total" is not a counter. This is true
+   * for every CSV file except an export.
+   */
   readonly isReport: boolean;
-  /** Whether it has the form that a server exports. Then each row is a counter, even one that is the sum of others. */
+  /** Whether the file has the format that `g-counter-server export` or `GET /counters` produces. */
   readonly isExport: boolean;
-  /** The flag that chooses this table, if the user has yet to give it. */
+  /**
+   * Set if this table is a nested part of a JSON file that the user has not chosen yet. It is the flag to suggest,
+   * such as `--table posts`.
+   */
   readonly missingFlag?: string;
-  /** Starts at the first row each time. Throws a BadFile. */
+  /** Yields the data rows, starting from the first row on each call. Throws a BadFile at a malformed row. */
   rows(): Iterable<Row>;
   /** If the file is a JSON export, yields the named totals that make up each count. */
   readonly totals?: () => Iterable<NamedTotal>;
@@ -27,15 +36,18 @@ export interface NamedTotal {
 }
 
 export interface Row {
-  /** Where it begins in the file, from 1. */
+  /** The number of the line on which the row begins. The first line is 1. */
   readonly line: number;
-  /** Only JSON has numbers. A missing cell is empty. */
+  /**
+   * The cells of the row. Cells from CSV are always strings, and cells from JSON can be numbers. Treat a missing cell
+   * as ''.
+   */
   readonly cells: readonly Cell[];
 }
 
 export type Cell = string | number;
 
-/** How many rows are looked at to recognise the form of a table. */
+/** The number of rows at the start of a file that are examined to detect its separator, header and column types. */
 export const SAMPLE_ROWS = 200;
 
 export function firstRows<T>(rows: Iterable<T>): T[] {
@@ -47,10 +59,13 @@ export function firstRows<T>(rows: Iterable<T>): T[] {
   return first;
 }
 
-/** The file cannot be read without guessing. The message says what to do. */
+/**
+ * The error with which import refuses a file. The message says what is wrong and what to do. Each refusal must be
+ * listed in the table in docs/moving.md.
+ */
 export class BadFile extends Error {
   readonly line: number | undefined;
-  /** Lines that show what there is to choose from. */
+  /** Lines to print before the message, such as a list of the columns that the user can choose from. */
   readonly listing: readonly string[];
 
   constructor(message: string, line?: number, listing: readonly string[] = []) {
@@ -67,30 +82,36 @@ export const lineBreaksIn = (text: string): number => text.match(/\r\n?|\n/g)?.l
 
 const MAX_SHOWN = 40;
 
-/** Control characters, and those that turn text round. */
+/** Replaces control characters, and characters that change the direction of text, with `\uXXXX` escapes. */
 const escaped = (text: string): string =>
   text.replaceAll(
     /[\p{Cc}\p{Bidi_Control}]/gu,
     (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 
-/** Quotes a text from a file for a message: short, and without anything that a terminal would obey. */
+/**
+ * Quotes text from a file for use in a message. Long text is shortened in the middle, and control characters are
+ * escaped so that they cannot affect the terminal.
+ */
 export function shown(cell: Cell): string {
   const text = String(cell);
   const half = MAX_SHOWN / 2;
   return `"${escaped(text.length > MAX_SHOWN ? `${text.slice(0, half)}…${text.slice(-half)}` : text)}"`;
 }
 
-/** How many tables, parts or rows a refusal lists. */
+/** The maximum number of tables, JSON parts, columns or rows that a refusal lists. */
 export const MAX_LISTED = 20;
 
-/** Shows the first few different values of a column or row. */
+/**
+ * Returns the first `most` distinct values of the cells that are not empty, separated by commas, for use in a
+ * message.
+ */
 export function someOf(cells: readonly Cell[], most = 3): string {
   const different = [...new Set(cells.filter((cell) => cell !== ''))];
   const values = different.slice(0, most).map((cell) => shown(cell).slice(1, -1));
   return [...values, ...(different.length > most ? ['…'] : [])].join(', ');
 }
 
-/** Writes a name as an argument that is safe to paste into a shell. */
+/** Quotes a name, if necessary, so that it is safe to paste into a shell as one argument. */
 export const asArgument = (name: string): string =>
   /^\w[\w./-]*$/.test(name) ? name : `'${escaped(name).replaceAll("'", String.raw`'\''`)}'`;

@@ -1,4 +1,4 @@
-/** Reads a file of counts as text, in the encoding that it has. */
+/** Reads the file to import, and decodes it as text. Refuses binary files and text in an unexpected encoding. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { stdin } from 'node:process';
@@ -6,14 +6,20 @@ import type { Readable } from 'node:stream';
 import { asError } from '../../../../common/runtime/error.ts';
 import { BadFile, lineAt, shown } from './table.ts';
 
-/** The whole file is checked in memory before anything is written. */
+/**
+ * The size limit for an imported file. There is a limit because the whole file is checked in memory before anything
+ * is written.
+ */
 export const MAX_FILE_MIB = 64;
 const MAX_FILE_BYTES = MAX_FILE_MIB * 2 ** 20;
 
-/** The path that stands for the standard input. */
+/** The value of `--from` that means standard input. */
 export const STDIN = '-';
 
-/** Works for pipes too, whose length is unknown. Rejects with a BadFile. */
+/**
+ * Reads a whole file or pipe, or standard input. Rejects with a BadFile if it is unreadable or larger than
+ * `MAX_FILE_MIB`.
+ */
 export async function readBytes(path: string): Promise<Buffer> {
   const refuse = (error: unknown): never => {
     throw new BadFile(`the file cannot be read: ${asError(error).message}`);
@@ -36,7 +42,10 @@ async function upToLimit(stream: Readable): Promise<Buffer | undefined> {
   return Buffer.concat(chunks);
 }
 
-/** By the first bytes of a file, read as Latin-1. No key begins like these. */
+/**
+ * The signatures of file types that import cannot read, each with the message for it. They are compared with the
+ * first bytes of the file, decoded as Latin-1.
+ */
 const NOT_COUNTS: readonly (readonly [starts: readonly string[], remedy: string])[] = [
   [['PK\x03\x04'], 'it is a workbook or a zip archive: save the sheet as CSV, or unpack it'],
   [['\xd0\xcf\x11\xe0'], 'it is a workbook: save the sheet as CSV'],
@@ -55,7 +64,10 @@ const NOT_COUNTS: readonly (readonly [starts: readonly string[], remedy: string]
 
 const BINARY = 'it is a binary file, not text: export the counts as CSV or JSON';
 
-/** Decodes UTF-8, UTF-16 or the `named` encoding. Throws a BadFile. */
+/**
+ * Decodes a file. The encoding is detected from a byte-order mark or from the zero bytes of UTF-16; otherwise it is
+ * `named` (from `--encoding`), or UTF-8. Throws a BadFile if the file is not valid text in that encoding.
+ */
 export function textOf(bytes: Buffer, named: string | undefined): string {
   const start = bytes.toString('latin1', 0, 16);
   const [, remedy] = NOT_COUNTS.find(([starts]) => starts.some((each) => start.startsWith(each))) ?? [];
@@ -79,14 +91,17 @@ export function textOf(bytes: Buffer, named: string | undefined): string {
   if (text.includes('\0')) throw new BadFile(BINARY);
   if (/^(?:[\da-f]{8} ){3}\{"segment"/.test(text))
     throw new BadFile('it is a backup of a server: use g-counter-server restore instead of import');
-  // The `copy` command of Windows ends a text with Ctrl-Z.
+  // The `copy` command of Windows appends a Ctrl-Z character to text files.
   return text.endsWith('\x1a') ? text.slice(0, -1) : text;
 }
 
-/** Undefined if the bytes are not in this encoding, or this Node does not know it. */
+/**
+ * Returns the decoded text, or undefined if the bytes are not valid in `encoding` or Node.js does not support that
+ * encoding.
+ */
 function decoded(bytes: Buffer, encoding: string): string | undefined {
   try {
-    // Some versions of Node take windows-1252 for Latin-1, except in a stream.
+    // Some versions of Node.js decode windows-1252 as Latin-1, unless they are asked to decode a stream.
     const decoder = new TextDecoder(encoding, { fatal: true });
     return decoder.decode(bytes, { stream: encoding !== 'utf-8' }) + decoder.decode();
   } catch {
@@ -94,28 +109,37 @@ function decoded(bytes: Buffer, encoding: string): string | undefined {
   }
 }
 
-/** Whether it has control characters of ASCII that no text has. */
+/** Whether `text` has ASCII control characters other than whitespace, which suggests a binary file. */
 const hasControls = (text: string): boolean => /(?![\s\x7f-\x9f])\p{Cc}./u.test(text);
 
-/** Those with several bytes to a letter come first: few files can be read in them by chance. */
+/**
+ * The encodings to suggest for a file that is not UTF-8. Multi-byte encodings come first, because a file is unlikely
+ * to be valid in one of them by chance.
+ */
 const ENCODINGS = ['gbk', 'big5', 'shift_jis', 'euc-jp', 'euc-kr'].concat(
   [1252, 1250, 1251, 1253, 1254, 1255, 1256, 1257, 874].map((page) => `windows-${page}`),
   ['koi8-r', 'ibm866', 'macintosh'],
 );
 
-/** What a wrong encoding makes of words. */
+/**
+ * Matches character sequences that are rare in real words, but common in text that was decoded with the wrong
+ * encoding.
+ */
 const GARBLED = new RegExp(
   [
     String.raw`[\x80-\x9f\p{Co}\u2500-\u25ff]`,
-    // Runs of accented letters and signs.
+    // Five accented letters or symbols in a row.
     String.raw`[\xa1-\u02ff\u2010-\u22ff]{5}`,
-    // A capital or another alphabet within a word.
+    // A non-ASCII capital letter after a lower-case letter, or a Latin letter next to a letter of another alphabet.
     String.raw`\p{Ll}(?![A-Z])\p{Lu}|[a-z][\u0370-\u0e7f]|[\u0370-\u0e7f][a-z]`,
   ].join('|'),
   'u',
 );
 
-/** Shows a line in the encodings that can read the file, without those that garble it. */
+/**
+ * Returns a list that shows one line of the file in each encoding in which the file is valid, so that the user can
+ * pick the correct one. Encodings that garble the line are omitted, unless all of them do.
+ */
 function readingsOf(bytes: Buffer, line: number): string[] {
   const encodingsOf = new Map<string, string[]>();
   for (const encoding of ENCODINGS) {
@@ -130,7 +154,10 @@ function readingsOf(bytes: Buffer, line: number): string[] {
   return (likely.length > 0 ? likely : all).map(([part, names]) => `  ${names.join(', ')}: ${shown(part)}`);
 }
 
-/** Recognises a byte-order mark, or the zero bytes that ASCII has in UTF-16. */
+/**
+ * Returns the encoding that a file's first four bytes (`start`, in hex) indicate, or undefined. It recognizes a
+ * byte-order mark, and the zero byte that each ASCII character has in UTF-16.
+ */
 function unicodeOf(start: string): string | undefined {
   if (start.startsWith('efbbbf')) return 'utf-8';
   if (/^(?:fffe|..00)/.test(start)) return 'utf-16le';
