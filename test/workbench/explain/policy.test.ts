@@ -363,3 +363,40 @@ describe('in a long run', () => {
     expect(counterexamples).toMatchObject([{ level: 'required', kind: 'stopped' }]);
   });
 });
+
+test.each([
+  ['add n0', false],
+  ['delay 9, add n0', true],
+])('a lost update that a stale store hides is found with a fresh store: %s', async (text, hasTimers) => {
+  // n1 overwrites the total of n0 with 0. Only n0 reads from the store, and a stale store shows it its own write.
+  const overwriting: Node =
+    ({ node, ask }) =>
+    async ({ type, delta }) => {
+      if (type === 'reset') await ask('seq-kv', { type: 'write', key: 'total', value: 0 });
+      if (type === 'add') {
+        await ask('seq-kv', { type: 'write', key: 'total', value: delta });
+        await ask('n1', { type: 'reset' });
+      }
+      if (type !== 'read') return { type: `${String(type)}_ok` };
+      const stored = node === 'n0' ? await ask('seq-kv', { type: 'read', key: 'total' }) : undefined;
+      return { type: 'read_ok', value: stored?.['value'] ?? 2 };
+    };
+  const hostsOn: HostsOn = (clock) => ({ ...hosted(overwriting)(clock), hasTimers });
+  const testCase = { level: 'required', plan: planOf(text, '4') } as const;
+  const { kind, trace } = await attempt(testCase, { challenge: lighter('4'), hostsOn });
+  expect([kind, trace.storeModel]).toEqual(['failed', 'latest']);
+});
+
+test('a slow final poll of a long log is no excuse, because such polls are always slow', async () => {
+  const slow = await problemIn(['4', 'load 500', slowRead[2]]);
+  const first = { ...slow, challenge: lighter('5b') };
+  const history = {
+    first,
+    latest: first,
+    reruns: [],
+    isDecisive: true,
+    isShrinking: false,
+    wasEndless: false,
+  };
+  expect(factsOf(history).problem).toBe('proven');
+});
