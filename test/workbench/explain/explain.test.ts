@@ -1,4 +1,4 @@
-/** Small plans find what is wrong with a node, and name the mistake. Nodes that are right are never accused. */
+/** Small plans find what is wrong with a node, and name the mistake. Correct nodes never fail. */
 import { expect, test, vi } from 'vitest';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
 import { recognise } from '../../../src/workbench/explain/recognise.ts';
@@ -207,7 +207,7 @@ class WrittenBack extends PlainCounter {
   }
 }
 
-test('who writes an old total over a newer one is told so, though the owner may write it again', async () => {
+test('overwriting a newer total is a lost update, even if its owner may write it again', async () => {
   const { counterexamples } = await explained(nodeWith(WrittenBack));
   expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'lost-update' } }]);
 });
@@ -464,7 +464,7 @@ class TellsAtIntervals implements MutantCounter {
   }
 }
 
-test('a node that tells the others at intervals is not said to tell nobody', async () => {
+test('a node that gossips at intervals is not reported as sending nothing', async () => {
   const { counterexamples } = await explained(nodeWith(TellsAtIntervals));
   expect(counterexamples[0]).toMatchObject({ level: 'strict', cause: { id: 'acknowledged-early' } });
 });
@@ -483,12 +483,12 @@ const tellingOnceAfter = (delayMs: number) =>
     }
   };
 
-test.each([200, 2000])('a partition also loses what a timer tells after %d ms', async (delayMs) => {
+test.each([200, 2000])('a partition also loses what a timer sends after %d ms', async (delayMs) => {
   const { counterexamples } = await explained(nodeWith(tellingOnceAfter(delayMs)));
   expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'told-once' } }]);
 });
 
-test('a node that tells the others every 3 s passes a partition that is longer', async () => {
+test('a node that gossips every 3 s passes a longer partition', async () => {
   const { counterexamples, passed } = await explained((ports) =>
     nodeWith(TellsAtIntervals)({ ...ports, clock: slowed(ports.clock, 10) }),
   );
@@ -509,7 +509,7 @@ const unseenTimers =
     return { ...hosting, hasTimers: false };
   };
 
-test('nobody is accused of what happens in steps only: a second opinion comes first', async () => {
+test('a problem that only shows in lockstep does not fail a program', async () => {
   const node = nodeWith(TellsAtIntervals);
   const hostsOn = unseenTimers(node);
   const { counterexamples, inconclusive } = await findCounterexamples(
@@ -525,7 +525,7 @@ test('nobody is accused of what happens in steps only: a second opinion comes fi
 });
 
 test.each([false, true])(
-  'a mistake that the messages prove needs no second opinion; timers: %s',
+  'a mistake that the messages prove needs no second run; timers: %s',
   async (hasTimers) => {
     const inRealTime = (): never => {
       throw new Error('played again');
@@ -659,20 +659,20 @@ test.each([
   [500, true],
   [3000, false],
 ])(
-  'a node that polls every %d ms passes if it catches up in Maelstrom’s rest: %s',
+  'a node that polls every %d ms passes if it catches up within Maelstrom’s 10 s: %s',
   async (everyMs, passes) => {
     const { passed } = await searchPlan(oneAdd, { challenge: counter, hostsOn: inMemory(polling(everyMs)) });
     expect(passed.length > 0).toBe(passes);
   },
 );
 
-test('a node that polls often catches up in a short rest, too', async () => {
+test('a node that polls often catches up in a short time to settle, too', async () => {
   const setting = { challenge: counter, hostsOn: inMemory(polling(100)), settleMs: 1000 };
   const { trace } = await attempt({ level: 'required', plan: oneAdd }, setting);
   expect(trace.operations.map(({ value }) => value)).toEqual([undefined, 2, 2, 2]);
 });
 
-test('one real run clears a node whose timer is longer than the rest', async () => {
+test('one run in real time passes a node whose timer is longer than the time to settle', async () => {
   const inRealTime = vi.fn<HostsOn>(inMemory(nodeWith(TellsAtIntervals)));
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(TellsAtIntervals))(clock), pendingMs: 300 });
   const setting = { challenge: counter, hostsOn, inRealTime, settleMs: 100 };
@@ -681,7 +681,7 @@ test('one real run clears a node whose timer is longer than the rest', async () 
   expect(inRealTime).toHaveBeenCalledOnce();
 });
 
-test('a slow answer is not confirmed by a real run whose rest was only too short', async () => {
+test('a slow answer is not confirmed by a run in real time that only settled too briefly', async () => {
   // It tells the others every 6 s, and acknowledges after 3 s.
   const slow: CreateNode = ({ clock, random, send }) =>
     nodeWith(TellsAtIntervals)({
@@ -709,7 +709,7 @@ class LateBarrier extends PlainCounter {
   }
 }
 
-test('a stale read that a long timer mends within Maelstrom’s rest is a remark', async () => {
+test('a stale read that a long timer fixes within Maelstrom’s 10 s is a warning', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(LateBarrier))(clock), intervalMs: 5000 });
   expect(await searchPlan(oneAdd, { challenge: counter, hostsOn })).toMatchObject({
     passed: [oneAdd],
@@ -733,7 +733,7 @@ class SumsLater extends PlainCounter {
   }
 }
 
-test('a node that reads a sum from one key is not accused of reading its own key only', async () => {
+test('a node that reads a sum from one key passes', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(SumsLater))(clock), intervalMs: 200 });
   expect(await searchPlan(oneAdd, { challenge: counter, hostsOn })).toMatchObject({ passed: [oneAdd] });
 });
@@ -905,7 +905,7 @@ test('a wrong run whose mistake no small run shows ends with the command that lo
   ).toMatch(/For a full search, run:\n {2}\.\/workbench explain --challenge 4 --bin \S+$/m);
 });
 
-test('a wrong run is not explained by what a second opinion does not find', async () => {
+test('a wrong run is not explained by a problem that a second run does not reproduce', async () => {
   const { results } = await simulate({ ...standard, timeLimitMs: 1000 }, nodeWith(TellsAtIntervals));
   const hosts = { hostsOn: unseenTimers(nodeWith(TellsAtIntervals)), inRealTime: inMemory(shippedNode) };
   expect(results.verdicts.strict.valid).toBe(false);
@@ -913,7 +913,7 @@ test('a wrong run is not explained by what a second opinion does not find', asyn
   expect((await withSmallestRun(asMaelstrom, hosts, counter)).smallest).toBeNull();
 });
 
-test('a right node passes a plan with any number of adds', async () => {
+test('a correct node passes a plan with any number of adds', async () => {
   const plan = planFrom('add n0 *150', counter) ?? { text: '', steps: [] };
   const { counterexamples, passed } = await searchPlan(plan, {
     challenge: counter,

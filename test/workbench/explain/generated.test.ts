@@ -52,7 +52,7 @@ test('a mistake from the eleventh message on shrinks to eleven messages', async 
   });
 });
 
-test('a race becomes a plan with a delay, which fails again when it is played alone', async () => {
+test('a race becomes a plan with a delay, which fails again when it is run alone', async () => {
   const node = log({ endsAtGap: false });
   const { plan } = (await firstOf('5b', node)).trace;
   expect([plan.text, requestsIn(plan)]).toEqual([expect.stringMatching(/^delay \d+ by \d+, /), 4]);
@@ -80,7 +80,7 @@ test('retries that end sooner than a partition of Maelstrom fail, with one reque
   ]);
 });
 
-test('a mistake that no small plan shows is told by the requests that contradict each other', async () => {
+test('a mistake that no small plan shows is shown by the requests that contradict each other', async () => {
   const found = await firstOf(
     '2',
     ids(({ node }, count) => `${node} ${count % 1000}`),
@@ -106,7 +106,7 @@ test('nodes that send no messages get all the requests of the course, however sl
   expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'repeats-id' } }]);
 });
 
-test('a final read that was slow, and may have run into a timeout, accuses nobody', async () => {
+test('a final read that was slow, and may have run into a timeout, gives no verdict', async () => {
   const impatient: Node =
     ({ ask, clock }) =>
     async ({ type }) => {
@@ -224,7 +224,7 @@ test('the warnings of a stage that passes are kept when the next one fails, a li
   ]);
 });
 
-test('a plan that fails a stage is not played again for the stage below, which has it too', async () => {
+test('a plan that fails a stage is not run again for the stage below, which has it too', async () => {
   const played = new Set<string>();
   const results = await explain(['./node'], {
     hostsOn: hosted(broadcast({ tells: () => [] })),
@@ -356,7 +356,7 @@ test('a partition can cut off several nodes together', async () => {
 
 const assignment = { check: 'maelstrom', plan: undefined, stop: new AbortController().signal } as const;
 
-test('a failure is told before the stage below is tried, and only once', async () => {
+test('a failure is reported before the stage below is tried, and only once', async () => {
   const happened: string[] = [];
   let told: (Explained & { name: string }) | undefined;
   const [result] = await explain(['./node'], {
@@ -377,7 +377,7 @@ test('a failure is told before the stage below is tried, and only once', async (
   expect(result && render({ ...result, name: './node' }, false, told)[0]).toMatch(/^It solves challenge 5a /);
 });
 
-test('a problem without a cause is not told again for the stage below', async () => {
+test('a problem without a cause is not reported again for the stage below', async () => {
   let told: (Explained & { name: string }) | undefined;
   const [result] = await explain(['./node'], {
     ...assignment,
@@ -402,7 +402,7 @@ test('while a timer may fix an answer, the status says what was seen and why it 
   expect(statuses).toContain('waiting up to 10 s in case a timer fixes this: n1 returned [], without 1001');
 });
 
-test('a program that starts slowly gets fewer plans that can only warn, all that decide, and is told so', async () => {
+test('a program that starts slowly gets fewer plans that can only warn, but all required plans, and the output says so', async () => {
   const judged = async (startMs: number, check: 'maelstrom' | 'strict') => {
     const task = { ...assignment, check, hostsOn: hosted(log()), startMs: () => startMs };
     const [result] = await explain(['./node'], { ...task, stages: [lighter('5b')] });
