@@ -40,7 +40,7 @@ const nothingArrives = ({ outputs, protocolProblems }: Trace): Finding[] =>
   outputs.flatMap(({ node, sent, lastSentMs, unanswered, endedMs, unfinished }) => {
     const silentMs = endedMs - lastSentMs;
     if (sent > 0 || silentMs < START_TIMEOUT_MS || unanswered === 0 || unfinished !== undefined) return [];
-    // Its output has arrived, though it was wrong.
+    // The node did write something, although it was not a valid message. That is reported as a different cause.
     if (protocolProblems.some((problem) => problem.node === node)) return [];
     const evidence = `Nothing arrived on the stdout of ${node} for ${duration(silentMs)}, although it was sent ${counted(unanswered, 'message')}.`;
     return [{ id: 'nothing-arrives', evidence }];

@@ -237,7 +237,7 @@ export interface Review {
   readonly unknown?: string | undefined;
   /** Challenge-specific measurements, which are written to results.json. */
   readonly figures?: Readonly<Record<string, unknown>>;
-  /** The figures that `compare` puts side by side, by name. */
+  /** The formatted figures that the `compare` command prints for each program, keyed by their label. */
   readonly headline?: Readonly<Record<string, string>>;
   readonly tables?: readonly Table[];
   /** Suggestions for improving the program, with the most important first. */
@@ -275,7 +275,7 @@ export interface Spread {
   /** The hops by which the value first reached each of the other nodes, in chronological order. */
   readonly hops: readonly Hop[];
   /** The path from `origin` to the node that received the value last. */
-  readonly way: readonly Hop[];
+  readonly path: readonly Hop[];
 }
 
 export interface Hop {

@@ -69,7 +69,7 @@ interface RunDescription {
 }
 
 /** A finished run of `test`, with its verdicts and everything that the report needs. */
-export interface Checked {
+export interface CheckedRun {
   readonly trace: Trace;
   /** The problems that the strict check found. */
   readonly problems: readonly Problem[];
@@ -97,7 +97,7 @@ const MAX_BUSY_SHARE = 0.9;
  */
 const MAX_LAG_MS = 5;
 
-export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescription): Checked {
+export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescription): CheckedRun {
   const { options, program, check, stage, availability: demand = 0 } = described;
   const { messageCounts, lagMs, busyShare = 0 } = run;
   const challenge = challengeOf(options);

@@ -13,7 +13,16 @@ import { explain, type Explained } from '../explain/explain.ts';
 import { isDirectory, isFile, isProgram } from '../hosts/files.ts';
 import { programHosts } from '../hosts/program-hosts.ts';
 import { stepsHelp } from '../run/plan.ts';
-import { asJson, asJUnit, asSvg, EXIT, failureLines, inShort, type Named, render } from './explain-output.ts';
+import {
+  asJson,
+  asJUnit,
+  asSvg,
+  EXIT,
+  failureLines,
+  inShort,
+  type NamedResult,
+  render,
+} from './explain-output.ts';
 import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
 import { type Command, commandWith, howToBuild, StartError, withCommandApart } from './program.ts';
 import { checkFlag, helpFlag, printHelp } from './run-options.ts';
@@ -87,7 +96,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
     throw new UsageError('--svg requires a single program, not a folder');
   // Report an unwritable output file now, instead of after the search.
   for (const file of [junit, svg]) if (file !== undefined) appendFileSync(file, '');
-  const all: Named[] = [];
+  const all: NamedResult[] = [];
   for (const { name: program, bin: path, nodeArguments } of programs) {
     const words = [path, ...nodeArguments];
     const hosts = programHosts(words, process.env);
@@ -95,14 +104,14 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
     const progress = showProgress(process.stderr, systemClock, () =>
       programs.length > 1 ? `${program}: ${status}` : status,
     );
-    let printed: Named | undefined;
-    const print = (lines: readonly string[], explained: Named): void => {
+    let printed: NamedResult | undefined;
+    const print = (lines: readonly string[], explained: NamedResult): void => {
       if (json || programs.length > 1 || lines.length === 0) return;
       eraseLine(process.stderr);
       console.log([...(printed === undefined ? [] : ['']), ...lines].join('\n'));
       printed = explained;
     };
-    const named = (each: Explained): Named => ({ ...each, name: program });
+    const named = (each: Explained): NamedResult => ({ ...each, name: program });
     const results = await explain(words, {
       ...hosts,
       check,

@@ -6,7 +6,7 @@ import { hasExitedAtStartup } from '../causes/silence.ts';
 import { exitReason } from '../causes/stderr.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { challenges } from '../challenges/course.ts';
-import { type Checked, paceNotes } from '../challenges/results.ts';
+import { type CheckedRun, paceNotes } from '../challenges/results.ts';
 import type { Diagnosed } from '../explain/diagnose.ts';
 import type { Explained, Judgement } from '../explain/explain.ts';
 import { commandToExplain, diagramOf, reached, smallestLines, smallestRun } from '../explain/smallest-run.ts';
@@ -24,7 +24,7 @@ import { reach } from './started-as.ts';
 export const EXIT = { right: 0, wrong: 1, broken: 3, undecided: 255 } as const;
 
 /** The result for one challenge, with the name under which the user gave the program. */
-export type Named = Explained & { readonly name: string };
+export type NamedResult = Explained & { readonly name: string };
 
 const smallest = ({ program }: Explained, run: Diagnosed) => smallestRun(run, program);
 
@@ -35,7 +35,7 @@ const smallest = ({ program }: Explained, run: Diagnosed) => smallestRun(run, pr
 const failureOf = ({ verdict, counterexamples, measured }: Explained): Diagnosed | undefined =>
   (verdict === 'wrong' || verdict === 'broken') && measured === undefined ? counterexamples[0] : undefined;
 
-const runLines = (explained: Named, run: Diagnosed): string[] => [
+const runLines = (explained: NamedResult, run: Diagnosed): string[] => [
   '',
   ...smallestLines(smallest(explained, run), run.cause, reach),
 ];
@@ -46,7 +46,7 @@ const reasonOf = ({ cause, problem }: Diagnosed): string => cause?.id ?? problem
  * Returns the lines that report why the program fails a stage. `previous` is the result that was printed last. If it
  * had the same failure, there are no lines, and if it had the same cause, there is only one sentence.
  */
-export function failureLines(explained: Named, previous: Named | undefined): string[] {
+export function failureLines(explained: NamedResult, previous: NamedResult | undefined): string[] {
   const { name, challenge, verdict } = explained;
   const failure = failureOf(explained);
   const before = previous && failureOf(previous);
@@ -70,7 +70,7 @@ export function failureLines(explained: Named, previous: Named | undefined): str
  * Returns the lines that report the result for one challenge. Each warning is summarized with a command that shows its
  * run. If the user ran such a command (`isOnePlan`), the run is shown in full instead.
  */
-export function render(explained: Named, isOnePlan: boolean, previous?: Named): string[] {
+export function render(explained: NamedResult, isOnePlan: boolean, previous?: NamedResult): string[] {
   const { counterexamples, inconclusive, measured, verdict, leftOut } = explained;
   const failure = failureOf(explained);
   const warnings = counterexamples.filter((run) => run !== failure);
@@ -97,7 +97,7 @@ export function render(explained: Named, isOnePlan: boolean, previous?: Named): 
  * Returns the sentence that says which stage the program solves. It also names the stage that the program does not
  * solve, unless `failureLines` has already reported that.
  */
-function headingOf(explained: Named): string {
+function headingOf(explained: NamedResult): string {
   const { challenge, solved, verdict, passed, generated, otherWorkload, counterexamples, name } = explained;
   if (otherWorkload !== undefined) return `${name} ${otherThanCourse(otherWorkload)}.`;
   const isOverlooked =
@@ -143,7 +143,7 @@ const otherThanCourse = (workload: string): string =>
  * Returns the measurements for 3d or 3e. If the program does not pass, tables also show what its messages and its time
  * were spent on.
  */
-function measuredLines({ results, tables }: Checked, verdict: Judgement): string[] {
+function measuredLines({ results, tables }: CheckedRun, verdict: Judgement): string[] {
   const { problems, valid } = results.verdicts.maelstrom;
   return [
     ...(valid === true ? [] : ['', ...problems.slice(0, 3).flatMap((problem) => wrap(`- ${problem}`))]),
@@ -199,7 +199,7 @@ const missIn = ({ measured, verdict }: Explained): string | undefined =>
   verdict === 'right' ? undefined : measured?.results.verdicts.strict.problems[0];
 
 /** Summarizes a result on one line, for a folder of programs and for JUnit XML. */
-export function inShort(explained: Named): string {
+export function inShort(explained: NamedResult): string {
   const { challenge, solved, verdict, inconclusive, otherWorkload } = explained;
   if (otherWorkload !== undefined) return otherThanCourse(otherWorkload);
   const open =
@@ -215,7 +215,7 @@ export function inShort(explained: Named): string {
 /** In the JSON output, the `demand` field uses these names for two of the levels. Other levels keep their own names. */
 const DEMANDS: Readonly<Record<string, string>> = { required: 'sum', strict: 'reads' };
 
-export const asJson = (explained: Named) => ({
+export const asJson = (explained: NamedResult) => ({
   program: explained.name,
   challenge: explained.otherWorkload ?? explained.challenge.name,
   solved: explained.solved?.name,
@@ -238,7 +238,7 @@ export const asJson = (explained: Named) => ({
 });
 
 /** Draws the run that fails the program as SVG. If the program passes, draws the run of its first warning. */
-export function asSvg(all: readonly Named[]): string {
+export function asSvg(all: readonly NamedResult[]): string {
   const [run] = [
     ...all.flatMap((each) => failureOf(each) ?? []),
     ...all.flatMap((each) => each.counterexamples),
@@ -252,11 +252,11 @@ export function asSvg(all: readonly Named[]): string {
 const escapeXml = (text: string): string =>
   text.replaceAll(/[<>&"]/g, (sign) => `&#${sign.codePointAt(0)};`).replaceAll(/[^\t\n -\uFFFD]/g, '');
 
-export function asJUnit(all: readonly Named[]): string {
+export function asJUnit(all: readonly NamedResult[]): string {
   const unsolved = all.filter(({ solved }) => solved === undefined);
   const count = (...verdicts: readonly Judgement[]): number =>
     unsolved.filter(({ verdict }) => verdicts.includes(verdict)).length;
-  const resultOf = (explained: Named): string => {
+  const resultOf = (explained: NamedResult): string => {
     if (explained.solved !== undefined) return '';
     const first = failureOf(explained);
     const tag = explained.verdict === 'undecided' ? 'error' : 'failure';

@@ -6,7 +6,7 @@ import { TEXT_LENGTH } from '../causes/protocol.ts';
 import type { Check } from '../challenges/challenge.ts';
 import { watchNegativeAdds } from '../challenges/counter/negative-adds.ts';
 import { challengeOf } from '../challenges/course.ts';
-import { type Checked, checkRun } from '../challenges/results.ts';
+import { type CheckedRun, checkRun } from '../challenges/results.ts';
 import { explainRun } from '../explain/whole-run.ts';
 import { toJson } from '../hosts/node-lines.ts';
 import { processHosts } from '../hosts/process-host.ts';
@@ -35,7 +35,7 @@ export interface ProcessRunOptions {
   readonly stop: AbortSignal;
 }
 
-interface ProcessRunResult extends Checked {
+interface ProcessRunResult extends CheckedRun {
   /** The path of the directory in which the run is recorded. */
   readonly directory: string;
   /** The first error from writing the run's files, or undefined if all of them were written. */

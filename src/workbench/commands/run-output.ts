@@ -4,7 +4,13 @@ import { formatRanges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
 import { adviceOnAnomalies } from '../causes/general-advice.ts';
 import type { Problem, Sums, Table } from '../challenges/challenge.ts';
-import { type Checked, type FunctionStats, kindsIn, paceNotes, type Results } from '../challenges/results.ts';
+import {
+  type CheckedRun,
+  type FunctionStats,
+  kindsIn,
+  paceNotes,
+  type Results,
+} from '../challenges/results.ts';
 import { eventualNote, type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { commandToExplain, moreLines, type Reach, reached, smallestLines } from '../explain/smallest-run.ts';
 import { counted, cut, shownInFull } from '../run/words.ts';
@@ -18,7 +24,7 @@ const PROBLEMS_SHOWN = 10;
  * statistics are left out if the run had no operations.
  */
 export function formatResults(
-  { results, problems, tables = [] }: Pick<Checked, 'results' | 'problems'> & Partial<Checked>,
+  { results, problems, tables = [] }: Pick<CheckedRun, 'results' | 'problems'> & Partial<CheckedRun>,
   reach: Reach,
 ): string {
   const { stats, smallest, diagnoses: causes, valid, program, challenge } = results;

@@ -11,7 +11,7 @@
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge, Check } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
-import type { Checked } from '../challenges/results.ts';
+import type { CheckedRun } from '../challenges/results.ts';
 import { Interrupted } from '../hosts/host.ts';
 import { isFaultFree, type Plan, planFrom } from '../run/plan.ts';
 import { courseOptions } from '../run/workload.ts';
@@ -61,7 +61,7 @@ export interface Explained extends Findings {
   readonly solved?: Challenge | undefined;
   readonly verdict: Judgement;
   /** The result of running the course's command, if the stage has limits on messages and latency (3d and 3e). */
-  readonly measured?: Checked;
+  readonly measured?: CheckedRun;
   /** Set if the program implements a Maelstrom workload that is not part of the course, such as lin-kv. */
   readonly otherWorkload?: string;
 }
@@ -167,7 +167,7 @@ function verdictOf({ counterexamples, inconclusive }: Findings, check: Check): J
   return inconclusive.some(({ level }) => decides(level, check)) ? 'undecided' : 'right';
 }
 
-function verdictOnLimits({ results: { verdicts, figures } }: Checked, { name }: Challenge): Judgement {
+function verdictOnLimits({ results: { verdicts, figures } }: CheckedRun, { name }: Challenge): Judgement {
   if (verdicts.maelstrom.valid === 'crashed') return 'broken';
   if (verdicts.maelstrom.valid === true && Object(figures?.['meets'])[name] === true) return 'right';
   // A missed limit only fails the program if the strict check agrees, because that check allows for a busy machine.

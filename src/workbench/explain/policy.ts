@@ -148,7 +148,7 @@ export function maySettle(found: Counterexample): boolean {
 /** Whether no timer can be the reason for the problem, either by firing too early or by not having fired yet. */
 export function isCertain(found: Counterexample): boolean {
   const { trace } = found;
-  if (trace.hasLasted || facts.wasKilledUnheard(trace)) return true;
+  if (trace.hasLasted || facts.wasKilledBeforeSharing(trace)) return true;
   // Messages that circulate forever repeat their effect hundreds of times, which no early timeout can explain.
   if (found.kind === 'violation' && found.isPermanent && trace.isEndless) return true;
   if (!trace.hasTimers) {
@@ -181,7 +181,7 @@ export function showsMistake(found: Counterexample): boolean {
   if ((isContradiction || !operation.final) && !trace.timeoutFiredEarly) return true;
   if (facts.hasLoweredOthersTotal(trace)) return true;
   const misusesStore =
-    facts.wasToldOldState(trace, operation) ||
+    facts.reliedOnStaleData(trace, operation) ||
     facts.hasLostUpdate(trace) ||
     facts.lossyWriteIn(trace) !== undefined ||
     trace.operations.some((each) => each.f === found.challenge.write && facts.ignoredRefusalIn(trace, each));

@@ -8,7 +8,7 @@ import type { Delivery } from '../../common/sim/network.ts';
 import { VirtualClock } from '../../common/sim/virtual-clock.ts';
 import type { Check } from '../challenges/challenge.ts';
 import { challengeOf } from '../challenges/course.ts';
-import { type Checked, checkRun } from '../challenges/results.ts';
+import { type CheckedRun, checkRun } from '../challenges/results.ts';
 import { type CreateNode, type HostsOn, inMemory } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
 import { Run } from '../run/run.ts';
@@ -32,7 +32,7 @@ export async function simulate(
   options: RunOptions,
   node: CreateNode | { readonly hostsOn: HostsOn },
   { program = [], check = 'strict', stage, stop, ...observers }: SimulationSettings = {},
-): Promise<Checked & { readonly run: Run }> {
+): Promise<CheckedRun & { readonly run: Run }> {
   const clock = new VirtualClock();
   const hostsOn = typeof node === 'function' ? inMemory(node, options.seed) : node.hostsOn;
   const { startHost, takeTurn, realClock } = hostsOn(clock);

@@ -6,7 +6,7 @@ import { causesFrom } from '../causes/causes.ts';
 import { protocolCauses } from '../causes/protocol.ts';
 import { type Challenge, type Level, LEVELS, type Simulate, type Summary } from '../challenges/challenge.ts';
 import { challengeOf } from '../challenges/course.ts';
-import type { Checked, Results } from '../challenges/results.ts';
+import type { CheckedRun, Results } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
 import { findCounterexamples } from './search.ts';
@@ -15,10 +15,10 @@ import { diagramOf, smallestRun } from './smallest-run.ts';
 
 /** Resolves with the run, after adding causes and, if anything went wrong, the smallest failing run to its results. */
 export async function explainRun(
-  run: Checked,
+  run: CheckedRun,
   options: RunOptions,
   hosts: Hosts & { readonly stop?: AbortSignal },
-): Promise<Checked> {
+): Promise<CheckedRun> {
   const results = await withCauses(run, options);
   // Also search if only the strict check found a wrong answer, because the program may have passed Maelstrom's check by
   // luck. Do not search if it only missed a limit, because no small run can show that.
@@ -27,7 +27,7 @@ export async function explainRun(
   return { ...run, results: isWrong ? await withSmallestRun(results, hosts, challengeOf(options)) : results };
 }
 
-const summaryOf = ({ trace, results }: Checked, options: RunOptions): Summary => ({
+const summaryOf = ({ trace, results }: CheckedRun, options: RunOptions): Summary => ({
   trace,
   options,
   messagesPerOperation: results.messages.serversPerOperation,
@@ -38,7 +38,7 @@ const summarised: Simulate = async (options, node) =>
   summaryOf(await simulate(options, node, { keepsMessages: true }), options);
 
 /** Resolves with the run's results, after adding the causes that its messages show. */
-export async function withCauses(run: Checked, options: RunOptions): Promise<Results> {
+export async function withCauses(run: CheckedRun, options: RunOptions): Promise<Results> {
   const { wasteIn, page } = challengeOf(options);
   // Protocol violations come first, followed by the causes that only make the program slower.
   const found = [

@@ -49,7 +49,7 @@ export const lossyWriteIn = ({ events }: Trace): StoreCall | undefined =>
  * Whether the node that served the given operation was relying on stale data: for some key, the last reply that it
  * received from a store before it answered was out of date.
  */
-export function wasToldOldState({ events }: Trace, { node, completed }: Operation): boolean {
+export function reliedOnStaleData({ events }: Trace, { node, completed }: Operation): boolean {
   const heard = callsOf(events).filter((call) => call.node === node && call.answeredAt < completed.index);
   const isOld = ({ type, held, reply, isNoOp, request }: StoreCall): boolean =>
     type === 'read'
@@ -123,7 +123,7 @@ export function isSpinning({ events }: Trace): boolean {
  * Whether a node was killed before any node had sent a message to a store or to another node. In that case, the state
  * of the killed node cannot have been saved anywhere.
  */
-export function wasKilledUnheard({ events }: Trace): boolean {
+export function wasKilledBeforeSharing({ events }: Trace): boolean {
   const killed = events.findIndex((event) => event.kind === 'step' && event.step.f === 'kill');
   const begun = events.findIndex(({ kind }) => kind === 'begun');
   const sent = deliveriesIn(events.slice(begun, killed));

@@ -23,7 +23,7 @@ import { decodeMessage } from '../../common/message.ts';
 import { asError } from '../../common/runtime/error.ts';
 import type { FaultInterval } from '../../common/sim/nemesis.ts';
 import type { Delivery } from '../../common/sim/network.ts';
-import type { Checked } from '../challenges/results.ts';
+import type { CheckedRun } from '../challenges/results.ts';
 import { toJson } from '../hosts/node-lines.ts';
 import type { Moment, Operation } from '../run/trace.ts';
 import { report } from './report.ts';
@@ -95,7 +95,7 @@ export class RunDirectory {
    * undefined if everything was written.
    */
   async finish(
-    { trace, problems, results, tables, spread }: Checked,
+    { trace, problems, results, tables, spread }: CheckedRun,
     faults: readonly FaultInterval[],
   ): Promise<RecordingError | undefined> {
     const { operations } = trace;

@@ -10,7 +10,7 @@ import { drawMarks, element, label, legend, type Picture, px, tooltip } from './
 const ROW = 17;
 const TOP = 14;
 
-export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
+export function spreadPicture({ value, origin, hops, path }: Spread): Picture {
   // List the nodes depth first, each below the node that sent it the value, so that few lines cross.
   const below = (node: string): string[] => [
     node,
@@ -24,7 +24,7 @@ export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
   const draw = (hop: Hop): string => {
     const { from, to, waitedMs, sentMs, receivedMs } = hop;
     const [had, sent, arrived] = [sentMs - waitedMs, sentMs, receivedMs].map((ms) => px(frame.x.at(ms)));
-    const isOnPath = way.includes(hop);
+    const isOnPath = path.includes(hop);
     const look = isOnPath ? 'thick' : 'thin';
     const end = { x: frame.x.at(receivedMs), y: rowOf(to) };
     return element(
@@ -43,13 +43,13 @@ export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
       }),
       drawMarks([end], 'dot', isOnPath ? 'c0' : 'muted-line'),
       isOnPath
-        ? label(end.x + 7, end.y + (hop === way.at(-1) ? 4 : -5), duration(receivedMs), {
+        ? label(end.x + 7, end.y + (hop === path.at(-1) ? 4 : -5), duration(receivedMs), {
             class: 'halo small strong',
           })
         : '',
     );
   };
-  const nodesOnPath = new Set([origin, ...way.map(({ to }) => to)]);
+  const nodesOnPath = new Set([origin, ...path.map(({ to }) => to)]);
   const reached = hops.filter(({ to }) => nodes.includes(to));
   const key = legend(frame, [
     { text: 'slowest path: in transit', colour: 'c0', look: 'line', className: 'thick' },
@@ -59,7 +59,7 @@ export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
   return {
     name: 'spread',
     title: 'How the slowest value spread',
-    note: `Value ${value} was sent to ${origin} and reached the last node after ${counted(way.length, 'hop')} in ${duration(way.at(-1)?.receivedMs ?? 0)}. Only its first arrival at each node is drawn.`,
+    note: `Value ${value} was sent to ${origin} and reached the last node after ${counted(path.length, 'hop')} in ${duration(path.at(-1)?.receivedMs ?? 0)}. Only its first arrival at each node is drawn.`,
     height: key.height,
     drawing: [
       timeAxis(frame, 'ms since the request'),
@@ -68,8 +68,8 @@ export function spreadPicture({ value, origin, hops, way }: Spread): Picture {
           class: `end ${nodesOnPath.has(node) ? 'strong' : 'muted'}`,
         }),
       ),
-      ...reached.filter((hop) => !way.includes(hop)).map(draw),
-      ...way.map(draw),
+      ...reached.filter((hop) => !path.includes(hop)).map(draw),
+      ...path.map(draw),
       key.drawing,
     ].join(''),
   };

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
-import { inShort, type Named, render } from '../../../src/workbench/commands/explain-output.ts';
+import { inShort, type NamedResult, render } from '../../../src/workbench/commands/explain-output.ts';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
 import { diagnose, type Diagnosed } from '../../../src/workbench/explain/diagnose.ts';
 import { smallestLines, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
@@ -215,7 +215,7 @@ test('a program that exits at startup is not blamed for how it handles init', as
   });
 });
 
-const resultWith = (found: Diagnosed, verdict: Named['verdict']): Named => ({
+const resultWith = (found: Diagnosed, verdict: NamedResult['verdict']): NamedResult => ({
   name: 'node',
   program: ['node'],
   challenge: found.challenge,

@@ -1,4 +1,4 @@
-/** What is recognised in messages that are written here by hand. */
+/** What is recognised in messages that are written out in this file. */
 import { expect, test } from 'vitest';
 import type { Trace } from '../../../src/workbench/run/trace.ts';
 import { protocolCauses } from '../../../src/workbench/causes/protocol.ts';

@@ -1,4 +1,4 @@
-/** No false alarms: nothing is recognised in the runs of nodes that are right, whatever happens to them. */
+/** No false alarms: nothing is recognised in the runs of correct nodes, whatever happens to them. */
 import { expect, test } from 'vitest';
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { drawOptions } from '../../../src/workbench/run/options.ts';

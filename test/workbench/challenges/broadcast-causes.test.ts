@@ -1,4 +1,4 @@
-/** A cause of a lost or endless broadcast is told only if the trace has its evidence. */
+/** A cause of a lost or endless broadcast is named only if the trace has its evidence. */
 import { expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';

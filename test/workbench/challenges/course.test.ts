@@ -1,4 +1,4 @@
-/** In each challenge of the course, the right node passes, and each mistake in it is found with its cause. */
+/** In each challenge of the course, the correct node passes, and each mistake in it is found with its cause. */
 import { describe, expect, test } from 'vitest';
 import { counter } from '../../../src/workbench/challenges/counter/counter.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';

@@ -1,11 +1,11 @@
-/** A broadcast among 25 nodes is told where its messages and its time go, and advice that helps. */
+/** A broadcast among 25 nodes gets a breakdown of its messages and its time, and advice that helps. */
 import { expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { nodeNames } from '../../../src/common/sim/network.ts';
 import { standingOf } from '../../../src/workbench/challenges/broadcast/advice.ts';
 import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
-import { type Checked, checkRun, paceNotes } from '../../../src/workbench/challenges/results.ts';
+import { type CheckedRun, checkRun, paceNotes } from '../../../src/workbench/challenges/results.ts';
 import { type Node, wholeRun } from './nodes.ts';
 
 interface Design {
@@ -62,9 +62,9 @@ const gossip =
     };
   };
 
-const runOf = (design: Design, flags = {}): Promise<Checked> =>
+const runOf = (design: Design, flags = {}): Promise<CheckedRun> =>
   wholeRun('3d', gossip(design), { 'time-limit': '2', 'recovery-time': '2', ...flags });
-const adviceIn = ({ results }: Checked): string[] => results.diagnoses.map(({ id }) => id);
+const adviceIn = ({ results }: CheckedRun): string[] => results.diagnoses.map(({ id }) => id);
 
 test('a hub needs 24 messages with news and 24 replies for each value, and two hops', async () => {
   const { results, spread } = await runOf({});
@@ -74,8 +74,8 @@ test('a hub needs 24 messages with news and 24 replies for each value, and two h
     messages: { new: each, reply: each, known: 0, repeat: 0, empty: 0, lost: 0 },
   });
   expect(spread?.hops).toHaveLength(24);
-  expect(spread?.way.map(({ from }) => from)).toEqual([spread?.origin, 'n0']);
-  for (const { sentMs, receivedMs } of spread?.way ?? []) expect(receivedMs - sentMs).toBeCloseTo(100, -1);
+  expect(spread?.path.map(({ from }) => from)).toEqual([spread?.origin, 'n0']);
+  for (const { sentMs, receivedMs } of spread?.path ?? []) expect(receivedMs - sentMs).toBeCloseTo(100, -1);
 });
 
 test.each<[id: string, before: Design, after: Design, figure: 'messages' | 'latency']>([
@@ -86,7 +86,7 @@ test.each<[id: string, before: Design, after: Design, figure: 'messages' | 'late
   ['sends-no-news', { batchMs: 30, sendsAll: true }, { batchMs: 30 }, 'messages'],
   ['single-values', {}, { batchMs: 100 }, 'messages'],
 ])('%s comes first where it is true, and following it helps', async (id, before, after, figure) => {
-  const figureOf = ({ results }: Checked): number =>
+  const figureOf = ({ results }: CheckedRun): number =>
     figure === 'messages'
       ? results.messages.serversPerOperation
       : Object(results.figures?.['stableLatencyMs']).max;
@@ -150,7 +150,7 @@ test('a machine that cannot keep up is named, and the program is not blamed for 
     check: 'strict',
     stage: '3d',
   } as const;
-  const onMachine = (lagMs: number): Checked =>
+  const onMachine = (lagMs: number): CheckedRun =>
     checkRun(trace, { messageCounts: idle.messages, lagMs }, described);
   expect([onMachine(0).results.valid, paceNotes(onMachine(0).results)]).toEqual([false, []]);
   const busy = onMachine(40);

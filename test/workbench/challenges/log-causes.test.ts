@@ -1,4 +1,4 @@
-/** A cause of a wrong log is told only if the trace has its evidence. */
+/** A cause of a wrong log is named only if the trace has its evidence. */
 import { expect, test } from 'vitest';
 import { anomaliesInLog, overlookedInLog } from '../../../src/workbench/challenges/log/checker.ts';
 import { causeOf, FINAL, poll, send, type Step, traceOf } from './histories.ts';

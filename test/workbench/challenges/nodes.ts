@@ -4,7 +4,7 @@ import type { Body, Message } from '../../../src/common/message.ts';
 import { type Clock, pause } from '../../../src/common/runtime/clock.ts';
 import type { Challenge } from '../../../src/workbench/challenges/challenge.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
-import type { Checked } from '../../../src/workbench/challenges/results.ts';
+import type { CheckedRun } from '../../../src/workbench/challenges/results.ts';
 import {
   maelstromFlags,
   maelstromOptions,
@@ -274,7 +274,7 @@ export const transactions =
   };
 
 /** Simulates the course's command for a stage, with other flags if they are given. */
-export function wholeRun(stage: string, node: Node, flags: Given = {}): Promise<Checked> {
+export function wholeRun(stage: string, node: Node, flags: Given = {}): Promise<CheckedRun> {
   const { values } = withCourseFlags({ challenge: stage, ...flags }, [maelstromFlags]);
   return simulate(
     maelstromOptions(1, values),

@@ -1,4 +1,4 @@
-/** Plays a written plan with a node in memory, and returns the first thing that is wrong. */
+/** Runs a written plan with a node in memory, and returns the first thing that is wrong. */
 import assert from 'node:assert';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
 import type { Diagnosed } from '../../../src/workbench/explain/diagnose.ts';

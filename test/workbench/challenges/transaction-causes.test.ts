@@ -1,4 +1,4 @@
-/** A cause of a wrong transaction is told only if the trace has its evidence. */
+/** A cause of a wrong transaction is named only if the trace has its evidence. */
 import { expect, test } from 'vitest';
 import { checkerOf } from '../../../src/workbench/challenges/transactions/checker.ts';
 import { causeOf, traceOf, txn } from './histories.ts';

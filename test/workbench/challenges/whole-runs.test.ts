@@ -1,4 +1,4 @@
-/** The course's commands pass right nodes, and name what is wrong with others as Maelstrom does. */
+/** The course's commands pass correct nodes, and name what is wrong with others as Maelstrom does. */
 import { expect, test } from 'vitest';
 import { formatResults } from '../../../src/workbench/commands/run-output.ts';
 import { report } from '../../../src/workbench/report/report.ts';

@@ -69,7 +69,7 @@ export function adviceOn(run: Measurement): Finding[] {
 }
 
 /** Returns the total time that a value waited at nodes on its path to the last node. */
-export const waitOf = ({ way }: Spread): number => way.reduce((sum, { waitedMs }) => sum + waitedMs, 0);
+export const waitOf = ({ path }: Spread): number => path.reduce((sum, { waitedMs }) => sum + waitedMs, 0);
 
 function onLatency(run: Measurement): Finding[] {
   const { speed, stage, limits, traffic, slowest, latencyMs, isOverloaded } = run;
@@ -78,8 +78,8 @@ function onLatency(run: Measurement): Finding[] {
   if (!traffic || !slowest || (!isMax && !isOver('medianMs'))) return [];
   const spreads = [...traffic.spreads.values()];
   const [hops, waitMs] = isMax
-    ? [slowest.way.length, waitOf(slowest)]
-    : [median(spreads.map(({ way }) => way.length)), median(spreads.map(waitOf))];
+    ? [slowest.path.length, waitOf(slowest)]
+    : [median(spreads.map(({ path }) => path.length)), median(spreads.map(waitOf))];
   const [who, figure, limitMs] = isMax
     ? ['The slowest value', 'longest', limits.maxMs]
     : ['A typical value', 'median', limits.medianMs];

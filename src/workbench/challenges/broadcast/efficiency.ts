@@ -78,7 +78,7 @@ export function reviewBroadcast(run: WholeRun): Review {
       stableLatencyMs,
       meets: Object.fromEntries(stages.map(([name, each]) => [name, isMet(each)])),
       ...(traffic && { messages: traffic.uses }),
-      ...(spread && { slowest: { value: spread.value, way: spread.way } }),
+      ...(spread && { slowest: { value: spread.value, way: spread.path } }),
     },
     headline: Object.fromEntries(FIGURES.slice(1).map(([key, name, write]) => [name, write(speed[key])])),
     tables: [
@@ -137,20 +137,20 @@ const usesTable = ({ messages, uses }: Traffic, run: WholeRun): Table =>
   );
 
 function pathTable(spread: Spread, isSlowest: boolean): Table {
-  const { value, origin, way } = spread;
+  const { value, origin, path } = spread;
   const ms = (time: number): string => `${Math.round(time)} ms`;
-  const totalMs = way.at(-1)?.receivedMs ?? 0;
+  const totalMs = path.at(-1)?.receivedMs ?? 0;
   const which = isSlowest ? 'the slowest' : 'the slowest that could be traced';
   return {
     head: [`the path of value ${value}`, 'waited', 'in the network', 'arrived after'],
     rows: [
-      ...way.map(({ from, to, waitedMs, sentMs, receivedMs }) => [
+      ...path.map(({ from, to, waitedMs, sentMs, receivedMs }) => [
         `${cut(from, 16)} → ${cut(to, 16)}`,
         ms(waitedMs),
         ms(receivedMs - sentMs),
         ms(receivedMs),
       ]),
-      [counted(way.length, 'hop'), ms(waitOf(spread)), ms(totalMs - waitOf(spread)), ms(totalMs)],
+      [counted(path.length, 'hop'), ms(waitOf(spread)), ms(totalMs - waitOf(spread)), ms(totalMs)],
     ],
     notes: [
       `This value is ${which}. Times are measured from when ${origin} received the request. The stable latency is shorter, because it ends at the last read that missed the value.`,

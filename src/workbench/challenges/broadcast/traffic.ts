@@ -154,10 +154,10 @@ function spreadOf(add: Operation, hops: readonly Hop[], nodeIds: readonly string
   const atNodes = hops.filter(({ to }) => isNode(to));
   if (atNodes.length < nodeIds.length - 1) return [];
   const byReceiver = new Map(hops.map((hop) => [hop.to, hop]));
-  const way: Hop[] = [];
-  for (let hop = atNodes.at(-1); hop !== undefined && !way.includes(hop); hop = byReceiver.get(hop.from))
-    way.unshift(hop);
-  return way[0]?.from === add.node ? [{ value: valueOf(add), origin: add.node, hops, way }] : [];
+  const path: Hop[] = [];
+  for (let hop = atNodes.at(-1); hop !== undefined && !path.includes(hop); hop = byReceiver.get(hop.from))
+    path.unshift(hop);
+  return path[0]?.from === add.node ? [{ value: valueOf(add), origin: add.node, hops, path }] : [];
 }
 
 function countsOf(kinds: readonly Kind[]): Omit<Traffic, 'messages' | 'spreads'> {
