@@ -18,7 +18,7 @@ export const errorCodes = {
   'txn-conflict': { code: 30, definite: true },
 } as const;
 
-type ErrorName = keyof typeof errorCodes;
+export type ErrorName = keyof typeof errorCodes;
 
 const definiteCodes = new Set<unknown>(
   Object.values(errorCodes)
@@ -28,13 +28,3 @@ const definiteCodes = new Set<unknown>(
 
 /** Whether an operation that failed with this code has certainly not happened and never will. */
 export const isDefinite = (code: unknown): boolean => definiteCodes.has(code);
-
-/** A failed request, to be reported to its sender. */
-export class RequestError extends Error {
-  readonly code: number;
-
-  constructor(name: ErrorName, text: string) {
-    super(text);
-    this.code = errorCodes[name].code;
-  }
-}

@@ -16,7 +16,7 @@ export interface Message {
 /** `type` says what it is, `msg_id` asks for a reply, `in_reply_to` makes it one. The other fields depend on the type. */
 export type Body = Readonly<Record<string, unknown>>;
 
-/** A body to be sent. The sender adds the ids to it in place: a copy would cost as much as all the rest. */
+/** The body of a message that is about to be sent. */
 export interface OutgoingBody {
   readonly type: string;
   msg_id?: number;

@@ -1,253 +1,278 @@
 /**
- * Counts in a key-value store whose reads may be stale.
+ * The counter. Each node keeps its own total in `seq-kv` under `counter-<node id>`, and no other node writes that key.
+ * An add raises the node's total with a compare-and-swap (CAS). A read returns the sum of all nodes' totals.
  *
- * Each node keeps its own total under `counter-<node id>`, which no other node changes. An *effective write* changes
- * the store, so it acts on the store's latest state and brings this client to it: a compare-and-swap of our total, or
- * a *barrier*, which writes a value never written before. At most one is in flight. Once confirmed, it acknowledges
- * the adds it carries, and begins a *sweep*, which reads the other totals, for the reads that were waiting when it
- * was sent. A swap without a reply is repeated (retrier.ts); `#commit` decides what a refused repetition means.
- * docs/how-it-works.md tells why this is right.
+ * **Reads are fresh.** `seq-kv` may answer a read from an old state, but never from a state older than the reader's own
+ * last change to the store. So before a node sums the totals, it changes the store: with its next CAS if adds are
+ * waiting, and otherwise with a *barrier*, which writes a value that has never been written before. That write is sent
+ * after the read arrived, so the sum includes every add that was acknowledged before the read.
+ *
+ * **A lost reply counts once.** If a CAS gets no reply, the node sends the same CAS again, with the same `from` and
+ * `to`. Totals only grow, so the key never holds `from` again once the CAS has been applied, and at most one copy can
+ * succeed. If the store refuses a copy, the node reads its key to find out what happened (see `#commit`).
+ *
+ * **A restart loses nothing.** A node keeps nothing on disk, and acknowledges an add only when the store has it. A new
+ * process reads its total from the store before its first CAS. A CAS of the previous process may still be in flight,
+ * so the node does not rely on its own copy of the total until one of its own CAS requests has succeeded.
+ *
+ * Only one write is in flight at a time, and all requests that arrive in the meantime share the next one.
+ * docs/how-it-works.md has the proof.
  */
 import type { CounterType } from '../common/crdt/counter-type.ts';
-import { type Client, type Counter, CounterError } from './interface.ts';
-import { barrierOf, type KeyValueStore } from './memory-store.ts';
-import { type OpenRequest, OpenRequests } from './requests.ts';
-import { Abandoned, Retrier, type RetrierOptions } from './retry.ts';
-import { Rounds } from './combined/rounds.ts';
+import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
+import type { Counter } from './message-loop.ts';
+import { type OpenRequest, OpenRequests, RequestError } from './requests.ts';
+import { retry, type RetryOptions } from './retry.ts';
+import type { KeyValueStore } from './seq-kv-client.ts';
 
-/** How many sweeps may be under way at once; each has one read per other node in flight. */
-const MAX_SWEEPS = 16;
+/** The maximum number of groups of reads that may be fetching the totals at the same time. */
+const MAX_READ_GROUPS = 16;
 
-export interface StoredCounterOptions<Total> extends RetrierOptions {
-  /** Whether it counts only up, or up and down. */
-  readonly kind: CounterType<Total>;
+export interface CounterOptions<Total> extends RetryOptions {
+  /** The arithmetic of totals. A total is a plain number, except with `--workload pn-counter`. */
+  readonly arithmetic: CounterType<Total>;
   readonly store: KeyValueStore;
   readonly nodeId: string;
-  /** All nodes of the cluster, this one included. */
+  /** The ids of all nodes, including this one. */
   readonly nodeIds: readonly string[];
-  /** How long a request may take before it fails. */
+  /** How long a client's request may take before it fails. */
   readonly deadlineMs: number;
 }
 
-interface Add extends OpenRequest {
-  readonly kind: 'add';
-  readonly delta: number;
-  readonly client: Client<void>;
-}
+/** Unanswered adds with their deltas, in order of arrival. */
+type Adds = Map<OpenRequest<void>, number>;
+/** A group of unanswered reads that share one write to the store, and then one sum. */
+type Reads = Set<OpenRequest<number>>;
 
-interface Read extends OpenRequest {
-  readonly kind: 'read';
-  readonly client: Client<number>;
-}
-
-export class StoredCounter<Total> implements Counter {
-  readonly #options: StoredCounterOptions<Total>;
-  readonly #kind: CounterType<Total>;
-  /** The key of our own total, and those of the others. */
-  readonly #key: string;
+export class PerNodeCounter<Total> implements Counter {
+  readonly #options: CounterOptions<Total>;
+  readonly #arithmetic: CounterType<Total>;
+  readonly #ownKey: string;
   readonly #otherKeys: readonly string[];
   readonly #barrier: () => Promise<void>;
-  readonly #retrier: Retrier;
-  readonly #open: OpenRequests<Add | Read>;
-  readonly #writes: Rounds;
-  /** Waiting for the next effective write, in order of arrival. */
-  #adds = new Set<Add>();
-  #reads = new Set<Read>();
+  readonly #requests: OpenRequests;
+  /** All unanswered adds, including those in the CAS that is in flight. An add leaves when it succeeds or fails. */
+  readonly #adds: Adds = new Map();
+  /** The reads that are waiting for the next write to the store. */
+  #waitingReads: Reads = new Set();
+  /** The number of groups of reads that are fetching the totals. */
+  #readGroups = 0;
+  #isWriting = false;
   /**
-   * Our own total, if the last swap of this incarnation was confirmed; unknown while one is in flight, and before the
-   * first. Until then, a swap of an earlier incarnation, or one that was given up, may still land. It cannot land
-   * afterwards: totals only grow, so the total that it expects never comes back.
+   * This node's total, if its latest CAS is known to have succeeded. No older CAS can change the key after that, because
+   * the total that it expects is gone. Undefined after a start, while a CAS is in flight, and after a CAS was given up.
    */
-  #total: Total | undefined;
-  /** The largest totals that have been read so far, by key. */
-  readonly #seen = new Map<string, Total>();
-  #sweeps = 0;
+  #ownTotal: Total | undefined;
+  /** The largest total that this node has seen under each key while answering reads. */
+  readonly #largestTotals = new Map<string, Total>();
 
-  constructor(options: StoredCounterOptions<Total>) {
+  constructor(options: CounterOptions<Total>) {
+    const { arithmetic, store, nodeId, nodeIds, clock, random, deadlineMs } = options;
     this.#options = options;
-    this.#kind = options.kind;
-    const { nodeId, nodeIds } = options;
-    this.#key = counterKey(nodeId);
-    this.#otherKeys = nodeIds.filter((id) => id !== nodeId).map(counterKey);
-    this.#barrier = barrierOf(options.store, nodeId, options.random);
-    this.#retrier = new Retrier(options);
-    this.#open = new OpenRequests(options.clock, options.deadlineMs, (request) => {
-      if (request.kind === 'add') this.#adds.delete(request);
-      else this.#reads.delete(request);
-    });
-    this.#writes = new Rounds({
-      clock: options.clock,
-      isNeeded: () => this.#adds.size > 0 || (this.#reads.size > 0 && this.#sweeps < MAX_SWEEPS),
-      serve: () => this.#advance(),
-      areImmediate: options.store.isImmediate === true,
-    });
+    this.#arithmetic = arithmetic;
+    this.#ownKey = `counter-${nodeId}`;
+    this.#otherKeys = nodeIds.filter((id) => id !== nodeId).map((id) => `counter-${id}`);
+    this.#barrier = barrierOf(store, nodeId, random);
+    this.#requests = new OpenRequests(clock, deadlineMs);
   }
 
-  add(delta: number, client: Client<void>): void {
-    if (delta === 0) return client.resolve();
-    const add: Add = { kind: 'add', ticket: -1, delta, sent: false, client };
-    if (this.#open.admit(add)) this.#adds.add(add);
-    this.#writes.wake();
+  async add(delta: number): Promise<void> {
+    if (delta === 0) return;
+    const add = this.#requests.open<void>(() => this.#adds.delete(add));
+    this.#adds.set(add, delta);
+    this.#startWriting();
+    await add.promise;
   }
 
-  read(client: Client<number>): void {
-    const read: Read = { kind: 'read', ticket: -1, sent: false, client };
-    if (this.#open.admit(read)) this.#reads.add(read);
-    this.#writes.wake();
+  async read(): Promise<number> {
+    const reads = this.#waitingReads;
+    const read = this.#requests.open<number>(() => reads.delete(read));
+    reads.add(read);
+    this.#startWriting();
+    return await read.promise;
   }
 
   close(): void {
-    this.#open.close();
+    this.#requests.close();
   }
 
-  /** Makes one effective write for all waiting requests, after learning our total if it is unknown. */
-  async #advance(): Promise<void> {
-    const reads = this.#takeReads();
-    let batch: Add[] = [];
-    const wanted = (): boolean => this.#adds.size > 0 || this.#open.hasAny(batch) || this.#open.hasAny(reads);
-    try {
-      const from = this.#total ?? (this.#adds.size > 0 ? await this.#learn(wanted) : undefined);
-      batch = from === undefined ? [] : this.#takeBatch(from);
-      if (from !== undefined && batch.length > 0) await this.#commit(from, batch, wanted);
-      else if (this.#open.hasAny(reads)) await this.#retrier.persist(this.#barrier, wanted);
-      void this.#sweep(reads);
-    } catch (error) {
-      if (error instanceof Abandoned) return;
-      if (!(error instanceof CounterError)) throw error;
-      this.#open.fail([...batch, ...this.#adds, ...reads], error);
-      this.#adds.clear();
+  #startWriting(): void {
+    if (!this.#isWriting) void this.#writeLoop();
+  }
+
+  /** Writes to the store, one write at a time, for as long as requests are waiting. */
+  async #writeLoop(): Promise<void> {
+    this.#isWriting = true;
+    for (;;) {
+      // Only reads that arrived before a write was sent may rely on it. Later reads wait for the next write.
+      const reads = this.#takeWaitingReads();
+      if (reads.size === 0 && this.#adds.size === 0) break;
+      try {
+        await this.#write(reads);
+        if (reads.size > 0) void this.#answerReads(reads);
+      } catch (error) {
+        for (const request of [...this.#adds.keys(), ...reads]) request.reject(error);
+      }
     }
+    this.#isWriting = false;
   }
 
-  /** Resolves with our total as it is after a barrier. An earlier swap may still change it. */
-  async #learn(wanted: () => boolean): Promise<Total> {
-    await this.#retrier.persist(this.#barrier, wanted);
-    return this.#retrier.persist(() => this.#readOwnTotal(), wanted);
-  }
-
-  #takeReads(): Read[] {
-    if (this.#sweeps >= MAX_SWEEPS || this.#reads.size === 0) return [];
-    const reads = [...this.#reads];
-    this.#reads = new Set();
+  /** Removes and returns the waiting reads. Returns an empty group if too many groups are already fetching totals. */
+  #takeWaitingReads(): Reads {
+    if (this.#readGroups >= MAX_READ_GROUPS) return new Set();
+    const reads = this.#waitingReads;
+    this.#waitingReads = new Set();
     return reads;
   }
 
-  /** Takes the waiting adds, and refuses those that would take a number in our total past 2^53 − 1. */
-  #takeBatch(from: Total): Add[] {
-    const batch: Add[] = [];
+  /** Changes the store, so that `reads` cannot see a stale state: with a CAS if adds are waiting, or else a barrier. */
+  async #write(reads: Reads): Promise<void> {
+    const isNeeded = (): boolean => this.#adds.size > 0 || reads.size > 0;
+    if (this.#adds.size > 0) {
+      const from = this.#ownTotal ?? (await this.#fetchOwnTotal(isNeeded));
+      const { batch, to } = this.#nextBatch(from);
+      if (batch.length > 0) return this.#commit(batch, from, to, isNeeded);
+    }
+    if (reads.size > 0) await retry(this.#barrier, isNeeded, this.#options);
+  }
+
+  /** Reads this node's total from the store, after a barrier so that it is not stale. */
+  async #fetchOwnTotal(isNeeded: () => boolean): Promise<Total> {
+    await retry(this.#barrier, isNeeded, this.#options);
+    return retry(() => this.#readOwnTotal(), isNeeded, this.#options);
+  }
+
+  /** Returns the adds for the next CAS, and the total that they lead to. Rejects any add that would overflow the total. */
+  #nextBatch(from: Total): { batch: OpenRequest<void>[]; to: Total } {
+    const batch: OpenRequest<void>[] = [];
     let to = from;
-    for (const add of this.#adds) {
-      const raised = this.#kind.increment(to, add.delta);
+    for (const [add, delta] of this.#adds) {
+      const raised = this.#arithmetic.increment(to, delta);
       if (raised === undefined) {
-        this.#open.fail(
-          [add],
-          new CounterError('abort', `${JSON.stringify(to)} with ${add.delta} passes 2^53 - 1`),
-        );
+        add.reject(totalOverflowError(delta));
       } else {
-        to = raised;
         batch.push(add);
+        to = raised;
       }
     }
-    this.#adds = new Set();
-    return batch;
+    return { batch, to };
+  }
+
+  /** Raises this node's total from `from` to `to`, and answers the adds in `batch` according to the outcome. */
+  async #commit(
+    batch: readonly OpenRequest<void>[],
+    from: Total,
+    to: Total,
+    isNeeded: () => boolean,
+  ): Promise<void> {
+    // If `from` was only read from the store, an older CAS with the same `from` may still be in flight.
+    const isOnlyCas = this.#ownTotal !== undefined;
+    this.#ownTotal = undefined;
+    for (const add of batch) add.mayTakeEffect = true;
+    const { isConfirmed, total } = await retry(() => this.#swap(from, to), isNeeded, this.#options);
+
+    if (!this.#arithmetic.equals(total, to)) {
+      // An older CAS changed the key first, so this one can never succeed. Its adds stay queued for the next CAS.
+      for (const add of batch) add.mayTakeEffect = false;
+      return;
+    }
+    this.#ownTotal = to;
+    if (isConfirmed || isOnlyCas) {
+      // Either the store confirmed the CAS, or its reply was lost and nothing else can have written `to`.
+      for (const add of batch) add.resolve();
+    } else {
+      // An older CAS may have written the same total. Acknowledging could lose these adds, and sending them again could
+      // count them twice, so their clients get an indefinite error.
+      const text = `${this.#ownKey} now holds ${JSON.stringify(to)}, but an earlier add may have written that instead of this one`;
+      for (const add of batch) add.reject(new RequestError('timeout', text));
+    }
   }
 
   /**
-   * Adds a batch to our total. Its adds are acknowledged, or wait again if the swap has not happened and never will.
-   *
-   * The same swap is sent again and again until there is a reply, which is safe because `from` never comes back. So a
-   * mismatch may be the reply to the repetition of a swap that has happened, and the key decides. Neither `from` nor
-   * `to`: ours never will happen. `to`: ours has happened, if `from` came from a confirmed swap. If `from` was only
-   * read, a forgotten swap of the same size may have happened instead, and the outcome is unknown.
+   * Sends the CAS once. Resolves with this node's total afterwards, and with whether the store confirmed the CAS. A
+   * refusal does not prove that the CAS failed, because an earlier copy may have succeeded, so the key is then read.
    */
-  async #commit(from: Total, batch: readonly Add[], wanted: () => boolean): Promise<void> {
-    const to = batch.reduce((total, add) => this.#kind.increment(total, add.delta) ?? total, from);
-    const alone = this.#total !== undefined;
-    this.#total = undefined;
-    for (const add of batch) add.sent = true;
-    const { confirmed, total } = await this.#retrier.persist(() => this.#swap(from, to), wanted);
-    if (this.#kind.equals(total, to)) {
-      this.#total = to;
-      if (confirmed || alone) {
-        this.#open.resolve(batch, undefined);
-      } else {
-        const reason = `${this.#key} became ${JSON.stringify(to)}, by this or by an earlier swap`;
-        this.#open.fail(batch, new CounterError('timeout', reason));
-      }
-      return;
-    }
-    const again = batch.filter((add) => this.#open.has(add));
-    for (const add of again) add.sent = false;
-    this.#adds = new Set([...again, ...this.#adds]);
-  }
-
-  /** Swaps. Resolves with our total afterwards, and whether the store confirmed that this swap made it so. */
-  async #swap(from: Total, to: Total): Promise<{ confirmed: boolean; total: Total }> {
-    const outcome = await this.#options.store.compareAndSwap(
-      this.#key,
-      from,
-      to,
-      this.#kind.equals(from, this.#kind.zero),
-    );
-    if (outcome === 'ok') return { confirmed: true, total: to };
+  async #swap(from: Total, to: Total): Promise<{ isConfirmed: boolean; total: Total }> {
+    const isFirstAdd = this.#arithmetic.equals(from, this.#arithmetic.zero);
+    const outcome = await this.#options.store.compareAndSwap(this.#ownKey, from, to, isFirstAdd);
+    if (outcome === 'ok') return { isConfirmed: true, total: to };
     await this.#barrier();
     const total = await this.#readOwnTotal();
-    if (this.#includes(total, from) && !this.#kind.equals(total, from)) return { confirmed: false, total };
+    if (this.#isAtLeast(total, from) && !this.#arithmetic.equals(total, from))
+      return { isConfirmed: false, total };
+    // The key has not grown, so the store compared `from` with a stale state. Throwing makes `retry` send the CAS again.
     throw new Error(
       `the store refused to swap ${JSON.stringify(from)} in a key that holds ${JSON.stringify(total)}`,
     );
   }
 
-  /** Resolves `reads` with the sum of all totals, read after an effective write. */
-  async #sweep(reads: readonly Read[]): Promise<void> {
-    if (reads.length === 0) return;
-    this.#sweeps++;
+  /** Fetches the totals in parallel, and answers `reads` with their sum. Call this only after a write to the store. */
+  async #answerReads(reads: Reads): Promise<void> {
+    this.#readGroups++;
     try {
-      const wanted = (): boolean => this.#open.hasAny(reads);
-      const own = this.#total;
-      const keys = own === undefined ? [this.#key, ...this.#otherKeys] : this.#otherKeys;
-      const totals = await Promise.all(
-        keys.map((key) => this.#retrier.persist(() => this.#readTotal(key), wanted)),
-      );
-      this.#see(this.#key, own);
-      keys.forEach((key, at) => this.#see(key, totals[at]));
-      const value = this.#kind.value(this.#seen.values());
-      if (value === undefined) throw new CounterError('abort', 'the value passes 2^53 - 1');
-      this.#open.resolve(reads, value);
+      const ownTotal = this.#ownTotal;
+      const fetchTotal = async (key: string): Promise<void> => {
+        const isKnown = key === this.#ownKey && ownTotal !== undefined;
+        const total = isKnown
+          ? ownTotal
+          : await retry(
+              () => this.#readTotal(key),
+              () => reads.size > 0,
+              this.#options,
+            );
+        this.#largestTotals.set(key, this.#arithmetic.merge(this.#largestTotal(key), total));
+      };
+      await Promise.all([this.#ownKey, ...this.#otherKeys].map(fetchTotal));
+      const value = this.#arithmetic.value(this.#largestTotals.values());
+      if (value === undefined) throw sumOverflowError();
+      for (const read of reads) read.resolve(value);
     } catch (error) {
-      if (error instanceof CounterError) this.#open.fail(reads, error);
-      else if (!(error instanceof Abandoned)) throw error;
-    } finally {
-      this.#sweeps--;
-      this.#writes.wake();
+      for (const read of reads) read.reject(error);
     }
+    this.#readGroups--;
+    this.#startWriting();
   }
 
-  #see(key: string, total: Total = this.#kind.zero): void {
-    this.#seen.set(key, this.#kind.merge(this.#seen.get(key) ?? total, total));
-  }
-
+  /** Reads this node's total. Throws if it is smaller than a total seen earlier, which means that the store lost data. */
   async #readOwnTotal(): Promise<Total> {
-    const total = await this.#readTotal(this.#key);
-    const seen = this.#seen.get(this.#key) ?? this.#kind.zero;
-    if (!this.#includes(total, seen)) {
-      throw new Error(`${this.#key} fell from ${JSON.stringify(seen)} to ${JSON.stringify(total)}`);
-    }
-    return total;
+    const total = await this.#readTotal(this.#ownKey);
+    const largest = this.#largestTotal(this.#ownKey);
+    if (this.#isAtLeast(total, largest)) return total;
+    throw new Error(`${this.#ownKey} fell from ${JSON.stringify(largest)} to ${JSON.stringify(total)}`);
   }
 
-  #readTotal(key: string): Promise<Total> {
-    return this.#options.store.read(key).then((found) => {
-      if (found === undefined) return this.#kind.zero;
-      if (this.#kind.isTotal(found)) return found;
-      const shown = JSON.stringify(found).slice(0, 100);
-      throw new CounterError('abort', `${key} holds ${shown}, which is not a counter's total`);
-    });
+  /** Reads the total under `key`. A missing key means that its node has not added anything yet. */
+  async #readTotal(key: string): Promise<Total> {
+    const json = await this.#options.store.read(key);
+    if (json === undefined) return this.#arithmetic.zero;
+    if (this.#arithmetic.isTotal(json)) return json;
+    throw new RequestError(
+      'abort',
+      `${key} holds ${JSON.stringify(json).slice(0, 100)}, which is not a counter's total`,
+    );
   }
 
-  #includes(larger: Total, smaller: Total): boolean {
-    return this.#kind.equals(this.#kind.merge(larger, smaller), larger);
+  #largestTotal(key: string): Total {
+    return this.#largestTotals.get(key) ?? this.#arithmetic.zero;
+  }
+
+  #isAtLeast(total: Total, minimum: Total): boolean {
+    return this.#arithmetic.equals(this.#arithmetic.merge(total, minimum), total);
   }
 }
 
-const counterKey = (nodeId: string): string => `counter-${nodeId}`;
+/**
+ * Returns a function that writes a barrier: a new value under the key `barrier-<node id>`. Once the write is confirmed,
+ * this node's reads cannot return a state from before it. Each call writes a different value, also across restarts,
+ * because writing a value that the key already holds is not a change, and `seq-kv` may apply it to a stale state.
+ */
+export function barrierOf(store: KeyValueStore, nodeId: string, random: Random): () => Promise<void> {
+  const nextValue = uniqueIntegers(random);
+  return () => store.write(`barrier-${nodeId}`, nextValue());
+}
+
+export const totalOverflowError = (delta: number): RequestError =>
+  new RequestError('abort', `adding ${delta} would take this node's total past the limit of 2^53 - 1`);
+
+export const sumOverflowError = (): RequestError =>
+  new RequestError('abort', 'the sum of all totals exceeds the limit of 2^53 - 1');

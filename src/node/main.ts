@@ -1,24 +1,24 @@
 /**
- * Runs the program `g-counter`, a Maelstrom node on stdin and stdout.
+ * The entry point of `g-counter`, a Maelstrom node. Start reading the solution in message-loop.ts.
  *
- * It ends at the end of stdin or at a signal, after it has answered every open request with an error.
+ * The program stops when stdin ends or a signal arrives. It first answers every open request with an error.
  */
-import { MAX_GATHER_MS } from './combined/rounds.ts';
-import { createCounterNode } from './options.ts';
-import { LineWriter, readLines } from '../common/runtime/lines.ts';
-import { silent } from '../common/runtime/log.ts';
-import { afterThisTurn, stderrLog, systemClock, systemRandom } from '../common/runtime/system.ts';
 import { reportsUsage } from '../common/cli/arguments.ts';
 import { helpOf, optionsFrom } from '../common/cli/settings.ts';
 import { version } from '../common/cli/version.ts';
-import { programFlags } from './options.ts';
+import { LineWriter } from '../common/runtime/lines.ts';
+import { silent } from '../common/runtime/log.ts';
+import { afterThisTurn, stderrLog, systemClock, systemRandom } from '../common/runtime/system.ts';
+import { runMessageLoop } from './message-loop.ts';
+import { createCounterNode, programFlags } from './options.ts';
+import { ReplayWarnings } from './replay-warnings.ts';
 
 const help = `Usage: g-counter [options]
 
 A node for Maelstrom's g-counter and pn-counter workloads. It reads messages from stdin and writes messages to stdout, one
 JSON object per line, until stdin ends.
 
-With a command, such as g-counter explain ./my-node, it is g-counter-workbench.
+If the first argument is a command, as in g-counter explain ./my-node, it runs g-counter-workbench instead.
 
 ${helpOf(programFlags, 23)}
 
@@ -27,43 +27,46 @@ Try it:
     '{"src":"c1","dest":"n1","body":{"type":"add","msg_id":2,"delta":5}}' \\
     '{"src":"c1","dest":"n1","body":{"type":"read","msg_id":3}}' | g-counter --store memory`;
 
-/** The time that a reader has for the rest of the output when the program stops. */
+/** How long a stopping node waits for the process that reads its stdout to take the remaining output. */
 const FLUSH_TIMEOUT_MS = 500;
 
 function main(args: string[]): void {
-  // Without a reader of its output, a node is useless.
+  // A node is useless once nobody reads its replies, but it can do without a reader for its warnings.
   process.stdout.on('error', () => process.exit(0));
+  process.stderr.on('error', () => {});
   const options = optionsFrom(args, programFlags);
-  if (options.help) return void process.stdout.write(`${help}\n`);
-  if (options.version) return void process.stdout.write(`${version}\n`);
+  if (options.help || options.version) {
+    process.stdout.write(`${options.help ? help : version}\n`);
+    return;
+  }
 
-  const writer = new LineWriter(process.stdout);
+  const log = options.verbose ? stderrLog : silent;
+  const warnings = new ReplayWarnings((text) => stderrLog(`g-counter: ${text}`), log);
+  const output = new LineWriter(process.stdout);
   const node = createCounterNode({
     ...options,
-    send: (message) => writer.write(JSON.stringify(message)),
+    send: (message) => output.write(JSON.stringify(message)),
     clock: systemClock,
     random: systemRandom,
-    log: options.verbose ? stderrLog : silent,
+    log,
   });
 
-  // The delay lets requests finish that wait for a round to gather; the store in memory gathers none. Then close() fails the open
-  // requests, and the next turn sends their errors. exit() skips the timers of abandoned requests, and a slow reader cannot delay
-  // it for long.
-  const stop = (): void =>
-    void systemClock.after(options.storeName === 'memory' ? 0 : 2 * MAX_GATHER_MS, () => {
-      node.close();
-      afterThisTurn(() => writer.flush(() => process.exit(0)));
-      systemClock.after(FLUSH_TIMEOUT_MS, () => process.exit(0));
-    });
-  process.on('SIGTERM', stop);
-  process.on('SIGINT', stop);
-  const lines = readLines(
-    process.stdin,
-    (line) => {
-      node.receive(line);
-      writer.throttle(lines);
+  async function stop(): Promise<void> {
+    // Requests that the last lines of input have completed get their replies first. All others fail.
+    await new Promise<void>(afterThisTurn);
+    node.close();
+    await new Promise<void>(afterThisTurn);
+    output.flush(() => process.exit(0));
+    systemClock.after(FLUSH_TIMEOUT_MS, () => process.exit(0));
+  }
+
+  process.on('SIGTERM', () => void stop());
+  process.on('SIGINT', () => void stop());
+  void runMessageLoop(node, process.stdin, output, (line, number) => warnings.lineIgnored(line, number)).then(
+    () => {
+      warnings.inputEnded(node.isUnanswered ? options.storeName : undefined);
+      return stop();
     },
-    stop,
   );
 }
 

@@ -1,142 +1,164 @@
 /**
- * Runs a Maelstrom node, without its stdin and stdout.
+ * The message loop: reads Maelstrom's messages, one JSON object per line, and answers `init`, `add` and `read`.
  *
- * Lines come in through `receive`, messages go out through `send`. The node replies to `init`, passes every other
- * request to its service, and matches replies with its own requests. It never throws, whatever comes in.
+ * This is the first of the solution's three parts. It passes adds and reads to the counter (counter.ts), which keeps
+ * its totals in Maelstrom's key-value store (seq-kv-client.ts). The store's replies arrive on the same input as the
+ * clients' requests, so the loop never waits for one request to finish before it reads the next line.
  */
-import { CounterError } from './interface.ts';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import { errorCodes } from '../common/error-codes.ts';
+import { type Body, decodeMessage, isMessageId, type Message, type OutgoingBody } from '../common/message.ts';
 import type { Clock } from '../common/runtime/clock.ts';
+import { guardLines, type LineWriter } from '../common/runtime/lines.ts';
 import type { Log } from '../common/runtime/log.ts';
 import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
-import { RequestError, errorCodes } from '../common/error-codes.ts';
-import { type Body, type Message, type OutgoingBody, decodeMessage, isMessageId } from '../common/message.ts';
-import { Rpc } from './rpc.ts';
+import { RequestError } from './requests.ts';
+import { type Call, Rpc } from './rpc.ts';
 
-/** Handles one type of request: calls `reply` or `fail` of the node, now or later, or throws. */
-export type Callback = (request: Message, node: MaelstromNode) => void;
-export type Handler = (body: Body) => Promise<OutgoingBody>;
-
-/** Returns a handler that replies with the result of `answer`, or with its error. */
-export const replyWith =
-  (answer: Handler): Callback =>
-  (request, node) =>
-    void answer(request.body).then(
-      (reply) => node.reply(request, reply),
-      (error) => node.fail(request, error),
-    );
-
-/** Handles a node's requests, once init has named the node and the others. */
-export interface Service {
-  readonly handlers: ReadonlyMap<string, Callback>;
-  /** Fails all open requests. */
-  close(): void;
+/**
+ * Passes each line of `input` to `node`, or to `onOtherLine` if the line is not a message. Resolves when the input
+ * ends. Reading pauses while too much of the node's `output` is waiting to be written.
+ */
+export async function runMessageLoop(
+  node: MaelstromNode,
+  input: Readable,
+  output: LineWriter,
+  onOtherLine: (line: string, lineNumber: number) => void,
+): Promise<void> {
+  const lines = createInterface({ input: guardLines(input), crlfDelay: Infinity });
+  let lineNumber = 0;
+  lines.on('line', (line) => {
+    lineNumber++;
+    const message = decodeMessage(line);
+    if (message === undefined) onOtherLine(line, lineNumber);
+    else node.deliver(message);
+    output.throttle(lines);
+  });
+  await once(lines, 'close');
 }
 
+/** What the message loop needs from a counter. A request that fails is rejected with a RequestError. */
+export interface Counter {
+  /** Resolves once the add is certain to be included in every read that starts afterwards, on any node. */
+  add(delta: number): Promise<void>;
+  /** Resolves with a value that includes every add that was acknowledged, on any node, before this call. */
+  read(): Promise<number>;
+  /** Rejects all open requests, because the node is stopping. */
+  close(): void;
+  /** Handlers for further types of request, if the counter's nodes talk to each other. The default counter has none. */
+  readonly handlers?: ReadonlyMap<string, Handler>;
+}
+
+/** Resolves with the body of the reply to a request. */
+export type Handler = (request: Body) => Promise<OutgoingBody>;
+
+/** What a node knows about its cluster once it has received `init`. */
 export interface Cluster {
   readonly nodeId: string;
+  /** The ids of all nodes, including this one. */
   readonly nodeIds: readonly string[];
-  /** Sends a request to another node or a service of the network; see Rpc.call. */
-  readonly call: (dest: string, body: OutgoingBody) => Promise<Body>;
+  readonly call: Call;
 }
 
 export interface NodeOptions {
-  readonly start: (cluster: Cluster) => Service;
+  /** Called once, when `init` arrives. */
+  readonly createCounter: (cluster: Cluster) => Counter;
+  /** Whether the `delta` field of an add is valid for the workload. */
+  readonly isDelta: (json: unknown) => json is number;
   readonly send: (message: Message) => void;
+  /** How long the node accepts a reply to a request of its own. */
   readonly rpcTimeoutMs: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
 }
 
+/** Dispatches messages. It does no I/O itself, so simulations run the same code in virtual time. */
 export class MaelstromNode {
   readonly #options: NodeOptions;
-  /** Undefined until init. */
-  #self: { readonly nodeId: string; readonly rpc: Rpc; readonly service: Service } | undefined;
+  /** Undefined until `init` arrives. */
+  #state: { readonly nodeId: string; readonly rpc: Rpc; readonly counter: Counter } | undefined;
 
   constructor(options: NodeOptions) {
     this.#options = options;
   }
 
-  /** Handles one line. Never throws: a line that is not a message is dropped. */
-  receive(line: string): void {
-    const message = decodeMessage(line);
-    if (message !== undefined) this.deliver(message);
-    else if (line.trim() !== '') {
-      this.#options.log(`dropped a line that is not a message: ${line.slice(0, 200)}`);
-    }
+  /** Whether this node has sent requests of its own, and has never received a reply to any of them. */
+  get isUnanswered(): boolean {
+    return this.#state?.rpc.isUnanswered ?? false;
   }
 
-  /** Handles one message. Never throws: a request that cannot be handled gets an error as its reply. */
+  /** Handles a request, or a reply to one of this node's own requests. It never throws. */
   deliver(message: Message): void {
     const inReplyTo = message.body['in_reply_to'];
-    if (isMessageId(inReplyTo)) this.#self?.rpc.receive(inReplyTo, message);
-    else this.#handle(message);
+    if (isMessageId(inReplyTo)) this.#state?.rpc.receive(inReplyTo, message);
+    else void this.#answer(message);
   }
 
-  /** Before init, a node does not know its id, and replies under the one that it was addressed by. */
-  reply({ src, dest, body }: Message, reply: OutgoingBody): void {
-    const id = body['msg_id'];
-    if (!isMessageId(id)) return;
-    reply.in_reply_to = id;
-    this.#options.send({ src: this.#self?.nodeId ?? dest, dest: src, body: reply });
-  }
-
-  /** Replies with an error. */
-  fail(request: Message, error: unknown): void {
-    this.reply(request, this.#errorBody(error));
-  }
-
-  /** Fails all open requests. */
+  /** Answers all open requests with an error. */
   close(): void {
-    this.#self?.service.close();
+    this.#state?.counter.close();
   }
 
-  #handle(request: Message): void {
+  async #answer(request: Message): Promise<void> {
+    const { type, delta } = request.body;
     try {
-      this.#handlerOf(request.body)(request, this);
+      if (typeof type !== 'string') throw new RequestError('malformed-request', 'a request needs a type');
+      if (type === 'init') {
+        this.#init(request.body);
+        return this.#reply(request, { type: 'init_ok' });
+      }
+      const counter = this.#state?.counter;
+      if (counter === undefined) throw new RequestError('temporarily-unavailable', `${type} before init`);
+      if (type === 'add') {
+        if (!this.#options.isDelta(delta)) {
+          throw new RequestError('malformed-request', `${JSON.stringify(delta)} is not a valid delta`);
+        }
+        await counter.add(delta);
+        return this.#reply(request, { type: 'add_ok' });
+      }
+      if (type === 'read') return this.#reply(request, { type: 'read_ok', value: await counter.read() });
+      const handler = counter.handlers?.get(type);
+      if (handler === undefined) throw new RequestError('not-supported', `unknown request type ${type}`);
+      return this.#reply(request, await handler(request.body));
     } catch (error) {
-      this.fail(request, error);
+      return this.#reply(request, this.#errorBody(error));
     }
   }
 
-  #handlerOf({ type }: Body): Callback {
-    if (typeof type !== 'string') throw new RequestError('malformed-request', 'a request needs a type');
-    if (type === 'init') return this.#init;
-    if (this.#self === undefined) {
-      throw new RequestError('temporarily-unavailable', `${type} before init`);
-    }
-    const handler = this.#self.service.handlers.get(type);
-    if (handler === undefined) throw new RequestError('not-supported', `unknown request type ${type}`);
-    return handler;
-  }
-
-  readonly #init: Callback = (request) => {
-    const { node_id: nodeId, node_ids: nodeIds } = request.body;
+  /** Creates the counter. A repeated `init` with the same node id changes nothing. */
+  #init({ node_id: nodeId, node_ids: nodeIds }: Body): void {
     if (typeof nodeId !== 'string' || !isStringArray(nodeIds) || !nodeIds.includes(nodeId)) {
       throw new RequestError('malformed-request', 'init needs a node_id, and node_ids that include it');
     }
-    if (this.#self !== undefined && this.#self.nodeId !== nodeId) {
-      throw new RequestError('malformed-request', `this node is ${this.#self.nodeId} already`);
+    if (this.#state !== undefined) {
+      if (this.#state.nodeId === nodeId) return;
+      throw new RequestError('malformed-request', `this node is ${this.#state.nodeId} already`);
     }
-    this.#self ??= this.#join(nodeId, [...new Set(nodeIds)]);
-    this.reply(request, { type: 'init_ok' });
-  };
-
-  #join(nodeId: string, nodeIds: readonly string[]) {
-    const { start, send, random, clock, rpcTimeoutMs } = this.#options;
-    const rpc = new Rpc(
-      (dest, body) => send({ src: nodeId, dest, body }),
-      uniqueIntegers(random)(),
-      clock,
-      rpcTimeoutMs,
-    );
-    const call = (dest: string, body: OutgoingBody): Promise<Body> => rpc.call(dest, body);
-    return { nodeId, rpc, service: start({ nodeId, nodeIds, call }) };
+    const { createCounter, send, random, clock, rpcTimeoutMs } = this.#options;
+    // Message ids start at a random number, so that a late reply to an earlier process with this node id is not
+    // mistaken for a reply to this process.
+    const firstId = uniqueIntegers(random)();
+    const rpc = new Rpc((dest, body) => send({ src: nodeId, dest, body }), firstId, clock, rpcTimeoutMs);
+    const call: Call = (dest, body) => rpc.call(dest, body);
+    this.#state = { nodeId, rpc, counter: createCounter({ nodeId, nodeIds: [...new Set(nodeIds)], call }) };
   }
 
+  /** Sends the reply to a request, unless the request has no `msg_id` and therefore does not expect one. */
+  #reply(request: Message, body: OutgoingBody): void {
+    const id = request.body['msg_id'];
+    if (!isMessageId(id)) return;
+    // Before `init`, the node does not know its id, so it uses the id that the request was addressed to.
+    const src = this.#state?.nodeId ?? request.dest;
+    this.#options.send({ src, dest: request.src, body: { ...body, in_reply_to: id } });
+  }
+
+  /** Converts an error into the body of an error reply. Anything but a RequestError is a bug, and is reported as `crash`. */
   #errorBody(error: unknown): OutgoingBody {
-    if (error instanceof RequestError) return { type: 'error', code: error.code, text: error.message };
-    if (error instanceof CounterError) return this.#errorBody(new RequestError(error.kind, error.message));
+    if (error instanceof RequestError)
+      return { type: 'error', code: errorCodes[error.kind].code, text: error.message };
     this.#options.log(error instanceof Error ? String(error.stack) : String(error));
     return { type: 'error', code: errorCodes.crash.code, text: String(error) };
   }

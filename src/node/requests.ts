@@ -1,77 +1,97 @@
 /**
- * Keeps a counter's unanswered requests, bounded in number and in time.
+ * Tracks the client requests that a counter has not answered yet, and limits their number and their duration.
  *
- * A request that fails gets the error that is true of it: an add that may yet take effect an indefinite one, all
- * others a definite one.
+ * Maelstrom distinguishes two kinds of error. A definite error promises that the request has had no effect and never
+ * will. An indefinite error, such as `timeout`, promises nothing. This file makes sure that an add which may still
+ * reach the store never fails with a definite error.
  */
+import type { ErrorName } from '../common/error-codes.ts';
 import type { Clock } from '../common/runtime/clock.ts';
-import { TimeoutQueue } from '../common/runtime/timeout-queue.ts';
-import { type Client, CounterError } from './interface.ts';
 
-/** How many requests may be open at once; further ones fail. */
+/** The maximum number of unanswered requests. Further requests fail at once with `temporarily-unavailable`. */
 export const MAX_OPEN_REQUESTS = 100_000;
 
-export interface OpenRequest {
-  /** Its place among the open requests, given by `admit`. */
-  ticket: number;
-  /** Whether it is an add, and part of something sent that may take effect. */
-  sent: boolean;
-  readonly client: Client<never>;
+/** The reason why a request failed. The client receives the message, and the error code that belongs to `kind`. */
+export class RequestError extends Error {
+  readonly kind: ErrorName;
+
+  constructor(kind: ErrorName, message: string) {
+    super(message);
+    this.kind = kind;
+  }
 }
 
-export class OpenRequests<Request extends OpenRequest> {
-  readonly #open: TimeoutQueue<Request>;
-  readonly #forget: (request: Request) => void;
+/** A client's request, with the functions that settle its promise. Only the first `resolve` or `reject` has an effect. */
+export interface OpenRequest<Result> {
+  readonly promise: Promise<Result>;
+  /** Set by the counter while this add is part of a message that has been sent, and that the store may still apply. */
+  mayTakeEffect: boolean;
+  resolve(result: Result): void;
+  /** Fails the request. If `mayTakeEffect` is set, a RequestError is replaced by the indefinite error `timeout`. */
+  reject(error: unknown): void;
+}
 
-  /** Calls `forget` for each request that takes longer than `deadlineMs`, or is still open at `close`. */
-  constructor(clock: Clock, deadlineMs: number, forget: (request: Request) => void) {
-    this.#forget = forget;
-    this.#open = new TimeoutQueue(clock, deadlineMs, (request) =>
-      this.#giveUp(request, `no reply within ${deadlineMs} ms`),
-    );
+export class OpenRequests {
+  readonly #clock: Clock;
+  readonly #deadlineMs: number;
+  readonly #open = new Set<OpenRequest<unknown>>();
+
+  constructor(clock: Clock, deadlineMs: number) {
+    this.#clock = clock;
+    this.#deadlineMs = deadlineMs;
   }
 
-  /** Adds a request, or rejects it and returns false. */
-  admit(request: Request): boolean {
+  /**
+   * Opens a request, which fails by itself unless it is answered within the deadline. `onSettled` runs as soon as the
+   * request succeeds or fails. Throws a RequestError if too many requests are open.
+   */
+  open<Result>(onSettled: () => void): OpenRequest<Result> {
     if (this.#open.size >= MAX_OPEN_REQUESTS) {
-      request.client.reject(
-        new CounterError('temporarily-unavailable', `${MAX_OPEN_REQUESTS} requests are waiting`),
-      );
-      return false;
+      throw new RequestError('temporarily-unavailable', `${MAX_OPEN_REQUESTS} requests are waiting`);
     }
-    request.ticket = this.#open.add(request);
-    return true;
-  }
-
-  has({ ticket }: Request): boolean {
-    return this.#open.has(ticket);
-  }
-
-  hasAny(requests: readonly Request[]): boolean {
-    return requests.some((request) => this.has(request));
-  }
-
-  /** Answers the requests that have not failed before. */
-  resolve<Value>(requests: Iterable<Request & { readonly client: Client<Value> }>, value: Value): void {
-    for (const request of requests) if (this.#open.delete(request.ticket)) request.client.resolve(value);
-  }
-
-  fail(requests: readonly Request[], error: CounterError): void {
-    for (const request of requests) {
-      if (this.#open.delete(request.ticket))
-        request.client.reject(request.sent ? new CounterError('timeout', error.message) : error);
-    }
+    const timer = this.#clock.after(this.#deadlineMs, () =>
+      request.reject(new RequestError('temporarily-unavailable', `no reply within ${this.#deadlineMs} ms`)),
+    );
+    const settle = (): void => {
+      timer.cancel();
+      if (this.#open.delete(request)) onSettled();
+    };
+    const { promise, resolve, reject } = withResolvers<Result>();
+    const request: OpenRequest<Result> = {
+      promise,
+      mayTakeEffect: false,
+      resolve(result) {
+        settle();
+        resolve(result);
+      },
+      reject(error) {
+        settle();
+        const isUncertain = request.mayTakeEffect && error instanceof RequestError;
+        reject(isUncertain ? new RequestError('timeout', error.message) : error);
+      },
+    };
+    this.#open.add(request);
+    return request;
   }
 
   /** Fails all open requests. */
   close(): void {
-    for (const request of this.#open.drain()) this.#giveUp(request, 'the node is stopping');
-  }
-
-  #giveUp(request: Request, reason: string): void {
-    this.#forget(request);
-    request.client.reject(new CounterError(request.sent ? 'timeout' : 'temporarily-unavailable', reason));
+    const error = new RequestError('temporarily-unavailable', 'the node is stopping');
+    for (const request of this.#open) request.reject(error);
   }
 }
 
-export { RequestError } from '../common/error-codes.ts';
+/** The same as `Promise.withResolvers`, which Node.js 20 lacks. */
+function withResolvers<T>(): {
+  promise: Promise<T>;
+  resolve: (value: T) => void;
+  reject: (error: unknown) => void;
+} {
+  let resolve!: (value: T) => void;
+  let reject!: (error: unknown) => void;
+  const promise = new Promise<T>((onResult, onError) => {
+    resolve = onResult;
+    reject = onError;
+  });
+  return { promise, resolve, reject };
+}

@@ -1,28 +1,30 @@
-/**
- * Matches the node's own requests with their replies, by message id.
- *
- * It ignores a reply without a waiting request: it is late, repeated or forged.
- */
-import type { Clock } from '../common/runtime/clock.ts';
-import { TimeoutQueue } from '../common/runtime/timeout-queue.ts';
+/** Sends requests, and matches each reply to its request by message id. */
 import type { Body, Message, OutgoingBody } from '../common/message.ts';
+import type { Clock, Timer } from '../common/runtime/clock.ts';
+
+/**
+ * Sends one request to a service or another node. Resolves with the body of the reply, even if that is an error reply.
+ * Rejects if no reply arrives in time.
+ */
+export type Call = (dest: string, body: OutgoingBody) => Promise<Body>;
 
 interface PendingCall {
   readonly dest: string;
   readonly resolve: (reply: Body) => void;
-  readonly reject: (error: Error) => void;
+  readonly timer: Timer;
 }
 
 export class Rpc {
   readonly #send: (dest: string, body: OutgoingBody) => void;
-  /** The message id of the call with ticket 0. */
-  readonly #firstId: number;
-  readonly #pending: TimeoutQueue<PendingCall>;
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  /** The calls that are waiting for a reply, by message id. */
+  readonly #pending = new Map<number, PendingCall>();
+  #nextId: number;
+  #hasCalled = false;
+  #hasReply = false;
 
-  /**
-   * Message ids count up from `firstId`. No id may ever be used twice, not even after a restart: an old reply would pass for a
-   * new one.
-   */
+  /** Message ids count up from `firstId`. */
   constructor(
     send: (dest: string, body: OutgoingBody) => void,
     firstId: number,
@@ -30,26 +32,37 @@ export class Rpc {
     timeoutMs: number,
   ) {
     this.#send = send;
-    this.#firstId = firstId;
-    this.#pending = new TimeoutQueue(clock, timeoutMs, ({ dest, reject }, ticket) =>
-      reject(new Error(`no reply from ${dest} to request ${firstId + ticket} within ${timeoutMs} ms`)),
-    );
+    this.#nextId = firstId;
+    this.#clock = clock;
+    this.#timeoutMs = timeoutMs;
   }
 
-  /** Sends a request and resolves with the body of its reply, an error reply included. Rejects on timeout. */
+  /** Whether calls have been made, and none of them has ever received a reply. */
+  get isUnanswered(): boolean {
+    return this.#hasCalled && !this.#hasReply;
+  }
+
+  /** Sends a request. Resolves with the body of the reply, even if that is an error reply, and rejects on timeout. */
   call(dest: string, body: OutgoingBody): Promise<Body> {
+    const id = this.#nextId++;
+    this.#hasCalled = true;
     return new Promise((resolve, reject) => {
-      body.msg_id = this.#firstId + this.#pending.add({ dest, resolve, reject });
-      this.#send(dest, body);
+      const timer = this.#clock.after(this.#timeoutMs, () => {
+        this.#pending.delete(id);
+        reject(new Error(`no reply from ${dest} to request ${id} within ${this.#timeoutMs} ms`));
+      });
+      this.#pending.set(id, { dest, resolve, timer });
+      this.#send(dest, { ...body, msg_id: id });
     });
   }
 
-  /** Handles the reply to the request `messageId`. */
-  receive(messageId: number, { src, body }: Pick<Message, 'src' | 'body'>): void {
-    const ticket = messageId - this.#firstId;
-    const call = this.#pending.get(ticket);
-    if (call === undefined || call.dest !== src) return;
-    this.#pending.delete(ticket);
+  /** Resolves the call with message id `id`. A reply that is too late, duplicated or from the wrong sender is ignored. */
+  receive(id: number, { src, body }: Pick<Message, 'src' | 'body'>): void {
+    const call = this.#pending.get(id);
+    if (call?.dest !== src) return;
+    this.#hasReply = true;
+    this.#pending.delete(id);
+    call.timer.cancel();
     call.resolve(body);
   }
 }

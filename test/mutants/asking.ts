@@ -2,11 +2,11 @@
  * Nodes that talk to each other: a read asks all others for their totals and waits for all of them. Right under every
  * fault; a read fails while a node is down or cut off. The planted bugs over it are in what nodes say to each other.
  */
-import { CounterError } from '../../src/node/interface.ts';
+import { RequestError } from '../../src/node/requests.ts';
 import type { Body, OutgoingBody } from '../../src/common/message.ts';
 import type { Handler } from '../../src/node/message-loop.ts';
 import type { MutantCounter, MutantKind, MutantOptions } from './plain.ts';
-import { PATIENCE_MS, RetryingCounter } from './retrying.ts';
+import { DEADLINE_MS, RetryingCounter } from './retrying.ts';
 
 const RETRY_MS = 100;
 
@@ -39,7 +39,7 @@ export class AskingCounter extends RetryingCounter implements MutantCounter {
   }
 
   override read(): Promise<number> {
-    const deadlineMs = this.clock.nowMs() + PATIENCE_MS;
+    const deadlineMs = this.clock.nowMs() + DEADLINE_MS;
     const totals = this.nodeIds.map((id) =>
       id === this.nodeId ? this.ownTotal() : this.totalOf(id, deadlineMs),
     );
@@ -72,7 +72,7 @@ export class AskingCounter extends RetryingCounter implements MutantCounter {
       if (total !== undefined) return total;
       await new Promise<void>((resolve) => this.clock.after(RETRY_MS, resolve));
     }
-    throw new CounterError('temporarily-unavailable', `${nodeId} does not answer`);
+    throw new RequestError('temporarily-unavailable', `${nodeId} does not answer`);
   }
 
   protected async ask(nodeId: string): Promise<number> {

@@ -10,23 +10,19 @@ import {
   none,
   type Totals,
 } from '../../src/node/combined/vector.ts';
-import type { KeyValueStore } from '../../src/node/memory-store.ts';
+import type { KeyValueStore } from '../../src/node/seq-kv-client.ts';
 import { type GCounter, gTotal, merge } from '../../src/common/crdt/g-counter.ts';
-import { askToCombine, combineHandler } from '../../src/node/combined/combine-request.ts';
+import { askToCombine } from '../../src/node/combined/combine-request.ts';
 import { counterNodeDefaults } from '../../src/node/options.ts';
-import type { Handler } from '../../src/node/message-loop.ts';
 import { isObject } from '../../src/common/runtime/json.ts';
 import { silent } from '../../src/common/runtime/log.ts';
-import type { MutantOptions, ShippedMutantKind } from './plain.ts';
+import type { MutantKind, MutantOptions } from './plain.ts';
 
 /** The combined counter as it is shipped. */
 class Combined extends CombinedCounter<number> {
-  readonly handlers: ReadonlyMap<string, Handler>;
-
   constructor(options: MutantOptions, changes: Partial<CombinedCounterOptions<number>> = {}) {
     const ask = askToCombine(gTotal, options.call);
-    super({ ...options, ...counterNodeDefaults, kind: gTotal, log: silent, ask, ...changes });
-    this.handlers = new Map([['combine', combineHandler(gTotal, this)]]);
+    super({ ...options, ...counterNodeDefaults, arithmetic: gTotal, log: silent, ask, ...changes });
   }
 }
 
@@ -155,7 +151,7 @@ class TrustLateClaims extends Combined {
   }
 }
 
-export const combinedMutants: Readonly<Record<string, ShippedMutantKind>> = {
+export const combinedMutants: Readonly<Record<string, MutantKind>> = {
   'keep-name': KeepName,
   'forget-version': ForgetVersion,
   'repeat-barrier': RepeatBarrier,

@@ -2,24 +2,22 @@
  * Planted bugs over the shipped counter: it is right and fast in all else, so that only the moment of the mistake shows
  * them, and only where messages overtake each other or a node dies just then.
  */
-import { type Client, answer } from '../../src/node/interface.ts';
-import { StoredCounter } from '../../src/node/counter.ts';
+import { PerNodeCounter } from '../../src/node/counter.ts';
 import { gTotal } from '../../src/common/crdt/g-counter.ts';
 import { silent } from '../../src/common/runtime/log.ts';
-import type { MutantOptions, ShippedMutantKind } from './plain.ts';
+import type { MutantKind, MutantOptions } from './plain.ts';
 
 /** The shipped counter, as a design to plant bugs in. */
-export class ShippedCounter extends StoredCounter<number> {
+export class ShippedCounter extends PerNodeCounter<number> {
   constructor(options: MutantOptions) {
-    super({ ...options, kind: gTotal, retryMs: 1000, deadlineMs: 4000, log: silent });
+    super({ ...options, arithmetic: gTotal, retryMs: 1000, deadlineMs: 4000, log: silent });
   }
 }
 
 /** Acknowledges before its swap, which it then makes and repeats as it should. */
 class AcknowledgeBeforeSwap extends ShippedCounter {
-  override add(delta: number, client: Client<void>): void {
-    super.add(delta, { resolve: () => {}, reject: () => {} });
-    client.resolve();
+  override async add(delta: number): Promise<void> {
+    super.add(delta).catch(() => {});
   }
 }
 
@@ -27,15 +25,13 @@ class AcknowledgeBeforeSwap extends ShippedCounter {
 class ShareRunningSweep extends ShippedCounter {
   #sweep: Promise<number> | undefined;
 
-  override read(client: Client<number>): void {
-    this.#sweep ??= new Promise<number>((resolve, reject) => super.read({ resolve, reject })).finally(
-      () => (this.#sweep = undefined),
-    );
-    answer(client, this.#sweep);
+  override read(): Promise<number> {
+    this.#sweep ??= super.read().finally(() => (this.#sweep = undefined));
+    return this.#sweep;
   }
 }
 
-export const hastyMutants: Readonly<Record<string, ShippedMutantKind>> = {
+export const hastyMutants: Readonly<Record<string, MutantKind>> = {
   'acknowledge-before-swap': AcknowledgeBeforeSwap,
   'share-running-sweep': ShareRunningSweep,
 };

@@ -1,6 +1,7 @@
 /** Runs one planted bug, or one design to judge, as a node, on stdin and stdout. */
-import { LineWriter, readLines } from '../../src/common/runtime/lines.ts';
+import { LineWriter } from '../../src/common/runtime/lines.ts';
 import { systemClock, systemRandom } from '../../src/common/runtime/system.ts';
+import { runMessageLoop } from '../../src/node/message-loop.ts';
 import { designNodes } from './designs.ts';
 import { mutantNamed } from './node.ts';
 
@@ -12,8 +13,4 @@ const node = createNode({
   random: systemRandom,
   send: (message) => writer.write(JSON.stringify(message)),
 });
-readLines(
-  process.stdin,
-  (line) => node.receive(line),
-  () => process.exit(0),
-);
+void runMessageLoop(node, process.stdin, writer, () => {}).then(() => process.exit(0));

@@ -1,23 +1,13 @@
-import { CombinedCounter } from '../../src/node/combined/combined-counter.ts';
-import { StoredCounter } from '../../src/node/counter.ts';
 import { pnTotal } from '../../src/common/crdt/pn-counter.ts';
-import { counterService } from '../../src/node/options.ts';
 import { KeyValueClient } from '../../src/node/seq-kv-client.ts';
 import type { Message } from '../../src/common/message.ts';
-import { MaelstromNode, type NodeOptions, replyWith } from '../../src/node/message-loop.ts';
+import { MaelstromNode, type NodeOptions } from '../../src/node/message-loop.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { CreateNode } from '../../src/workbench/hosts/host.ts';
-import { withoutPromises } from '../node/counter/promised-counter.ts';
 import { askingMutants } from './asking.ts';
 import { combinedMutants } from './combined.ts';
 import { hastyMutants } from './hasty.ts';
-import {
-  type MutantCounter,
-  type MutantKind,
-  type MutantOptions,
-  plainMutants,
-  type ShippedMutantKind,
-} from './plain.ts';
+import { type MutantCounter, type MutantKind, type MutantOptions, plainMutants } from './plain.ts';
 import { CountEveryReply, MisattributeLateAnswer, OneTotal, retryingMutants } from './retrying.ts';
 
 type Ports = Parameters<CreateNode>[0];
@@ -25,28 +15,19 @@ type Ports = Parameters<CreateNode>[0];
 /** The options of a node whose counter `create` makes. */
 const nodeOptions = (
   ports: Ports,
-  create: (options: MutantOptions) => InstanceType<MutantKind | ShippedMutantKind>,
+  create: (options: MutantOptions) => MutantCounter,
   rpcTimeoutMs = 1000,
 ): NodeOptions => ({
   ...ports,
   log: silent,
   rpcTimeoutMs,
-  start: (cluster) => {
-    const counter = create({ ...ports, ...cluster, store: new KeyValueClient('seq-kv', cluster.call) });
-    const isShipped = counter instanceof StoredCounter || counter instanceof CombinedCounter;
-    const service = counterService(isShipped ? counter : withoutPromises(counter), pnTotal);
-    return {
-      ...service,
-      handlers: new Map([
-        ...service.handlers,
-        ...[...(counter.handlers ?? [])].map(([type, handler]) => [type, replyWith(handler)] as const),
-      ]),
-    };
-  },
+  isDelta: pnTotal.isDelta,
+  createCounter: (cluster) =>
+    create({ ...ports, ...cluster, store: new KeyValueClient('seq-kv', cluster.call) }),
 });
 
 /** A node with the given kind of counter. */
-export function nodeWith(Kind: MutantKind | ShippedMutantKind, rpcTimeoutMs?: number): CreateNode {
+export function nodeWith(Kind: MutantKind, rpcTimeoutMs?: number): CreateNode {
   return (ports) => new MaelstromNode(nodeOptions(ports, (options) => new Kind(options), rpcTimeoutMs));
 }
 

@@ -2,13 +2,10 @@
  * Planted bugs over the plainest counter that is right. Each is a design that has been built and believed in. A workbench
  * that lets one of them pass is not yet a workbench.
  */
-import type { CombinedCounter } from '../../src/node/combined/combined-counter.ts';
-import type { KeyValueStore } from '../../src/node/memory-store.ts';
-import type { StoredCounter } from '../../src/node/counter.ts';
-import type { Cluster, Handler } from '../../src/node/message-loop.ts';
+import type { KeyValueStore } from '../../src/node/seq-kv-client.ts';
+import type { Cluster, Counter } from '../../src/node/message-loop.ts';
 import type { Clock } from '../../src/common/runtime/clock.ts';
 import { type Random, uniqueIntegers } from '../../src/common/runtime/random.ts';
-import type { PromisedCounter } from '../node/counter/promised-counter.ts';
 
 export interface MutantOptions extends Cluster {
   readonly store: KeyValueStore;
@@ -16,18 +13,9 @@ export interface MutantOptions extends Cluster {
   readonly clock: Clock;
 }
 
-/** A counter whose nodes may talk to each other. */
-export interface MutantCounter extends PromisedCounter {
-  /** How it handles requests of other nodes, by type. */
-  readonly handlers?: ReadonlyMap<string, Handler>;
-}
+export type MutantCounter = Counter;
 
 export type MutantKind = new (options: MutantOptions) => MutantCounter;
-
-/** A bug in a counter that is shipped. */
-export type ShippedMutantKind = new (
-  options: MutantOptions,
-) => (CombinedCounter<number> | StoredCounter<number>) & Pick<MutantCounter, 'handlers'>;
 
 /** Right while no message is lost and no node restarts, and slow: nothing is shared or cached. */
 export class PlainCounter implements MutantCounter {

@@ -2,21 +2,21 @@
  * Planted bugs that show only when messages are lost, late or duplicated, or when nodes restart, over a counter that
  * survives all of that.
  */
-import { CounterError } from '../../src/node/interface.ts';
+import { RequestError } from '../../src/node/requests.ts';
 import { type MutantKind, PlainCounter } from './plain.ts';
 
 /** How long a request may take: less than a client waits. */
-export const PATIENCE_MS = 4000;
+export const DEADLINE_MS = 4000;
 
 /** Right under every fault, and slow: one add at a time, and every read reads every key. */
 export class RetryingCounter extends PlainCounter {
   protected total: number | undefined;
 
   override add(delta: number): Promise<void> {
-    const deadlineMs = this.clock.nowMs() + PATIENCE_MS;
+    const deadlineMs = this.clock.nowMs() + DEADLINE_MS;
     const added = this.enqueue(() => {
       if (this.clock.nowMs() < deadlineMs) return this.raise(delta);
-      throw new CounterError('temporarily-unavailable', 'too late');
+      throw new RequestError('temporarily-unavailable', 'too late');
     });
     return this.inTime(added);
   }
@@ -28,7 +28,7 @@ export class RetryingCounter extends PlainCounter {
   /** Gives up before a client does: one that has gone must not be answered. */
   protected inTime<T>(work: Promise<T>): Promise<T> {
     const tooLate = new Promise<never>((_, reject) => {
-      const timer = this.clock.after(PATIENCE_MS, () => reject(new CounterError('timeout', 'too late')));
+      const timer = this.clock.after(DEADLINE_MS, () => reject(new RequestError('timeout', 'too late')));
       work.finally(() => timer.cancel()).catch(() => {});
     });
     return Promise.race([work, tooLate]);
@@ -44,7 +44,7 @@ export class RetryingCounter extends PlainCounter {
         if (found === from + delta) break;
         from = found;
       } catch (error) {
-        if (error instanceof CounterError) throw error;
+        if (error instanceof RequestError) throw error;
         const next = await this.afterTimeout(from);
         if (next === 'give up') return;
         from = next;
@@ -104,7 +104,7 @@ class DropOnTimeout extends RetryingCounter {
 /** Takes silence for "it will never happen", and reports so. */
 class DefiniteErrorOnTimeout extends RetryingCounter {
   protected override async afterTimeout(): Promise<never> {
-    throw new CounterError('abort', 'the store did not answer');
+    throw new RequestError('abort', 'the store did not answer');
   }
 }
 
@@ -172,7 +172,7 @@ export class MisattributeLateAnswer extends RetryingCounter {
 
   protected override async afterTimeout(from: number): Promise<never> {
     this.total = from;
-    throw new CounterError('timeout', 'the store did not answer');
+    throw new RequestError('timeout', 'the store did not answer');
   }
 }
 

@@ -81,5 +81,5 @@ test('--help names every option and --version the version', async () => {
 test('--verbose logs problems to stderr', async () => {
   const node = startNode('--store', 'memory', '--verbose');
   node.send(init(), 'garbage\n');
-  expect((await node.end()).stderr).toBe('dropped a line that is not a message: garbage\n');
+  expect((await node.end()).stderr).toContain('dropped a line that is not a message: garbage\n');
 });

@@ -104,12 +104,14 @@ describe('input', () => {
       '{"src":"c1","dest":"n1","body":{"type":"re\0ad","msg_id":8}}',
       '{"src":"seq-kv","dest":"n1","body":{"type":"write_ok","in_reply_to":1}}',
     ];
-    const lines = await converse(
+    const node = startNode('--store', 'memory');
+    node.send(
       ...garbage.map((line) => `${line}\n`),
       init(),
       ...garbage.flatMap((line, n) => [`${line}\n`, read(n + 2)]),
     );
-    expect(lines).toEqual([initOk, ...garbage.map((_, n) => readOk(n + 2, 0))]);
+    expect((await node.end()).status).toBe(0);
+    expect(node.unread).toEqual([initOk, ...garbage.map((_, n) => readOk(n + 2, 0))]);
   });
 
   test('lines may end in CRLF, and the last one without a newline', async () => {

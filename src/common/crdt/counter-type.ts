@@ -7,7 +7,7 @@
 export interface CounterType<Total> {
   readonly zero: Total;
   /** Whether a client may add this. */
-  isDelta(json: unknown): json is number;
+  readonly isDelta: (json: unknown) => json is number;
   isTotal(json: unknown): json is Total;
   /** `total` with `delta` added, or undefined if a number would pass 2^53 − 1. */
   increment(total: Total, delta: number): Total | undefined;

@@ -8,7 +8,7 @@ import { type Readable, Transform, type TransformCallback, type Writable } from 
 import { afterThisTurn } from './system.ts';
 
 /** Longer lines are dropped: a sender that never ends its line cannot fill the memory. */
-const MAX_LINE_CHARS = 64 * 2 ** 20;
+export const MAX_LINE_CHARS = 64 * 2 ** 20;
 
 /**
  * Output is written in pieces of about this size, or at the end of a turn of the event loop. Two pieces fit into a
@@ -29,19 +29,19 @@ interface LineSource {
  * arrive in any chunks.
  */
 export function readLines(input: Readable, onLine: (line: string) => void, onEnd: () => void): LineSource {
-  const lines = createInterface({
-    input: input.setEncoding('utf8').pipe(new LineGuard()),
-    crlfDelay: Infinity,
-  });
+  const lines = createInterface({ input: guardLines(input), crlfDelay: Infinity });
   lines.on('line', onLine);
   lines.on('close', onEnd);
   return lines;
 }
 
 /**
- * Prepares text for readline, which has no bound, and which also ends lines at U+2028 and U+2029. JSON allows both in
- * strings, so they are escaped here; outside of strings they are invalid JSON either way.
+ * Decodes `input` as UTF-8 and prepares it for `readline`, which has two problems. It buffers lines of any length, so
+ * this cuts lines that are too long. It also ends a line at U+2028 and U+2029, which JSON allows inside strings, so this
+ * replaces them with their JSON escapes.
  */
+export const guardLines = (input: Readable): Readable => input.setEncoding('utf8').pipe(new LineGuard());
+
 class LineGuard extends Transform {
   #unendedChars = 0;
 

@@ -9,11 +9,12 @@
  */
 import type { CounterType } from '../../common/crdt/counter-type.ts';
 import { uniqueIntegers } from '../../common/runtime/random.ts';
-import { answer, type Client, type Counter, CounterError } from '../interface.ts';
+import { type CounterOptions, sumOverflowError, totalOverflowError } from '../counter.ts';
+import type { Counter, Handler } from '../message-loop.ts';
 import { OpenRequests } from '../requests.ts';
-import type { StoredCounterOptions } from '../counter.ts';
+import { type AskCombiner, type Combined, combineHandler } from './combine-request.ts';
 import { type Ask, Combiners } from './combiners.ts';
-import { isRead, mergedClaims, Queue, type Request } from './queue.ts';
+import { isRead, mergedClaims, Queue, type QueueOptions, type Request } from './queue.ts';
 import { SharedTotals } from './shared-totals.ts';
 import { none, type Totals } from './vector.ts';
 
@@ -22,57 +23,55 @@ import { none, type Totals } from './vector.ts';
  */
 const FEW_REQUESTS = 4;
 
-/** A combiner's answer. */
-interface Combined<Total> {
-  /** All totals, if they were asked for. */
-  readonly totals: Totals<Total>;
-  /** Whether the combiner alone changes the vector. If not, reads are cheaper without it. */
-  readonly isAlone: boolean;
-}
-
 /** All nodes must agree on the order of `nodeIds`. */
-export interface CombinedCounterOptions<Total> extends StoredCounterOptions<Total> {
+export interface CombinedCounterOptions<Total>
+  extends CounterOptions<Total>, Pick<QueueOptions, 'isInMemory'> {
   /** Calls `combine` on another node. */
-  readonly ask: (nodeId: string, claims: Totals<Total>, wantsTotals: boolean) => Promise<Combined<Total>>;
+  readonly ask: AskCombiner<Total>;
 }
 
 export class CombinedCounter<Total> implements Counter {
-  readonly #ask: CombinedCounterOptions<Total>['ask'];
-  readonly #kind: CounterType<Total>;
+  readonly handlers: ReadonlyMap<string, Handler>;
+  readonly #ask: AskCombiner<Total>;
+  readonly #arithmetic: CounterType<Total>;
   readonly #incarnation: string;
   readonly #shared: SharedTotals<Total>;
   readonly #combiners: Combiners;
-  readonly #open: OpenRequests<Request<Total>>;
+  readonly #open: OpenRequests;
   /** The requests for the next exchange. */
   readonly #waiting: Queue<Total>;
   /** How many requests are part of an exchange. */
-  #onTheirWay = 0;
+  #inFlight = 0;
   /** The total of this incarnation's adds, sent or not. */
   #total: Total;
 
   constructor(options: CombinedCounterOptions<Total>) {
-    const { kind, store, nodeId, nodeIds, clock, random, deadlineMs } = options;
+    const { arithmetic, nodeId, nodeIds, clock, random, deadlineMs } = options;
+    const handler = combineHandler(arithmetic, (claims, wantsTotals) => this.combine(claims, wantsTotals));
+    this.handlers = new Map([['combine', handler]]);
     this.#ask = options.ask;
-    this.#kind = kind;
-    this.#total = kind.zero;
+    this.#arithmetic = arithmetic;
+    this.#total = arithmetic.zero;
     this.#incarnation = `${nodeId}~${uniqueIntegers(random)().toString(36)}`;
     this.#combiners = new Combiners(nodeId, nodeIds, clock);
-    this.#open = new OpenRequests(clock, deadlineMs, (request) => this.#drop(request));
+    this.#open = new OpenRequests(clock, deadlineMs);
     this.#shared = new SharedTotals({
       ...options,
-      open: this.#open,
       onLateClaims: (claims) => void this.combine(claims, false).catch(() => {}),
       onOvertaken: (requests) => this.#combiners.askAll(this.#asking(requests)),
     });
-    this.#waiting = new Queue({ clock, store, open: this.#open }, () => this.#exchange());
+    this.#waiting = new Queue(options, () => this.#exchange());
   }
 
-  add(delta: number, client: Client<void>): void {
-    answer(client, this.#add(delta));
+  async add(delta: number): Promise<void> {
+    if (delta !== 0) await this.#request(delta, none);
   }
 
-  read(client: Client<number>): void {
-    answer(client, this.#read());
+  async read(): Promise<number> {
+    const totals = await this.#request(0, none);
+    const value = this.#arithmetic.value(totals.values());
+    if (value === undefined) throw sumOverflowError();
+    return value;
   }
 
   /**
@@ -91,21 +90,15 @@ export class CombinedCounter<Total> implements Counter {
     this.#open.close();
   }
 
-  async #add(delta: number): Promise<void> {
-    if (delta !== 0) await this.#request(delta, none);
-  }
-
-  async #read(): Promise<number> {
-    const value = this.#kind.value((await this.#request(0, none)).values());
-    if (value === undefined) throw new CounterError('abort', 'the value passes 2^53 - 1');
-    return value;
-  }
-
-  #request(delta: number, claims: Totals<Total>): Promise<Totals<Total>> {
-    return new Promise((resolve, reject) => {
-      const request: Request<Total> = { ticket: -1, sent: false, delta, claims, client: { resolve, reject } };
-      if (this.#open.admit(request)) this.#waiting.add([request]);
-    });
+  async #request(delta: number, claims: Totals<Total>): Promise<Totals<Total>> {
+    const request: Request<Total> = {
+      delta,
+      claims,
+      isSettled: false,
+      reply: this.#open.open(() => this.#drop(request)),
+    };
+    this.#waiting.add([request]);
+    return await request.reply.promise;
   }
 
   /** Begins an exchange for all waiting requests. Resolves when the next can begin. */
@@ -113,11 +106,11 @@ export class CombinedCounter<Total> implements Counter {
     const { requests } = this.#waiting;
     for (const request of requests) {
       this.#waiting.delete(request);
-      if (request.delta !== 0 && !request.sent) this.#claim(request);
+      if (request.delta !== 0 && !request.reply.mayTakeEffect) this.#claim(request);
     }
-    this.#onTheirWay += requests.length;
-    const exchanged = this.#serve(requests).then(() => (this.#onTheirWay -= requests.length));
-    if (this.#onTheirWay > FEW_REQUESTS) await exchanged;
+    this.#inFlight += requests.length;
+    const exchanged = this.#serve(requests).then(() => (this.#inFlight -= requests.length));
+    if (this.#inFlight > FEW_REQUESTS) await exchanged;
   }
 
   /** Asks a combiner to answer requests, or turns to the store. */
@@ -133,30 +126,29 @@ export class CombinedCounter<Total> implements Counter {
   /** Returns a function that asks another node to answer requests. */
   #asking(requests: readonly Request<Total>[]): Ask {
     return async (nodeId) => {
-      const claims = mergedClaims(this.#kind, requests);
+      const claims = mergedClaims(this.#arithmetic, requests);
       const { totals, isAlone } = await this.#ask(nodeId, claims, requests.some(isRead));
-      for (const request of requests) this.#drop(request);
-      this.#open.resolve(requests, totals);
+      for (const { reply } of requests) reply.resolve(totals);
       return isAlone;
     };
   }
 
   /** Stops working on a request. */
   #drop(request: Request<Total>): void {
+    request.isSettled = true;
     this.#waiting.delete(request);
     this.#shared.delete(request);
   }
 
   /** Adds an add to our total, or refuses it if that would take a number in it past 2^53 − 1. */
   #claim(add: Request<Total>): void {
-    const raised = this.#kind.increment(this.#total, add.delta);
+    const raised = this.#arithmetic.increment(this.#total, add.delta);
     if (raised === undefined) {
-      const reason = `${JSON.stringify(this.#total)} with ${add.delta} passes 2^53 - 1`;
-      this.#open.fail([add], new CounterError('abort', reason));
+      add.reply.reject(totalOverflowError(add.delta));
     } else {
       this.#total = raised;
       add.claims = new Map([[this.#incarnation, raised]]);
-      add.sent = true;
+      add.reply.mayTakeEffect = true;
     }
   }
 }

@@ -22,13 +22,13 @@ export class Combiners {
   readonly #earlier: readonly Combiner[];
 
   constructor(nodeId: string, nodeIds: readonly string[], clock: Clock) {
-    const patience = new Patience();
+    const timeout = new AdaptiveTimeout();
     const index = nodeIds.indexOf(nodeId);
     this.#isCombiner = index < MAX_COMBINERS;
     this.#others = nodeIds
       .slice(0, MAX_COMBINERS)
       .filter((other) => other !== nodeId)
-      .map((other) => new Combiner(other, patience, clock));
+      .map((other) => new Combiner(other, timeout, clock));
     this.#earlier = this.#others.slice(0, index);
   }
 
@@ -64,16 +64,16 @@ export class Combiners {
 
 class Combiner {
   readonly #nodeId: string;
-  readonly #patience: Patience;
+  readonly #timeout: AdaptiveTimeout;
   readonly #clock: Clock;
   #isAlone = true;
   #isSilent = false;
   /** When a silent combiner is asked again, beside another one. */
   #dueMs = 0;
 
-  constructor(nodeId: string, patience: Patience, clock: Clock) {
+  constructor(nodeId: string, timeout: AdaptiveTimeout, clock: Clock) {
     this.#nodeId = nodeId;
-    this.#patience = patience;
+    this.#timeout = timeout;
     this.#clock = clock;
   }
 
@@ -99,7 +99,7 @@ class Combiner {
   /** Resolves with whether there is an answer in time. */
   ask(ask: Ask): Promise<boolean> {
     const startedMs = this.#clock.nowMs();
-    const patienceMs = this.#patience.ms;
+    const timeoutMs = this.#timeout.ms;
     this.#dueMs = Infinity;
     return new Promise((resolve) => {
       let isInTime = true;
@@ -110,37 +110,37 @@ class Combiner {
         this.#dueMs = this.#clock.nowMs() + SILENCE_MS;
         resolve(false);
       };
-      const timer = this.#clock.after(patienceMs, miss);
+      const timer = this.#clock.after(timeoutMs, miss);
       ask(this.#nodeId).then((isAlone) => {
         timer.cancel();
         isInTime = false;
         this.#isSilent = false;
         this.#isAlone = isAlone;
         // An answer that took very long, because its node was paused, says little of the next.
-        this.#patience.measure(Math.min(this.#clock.nowMs() - startedMs, 2 * patienceMs));
+        this.#timeout.measure(Math.min(this.#clock.nowMs() - startedMs, 2 * timeoutMs));
         resolve(true);
       }, miss);
     });
   }
 }
 
-/** The patience before the first answer. */
-const FIRST_MS = 500;
-const LEAST_MS = 20;
+/** The timeout before the first answer. */
+const FIRST_TIMEOUT_MS = 500;
+const MIN_TIMEOUT_MS = 20;
 /** Clients wait for a few seconds at most, and the store needs some of that time. */
-const MOST_MS = 600;
+const MAX_TIMEOUT_MS = 600;
 
 /**
  * Learns how long to wait for an answer: a little longer than usual, as TCP waits for acknowledgements (RFC 6298).
  */
-class Patience {
+class AdaptiveTimeout {
   #meanMs: number | undefined;
   /** How far answers stray from the mean. */
   #deviationMs = 0;
 
   get ms(): number {
-    if (this.#meanMs === undefined) return FIRST_MS;
-    return Math.min(MOST_MS, Math.max(LEAST_MS, this.#meanMs + 4 * this.#deviationMs));
+    if (this.#meanMs === undefined) return FIRST_TIMEOUT_MS;
+    return Math.min(MAX_TIMEOUT_MS, Math.max(MIN_TIMEOUT_MS, this.#meanMs + 4 * this.#deviationMs));
   }
 
   measure(answerMs: number): void {

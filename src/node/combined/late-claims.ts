@@ -7,7 +7,7 @@
  */
 import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
-import type { KeyValueStore } from '../memory-store.ts';
+import type { KeyValueStore } from '../seq-kv-client.ts';
 import { decodeTotals, encodeTotals, includes, none, type Totals } from './vector.ts';
 
 const KEY = 'late-claims';
@@ -20,7 +20,7 @@ const READ_SWAPS = 10;
 const READ_MS = 500;
 
 export interface LateClaimsOptions<Total> {
-  readonly kind: CounterType<Total>;
+  readonly arithmetic: CounterType<Total>;
   readonly store: KeyValueStore;
   readonly clock: Clock;
   /** Called with claims that others have left. */
@@ -67,20 +67,20 @@ export class LateClaims<Total> {
   }
 
   async #readClaims(): Promise<void> {
-    const { kind, store, onLateClaims } = this.#options;
-    const claims = decodeTotals(kind, await store.read(KEY));
-    if (claims === undefined || includes(kind, this.#found, claims)) return;
+    const { arithmetic, store, onLateClaims } = this.#options;
+    const claims = decodeTotals(arithmetic, await store.read(KEY));
+    if (claims === undefined || includes(arithmetic, this.#found, claims)) return;
     this.#found = claims;
     onLateClaims(claims);
   }
 
   async #leave(claims: Totals<Total>): Promise<void> {
-    const { kind, store } = this.#options;
+    const { arithmetic, store } = this.#options;
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const left = await store.read(KEY);
-      const before = decodeTotals(kind, left) ?? none;
-      if (includes(kind, before, claims)) return;
-      const totals = mergeTotals(kind, before, claims);
+      const before = decodeTotals(arithmetic, left) ?? none;
+      if (includes(arithmetic, before, claims)) return;
+      const totals = mergeTotals(arithmetic, before, claims);
       const outcome = await store.compareAndSwap(KEY, left, encodeTotals(totals), left === undefined);
       if (outcome === 'ok') return;
     }

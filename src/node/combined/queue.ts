@@ -1,43 +1,35 @@
-/**
- * Queues requests and serves them in rounds until they are answered.
- *
- * Requests that arrive during a round are part of the next.
- */
+/** Queues the requests of the combined counter, and serves them in rounds. Requests that arrive during a round share the next. */
 import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
-import type { Clock } from '../../common/runtime/clock.ts';
-import { type Client, CounterError } from '../interface.ts';
-import type { KeyValueStore } from '../memory-store.ts';
-import type { OpenRequest, OpenRequests } from '../requests.ts';
-import { Abandoned } from '../retry.ts';
-import { Rounds } from './rounds.ts';
+import { type Clock, pause } from '../../common/runtime/clock.ts';
+import type { OpenRequest } from '../requests.ts';
 import { none, type Totals } from './vector.ts';
 
-export interface QueueOptions<Total> {
+/** The pause between two rounds, as a fraction of the duration of the previous round. */
+const GATHER_SHARE = 1 / 16;
+/** The longest pause between two rounds. */
+export const MAX_GATHER_MS = 10;
+
+export interface QueueOptions {
   readonly clock: Clock;
-  readonly store: KeyValueStore;
-  /** The requests that have not been answered yet. */
-  readonly open: OpenRequests<Request<Total>>;
+  /** Whether the store is in this process's memory. Rounds then take no time, so the queue never pauses between them. */
+  readonly isInMemory?: boolean;
 }
 
 export class Queue<Total> {
-  readonly #open: OpenRequests<Request<Total>>;
+  readonly #options: QueueOptions;
   readonly #serve: () => Promise<void>;
-  readonly #rounds: Rounds;
   readonly #waiting = new Set<Request<Total>>();
+  #isRunning = false;
 
-  /** `serve` makes one attempt to answer requests. Requests that it does not remove wait for the next. */
-  constructor({ clock, store, open }: QueueOptions<Total>, serve: () => Promise<void>) {
-    this.#open = open;
+  /**
+   * `serve` runs one round. Requests that are still in the queue afterwards wait for the next round. If `serve`
+   * rejects, all requests in the queue fail with its error.
+   */
+  constructor(options: QueueOptions, serve: () => Promise<void>) {
+    this.#options = options;
     this.#serve = serve;
-    this.#rounds = new Rounds({
-      clock,
-      isNeeded: this.isWaiting,
-      serve: () => this.#attempt(),
-      areImmediate: store.isImmediate === true,
-    });
   }
 
-  /** Whether any request waits. */
   readonly isWaiting = (): boolean => this.#waiting.size > 0;
 
   /** The waiting requests, in order of arrival. */
@@ -46,34 +38,42 @@ export class Queue<Total> {
   }
 
   add(requests: readonly Request<Total>[]): void {
-    for (const request of requests) if (this.#open.has(request)) this.#waiting.add(request);
-    this.#rounds.wake();
+    for (const request of requests) if (!request.isSettled) this.#waiting.add(request);
+    if (!this.#isRunning) void this.#run();
   }
 
   delete(request: Request<Total>): void {
     this.#waiting.delete(request);
   }
 
-  async #attempt(): Promise<void> {
-    try {
-      await this.#serve();
-    } catch (error) {
-      if (error instanceof Abandoned) return;
-      if (!(error instanceof CounterError)) throw error;
-      this.#open.fail(this.requests, error);
-      this.#waiting.clear();
+  async #run(): Promise<void> {
+    const { clock, isInMemory = false } = this.#options;
+    this.#isRunning = true;
+    while (this.isWaiting()) {
+      const startedMs = clock.nowMs();
+      try {
+        await this.#serve();
+      } catch (error) {
+        for (const { reply } of this.requests) reply.reject(error);
+      }
+      // The clients that this round has answered are about to send new requests. Without a short pause, those requests
+      // would just miss the next round and have to wait for all of it.
+      const gatherMs = Math.min((clock.nowMs() - startedMs) * GATHER_SHARE, MAX_GATHER_MS);
+      if (!isInMemory && gatherMs >= 1 && this.isWaiting()) await pause(clock, gatherMs);
     }
+    this.#isRunning = false;
   }
 }
 
 /** A request to the combined counter: an add, a read, or claims that another node wants stored. */
-export interface Request<Total> extends OpenRequest {
+export interface Request<Total> {
   /** The amount of an add; 0 for other requests. */
   readonly delta: number;
   /** The claims to store: none for a read, and for an add the node's total with it, once it is sent. */
   claims: Totals<Total>;
   /** A read gets all totals. For other requests, any value will do. */
-  readonly client: Client<Totals<Total>>;
+  readonly reply: OpenRequest<Totals<Total>>;
+  isSettled: boolean;
 }
 
 export const isRead = ({ delta, claims }: Pick<Request<unknown>, 'claims' | 'delta'>): boolean =>
@@ -81,11 +81,11 @@ export const isRead = ({ delta, claims }: Pick<Request<unknown>, 'claims' | 'del
 
 /** Returns the claims of all requests. */
 export const mergedClaims = <Total>(
-  kind: CounterType<Total>,
+  arithmetic: CounterType<Total>,
   requests: readonly Request<Total>[],
 ): Totals<Total> =>
   mergeTotals(
-    kind,
+    arithmetic,
     none,
     requests.flatMap(({ claims }) => [...claims]),
   );

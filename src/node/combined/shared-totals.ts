@@ -10,7 +10,7 @@ import { SharedVector, type SharedVectorOptions } from './shared-vector.ts';
 import { includes } from './vector.ts';
 
 interface SharedTotalsOptions<Total>
-  extends SharedVectorOptions<Total>, QueueOptions<Total>, LateClaimsOptions<Total> {
+  extends SharedVectorOptions<Total>, QueueOptions, LateClaimsOptions<Total> {
   /** Called when two swaps in a row have been refused. This node leaves the vector to others until it resolves. */
   readonly onOvertaken: (requests: readonly Request<Total>[]) => Promise<void>;
 }
@@ -56,11 +56,11 @@ export class SharedTotals<Total> {
 
   /** Tries to answer all waiting requests with one swap. */
   async #swap(): Promise<void> {
-    const { kind, onOvertaken } = this.#options;
+    const { arithmetic, onOvertaken } = this.#options;
     const { isWaiting } = this.#swapping;
     const { version, totals } = this.#vector.latest;
     const isStored = (request: Request<Total>): boolean =>
-      !isRead(request) && includes(kind, totals, request.claims);
+      !isRead(request) && includes(arithmetic, totals, request.claims);
     this.#answer(this.#swapping.requests.filter(isStored));
     const { requests } = this.#swapping;
     if (requests.length === 0) {
@@ -68,7 +68,7 @@ export class SharedTotals<Total> {
       this.#lateClaims.stored();
       return;
     }
-    const claims = mergedClaims(kind, requests);
+    const claims = mergedClaims(arithmetic, requests);
     if (await this.#vector.swap(claims, isWaiting)) {
       this.#isAlone = this.#refusals === 0;
       this.#refusals = 0;
@@ -101,7 +101,6 @@ export class SharedTotals<Total> {
   }
 
   #answer(requests: readonly Request<Total>[]): void {
-    for (const request of requests) this.delete(request);
-    this.#options.open.resolve(requests, this.#vector.latest.totals);
+    for (const { reply } of requests) reply.resolve(this.#vector.latest.totals);
   }
 }

@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { CombinedCounter } from '../../../src/node/combined/combined-counter.ts';
-import { CounterError } from '../../../src/node/interface.ts';
-import type { KeyValueStore } from '../../../src/node/memory-store.ts';
-import { MAX_GATHER_MS } from '../../../src/node/combined/rounds.ts';
+import { RequestError } from '../../../src/node/requests.ts';
+import type { KeyValueStore } from '../../../src/node/seq-kv-client.ts';
+import { MAX_GATHER_MS } from '../../../src/node/combined/queue.ts';
 import { gTotal } from '../../../src/common/crdt/g-counter.ts';
 import { isObject } from '../../../src/common/runtime/json.ts';
 import { silent } from '../../../src/common/runtime/log.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { DistantStore } from '../counter/distant-store.ts';
-import { promised, type PromisedCounter } from '../counter/promised-counter.ts';
+import type { Counter } from '../../../src/node/message-loop.ts';
 
 const DEADLINE_MS = 4000;
 const ROUND_TRIP_MS = 50;
@@ -38,7 +38,7 @@ function setUp(nodeIds = ['n0', 'n1', 'n2']) {
   };
   const start = (nodeId: string): CombinedCounter<number> =>
     new CombinedCounter({
-      kind: gTotal,
+      arithmetic: gTotal,
       store: storeOf(nodeId),
       nodeId,
       nodeIds,
@@ -73,14 +73,14 @@ function setUp(nodeIds = ['n0', 'n1', 'n2']) {
     extraMs,
     pass,
     requestsDuring,
-    first: promised(counterOf('n0')),
-    second: promised(counterOf('n1')),
-    third: promised(counterOf('n2')),
-    others: nodeIds.slice(3).map((nodeId) => promised(counterOf(nodeId))),
+    first: counterOf('n0'),
+    second: counterOf('n1'),
+    third: counterOf('n2'),
+    others: nodeIds.slice(3).map((nodeId) => counterOf(nodeId)),
     restart: (nodeId: string) => {
       const counter = start(nodeId);
       counters.set(nodeId, counter);
-      return promised(counter);
+      return counter;
     },
   };
 }
@@ -88,7 +88,7 @@ function setUp(nodeIds = ['n0', 'n1', 'n2']) {
 const errorKind = (promise: Promise<unknown>): Promise<unknown> =>
   promise.then(
     () => 'no error',
-    (error: unknown) => (error instanceof CounterError ? error.kind : error),
+    (error: unknown) => (error instanceof RequestError ? error.kind : error),
   );
 
 describe('cost', () => {
@@ -172,7 +172,7 @@ describe('without a combiner', () => {
 
 describe('while a node swaps without a pause', () => {
   const keepBusy = (
-    first: PromisedCounter,
+    first: Counter,
     clients: number,
     rest = (): Promise<void> => Promise.resolve(),
   ): Promise<unknown> => {

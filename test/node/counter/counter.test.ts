@@ -1,14 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { CounterError } from '../../../src/node/interface.ts';
 import { MemoryKeyValueStore } from '../../../src/node/memory-store.ts';
-import { MAX_OPEN_REQUESTS } from '../../../src/node/requests.ts';
-import { StoredCounter } from '../../../src/node/counter.ts';
+import { MAX_OPEN_REQUESTS, RequestError } from '../../../src/node/requests.ts';
+import { PerNodeCounter } from '../../../src/node/counter.ts';
 import { gTotal } from '../../../src/common/crdt/g-counter.ts';
 import { silent } from '../../../src/common/runtime/log.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { DistantStore, ROUND_TRIP_MS } from './distant-store.ts';
-import { promised, type PromisedCounter } from './promised-counter.ts';
+import type { Counter } from '../../../src/node/message-loop.ts';
 
 const RETRY_MS = 300;
 const DEADLINE_MS = 1000;
@@ -16,20 +15,18 @@ const DEADLINE_MS = 1000;
 function setUp(nodeIds = ['n0', 'n1', 'n2']) {
   const clock = new VirtualClock();
   const store = new DistantStore(clock);
-  const counterOf = (nodeId: string): PromisedCounter =>
-    promised(
-      new StoredCounter({
-        kind: gTotal,
-        store,
-        nodeId,
-        nodeIds,
-        deadlineMs: DEADLINE_MS,
-        retryMs: RETRY_MS,
-        clock,
-        random: streams(1)(nodeId),
-        log: silent,
-      }),
-    );
+  const counterOf = (nodeId: string): Counter =>
+    new PerNodeCounter({
+      arithmetic: gTotal,
+      store,
+      nodeId,
+      nodeIds,
+      deadlineMs: DEADLINE_MS,
+      retryMs: RETRY_MS,
+      clock,
+      random: streams(1)(nodeId),
+      log: silent,
+    });
   /** Runs `work` and resolves with the requests that the store got meanwhile. */
   const requestsDuring = async (work: () => Promise<unknown>): Promise<string[]> => {
     store.requests.length = 0;
@@ -50,7 +47,7 @@ function setUp(nodeIds = ['n0', 'n1', 'n2']) {
 const errorKind = (promise: Promise<unknown>): Promise<unknown> =>
   promise.then(
     () => 'no error',
-    (error: unknown) => (error instanceof CounterError ? error.kind : error),
+    (error: unknown) => (error instanceof RequestError ? error.kind : error),
   );
 
 describe('cost', () => {
@@ -115,20 +112,18 @@ describe('cost', () => {
 
   test('over a store in memory, no request waits for others, however slow the machine is', async () => {
     let nowMs = 0;
-    const counter = promised(
-      new StoredCounter({
-        kind: gTotal,
-        store: new MemoryKeyValueStore(),
-        nodeId: 'n0',
-        nodeIds: ['n0'],
-        deadlineMs: DEADLINE_MS,
-        retryMs: RETRY_MS,
-        // No timer ever fires.
-        clock: { nowMs: () => (nowMs += 100), after: () => ({ cancel: () => {} }) },
-        random: streams(1)('n0'),
-        log: silent,
-      }),
-    );
+    const counter = new PerNodeCounter({
+      arithmetic: gTotal,
+      store: new MemoryKeyValueStore(),
+      nodeId: 'n0',
+      nodeIds: ['n0'],
+      deadlineMs: DEADLINE_MS,
+      retryMs: RETRY_MS,
+      // No timer ever fires.
+      clock: { nowMs: () => (nowMs += 100), after: () => ({ cancel: () => {} }) },
+      random: streams(1)('n0'),
+      log: silent,
+    });
     await Promise.all([counter.add(1), counter.add(2), counter.add(3)]);
     expect(await counter.read()).toBe(6);
   });
@@ -264,6 +259,32 @@ describe('deadlines', () => {
     ]);
   });
 
+  test('each request has its own full deadline, even if it shares a write with older requests', async () => {
+    const { clock, store, counter, pass } = setUp();
+    store.behave = () => 'deaf';
+    const durations: Promise<number>[] = [];
+    for (let i = 0; i < 4; i++) {
+      const startedMs = clock.nowMs();
+      for (const request of [counter.add(1), counter.read()]) {
+        durations.push(errorKind(request).then(() => clock.nowMs() - startedMs));
+      }
+      await pass(DEADLINE_MS / 5);
+    }
+    expect(await clock.run(Promise.all(durations))).toEqual(durations.map(() => DEADLINE_MS));
+  });
+
+  test('an add that has failed definitely is left out of the swap that it was waiting for', async () => {
+    const { clock, store, counter, other, pass } = setUp();
+    store.behave = () => 'deaf';
+    const early = errorKind(counter.add(100));
+    await pass(0.9 * DEADLINE_MS);
+    const late = counter.add(1);
+    expect(await clock.run(early)).toBe('temporarily-unavailable');
+    store.behave = () => 'answer';
+    await clock.run(late);
+    expect(await clock.run(other.read())).toBe(1);
+  });
+
   test('no request goes to the store once no client is waiting', async () => {
     const { clock, store, counter, pass } = setUp();
     store.behave = () => 'deaf';
@@ -336,6 +357,20 @@ describe('bounds', () => {
     const startedMs = clock.nowMs();
     expect(await clock.run(errorKind(counter.add(1)))).toBe('temporarily-unavailable');
     expect(clock.nowMs()).toBe(startedMs);
+  });
+
+  test('at most 16 groups of reads fetch totals at once, and the others follow', async () => {
+    const { clock, store, counter, pass } = setUp(['n0']);
+    store.roundTripMs = 2;
+    store.behave = (request) => (request.startsWith('read') ? 'deaf' : 'answer');
+    const reads: Promise<number>[] = [];
+    for (let i = 0; i < 20; i++) {
+      reads.push(counter.read());
+      await pass(5);
+    }
+    expect(store.requests.filter((request) => request.startsWith('read'))).toHaveLength(16);
+    store.behave = () => 'answer';
+    expect(await clock.run(Promise.all(reads))).toEqual(reads.map(() => 0));
   });
 
   test('a total that falls is an error, not a wrong number', async () => {

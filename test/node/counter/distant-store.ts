@@ -1,4 +1,5 @@
-import { type KeyValueStore, MemoryKeyValueStore, type SwapOutcome } from '../../../src/node/memory-store.ts';
+import { MemoryKeyValueStore } from '../../../src/node/memory-store.ts';
+import type { KeyValueStore, SwapOutcome } from '../../../src/node/seq-kv-client.ts';
 import type { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 
 export const ROUND_TRIP_MS = 100;

@@ -1,12 +1,13 @@
 /** What the counter needs of a key-value store, checked for every implementation; and the requests of KeyValueClient. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type KeyValueStore, MemoryKeyValueStore } from '../../../src/node/memory-store.ts';
-import { KeyValueClient, type ReplyBody, type RequestBody } from '../../../src/node/seq-kv-client.ts';
+import { MemoryKeyValueStore } from '../../../src/node/memory-store.ts';
+import type { Body, OutgoingBody } from '../../../src/common/message.ts';
+import { KeyValueClient, type KeyValueStore } from '../../../src/node/seq-kv-client.ts';
 import { LinearizableKv, SequentialKv, type Service } from '../../../src/workbench/run/services.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 
-const overTheWire = (body: ReplyBody): ReplyBody => JSON.parse(JSON.stringify(body));
+const overTheWire = (body: Body): Body => JSON.parse(JSON.stringify(body));
 
 /** The only client of `service`, which so sees everything that it wrote, even through seq-kv. */
 function onlyClientOf(service: Service): KeyValueStore {
@@ -132,8 +133,8 @@ describe.each(Object.entries(stores))('%s', (_, create) => {
 });
 
 /** A store whose requests are recorded and get `reply`. */
-function replying(reply: ReplyBody) {
-  const requests: [service: string, body: RequestBody][] = [];
+function replying(reply: Body) {
+  const requests: [service: string, body: OutgoingBody][] = [];
   const store = new KeyValueClient('seq-kv', async (service, body) => {
     requests.push([service, body]);
     return reply;

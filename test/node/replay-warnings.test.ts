@@ -1,0 +1,117 @@
+/** What the real binary says on stderr about a file that is piped into it. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { add, addOk, init, initOk, read, readOk, startNode } from '../support/process/node-process.ts';
+
+const messages = [init(), add(2, 5), read(3)];
+const lines = messages.map((message) => JSON.stringify(message));
+const [initLine = '', addLine = '', readLine = ''] = lines;
+const plain = `${lines.join('\n')}\n`;
+
+async function replay(input: string | Buffer, args = ['--store', 'memory']) {
+  const node = startNode(...args);
+  node.child.stdin?.write(input);
+  const { status, stderr } = await node.end();
+  expect(status).toBe(0);
+  return { replies: node.unread, warnings: stderr.split('\n').slice(0, -1) };
+}
+
+test.each([
+  ['a byte order mark', `\ufeff${plain}`],
+  ['CRLF', plain.replaceAll('\n', '\r\n')],
+  ['no newline at its end', plain.trimEnd()],
+  ['comments and blank lines', `# a comment\n\n${lines.join('\n  \n  # another\n')}\n`],
+])('a file with %s is replayed without a warning', async (_, input) => {
+  expect(await replay(input)).toEqual({ replies: [initOk, addOk(2), readOk(3, 5)], warnings: [] });
+});
+
+describe('a line that is not a message', () => {
+  test.each([
+    ['a missing comma', addLine.replace(',', ' '), /invalid JSON: /],
+    ['a missing quote', addLine.replace('"add"', '"add'), /invalid JSON: (?!a bracket)/],
+    ['a missing brace', addLine.slice(0, -1), /a bracket is still open/],
+    ['two messages', addLine + addLine, /invalid JSON: /],
+    ['a timestamp before it', `2026-01-02 03:04:05 Received ${addLine}`, /log prefix/],
+    ['a level in brackets before it', `[INFO] ${addLine}`, /log prefix/],
+    ['only a body', '{"type":"add","delta":5}', /needs the strings "src" and "dest"/],
+    ['a number', '17', /this JSON is not a message/],
+    ['terminal escapes', '\u001b[31mred', /^\P{Cc}*$/u],
+  ])('is reported with its number and the cause: %s', async (_, line, cause) => {
+    const { replies, warnings } = await replay(`${initLine}\r\n\r\n${line}\r\n${readLine}`);
+    expect(replies).toEqual([initOk, readOk(3, 0)]);
+    expect(warnings).toEqual([expect.stringMatching(/^g-counter: ignored line 3: /)]);
+    expect(warnings[0]).toMatch(cause);
+  });
+
+  test('does not hide a later one by leaving a bracket open', async () => {
+    const { warnings } = await replay(`{\n${initLine}\noops\n`);
+    expect(warnings).toEqual([expect.stringContaining('line 1: '), expect.stringContaining('line 3: ')]);
+  });
+
+  test('is only counted after the first five', async () => {
+    const { replies, warnings } = await replay(`${'oops\n'.repeat(100_000)}${plain}`);
+    expect(replies).toEqual([initOk, addOk(2), readOk(3, 5)]);
+    expect(warnings).toHaveLength(6);
+    expect(warnings.at(-1)).toContain('ignored 100000 lines in total');
+  });
+
+  test('does not stop the node if nobody reads stderr', async () => {
+    const node = startNode('--store', 'memory');
+    node.child.stderr?.destroy();
+    node.send('oops\n', ...messages);
+    expect((await node.end()).status).toBe(0);
+    expect(node.unread).toEqual([initOk, addOk(2), readOk(3, 5)]);
+  });
+});
+
+test('pretty-printed messages get one warning each, at their first line', async () => {
+  const pretty = messages.map((message) => JSON.stringify(message, undefined, 2)).join('\n');
+  const firstLines = pretty.split('\n').flatMap((line, index) => (line === '{' ? [index + 1] : []));
+  expect((await replay(pretty)).warnings).toEqual([
+    ...firstLines.map((number) => expect.stringMatching(`line ${number}: .*must be on one line`)),
+    expect.stringContaining(`ignored ${pretty.split('\n').length} lines in total`),
+  ]);
+});
+
+test.each([
+  ['on one line', JSON.stringify(messages)],
+  ['with a message on each line', `[\n${lines.join(',\n')}\n]\n`],
+  ['pretty-printed', JSON.stringify(messages, undefined, 2)],
+])('a JSON array is named as the cause: %s', async (_, input) => {
+  const { warnings } = await replay(input);
+  expect(warnings[0]).toMatch(/line 1: .*JSON array/);
+  expect(warnings.filter((warning) => !/JSON array|in total/.test(warning))).toEqual([]);
+});
+
+test.each([
+  ['little-endian', Buffer.from(`\ufeff${plain}`, 'utf16le')],
+  ['little-endian with CRLF', Buffer.from(`\ufeff${plain.replaceAll('\n', '\r\n')}`, 'utf16le')],
+  ['big-endian', Buffer.from(`\ufeff${plain}`, 'utf16le').swap16()],
+  ['without a byte order mark', Buffer.from(plain, 'utf16le')],
+])('UTF-16 is named once as the cause: %s', async (_, input) => {
+  expect((await replay(input)).warnings).toEqual([
+    expect.stringMatching(/line 1: the input is UTF-16/),
+    expect.stringContaining('ignored 3 lines in total'),
+  ]);
+});
+
+describe('at the end of stdin', () => {
+  test.each([
+    [[], 'seq-kv'],
+    [['--store', 'lin-kv'], 'lin-kv'],
+    [['--counter', 'combined'], 'seq-kv'],
+  ])('with %j, one line says that %s never answered, and what to use instead', async (args, store) => {
+    expect((await replay(plain, args)).warnings).toEqual([
+      expect.stringMatching(`${store} never answered.*--store memory.*g-counter-workbench replay`),
+    ]);
+  });
+
+  test("recorded replies of the store are no answer, because they do not have this process's ids", async () => {
+    const { warnings } = await replay(readFileSync('test/fixtures/restart.jsonl'), []);
+    expect(warnings).toEqual([expect.stringContaining('seq-kv never answered')]);
+  });
+
+  test('nothing is said about a store that was never asked', async () => {
+    expect(await replay(`${initLine}\n`, [])).toEqual({ replies: [initOk], warnings: [] });
+  });
+});
