@@ -1,8 +1,8 @@
 /**
- * Lists Maelstrom's error codes ("Errors" in its protocol documentation).
+ * Maelstrom's error codes, from the section "Errors" of its protocol documentation.
  *
- * After a definite error, the operation has not happened and never will; after any other, it may have. Codes from
- * 1000 on are for applications, and indefinite.
+ * After a definite error, the operation has not happened and never will. After any other error, it may have happened.
+ * Codes of 1000 and above are defined by applications, and count as indefinite.
  */
 export const errorCodes = {
   timeout: { code: 0, definite: false },

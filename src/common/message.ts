@@ -1,8 +1,8 @@
 /**
  * Declares the messages of Maelstrom's protocol, and decodes them.
  *
- * Nothing else decodes them. A decoded message has a source, a destination and a body that is an object; each handler
- * checks the fields that it reads.
+ * Decoding only checks that a message has a source, a destination, and a body that is an object. Each handler checks
+ * the fields of the body that it uses.
  */
 import { isObject, parseJson } from './runtime/json.ts';
 
@@ -13,7 +13,10 @@ export interface Message {
   readonly body: Body;
 }
 
-/** `type` says what it is, `msg_id` asks for a reply, `in_reply_to` makes it one. The other fields depend on the type. */
+/**
+ * The body of a message. `type` names the kind of message. A request that expects a reply has a `msg_id`, which the
+ * reply repeats as `in_reply_to`. The other fields depend on the type.
+ */
 export type Body = Readonly<Record<string, unknown>>;
 
 /** The body of a message that is about to be sent. */
@@ -43,5 +46,5 @@ function isMessage(json: unknown): json is Message {
   );
 }
 
-/** Whether this can identify a request: any safe integer, 0 included. */
+/** Whether a value is valid as `msg_id` or `in_reply_to`. Any safe integer is, including 0. */
 export const isMessageId = (json: unknown): json is number => Number.isSafeInteger(json);

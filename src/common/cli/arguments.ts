@@ -1,7 +1,8 @@
 /**
  * Parses the values of flags and environment variables.
  *
- * Every mistake is a UsageError. `name` is the flag or variable that messages show.
+ * An invalid value causes a UsageError. In every function, `name` is the flag or variable that the error message
+ * mentions.
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { parseAuthority } from '../runtime/authority.ts';
@@ -27,7 +28,9 @@ export function reportsUsage(program: string, error: unknown): boolean {
 export const notOf = (kind: string, text: string, name: string): UsageError =>
   new UsageError(`${name} takes ${kind}, not '${printable(text)}'`);
 
-/** A text for people, on one line whatever is in it. */
+/**
+ * Escapes control characters such as newlines, so that text from a user can be printed within one line of a message.
+ */
 export const printable = (text: string): string =>
   text.replace(/(?!\t)\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1));
 
@@ -39,7 +42,9 @@ export interface NumberRange {
   readonly fraction?: boolean;
 }
 
-/** The default upper limit. As milliseconds or seconds, timers can handle it. */
+/**
+ * The maximum of a numeric flag that declares none. A timer can handle this many milliseconds, or this many seconds.
+ */
 const MOST = 1_000_000;
 
 export function numberFrom(text: string, name: string, range: NumberRange): number {
@@ -72,7 +77,7 @@ export const listFrom = (list: string): string[] =>
     .map((element) => element.trim())
     .filter((element) => element !== '');
 
-/** Returns the lines of a text that are not blank, trimmed; one blank line if there are none. */
+/** Returns the trimmed, non-blank lines of a text. If the whole text is blank, returns `['']`. */
 export const linesOf = (text: string): string[] => text.trim().split(/\s*\n\s*/);
 
 /** Parses a comma-separated selection of `choices`; the word `all` selects all of them. */
@@ -87,7 +92,7 @@ export function choicesFrom<Choice extends string>(
 
 /** Parses a host name. Returns it in the normalized form in which `Host` headers are compared. */
 export function hostNameFrom(text: string, name: string): string {
-  // RFC 3986 permits semicolons, but with one, this is a list.
+  // RFC 3986 permits a semicolon in a host name, but a user who writes one almost certainly meant a list of names.
   const authority = text.includes(';') ? undefined : parseAuthority(text);
   if (authority !== undefined && authority.host !== '' && authority.port === undefined) return authority.host;
   throw notOf('names such as count.example.org', text, name);
@@ -95,9 +100,9 @@ export function hostNameFrom(text: string, name: string): string {
 
 const MAX_FILE_BYTES = 2 ** 20;
 
-/** A file that a flag or variable names. Each call reads it again, because it can change. */
+/** A file whose path comes from a flag or an environment variable. It is not cached, because its content can change. */
 export class NamedFile {
-  /** The flag or variable. */
+  /** The name of the flag or environment variable that gave the path. */
   readonly name: string;
   readonly #path: string;
 
@@ -106,7 +111,7 @@ export class NamedFile {
     this.name = name;
   }
 
-  /** The file in messages: `--tls-key server.key`. */
+  /** How error messages refer to this file, for example `--tls-key server.key`. */
   get place(): string {
     return `${this.name} ${this.#path}`;
   }
@@ -121,14 +126,14 @@ export class NamedFile {
     }
   }
 
-  /** Returns the trimmed text. Throws a UsageError also if it is empty. */
+  /** Returns the file's text, trimmed. Throws a UsageError if the file is empty, unreadable, too long, or not text. */
   content(): string {
     const content = this.text().trim();
     if (content === '') throw new UsageError(`${this.place} is empty`);
     return content;
   }
 
-  /** Works for pipes too, whose length is unknown. */
+  /** Reads up to the size limit without asking for the file's size first, so that the path may also be a pipe. */
   #bytes(): Buffer {
     const bytes = Buffer.alloc(MAX_FILE_BYTES + 1);
     const file = openSync(this.#path, 'r');
@@ -145,7 +150,7 @@ export class NamedFile {
   }
 }
 
-/** Splits arguments at `--`: the node gets those after it. */
+/** Splits a command line at `--` into the workbench's own arguments and the arguments for the node under test. */
 export function splitNodeArguments(args: string[]): { own: string[]; forNode: string[] } {
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   return { own: args.slice(0, end), forNode: args.slice(end + 1) };

@@ -1,8 +1,9 @@
 /**
- * Checks how a setting writes the name of a data directory.
+ * Detects a data directory path that contains unexpanded shell syntax.
  *
- * Without a shell, as from a file of variables, `~/data` and `"/srv/data"` are directories of these very names. A new one is
- * refused. One that exists holds somebody's counters, so it is used, and the warning says how to move it.
+ * When a path does not pass through a shell, for example in an env file, `~/data` and `"/srv/data"` are taken
+ * literally, with the tilde and the quotes. We refuse to create such a directory. If it already exists, it may hold
+ * counters, so we use it and log a warning that explains how to move it.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -12,7 +13,7 @@ import { printable, UsageError } from './arguments.ts';
 const QUOTED = /^(["'])(.*)\1$/s;
 const COMMENT = /\s+#\s.*$/s;
 
-/** What a shell, or whoever else reads a setting first, takes away or replaces. */
+/** Patterns of syntax that a shell would have removed or expanded, each with the explanation that the user sees. */
 const SYNTAX: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/^\s|\s$/, 'the white space around it is part of the name'],
   [QUOTED, 'the quotes are part of the name'],
@@ -23,7 +24,7 @@ const SYNTAX: readonly (readonly [pattern: RegExp, why: string])[] = [
 
 export const isQuoted = (text: string): boolean => QUOTED.test(text);
 
-/** Whether a server has counted in a directory. */
+/** Whether a directory contains a server's data files. Returns false if the directory cannot be read. */
 export function hasCounters(directory: string): boolean {
   try {
     return readdirSync(directory).some((name) => name.startsWith('counters'));
@@ -32,7 +33,10 @@ export function hasCounters(directory: string): boolean {
   }
 }
 
-/** Returns a warning, if there must be one. Throws a UsageError if the directory is to be made under a wrong name. */
+/**
+ * Checks a data directory path for unexpanded shell syntax. Returns undefined if there is none. Otherwise returns a
+ * warning if the directory exists, and throws a UsageError if it would have to be created.
+ */
 export function dataDirWarning(path: string, name: string): string | undefined {
   const why = whyOdd(path);
   if (why === undefined) return undefined;
@@ -50,7 +54,10 @@ export function dataDirWarning(path: string, name: string): string | undefined {
 
 const whyOdd = (path: string): string | undefined => SYNTAX.find(([pattern]) => pattern.test(path))?.[1];
 
-/** Returns what a shell would have made of a path, as far as that is known here. */
+/**
+ * Returns the path that the user probably meant: without quotes or a comment, and with `~` and known variables
+ * expanded.
+ */
 const meantBy = (path: string): string =>
   path
     .trim()
@@ -67,7 +74,11 @@ const moveCommand = (from: string, to: string): string =>
     ? `mv ${shellWord(from)}/* ${shellWord(to)}`
     : `mkdir -p ${shellWord(dirname(to))} && mv ${shellWord(from)} ${shellWord(to)}`;
 
-/** The log is JSON, which escapes quotes and control characters. Patterns stand for them, so that the command can be copied. */
+/**
+ * Quotes a path for a shell command that appears in the log. The log is JSON, which would escape quotes, backslashes
+ * and control characters and so break a copied command. Those characters are therefore replaced by glob patterns that
+ * match them.
+ */
 const shellWord = (path: string): string =>
   /^[\w/.:@%+,-]+$/.test(path)
     ? path

@@ -1,8 +1,8 @@
 /**
- * Declares imports of HTML and SVG documents.
+ * Declares the type of imported HTML and SVG files.
  *
- * The import is a text that includes the document's stylesheets and scripts. src/build/inline-document.mjs creates it for bundles and
- * tests.
+ * Importing such a file gives its text, with its stylesheets and scripts inlined. src/build/inline-document.mjs does
+ * this, both for bundles and for tests.
  */
 
 declare module '*.html' {

@@ -1,44 +1,54 @@
 /**
- * Declares flags.
+ * Functions for declaring command-line flags.
  *
- * Parsing, environment variables, messages, help and the tables in docs/ follow from the declarations.
- * Import it as `flag`: `flag.count('--max-peers N', 'how many peers there can be', { default: 100, max: 1000 })`.
+ * Parsing, environment variables, error messages, `--help` and the tables in docs/ are all derived from a flag's
+ * declaration. Import this module as `flag`, and write for example `flag.count('--max-peers N', 'the maximum number of
+ * peers', { default: 100, max: 1000 })`.
  */
 import { choiceFrom, listFrom, NamedFile, notOf, numberFrom, type NumberRange } from './arguments.ts';
 import { dataDirWarning } from './data-dir.ts';
 
 export interface Flag<Value> {
-  /** The flag in help texts: `--port N`, `-w, --workload NAME`; `BASE_PORT` if it is only a variable. */
+  /**
+   * How `--help` shows the flag: `--port N` or `-w, --workload NAME`. For a setting without a flag, its variable:
+   * `BASE_PORT`.
+   */
   readonly usage: string;
   readonly help: string;
-  /** The allowed words, if each has its own line in the help. */
+  /** The allowed values with their descriptions, if `--help` should list each value on a line of its own. */
   readonly words?: Readonly<Record<string, { readonly help: string }>>;
-  /** The environment variables that replace a missing flag. The first one that is set counts. */
+  /** The environment variables to use if the flag is not on the command line. The first one that is set wins. */
   readonly variables: readonly string[];
-  /** Whether people can give the flag several times. Then `read` returns a list, and the lists are joined. */
+  /** Whether the flag may appear several times. If so, `read` returns a list, and the lists are concatenated. */
   readonly isRepeatable?: boolean;
-  /** The text that has the same effect as leaving the flag out. */
+  /** The default, as a user would write it on the command line. */
   readonly default?: Default | undefined;
-  /** The value without the flag. */
+  /** The parsed value when neither the flag nor any of its variables is set. */
   readonly absent: Value;
-  /** Parses a text. Throws a UsageError that refers to it as `name`. */
+  /**
+   * Parses the flag's argument. Throws a UsageError if it is invalid, with `name` as the flag or variable in the
+   * message.
+   */
   readonly read: Read<Value>;
-  /** Returns a warning for a doubtful text that is used all the same. Throws a UsageError. */
+  /** Returns a warning if the argument is suspicious but usable, or undefined if it is fine. May throw a UsageError. */
   readonly warningOf?: (text: string, name: string) => string | undefined;
-  /** Returns the text that stands for a value, or an empty one to leave the flag out. */
+  /** Formats a value as the flag's argument. An empty string means that the flag should be omitted. */
   write(value: Value): string;
 }
 
 type Default = string | number;
 type Read<Value> = (text: string, name: string) => Value;
-/** Without a default, the value can be undefined. */
+/** Adds `undefined` to the type of a flag's value if the flag has no default. `Usual` is the type of the default. */
 type Absent<Usual> = Usual extends Default ? never : undefined;
 
 /** Returns `--port` for `-p, --port N`. */
 export const nameOf = ({ usage }: Pick<Flag<unknown>, 'usage'>): string =>
   /--[\w-]+|^[A-Z_]+$/.exec(usage)?.[0] ?? '';
 
-/** Declares a flag of any kind. Its help ends with the default, unless `help` already contains `default`. */
+/**
+ * Declares a flag whose argument is parsed by `read`. The default, `usual`, is appended to the help text unless that
+ * text already contains the word "default".
+ */
 export function custom<Value, Usual extends Default | undefined = undefined>(
   usage: string,
   help: string,
@@ -61,7 +71,10 @@ export function custom<Value>(usage: string, help: string, read: Read<Value>, us
 const YES = ['yes', 'true', 'on', '1'];
 const NO = ['no', 'false', 'off', '0', ''];
 
-/** Declares a flag without an argument. The value of its variable is a word for yes or no. */
+/**
+ * Declares a boolean flag, which takes no argument. Its environment variable accepts words such as `yes`, `no`, `1` and
+ * `0`.
+ */
 export const toggle = (usage: string, help: string): Flag<boolean> => ({
   ...custom(usage, help, isYes, ''),
   write: (is) => (is ? 'yes' : ''),
@@ -75,7 +88,7 @@ function isYes(answer: string, name: string): boolean {
 
 interface NumberOptions<Usual> extends NumberRange {
   readonly default?: Usual;
-  /** The value is the written number times `unit`. */
+  /** The number that the user writes is multiplied by this, for example by 1000 to convert seconds to milliseconds. */
   readonly unit?: number;
 }
 
@@ -88,7 +101,7 @@ export const number = <Usual extends number | undefined = undefined>(
   write: (value) => `${Number(value) / unit}`,
 });
 
-/** Declares a flag for a whole number, from 1 by default. */
+/** Declares a flag that takes an integer. The minimum is 1 unless `options` sets another. */
 export const count = (
   usage: string,
   help: string,
@@ -118,19 +131,19 @@ export const text = <Value, Usual extends Default | undefined = undefined>(
   usual?: Usual,
 ): Flag<Value | Absent<Usual>> => custom<Value, Usual>(usage, help, filled(read), usual);
 
-/** Declares a flag for a comma-separated list. If it is repeated, the lists add up. */
+/** Declares a flag that takes a comma-separated list. If the flag is repeated, the lists are concatenated. */
 export function list<Value>(usage: string, help: string, read: Read<Value>): Flag<readonly Value[]> {
   const all = custom(usage, help, (texts, name) => listFrom(texts).map((each) => read(each, name)), '');
   return { ...all, read: filled(all.read), isRepeatable: true };
 }
 
-/** Declares a flag that is repeated for each of its values, which can contain commas. */
+/** Declares a flag that takes one value and may be repeated. Unlike with `list`, a value may contain commas. */
 export function repeated<Value>(usage: string, help: string, read: Read<Value>): Flag<readonly Value[]> {
   const readOne = filled((given, name): readonly Value[] => [read(given, name)]);
   return { ...custom(usage, help, readOne), read: readOne, absent: [], isRepeatable: true };
 }
 
-/** A directory that is made where there is none. */
+/** Declares `--data-dir`, and checks its path for unexpanded shell syntax such as `~`. */
 export const dataDir = (help: string, usual: string): Flag<string> => ({
   ...text('--data-dir PATH', help, String, usual),
   warningOf: dataDirWarning,
@@ -139,7 +152,10 @@ export const dataDir = (help: string, usual: string): Flag<string> => ({
 export const file = (usage: string, help: string): Flag<NamedFile | undefined> =>
   text(usage, help, (path, name) => new NamedFile(path, name));
 
-/** Declares a flag for a file with a secret. The secret itself can be in `variable` instead. */
+/**
+ * Declares a flag that names a file containing a secret. Alternatively, the environment variable `variable` holds the
+ * secret itself.
+ */
 export function secret<Value>(
   usage: string,
   help: string,

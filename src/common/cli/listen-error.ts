@@ -1,7 +1,7 @@
 /** Explains why a program cannot listen, and how to fix that. */
 import { asError } from '../runtime/error.ts';
 
-/** Returns a message of one line for an error of `listen`. */
+/** Converts an error from `server.listen()` into a one-line message that says which flag to change. */
 export function listenErrorText(error: unknown, host: string, port: number): string {
   const { message } = asError(error);
   const code = error instanceof Error && 'code' in error ? error.code : undefined;

@@ -1,7 +1,7 @@
 /**
- * Reads declared flags from the command line and the environment.
+ * Reads the values of declared flags (see flags.ts) from the command line and the environment.
  *
- * It also writes them, as help texts and as arguments.
+ * It also formats flags, for `--help` and for command lines that we print.
  */
 import { parseArgs } from 'node:util';
 import { wrap } from '../runtime/fold.ts';
@@ -10,18 +10,21 @@ import { type Flag, nameOf, toggle } from './flags.ts';
 import { isQuoted } from './data-dir.ts';
 import { didYouMean } from '../runtime/near-miss.ts';
 
-/** These flags have no variables, because other programs use HELP and VERSION. */
+/**
+ * `--help` and `--version` cannot be set from the environment, because HELP and VERSION are often set for other
+ * reasons.
+ */
 export const helpFlag = { ...toggle('--help', 'print this text'), variables: [] };
 export const versionFlag = { ...toggle('--version', 'print the version'), variables: [] };
 
-/** Flags by the names that the program gives to their values. */
+/** A group of flags. Each key is the property under which the program receives that flag's value. */
 export type Flags = Readonly<Record<string, Flag<unknown>>>;
 
 export type ValuesOf<All> = {
   readonly [Key in keyof All]: All[Key] extends Flag<infer Value> ? Value : never;
 };
 
-/** Contains only given values, so none is undefined. */
+/** The values of only those flags that the user has set. Defaults are not filled in. */
 type GivenOf<All> = { readonly [Key in keyof All]?: Exclude<ValuesOf<All>[Key], undefined> };
 
 /** Returns the name of a flag for Node's parser, without dashes. */
@@ -32,7 +35,10 @@ export type Given = Readonly<Record<string, string | boolean | (string | boolean
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Parses arguments with Node's own parser. `overruled` are repeated flags whose last value counts. Throws a UsageError. */
+/**
+ * Parses a command line with `util.parseArgs`, and throws a UsageError if it is invalid. `overruled` lists the flags
+ * that were repeated with different values, of which only the last is used.
+ */
 export function parseOptions(
   args: string[],
   groups: readonly Flags[],
@@ -64,7 +70,10 @@ export function parseOptions(
   }
 }
 
-/** Drops the values of flags that take none, such as `--log-stderr=true`. Maelstrom ignores them. */
+/**
+ * Removes `=value` from boolean flags, so `--log-stderr=true` becomes `--log-stderr`. Maelstrom ignores such values
+ * too.
+ */
 export function withoutIdleValues(args: readonly string[], groups: readonly Flags[]): string[] {
   const all = groups.flatMap((flags) => Object.values(flags));
   const toggles = new Set(all.filter((each) => specOf(each).type === 'boolean').map(nameOf));
@@ -88,9 +97,12 @@ const specOf = ({ usage, isRepeatable = false }: Flag<unknown>) => {
 export class Settings {
   readonly #flags: Given;
   readonly #environment: Environment;
-  /** For the log: which variables are ignored, and why, and which values are odd. */
+  /** Warnings for the log, about variables that were ignored and values that look like mistakes. */
   readonly warnings: string[] = [];
-  /** The settings whose values have something more than was meant, and what it is. */
+  /**
+   * The settings whose value seems to include stray syntax. Maps the name of the flag or variable to a description,
+   * such as "quotes around it" or "a comment after it".
+   */
   readonly wrapped = new Map<string, string>();
 
   constructor(flags: Given, environment: Environment = {}) {
@@ -98,7 +110,10 @@ export class Settings {
     this.#environment = environment;
   }
 
-  /** Returns the values of some flags. Throws a UsageError. */
+  /**
+   * Returns the value of each flag in the group, or its default if it is not set. Throws a UsageError for an invalid
+   * value.
+   */
   valuesOf<All extends Flags>(flags: All): ValuesOf<All>;
   valuesOf(flags: Flags): object {
     const absent = Object.entries(flags).map(([key, flag]) => [key, flag.absent]);
@@ -114,8 +129,8 @@ export class Settings {
   }
 
   /**
-   * Throws a UsageError if one of the flags is on the command line, because it would have no effect. Ignores variables, which can
-   * be there for other programs.
+   * Throws a UsageError if any of these flags is on the command line. Use this for flags that would have no effect.
+   * Their environment variables are not checked, because they may have been set for another program.
    */
   refuse(groups: readonly Flags[], why: string): void {
     const all = groups.flatMap((flags) => Object.values(flags));
@@ -123,10 +138,13 @@ export class Settings {
     if (given !== undefined) throw new UsageError(`${nameOf(given)} ${why}`);
   }
 
-  /** Returns the value of a flag, or none. Rules for the texts of all flags and variables belong here. */
+  /**
+   * Returns an array with the flag's parsed value, or an empty array if the flag is not set. Also records any warnings.
+   */
   #values(flag: Flag<unknown>): unknown[] {
     const typed = this.#flags[keyOf(flag)];
-    // An empty variable counts as not set. An empty flag does not: it can come from an unset variable in a script.
+    // An empty variable counts as not set. An empty argument of a flag is parsed, and normally rejected, because it
+    // often comes from an unset variable in a script.
     const variable = flag.variables.find((each) => this.#environment[each]) ?? '';
     const name = typed === undefined ? variable : nameOf(flag);
     const given = typed ?? this.#environment[variable];
@@ -144,7 +162,10 @@ export class Settings {
     return flag.isRepeatable ? [values.flat()] : values;
   }
 
-  /** For a service `discovery`, Kubernetes and Docker links set DISCOVERY_PORT to `tcp://10.3.0.1:7000`. */
+  /**
+   * Whether a numeric variable was set by Kubernetes or Docker and should be ignored; if so, records a warning. For a
+   * service named `discovery`, for example, they set DISCOVERY_PORT to `tcp://10.3.0.1:7000`.
+   */
   #isOfService(flag: Flag<unknown>, name: string, given: string): boolean {
     const isNumber = typeof flag.default === 'number';
     if (!isNumber || name === nameOf(flag) || !/^(?:tcp|udp|sctp):\/\//i.test(given)) return false;
@@ -155,22 +176,30 @@ export class Settings {
   }
 }
 
-/** Neither Docker nor systemd takes it away from the value of a variable. */
+/** Matches a trailing `# comment`. Docker and systemd do not strip it from a line in an env file. */
 const COMMENT = /\s#\s/;
 
-/** Whether white space around the text of a variable, which nobody sees in a file, changes the value. */
+/**
+ * Whether a variable has leading or trailing white space that changes its parsed value. Such space is hard to see in a
+ * file.
+ */
 const hasSpace = (flag: Flag<unknown>, text: string, name: string): boolean =>
   text.trim() !== text &&
   JSON.stringify(flag.read(text.trim(), name)) !== JSON.stringify(flag.read(text, name));
 
-/** Reads the command line of a program without environment variables. Throws a UsageError. */
+/**
+ * Parses a command line and returns the flags' values, ignoring the environment. Throws a UsageError if it is invalid.
+ */
 export const optionsFrom = <All extends Flags>(args: string[], flags: All): ValuesOf<All> =>
   new Settings(parseOptions(args, [flags]).values).valuesOf(flags);
 
-/** The column at which the explanations of a flag's words begin, relative to the flag's own. */
+/**
+ * When `--help` lists a flag's allowed values, their descriptions are indented by this much more than the flag's
+ * description.
+ */
 const WORDS_COLUMN = 18;
 
-/** Returns the help text for flags or words. The explanations begin at `column`. */
+/** Formats flags, or the allowed values of one flag, as a table for `--help`. The descriptions start at `column`. */
 export const helpOf = (
   all: Readonly<Record<string, Partial<Flag<unknown>> & { readonly help: string }>>,
   column: number,
@@ -186,7 +215,7 @@ export const helpOf = (
     })
     .join('\n');
 
-/** Returns the arguments for these values, which must not contain blanks. */
+/** Formats values as a command line that sets their flags. Nothing is quoted, so the values must not contain spaces. */
 export function argumentsFor(flags: Flags, values: object): string {
   const all = new Map<string, unknown>(Object.entries(values));
   return Object.entries(flags)

@@ -1,12 +1,15 @@
 /** Stops programs gracefully at the first signal, at once at the second. */
 import { systemClock } from '../runtime/system.ts';
 
-/** Under npm, one Ctrl-C causes two signals: one from the terminal, and one that npm forwards. */
+/**
+ * A second SIGINT within this time is ignored. Under npm, one Ctrl-C arrives twice: from the terminal, and forwarded by
+ * npm.
+ */
 const SAME_CTRL_C_MS = 200;
 
 /**
- * Calls `stop` at the first stop signal and `giveUp` at later ones, which by default exits with status 1. SIGHUP is a stop signal
- * unless `onHangUp` handles it.
+ * Calls `stop` at the first SIGINT, SIGTERM or SIGHUP, and `giveUp` at any later one. By default, `giveUp` exits with
+ * status 1. If `onHangUp` is passed, SIGHUP calls that instead and does not stop the program.
  */
 export function onStopSignal(
   stop: (signal: string) => void,

@@ -1,36 +1,37 @@
 /**
- * Renames a disk's totals for import into a shared store.
+ * Renames the totals in a data directory for import into a shared store (etcd).
  *
- * Each import of the same disk gives a total the same name and at least the same size, so taking the larger total
- * counts everything once.
+ * Every import of the same directory gives each total the same name, and a total never shrinks. Merging by maximum
+ * therefore counts everything once, even if the import is repeated.
  *
- * Servers on a shared store count under names without a `~`, just as disks do, but their `node-1` is not this
- * `node-1`. So a name without a `~` gets one.
+ * Servers on etcd use replica ids without a `~`, such as `node-1`. A data directory may have used the same id for
+ * different increments, so every imported name gets a `~` if it has none.
  */
 import { type CounterState, nodesOf } from './counter-state.ts';
 import type { GCounter } from './g-counter.ts';
 import { type Identity, isRandom, replicaIdOf } from './replica-id.ts';
 
 export interface Origin {
-  /** The identity of a disk that counts under a random replica id. */
+  /** The identity of the data directory that is being imported. It must already have a random replica id. */
   readonly identity: Identity;
   /**
-   * Whether the disk had no peers at its first import. Then its own total includes that of its plain node id, which no
-   * other disk had.
+   * Whether the directory had no peers when it was first imported. If so, no other directory has a copy of the total
+   * under its plain node id, so that total is imported as part of the directory's own total.
    */
   readonly wasAlone: boolean;
 }
 
 /**
- * The name that a disk's own total is imported under: its first random replica id, which stays the first when it takes
- * another, and in copies. Undefined if it has none.
+ * Returns the name under which a data directory's own total is imported: the first random replica id that the directory
+ * ever had. That name stays the same when the directory takes a new id or is copied. Undefined if it never had a random
+ * id.
  */
 export const carriedOverAs = ({ nodeId, suffix, earlier, original }: Identity): string | undefined =>
   original ?? [...earlier.keys(), replicaIdOf(nodeId, suffix)].find(isRandom);
 
 /**
- * The totals of a counter, by new name. Their sum is its value: the disk's own total includes any excess of the lower
- * bound.
+ * Returns a counter's totals under the names that they get in the shared store. The totals add up to the counter's
+ * value: if the lower bound exceeds their sum, the difference is added to the directory's own total.
  */
 export function carriedOver({ identity, wasAlone }: Origin, state: CounterState): GCounter {
   const ownName = carriedOverAs(identity) ?? '';
@@ -38,7 +39,8 @@ export function carriedOver({ identity, wasAlone }: Origin, state: CounterState)
   const totals = new Map<string, number>();
   let own = state.value;
   for (const [name, total] of nodes) {
-    // A disk without peers has counted this itself. Two such disks can have the same node id.
+    // Leave these totals in `own`. Two directories without peers can both have used the same plain node id for
+    // different increments, so that id must not become a shared name.
     if (name === ownName || (wasAlone && isPlainOf(identity, name))) continue;
     own -= total;
     const shared = sharedName(name);
@@ -47,10 +49,16 @@ export function carriedOver({ identity, wasAlone }: Origin, state: CounterState)
   return own === 0 ? totals : totals.set(ownName, own);
 }
 
-/** The name in a shared store for a total that several disks can have. */
+/**
+ * Returns the name in the shared store for a replica id whose total several directories may hold: `node-1` becomes
+ * `node-1~1`.
+ */
 export const sharedName = (name: string): string => (name.includes('~') ? name : `${name}~1`);
 
-/** Whether a replica id is one of the node's without a random suffix. Earlier versions used numbers from 2 on. */
+/**
+ * Whether `name` is a non-random replica id of this node: the node id itself, or a numbered id such as `node-1~2` from
+ * older releases.
+ */
 const isPlainOf = ({ nodeId }: Identity, name: string): boolean =>
   name === nodeId || (name.startsWith(`${nodeId}~`) && NUMBER.test(name.slice(nodeId.length)));
 

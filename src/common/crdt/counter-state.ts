@@ -1,21 +1,22 @@
 /**
- * Increments, merges and restores the counters of a server, with pure functions.
+ * The state of one counter on a server, and pure functions that increment, merge and restore it.
  *
- * A counter is a G-Counter with a lower bound. The server's own total is separate: most counters have no other, and most changes
- * affect only this one.
+ * A counter is a G-Counter, with one total for each replica id, plus an optional lower bound on its value. The totals
+ * and the lower bound together are called its parts. The server's own total is stored separately from the others,
+ * because most counters have no other total and most changes affect only that one.
  */
 import { type GCounter, merge, plus, value as valueOf } from './g-counter.ts';
 import { type Identity, isEarlierOwn, replicaIdOf } from './replica-id.ts';
 
 export interface CounterState {
-  /** This server's total, under the replica id with this suffix. */
+  /** This server's own total. It belongs to the replica id that consists of the node id and `suffix`. */
   readonly own: number;
   readonly suffix: number;
   /** The totals under all other replica ids. Zeros are left out. */
   readonly others: GCounter;
   /**
-   * The value is at least this; 0 if no client has set it. It belongs to no node: as part of a total it would count twice, once
-   * the totals arrive that the client had read.
+   * A minimum for the counter's value that a client has set, or 0. It is not added to any replica's total, because the
+   * client may have got the number from totals that have yet to reach this server, and those would then count twice.
    */
   readonly lowerBound: number;
   /** The sum of all totals, or the lower bound if that is larger. */
@@ -26,10 +27,13 @@ const noTotals: GCounter = new Map();
 
 export const zero: CounterState = { own: 0, suffix: 1, others: noTotals, lowerBound: 0, value: 0 };
 
-/** The name of the lower bound among the parts of a counter. No replica id is empty. */
+/**
+ * The key under which the lower bound appears in a map of a counter's parts. It cannot collide, as no replica id is
+ * empty.
+ */
 export const LOWER_BOUND = '';
 
-/** Parts of several counters, by key and replica id. */
+/** Maps the keys of several counters to their parts: the totals by replica id, and the lower bound if there is one. */
 export type Totals = ReadonlyMap<string, GCounter>;
 
 /** Returns all totals by replica id, sorted by id. */
@@ -37,7 +41,7 @@ export function nodesOf(
   { nodeId }: Pick<Identity, 'nodeId'>,
   { own, suffix, others }: Pick<CounterState, 'own' | 'suffix' | 'others'>,
 ): GCounter {
-  // Nearly every counter has one total, and a list shows a thousand counters: `set` is faster than passing entries.
+  // Fast paths for the usual case of a single total, because a listing calls this for a thousand counters at a time.
   if (own === 0 && others.size <= 1) return others;
   const name = replicaIdOf(nodeId, suffix);
   if (others.size === 0) return new Map<string, number>().set(name, own);
@@ -68,7 +72,10 @@ export function ownPartsOf(
   return lowerBound === 0 ? parts : parts.set(LOWER_BOUND, lowerBound);
 }
 
-/** Returns the same counter with `own` under the present replica id. */
+/**
+ * Returns an equivalent state in which `own` is the total of the server's current replica id. If the server has taken a
+ * new id since the counter last changed, the old own total moves to `others`.
+ */
 function asPresent(identity: Identity, state: CounterState): CounterState {
   if (state.suffix === identity.suffix) return state;
   const { suffix } = identity;
@@ -82,8 +89,8 @@ function asPresent(identity: Identity, state: CounterState): CounterState {
 }
 
 /**
- * Returns the counter after an increment at this server, or undefined if its value would pass 2^53 − 1. A lower bound above the
- * sum grows by the same amount, otherwise the increment would not show.
+ * Returns the counter after an increment at this server, or undefined if its value would exceed 2^53 − 1. If the lower
+ * bound is above the sum of the totals, it is raised by the same amount, because otherwise the value would not change.
  */
 export function incremented(
   identity: Identity,
@@ -102,8 +109,9 @@ export function incremented(
 }
 
 /**
- * Whether `shown` has a larger total under the present replica id than this disk. Only this disk increments that total, so the
- * disk has lost increments, for example after a restore. It must change its replica id before it merges such parts.
+ * Whether `shown`, the parts from another server or a client, has a larger total for this server's current replica id
+ * than the server itself. Only this server increments that total, so it must have lost increments, for example in a
+ * restore from a backup. It must then take a new replica id before it merges those parts.
  */
 export function showsMore(identity: Identity, state: CounterState, shown: GCounter): boolean {
   const total = shown.get(replicaIdOf(identity.nodeId, identity.suffix));
@@ -111,9 +119,12 @@ export function showsMore(identity: Identity, state: CounterState, shown: GCount
 }
 
 /**
- * Returns the counter with the larger of each part, or undefined if its value would pass 2^53 − 1. Needs `showsMore` to be false. If
- * another server has a larger total under an earlier replica id of this disk that is not random, the disk's own increments
- * under that id move to the present one.
+ * Merges the parts `shown` into a counter by taking the larger value of each part. Returns undefined if the value would
+ * exceed 2^53 − 1. The caller must first check that `showsMore` is false.
+ *
+ * There is one special case. If `shown` has a larger total under a non-random replica id that this server used earlier,
+ * then another server has counted under the same id. This server's increments under that id then move to its current
+ * id, so that the larger total does not hide them.
  */
 export function merged(
   identity: Identity,
@@ -122,7 +133,8 @@ export function merged(
   shown: GCounter,
 ): CounterState | undefined {
   const present = replicaIdOf(identity.nodeId, identity.suffix);
-  // Nearly all counters that a peer sends in bulk are new here and need no copy.
+  // Fast path: when a peer sends counters in bulk, nearly all are new to this server, so `shown` can be used without a
+  // copy.
   if (state === zero && areOthers(shown, present)) return checked(0, identity.suffix, shown, 0);
   const before = asPresent(identity, state);
   const theirs = new Map<string, number>();
@@ -142,14 +154,17 @@ export function merged(
   return checked(own, identity.suffix, others, lowerBound);
 }
 
-/** Whether `parts` has only totals, and none under `present`. */
+/** Whether `parts` contains only non-zero totals of replica ids other than `present`, and no lower bound. */
 function areOthers(parts: GCounter, present: string): boolean {
   for (const [name, total] of parts)
     if (total === 0 || name === present || name === LOWER_BOUND) return false;
   return true;
 }
 
-/** Returns the counter with the larger of each part, including `own`. For parts from this server's disk. */
+/**
+ * Merges parts that were read from this server's own disk into a counter. Unlike `merged`, this may also raise the
+ * server's own total. Returns undefined if the value would exceed 2^53 − 1.
+ */
 export function restored(identity: Identity, state: CounterState, parts: GCounter): CounterState | undefined {
   const before = asPresent(identity, state);
   const { suffix } = before;

@@ -1,12 +1,12 @@
 /**
- * Defines a type of counter by what its totals can do.
+ * The operations on one node's total, which differ between a G-Counter and a PN-Counter.
  *
- * A node's total only grows, in an order in which any two totals have a least upper bound. This join semilattice
- * makes merging safe.
+ * A total only grows, and any two totals have a smallest total that includes both (they form a join semilattice). That
+ * is what makes it safe to merge copies repeatedly and in any order.
  */
 export interface CounterType<Total> {
   readonly zero: Total;
-  /** Whether a client may add this. */
+  /** Whether a value from a client is a valid amount to add to this type of counter. */
   readonly isDelta: (json: unknown) => json is number;
   isTotal(json: unknown): json is Total;
   /** `total` with `delta` added, or undefined if a number would pass 2^53 − 1. */

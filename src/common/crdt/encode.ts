@@ -1,12 +1,13 @@
 /**
- * Encodes the parts of counters as JSON.
+ * Encodes the totals of counters as JSON.
  *
- * It does so without an object because every increment needs it, and because `__proto__` and `1` are special keys of objects.
+ * The text is built directly instead of through an object. That is faster, which matters because it runs for every
+ * increment, and objects treat keys such as `__proto__` and `1` specially.
  */
 import type { GCounter } from './g-counter.ts';
 import type { Totals } from './counter-state.ts';
 
-/** Encodes parts of several counters as JSON, by key and replica id. */
+/** Encodes several counters as a JSON object that maps each counter's key to its totals by replica id. */
 export function encodeTotals(totals: Totals): string {
   let text = '';
   for (const [key, parts] of totals) {
@@ -15,7 +16,7 @@ export function encodeTotals(totals: Totals): string {
   return `{${text}}`;
 }
 
-/** Encodes parts by replica id as JSON; `space` follows each comma and colon. */
+/** Encodes one counter's totals as a JSON object, by replica id. `space` is inserted after each comma and colon. */
 export function encodeParts(parts: GCounter, space = ''): string {
   let text = '';
   for (const [name, total] of parts) {

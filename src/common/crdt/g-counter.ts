@@ -24,7 +24,7 @@ export function plus(total: number, delta: number): number | undefined {
   return sum <= Number.MAX_SAFE_INTEGER ? sum : undefined;
 }
 
-/** The larger total of each node. */
+/** Merges two copies of a counter by taking the larger total of each node. */
 export const merge = (a: GCounter, b: GCounter): GCounter => (a.size === 0 ? b : mergeTotals(gTotal, a, b));
 
 /** The sum of all totals, or undefined if it passes 2^53 − 1. */
@@ -39,7 +39,7 @@ function sumOf(totals: Iterable<number>): number | undefined {
   return total;
 }
 
-/** A node's total in a G-Counter. */
+/** The operations on one node's total in a G-Counter, which is a plain number. */
 export const gTotal: CounterType<number> = {
   zero: 0,
   isDelta: isTotal,

@@ -1,40 +1,48 @@
 /**
- * Names the replica ids that disks count under.
+ * Replica ids: the names under which a server's data directory (its "disk") records its own total for each counter.
  *
- * Taking the larger total is right only while each total has one writer that knows it best. A disk that was lost or
- * restored from a backup does not know its total, so it must not continue under the old replica id.
+ * Merging by maximum is correct only if each total has a single writer, which always knows the latest value. A disk
+ * that was lost or restored from a backup does not know its latest total, so it must not continue under its old replica
+ * id.
  *
- * A disk counts under the plain node id, `node-1`, until another disk might do the same: in a cluster, after a copy,
- * or when others hold a larger total than its own. Then it continues under a random replica id, `node-1~k3f9qz`, and
- * leaves the earlier total as it is.
+ * A disk uses the plain node id, such as `node-1`, until another disk might use the same id: in a cluster, after the
+ * disk was copied, or when another server holds a larger total for that id. It then continues under a replica id with a
+ * random suffix, such as `node-1~k3f9qz`, and leaves its earlier total unchanged.
  */
 
-/** The replica id of a disk, and its earlier ones. */
+/** The current replica id of a data directory, and the ids that it used before. */
 export interface Identity {
   readonly nodeId: string;
   /**
-   * 1 for the plain node id; else random, from FIRST_RANDOM_SUFFIX on, or a number from 2 that an earlier version
-   * chose.
+   * Determines the replica id, together with `nodeId`. 1 means the plain node id. FIRST_RANDOM_SUFFIX or above is a
+   * random suffix. Small numbers from 2 up were assigned by older releases.
    */
   readonly suffix: number;
   /**
-   * The earlier replica ids of this disk, each with the keys of the counters whose totals others have outgrown. A
-   * total under an earlier id that is not random belongs to this disk alone until others hold a larger one: theirs
-   * stays under that id, and this disk's moves to the present one.
+   * Maps each replica id that this disk used before to the keys of the counters that are *outgrown* under that id. A
+   * counter is outgrown when another server turns out to hold a larger total under the same non-random id. The larger
+   * total then stays under the old id, and this disk's increments move to its current id. The set ensures that they
+   * move only once.
    */
   readonly earlier: ReadonlyMap<string, Set<string>>;
-  /** For a copy, the first random replica id of the original: both are imported under it (see carried-over.ts). */
+  /**
+   * If this disk is a copy of another, the first random replica id of the original. An import into etcd uses that id
+   * for both.
+   */
   readonly original?: string | undefined;
 }
 
-/** The first identity of a node. Its id contains no `~`. */
+/** Returns the identity of a new data directory, which has no earlier replica ids. `nodeId` must not contain `~`. */
 export const firstIdentity = (nodeId: string, suffix = 1): Identity => ({
   nodeId,
   suffix,
   earlier: new Map(),
 });
 
-/** The identity of a disk that continues under another suffix. */
+/**
+ * Returns the identity after a switch to a new replica id with this suffix. The current id is added to the earlier
+ * ones.
+ */
 export const withSuffix = (identity: Identity, suffix: number): Identity => ({
   ...identity,
   suffix,
@@ -50,7 +58,10 @@ export const copyOf = (identity: Identity): Identity => ({
 const copyEarlier = (earlier: Identity['earlier']): Map<string, Set<string>> =>
   new Map([...earlier].map(([id, outgrown]) => [id, new Set(outgrown)]));
 
-/** Totals under earlier replica ids for which others hold larger ones. */
+/**
+ * Pairs of an earlier replica id of this disk and a counter's key, for which another server holds a larger total than
+ * this disk did.
+ */
 export type Outgrown = readonly (readonly [replicaId: string, key: string])[];
 
 export function noteOutgrown({ earlier }: Identity, outgrown: Outgrown): void {
@@ -58,8 +69,9 @@ export function noteOutgrown({ earlier }: Identity, outgrown: Outgrown): void {
 }
 
 /**
- * Notes, and returns, which totals of a counter others outgrow by holding larger ones under these replica ids. Call
- * it only after `merged`, which moves this disk's share of them.
+ * Records that another server holds larger totals for the counter `key` under the replica ids `ids`. Only this disk's
+ * earlier, non-random ids are recorded, and the new records are returned. Call this after `merged`, which moves this
+ * disk's increments from those ids to its current id.
  */
 export function outgrow(identity: Identity, key: string, ids: Iterable<string>): Outgrown {
   if (identity.earlier.size === 0) return [];
@@ -71,9 +83,10 @@ export function outgrow(identity: Identity, key: string, ids: Iterable<string>):
 }
 
 /**
- * Whether a total is one of this disk's earlier ones that no other disk has outgrown. None under a random id is: no
- * other disk has counted there, so a larger one is from this disk before it was put back to an earlier state, and
- * includes its own.
+ * Whether the total of counter `key` under replica id `id` consists of this disk's own increments, and must be moved to
+ * the current id if another server has a larger total there. That is true for an earlier, non-random id, until the
+ * total has been moved. It is never true for a random id: no other disk counts under that id, so a larger total already
+ * includes this disk's increments.
  */
 export const isEarlierOwn = ({ earlier }: Identity, id: string, key: string): boolean =>
   earlier.get(id)?.has(key) === false && !isRandom(id);
@@ -87,7 +100,7 @@ export const hasRandomSuffix = (suffix: number): boolean => suffix >= FIRST_RAND
 /** Whether a replica id has a random suffix. */
 export const isRandom = (id: string): boolean => /~[a-z][\da-z]{5}$/.test(id);
 
-/** A random suffix, one of 1.5 billion. `random` is uniform in [0, 1). */
+/** Converts `random`, which is uniform in [0, 1), into one of about 1.5 billion suffixes for a replica id. */
 export const randomSuffix = (random: number): number =>
   FIRST_RANDOM_SUFFIX + Math.floor(random * RANDOM_SUFFIXES);
 
@@ -100,5 +113,8 @@ export function replicaIdOf(nodeId: string, suffix: number): string {
   return latest.id;
 }
 
-/** Cached, because a server asks for its own id all the time, and base 36 is slow. */
+/**
+ * The latest result of `replicaIdOf`. It is cached because a server needs its own id constantly, and base 36 conversion
+ * is slow.
+ */
 let latest = { nodeId: '', suffix: 1, id: '' };

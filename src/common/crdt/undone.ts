@@ -1,2 +1,5 @@
-/** Names the counter that is subtracted from another, because counters only grow. */
+/**
+ * The key suffix of the counter that records decrements. Counters only grow, so a value that can fall is `KEY` minus
+ * `KEY/undone`.
+ */
 export const UNDONE = '/undone';

@@ -1,8 +1,8 @@
 /**
- * Parses and compares the hosts and ports of URLs.
+ * Parses and compares the host and port of a URL.
  *
- * An authority is a host and perhaps a port, as in the header Host and in origins. It is normalized: lower case, IPv6
- * addresses in their short form, no dot at the end of a name. Nothing here looks a name up.
+ * An authority is a host with an optional port, as in the Host header. Parsing normalizes it: names are lowercased and
+ * lose a trailing dot, and IPv6 addresses get their short form. Nothing here does a DNS lookup.
  */
 import { isIP } from 'node:net';
 
@@ -20,7 +20,7 @@ const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
   ['https', 443],
 ]);
 
-/** Parses an authority without user information; undefined if it is anything else. */
+/** Parses `host` or `host:port`. Returns undefined for anything else, including `user@host`. */
 export function parseAuthority(text: string): Authority | undefined {
   const match = AUTHORITY.exec(text);
   if (match === null) return undefined;
@@ -31,23 +31,26 @@ export function parseAuthority(text: string): Authority | undefined {
   return isIP(bracketed) === 6 ? { host: shortIpv6(bracketed), port } : undefined;
 }
 
-/** URLs cannot contain an address with a zone. */
+/**
+ * Returns the short form of an IPv6 address. An address with a zone (`%eth0`) is only lowercased, because `URL` rejects
+ * it.
+ */
 const shortIpv6 = (ip: string): string =>
   ip.includes('%') ? ip.toLowerCase() : new URL(`http://[${ip}]`).hostname.slice(1, -1);
 
 /**
- * Whether a host is a name of this machine or an IP address. An attacker can make any other name resolve to this
- * server; the browser then treats the attacker's pages and this server as one origin (DNS rebinding).
+ * Whether a host is `localhost`, a subdomain of it, or an IP address. These are safe from DNS rebinding, in which an
+ * attacker points a domain at this server so that the browser treats the attacker's page and this server as one origin.
  */
 export const isLocalOrAddress = (host: string): boolean =>
-  // `isIP` is slowest for names.
+  // Test for localhost first, because `isIP` is slow when it is given a name.
   LOCALHOST.test(host) || isIP(host) !== 0;
 
 const LOCALHOST = /^(?:[\w-]+\.)*localhost$/;
 
 /**
- * Whether an origin is the one of a server that was asked under this authority. Assumes the origin's scheme: a proxy
- * may have ended TLS.
+ * Whether an Origin header names the same host and port as the request's Host header. The scheme is not compared,
+ * because a proxy may have terminated TLS.
  */
 export function isOriginOf(origin: string, { host, port }: Authority): boolean {
   const [, scheme = '', text = ''] = /^(https?):\/\/(.+)$/i.exec(origin) ?? [];

@@ -1,8 +1,8 @@
 /**
- * Computes how long to wait before a retry.
+ * Computes exponential backoff with jitter.
  *
- * The wait doubles with each failure up to a bound, and is drawn from the upper half of that, to spread out processes
- * that failed together.
+ * The maximum delay doubles with each failure, up to a limit. The actual delay is random, between half of that maximum
+ * and all of it, so that processes which failed together do not retry together.
  */
 import type { Random } from './random.ts';
 
@@ -11,7 +11,10 @@ export interface BackoffBounds {
   readonly longestMs: number;
 }
 
-/** The wait after `failures` failures in a row, counted from 0, in milliseconds. */
+/**
+ * Returns the delay before the next retry. `failures` is 0 after the first failure, 1 after the second in a row, and so
+ * on.
+ */
 export function backoffMs(random: Random, failures: number, { firstMs, longestMs }: BackoffBounds): number {
   const boundMs = Math.min(longestMs, firstMs * 2 ** Math.min(failures, 10));
   return boundMs * (0.5 + random.next() / 2);

@@ -1,8 +1,9 @@
 /**
- * Keeps the latest changes for readers that follow them.
+ * A ring buffer of the most recent changes, for readers that follow them.
  *
- * Each change has a position, counted from 1. A reader that knows everything up to one asks for the changes after it.
- * New changes replace the oldest, so a reader that falls too far behind must start over.
+ * Changes are numbered consecutively, and that number is called the position. A reader remembers the last position that
+ * it has seen, and asks for the changes after it. New changes overwrite the oldest, so a reader that falls too far
+ * behind must start over.
  */
 export class ChangeRing<Change> {
   /** The change at position p is in slot p mod capacity. */
@@ -11,7 +12,10 @@ export class ChangeRing<Change> {
   readonly #start: number;
   #position: number;
 
-  /** `start` is the position before the first change. A ring that replaces another starts past it. */
+  /**
+   * The first change gets position `start + 1`. When a ring replaces another, pass a `start` beyond the old ring's
+   * position, so that readers of the old ring have to start over.
+   */
   constructor(capacity: number, start = 0) {
     this.#start = this.#position = start;
     this.#capacity = capacity;
@@ -22,7 +26,7 @@ export class ChangeRing<Change> {
     return this.#position;
   }
 
-  /** Adds a change. Its position is then the latest. */
+  /** Appends a change at the next position. */
   push(change: Change): void {
     this.#changes[++this.#position % this.#capacity] = change;
   }
@@ -32,7 +36,7 @@ export class ChangeRing<Change> {
     return position <= this.#position && position >= Math.max(this.#start, this.#position - this.#capacity);
   }
 
-  /** The change at a position, which must be one of the latest. */
+  /** Returns the change at `position`. The caller must check with `remembers` that it has not been overwritten. */
   at(position: number): Change | undefined {
     return this.#changes[position % this.#capacity];
   }

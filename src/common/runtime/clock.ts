@@ -1,4 +1,7 @@
-/** Defines the port to time: real in processes, virtual in simulations. */
+/**
+ * The interface through which code reads the time and sets timers. Simulations pass a virtual clock instead of the real
+ * one.
+ */
 
 export interface Clock {
   /** Milliseconds since an arbitrary but fixed moment, with fractions. Never goes back. */
@@ -15,7 +18,10 @@ export interface Timer {
 export const pause = (clock: Clock, durationMs: number): Promise<void> =>
   new Promise((resolve) => void clock.after(durationMs, resolve));
 
-/** Settles like `work`, or resolves with the result of `late` after `durationMs`. The work itself continues. */
+/**
+ * Waits for `work` for at most `durationMs`. If it takes longer, resolves with `late()` instead; `work` is not
+ * cancelled.
+ */
 export function within<T>(clock: Clock, durationMs: number, work: Promise<T>, late: () => T): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(durationMs, () => resolve(late()));

@@ -1,26 +1,31 @@
 /**
- * Declares JSON formats: one table gives type, reader and writer.
+ * Functions for declaring a JSON format once, and getting its type, its decoder and its encoder from that declaration.
  *
- * After `const Removal = exact('a removal', { version: integer, removed: boolean })`, `Removal(json)` reads a removal,
- * `encode(Removal, removal)` writes one, and `ReturnType<typeof Removal>` is its type.
+ * For example, after `const Removal = exact('a removal', { version: integer, removed: boolean })`, `Removal(json)`
+ * decodes a removal, `encode(Removal, removal)` encodes one, and `ReturnType<typeof Removal>` is its type.
  */
-// TypeScript cannot follow a loop over the members of a table. This file asserts their types, so that no format has to.
+// TypeScript cannot infer types through a loop over an object's members. The type assertions are all in this file, so
+// that the declarations of formats need none.
 /* oxlint-disable typescript/no-unsafe-type-assertion */
 import { DecodeError, entries, fields, list, members } from './decode.ts';
 import { isObject } from './json.ts';
 
-/** Reads a value from JSON, or throws a DecodeError. The functions of decode.ts are codecs. */
+/**
+ * A function that decodes a value from parsed JSON, or throws a DecodeError. The functions in decode.ts are codecs too.
+ */
 export interface Codec<T> {
   (json: unknown): T;
-  /** Returns the value as JSON; undefined leaves a member out. If missing, `JSON.stringify` does this. */
+  /**
+   * Returns the value as JSON text, or undefined to omit the member. A codec without this method uses `JSON.stringify`.
+   */
   encode?(this: void, value: T): string | undefined;
-  /** The name of the member in JSON, if the code has another. */
+  /** The member's name in JSON, if that differs from its name in the code. */
   readonly wire?: string;
 }
 
 type Writer<T> = (value: T) => string | undefined;
 
-/** A codec that writes in its own way. */
+/** Creates a codec from a decoder and a custom encoder. */
 export const codec = <T>(decode: (json: unknown) => T, write: Writer<T>): Codec<T> =>
   Object.assign((json: unknown) => decode(json), { encode: write });
 
@@ -38,17 +43,17 @@ export const nullable = <T>(of: Codec<T>): Codec<T | null> =>
     (value) => (value === null ? 'null' : encode(of, value)),
   );
 
-/** An array of at most `max` elements. */
+/** A codec for an array of at most `max` elements. */
 export const listOf = <T>(of: Codec<T>, max?: number): Codec<readonly T[]> =>
   Object.assign(
     (json: unknown) => list(json, max).map((each) => of(each)),
-    // `JSON.stringify` is faster for a whole list.
+    // If the elements have no custom encoder, the list gets none either, because one `JSON.stringify` call is faster.
     of.encode && {
       encode: (values: readonly T[]) => `[${values.map((each) => encode(of, each)).join(',')}]`,
     },
   );
 
-/** An array of two. */
+/** A codec for an array of exactly two elements. */
 export const pairOf = <A, B>(first: Codec<A>, second: Codec<B>): Codec<readonly [A, B]> =>
   Object.assign(
     (json: unknown) => {
@@ -60,7 +65,7 @@ export const pairOf = <A, B>(first: Codec<A>, second: Codec<B>): Codec<readonly 
     },
   );
 
-/** An object whose member names are data, at most `max`. */
+/** A codec for a Map, stored as a JSON object with at most `max` members. `key` validates each member's name. */
 export const mapOf = <T>(
   key: (json: unknown) => string,
   of: Codec<T>,
@@ -77,7 +82,10 @@ export const mapOf = <T>(
     },
   );
 
-/** One of some words, each declared under its name in the code. `what` names them in messages. */
+/**
+ * A codec for an enumeration. `words` maps each name in the code to its string in JSON. `what` is used in error
+ * messages.
+ */
 export function wordOf<Name extends string>(
   what: string,
   words: Readonly<Record<Name, string>>,
@@ -93,11 +101,14 @@ export function wordOf<Name extends string>(
   );
 }
 
-/** A member with another name in JSON. Must be outermost, as in `as('answers', optional(text))`: others drop the name. */
+/**
+ * Gives a member the name `wire` in JSON. This must be the outermost wrapper, as in `as('answers', optional(text))`,
+ * because other wrappers do not pass the name on.
+ */
 export const as = <T>(wire: string, member: Codec<T>): Codec<T> =>
   Object.assign((json: unknown) => member(json), member, { wire });
 
-/** A member that may be missing. It is also left out where it is an empty list or object. */
+/** A codec for a member that may be missing. When encoding, it also omits the member if it is an empty array or Map. */
 export const optional = <T>(member: Codec<T>): Codec<T | undefined> =>
   codec(
     (json) => (json === undefined ? undefined : member(json)),
@@ -110,7 +121,7 @@ const isEmpty = (value: unknown): boolean =>
 type Members = Readonly<Record<string, Codec<unknown>>>;
 type ValueOf<Member> = Member extends Codec<infer T> ? T : never;
 
-/** An object with these members; those that can be undefined are optional. */
+/** The type of an object whose members are decoded by the codecs in `M`. Members that can be undefined are optional. */
 export type ObjectOf<M> = {
   readonly [Name in keyof M as undefined extends ValueOf<M[Name]> ? never : Name]: ValueOf<M[Name]>;
 } & {
@@ -120,7 +131,7 @@ export type ObjectOf<M> = {
   >;
 };
 
-/** An object with these members. Others are ignored. */
+/** A codec for an object with the members in `table`. Unknown members are ignored. */
 export function object<M extends Members>(table: M): Codec<ObjectOf<M>> {
   const all = Object.entries(table).map(([name, member]) => {
     const { wire = name } = member;
@@ -154,7 +165,10 @@ export function object<M extends Members>(table: M): Codec<ObjectOf<M>> {
   );
 }
 
-/** An object with all these members and no others but `ignored`. `what` names it in messages. */
+/**
+ * A codec for an object that must have all members in `table`. Any other member is an error, unless it is listed in
+ * `ignored`. `what` describes the object in error messages.
+ */
 export function exact<M extends Members>(
   what: string,
   table: M,
@@ -165,13 +179,16 @@ export function exact<M extends Members>(
   return codec((json) => of(fields(json, what, names, ignored)), writerOf(of));
 }
 
-/** The members of an object, and its `type` as it is in JSON. */
+/** One variant of a `oneOf` union: the value of its `type` member in JSON, and the codecs of its other members. */
 interface Kind {
   readonly type: string;
   readonly [name: string]: string | Codec<unknown>;
 }
 
-/** Objects of several kinds, each declared under what the code calls its `type`. `what` names them in messages. */
+/**
+ * A codec for a union of objects that are distinguished by their `type` member. Each key of `kinds` is the `type` that
+ * the code sees, which may differ from the `type` in JSON. `what` describes the union in error messages.
+ */
 export function oneOf<K extends Readonly<Record<string, Kind>>>(
   what: string,
   kinds: K,

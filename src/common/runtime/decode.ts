@@ -6,15 +6,15 @@
  */
 import { isObject, parseJson } from './json.ts';
 
-/** A text or a value is not what its format says. */
+/** Thrown when input does not match the expected format. */
 export class DecodeError extends Error {}
 
-/** A newer version of this program wrote the text. */
+/** Thrown when input is in a newer format than this release can read. */
 export class NewerVersionError extends DecodeError {}
 
 /**
- * Throws a NewerVersionError if the member `version` of an object is unknown to this program. Version 1 of a format has no such
- * member.
+ * Throws a NewerVersionError if an object has a `version` member other than 1. An object without that member counts as
+ * version 1.
  */
 export function checkVersion(json: unknown, what: string): void {
   if (!isObject(json) || !Object.hasOwn(json, 'version')) return;
@@ -39,7 +39,10 @@ export function decodeJson(source: string): unknown {
   }
 }
 
-/** Requires all members in `required`, and allows those in `optional` but no others. `what` names the object in messages. */
+/**
+ * Checks that `json` is an object with all `required` members, and no other members except `optional` ones. `what`
+ * describes the object in error messages.
+ */
 export function fields(
   json: unknown,
   what: string,
@@ -57,13 +60,13 @@ export function fields(
   return json;
 }
 
-/** Returns the members of an object. Any of them can be missing. */
+/** Checks that `json` is an object, without checking which members it has. */
 export function members(json: unknown): Fields {
   if (!isObject(json)) throw new DecodeError('not an object');
   return json;
 }
 
-/** Returns the members of an object whose names are data. */
+/** Returns the name and value of each member of an object. Throws if there are more than `max` members. */
 export function entries(json: unknown, max = Infinity): [name: string, value: unknown][] {
   const all = Object.entries(members(json));
   if (all.length > max) throw new DecodeError(`more than ${max} members`);

@@ -1,8 +1,9 @@
 /**
- * Defines the port to the files of one directory.
+ * The interface through which the server accesses the files of one directory. Simulations replace it with files in
+ * memory.
  *
- * Only synced data is certain to survive a crash: a file's content by its own `sync`, its name by `syncDirectory`.
- * Every method can reject with a system error (EIO, ENOSPC).
+ * Only synced data is certain to survive a crash. A file's content is synced by its own `sync` method, and its name by
+ * `syncDirectory`. Every method can reject with a system error such as EIO or ENOSPC.
  */
 
 export interface Files {
@@ -31,7 +32,10 @@ export interface AppendFile {
   close(): Promise<void>;
 }
 
-/** Settles like `work`, and closes the file if that fails. From Node 25 on, a forgotten open file ends the process. */
+/**
+ * Waits for `work`, and closes `file` if `work` rejects. From Node.js 25 on, garbage-collecting an open file crashes
+ * the process.
+ */
 export async function orClose<T>(file: { close(): Promise<void> }, work: Promise<T>): Promise<T> {
   try {
     return await work;

@@ -2,7 +2,10 @@
 
 export const COLUMNS = 80;
 
-/** Breaks text into lines that fit: between phrases that end with a comma, or between words. Later lines are indented. */
+/**
+ * Breaks text into lines of at most 80 columns, preferably after commas, and otherwise between words. A word that is
+ * too long loses its beginning. Every line but the first starts with `indent`.
+ */
 export function fold(text: string, indent = '  '): string[] {
   const room = COLUMNS - indent.length;
   const parts = text
@@ -22,7 +25,10 @@ export function fold(text: string, indent = '  '): string[] {
   return [...lines, line];
 }
 
-/** Breaks prose into lines that fit, between words; a word that is too long for a line is broken. */
+/**
+ * Word-wraps text to `columns`. A word that is longer than a line is split. Every line but the first starts with
+ * `indent`.
+ */
 export function wrap(text: string, indent = '  ', columns = COLUMNS): string[] {
   if (text.length <= columns) return [text];
   const room = columns - indent.length;
@@ -43,6 +49,9 @@ export function wrap(text: string, indent = '  ', columns = COLUMNS): string[] {
   return [...lines, line];
 }
 
-/** Keeps the end of a word that does not fit: in a path, it tells the most. */
+/**
+ * Shortens a word to `length` by replacing its beginning with `…`. Long words are usually paths, whose end matters
+ * most.
+ */
 const cutStart = (text: string, length: number): string =>
   text.length <= length ? text : `…${text.slice(text.length - length + 1)}`;

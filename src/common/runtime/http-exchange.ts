@@ -10,7 +10,7 @@ import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import type { Readable } from 'node:stream';
 import { asError } from './error.ts';
 
-/** Says by its agent whether it goes over TLS. */
+/** The options of a request. It uses TLS if `agent` is an `https.Agent`. */
 interface HttpRequest extends RequestOptions {
   readonly agent: Agent;
 }
@@ -26,13 +26,16 @@ export interface HttpResponse {
   readonly text: string;
 }
 
-/** The response has not ended in time. */
+/** Thrown when the complete response does not arrive within the timeout. */
 export class LateError extends Error {}
 
 const begin = (request: HttpRequest): ClientRequest =>
   (request.agent instanceof TlsAgent ? tlsRequest : plainRequest)(request);
 
-/** Resolves with any response. Rejects with a LateError, with the system's error, or with an Error if the response breaks off. */
+/**
+ * Sends a request, and resolves with the response whatever its status. Rejects with a LateError on timeout, and with
+ * another error if the connection fails or the response is incomplete or longer than `maxBytes`.
+ */
 export function exchange(
   request: HttpRequest,
   body: string,
@@ -44,7 +47,8 @@ export function exchange(
       reject(signal.aborted ? new LateError(`no response within ${timeoutMs} ms`) : error);
     const outgoing = begin({ ...request, signal });
     outgoing.on('error', fail);
-    // A response that is not HTTP causes only `close`; an HTTP response reports its own end.
+    // If the peer answers with something that is not HTTP, `close` may be the only event. Once an HTTP response has
+    // started, reading its body reports any failure instead.
     const onClose = (): void => fail(new Error('the connection was closed'));
     outgoing.on('close', onClose);
     outgoing.on('response', (response) => {

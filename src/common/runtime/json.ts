@@ -1,20 +1,23 @@
 /**
- * Parses JSON from outside or from the disk.
+ * Parses JSON from the network, from users and from the disk. The node, the workbench and the server use `parseJson`
+ * instead of `JSON.parse`, for two reasons.
  *
- * Nothing else does: the architecture test keeps `JSON.parse` out of the rest. From 12.8 on (Node 24 and 26), V8 can
- * read an escaped object key as another key that an earlier object had (nodejs/node#63785), because it compares raw
- * text. Without a backslash, raw text and key are the same; `Reader` reads all other texts.
+ * First, V8 12.8 and later (Node.js 24 and 26) can mistake an object key that contains an escape for a different key of
+ * an earlier object (nodejs/node#63785). Text without a backslash is not affected. Other text goes through `Reader`.
  *
- * JavaScript rounds 4.9999999999999999999 to 5, which no sender means. A number that becomes whole only by rounding
- * is read as NaN, which every check for a number refuses.
+ * Second, JavaScript rounds 4.9999999999999999999 to 5, so an invalid amount could pass as an integer. A number that is
+ * an integer only because of rounding is parsed as NaN, which every check for a number rejects.
  */
 
-/** How deeply arrays and objects can be nested in a text with escapes. V8 itself needs no stack for them. */
+/**
+ * The maximum nesting of arrays and objects that `Reader` accepts. It is recursive, so deeper text could overflow the
+ * stack.
+ */
 export const MAX_DEPTH = 1000;
 
 /**
- * Returns what a correct `JSON.parse` returns, but NaN for a number that rounding makes whole. Throws a SyntaxError,
- * also for a text that is nested too deeply. Skips a byte-order mark, as RFC 8259 permits.
+ * Parses JSON like `JSON.parse`, but skips a byte order mark, and returns NaN for a number that is an integer only
+ * because of rounding. Throws a SyntaxError if the text is invalid, or if it needs `Reader` and is nested too deeply.
  */
 export function parseJson(marked: string): unknown {
   const text = withoutMark(marked);
@@ -22,17 +25,17 @@ export function parseJson(marked: string): unknown {
 }
 
 /**
- * Whether the text may contain a number that rounding makes whole: one with a fraction and at least 17 digits, or one
- * so small that it becomes 0. A string that looks like one only costs time.
+ * Whether the text may contain a non-integer that JavaScript would round to an integer: a fraction with about 17 digits
+ * or more, or a number so small that it becomes 0. A false positive only makes parsing slower.
  */
 const isMaybeRounded = (text: string): boolean =>
-  // Most texts have no fractions, and this test is faster.
+  // Most texts have no fractions, so run the cheap `includes` checks before the regular expressions.
   (text.includes('.') || (text.includes('-') && NEGATIVE_EXPONENT.test(text))) && MANY_DIGITS.test(text);
 
 const NEGATIVE_EXPONENT = /\d[eE]-\d/;
 const MANY_DIGITS = /[\d.]{17}|[eE]-\d{3}/;
 
-/** Some editors and shells put it before every text. */
+/** Some editors and shells, mainly on Windows, write this character at the start of a file. */
 const BYTE_ORDER_MARK = '\ufeff';
 
 export const withoutMark = (text: string): string =>
@@ -43,7 +46,9 @@ export function isObject(json: unknown): json is Readonly<Record<string, unknown
   return typeof json === 'object' && json !== null && !Array.isArray(json);
 }
 
-/** Returns the value for a number, given as it is written and as JavaScript reads it. */
+/**
+ * Decides which value a JSON number becomes. `token` is its source text, and `number` is what `JSON.parse` makes of it.
+ */
 type ReadNumber = (token: string, number: number) => unknown;
 
 /** Returns the first value in a text, and the text after it. Throws a SyntaxError if there is none. */
@@ -53,7 +58,7 @@ export const parseFirstJson = (text: string, readNumber: ReadNumber): { json: un
 const unlessRounded: ReadNumber = (token, number) =>
   Number.isInteger(number) && !isWhole(token) ? NaN : number;
 
-/** Parses each key as a separate JSON string, which V8 reads correctly. */
+/** A JSON parser that avoids V8's bug with escaped object keys, by decoding each key as a separate JSON string. */
 class Reader {
   readonly #text: string;
   readonly #readNumber: ReadNumber;
@@ -76,7 +81,7 @@ class Reader {
     return { json, rest: this.#text.slice(this.#at) };
   }
 
-  /** A value and the white space around it. */
+  /** Parses one value, and skips the white space before and after it. */
   #value(): unknown {
     const next = this.#skipSpace();
     let json: unknown;
@@ -164,14 +169,17 @@ class Reader {
     }
   }
 
-  /** V8 misreads some keys but still detects invalid JSON, and its messages are the best. */
+  /**
+   * Throws the SyntaxError for invalid text. It lets `JSON.parse` produce the error, because V8's messages are more
+   * helpful.
+   */
   #fail(): never {
     JSON.parse(this.#text);
     throw new Error('internal error: the JSON reader rejected a text that JSON.parse accepts');
   }
 }
 
-/** Whether a token is a whole number before rounding. */
+/** Whether the source text of a JSON number denotes an exact integer, such as `5.0` or `1e3`. */
 function isWhole(token: string): boolean {
   const [, integer = '', fraction = '', exponent = '0'] = NUMBER.exec(token) ?? [];
   const digits = integer + fraction;

@@ -1,22 +1,25 @@
 /**
- * Reads and writes lines within bounded memory.
+ * Reads and writes lines with bounded memory.
  *
- * Drops lines that are too long, and pauses the input while the reader of our output does not keep up.
+ * Lines that are too long are cut, and input can be paused while the process that reads our output falls behind.
  */
 import { createInterface } from 'node:readline';
 import { type Readable, Transform, type TransformCallback, type Writable } from 'node:stream';
 import { afterThisTurn } from './system.ts';
 
-/** Longer lines are dropped: a sender that never ends its line cannot fill the memory. */
+/**
+ * The maximum length of a line. Longer lines are cut, so that a sender that never writes a newline cannot fill the
+ * memory.
+ */
 export const MAX_LINE_CHARS = 64 * 2 ** 20;
 
 /**
- * Output is written in pieces of about this size, or at the end of a turn of the event loop. Two pieces fit into a
- * pipe, so a write seldom waits for the reader.
+ * Buffered output is flushed when it reaches this size, or at the end of the current turn of the event loop. A pipe
+ * holds two such chunks, so a write seldom has to wait for the reader.
  */
 const BATCH_CHARS = 2 ** 15;
 
-/** How much unread output stops the reading of input. */
+/** When this much output is waiting to be written, `throttle` pauses the input. */
 const MAX_UNWRITTEN_BYTES = 2 ** 20;
 
 interface LineSource {
@@ -55,7 +58,7 @@ class LineGuard extends Transform {
     const alreadyTooLong = this.#unendedChars > MAX_LINE_CHARS;
     this.#unendedChars = unendedChars;
     if (end !== -1 || unendedChars <= MAX_LINE_CHARS) done(null, escapeSeparators(text));
-    // A NUL replaces the middle of the line, or the rest might pass for JSON.
+    // Replace the dropped part of the line with a NUL character, so that what remains can never be valid JSON.
     else done(null, alreadyTooLong ? null : '\0');
   }
 }
@@ -65,7 +68,7 @@ function escapeSeparators(text: string): string {
   return text.replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
 }
 
-/** Writes lines in batches: a system call per line would cost more than the line. */
+/** Buffers lines and writes them in batches, because one system call for each line would dominate the cost. */
 export class LineWriter {
   readonly #output: Writable;
   #unwritten = '';
@@ -86,7 +89,7 @@ export class LineWriter {
   flush(onWritten?: () => void): void {
     const text = this.#unwritten;
     this.#unwritten = '';
-    // A waiting string would keep the many pieces that it was built from.
+    // Convert to a Buffer, because a concatenated string that waits in the stream keeps all of its pieces in memory.
     if (text !== '' || onWritten !== undefined) this.#output.write(Buffer.from(text), onWritten);
   }
 

@@ -1,4 +1,6 @@
-/** Defines the port to the log, which the operator reads on stderr. */
+/**
+ * The function through which code writes a line to the log. Programs send it to stderr; simulations usually discard it.
+ */
 
 export type Log = (text: string) => void;
 

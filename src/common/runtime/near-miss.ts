@@ -1,12 +1,12 @@
 /** Suggests the intended word for a mistyped one in error messages. */
 
-/** The most edits that count as a typing mistake. */
+/** The maximum edit distance at which a word is considered a typo of another. */
 const MAX_EDITS = 2;
 
-/** Returns ` (did you mean X?)` for the candidate nearest to `word`, or nothing if none is near. */
+/** Returns ` (did you mean X?)` for the candidate that is closest to `word`, or an empty string if none is close. */
 export function didYouMean(word: string, candidates: Iterable<string>, prefix = ''): string {
   let nearest: string | undefined;
-  // In a short word, most letters must be right: `x` is not a mistyped `w`.
+  // Allow fewer edits in short words. Otherwise any single letter would count as a typo of any other.
   let fewest = Math.min(MAX_EDITS, Math.floor(word.length / 3)) + 1;
   for (const candidate of candidates) {
     const edits = editDistance(word, candidate);

@@ -1,4 +1,7 @@
-/** Defines the port to randomness: real in processes, seeded in simulations. */
+/**
+ * The interface through which code gets random numbers. Simulations pass a seeded generator, so that runs are
+ * repeatable.
+ */
 
 export interface Random {
   /** Draws a number uniformly from [0, 1). */
@@ -6,8 +9,9 @@ export interface Random {
 }
 
 /**
- * Returns a function that draws integers which no other such function returns, for practical purposes: it counts up
- * from a random start below 2^52. Two functions that draw a million numbers each overlap with a chance of 1 in 10^9.
+ * Returns a generator of integers that are unique across processes for all practical purposes. It counts up from a
+ * random start below 2^52. If two generators return a million integers each, the chance of an overlap is below 1 in
+ * 10^9.
  */
 export function uniqueIntegers(random: Random): () => number {
   let latest = Math.floor(random.next() * 2 ** 52);

@@ -1,7 +1,5 @@
 /**
- * Shows progress in a status line at the end of the output.
- *
- * It is redrawn in place, never wider than the terminal, and gone when it is erased.
+ * Shows progress in a status line below the other output. The line is redrawn in place and cut to the terminal's width.
  */
 import type { Writable } from 'node:stream';
 import type { Clock, Timer } from './clock.ts';
@@ -11,7 +9,10 @@ export type Screen = Writable & { readonly isTTY?: boolean; readonly columns?: n
 
 const ERASE = '\r\x1b[K';
 const DEFAULT_COLUMNS = 80;
-/** Room for the ^C that a terminal shows for Ctrl-C. */
+/**
+ * Columns that the status line leaves free, so that the `^C` which the terminal prints for Ctrl-C does not wrap the
+ * line.
+ */
 const FREE_COLUMNS = 3;
 
 /** Erases the cursor's line if this is a terminal. */
@@ -35,7 +36,7 @@ export class StatusLine {
     this.#isShown = true;
   }
 
-  /** Leaves an empty line, with the cursor at its start. */
+  /** Erases the status line if it is shown, and leaves the cursor at the start of that line. */
   erase(): void {
     if (this.#isShown) this.#terminal.write(ERASE);
     this.#isShown = false;
@@ -46,13 +47,16 @@ const ON_TERMINAL_MS = 250;
 const ELSEWHERE_MS = 5000;
 
 interface Progress {
-  /** Shows a line that stays. */
+  /** Prints a permanent line of output above the status line. */
   log(text: string): void;
   /** Stops. On a terminal, the status line disappears. */
   end(): void;
 }
 
-/** Shows `status`: a terminal gets one line that is redrawn, anything else each new line, every five seconds. */
+/**
+ * Shows the text from `status` periodically. On a terminal, one line is redrawn in place. In a pipe or file, a new line
+ * is written every five seconds if the text has changed.
+ */
 export function showProgress(screen: Screen, clock: Clock, status: () => string): Progress {
   const line = screen.isTTY ? new StatusLine(screen) : undefined;
   const intervalMs = line === undefined ? ELSEWHERE_MS : ON_TERMINAL_MS;

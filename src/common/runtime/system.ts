@@ -1,7 +1,7 @@
 /**
- * Implements this folder's ports with the machine's clock, randomness and stderr.
+ * The real implementations of `Clock`, `Random` and `Log`, and other access to the machine's time and event loop.
  *
- * Nothing else in src/ touches them, which makes simulation possible.
+ * The logic of the node and the server receives these as arguments, so simulations can replace them.
  */
 import type { Clock } from './clock.ts';
 import type { Log } from './log.ts';
@@ -15,14 +15,14 @@ export const systemClock: Clock = {
   },
 };
 
-/** A clock that all processes of this machine share, and by which the system wakes them. */
+/** Reads the system's monotonic clock, in ms. Unlike `systemClock`, its values can be compared between processes. */
 export const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 
 export const systemRandom: Random = { next: () => Math.random() };
 
 export const stderrLog: Log = (text) => void process.stderr.write(`${text}\n`);
 
-/** The time of day as part of a file name: 20261122T094530.123Z. */
+/** The current time in a form that is safe in file names, such as 20261122T094530.123Z. */
 export const timestamp = (): string => timeOfDay().replaceAll(/[-:]/g, '');
 
 /** Runs `task` after pending promises have settled and all received input has been handled. */
@@ -31,10 +31,10 @@ export const afterThisTurn = (task: () => void): void => void setImmediate(task)
 /** Runs `task` as soon as pending promises have settled, before any input is handled. */
 export const afterPromises = (task: () => void): void => process.nextTick(task);
 
-/** Milliseconds since 1970. Unlike the clock, it means the same on all machines, and can be set back. */
+/** Milliseconds since 1970. Unlike `Clock.nowMs`, this can be compared between machines, but it can jump backwards. */
 export const wallClockMs = (): number => Date.now();
 
-/** The time of day for people: 2026-11-22T09:45:30.123Z. */
+/** The current time in ISO 8601 format, such as 2026-11-22T09:45:30.123Z. */
 export const timeOfDay = (): string => new Date().toISOString();
 
 /** Parses a written time, such as `Nov 24 19:00:10 2026 GMT`, into milliseconds since 1970. */

@@ -1,8 +1,8 @@
 /**
- * Runs thousands of time-outs with one timer.
+ * Tracks the timeouts of thousands of items with a single timer.
  *
- * All items of a queue have the same time-out, so they expire in the order in which they were added, and a timer for
- * the oldest is enough. A ticket identifies an item.
+ * All items in a queue have the same timeout, so they expire in the order in which they were added, and only the oldest
+ * needs a timer. Each item is identified by a ticket, which is its sequence number.
  */
 import type { Clock, Timer } from './clock.ts';
 
@@ -13,8 +13,8 @@ export class TimeoutQueue<Item> {
   readonly #timeoutMs: number;
   readonly #onTimeout: (item: Item, ticket: number) => void;
   /**
-   * The item with ticket t is in slot t mod the number of slots. A Map would work, but a long-lived one whose items
-   * come and go is ten times slower: V8 replaces its table again and again.
+   * A ring buffer, in which the item with ticket t is at index t modulo the length. A Map would be simpler, but it is
+   * ten times slower when items are constantly added and removed, because V8 keeps rebuilding its table.
    */
   #slots: (Item | undefined)[] = Array.from({ length: FEWEST_SLOTS });
   /** When the item in each slot expires. */
@@ -66,7 +66,7 @@ export class TimeoutQueue<Item> {
     return true;
   }
 
-  /** Yields the items, oldest first. They can be deleted meanwhile. */
+  /** Yields the items, oldest first. It is safe to delete items during the iteration. */
   *[Symbol.iterator](): Generator<Item, void, void> {
     for (let ticket = this.#oldest; ticket < this.#next; ticket++) {
       const item = this.get(ticket);
@@ -86,7 +86,10 @@ export class TimeoutQueue<Item> {
     return items;
   }
 
-  /** The number of slots is a power of two. A ticket that comes from a message id is a double, whose remainder is slow. */
+  /**
+   * Returns the ticket modulo the number of slots. That number is a power of two, so a bit mask works, and is faster
+   * than `%`.
+   */
   #slotOf(ticket: number): number {
     return ticket & (this.#slots.length - 1);
   }

@@ -1,11 +1,13 @@
 /**
- * Combines all faults for `--nemesis all`.
+ * The adversary, which schedules the faults for `--nemesis all`.
  *
- * Independent faults soon hit every node at once; then few operations complete, and few bugs show. So the adversary works in
- * phases, with a healthy gap between them. Each phase enables only some faults, because some bugs show only while another fault
- * is absent (swarm testing: Groce et al., ISSTA 2012). All faults hit the same nodes, the victims, while the others keep working;
- * they hit all nodes only for moments. Some messages are slower than others (faults/late.ts), and every second fault waits for a
- * message of a victim (`Triggers`).
+ * If all faults ran independently, they would soon hit every node at once. Few operations would complete, and few bugs
+ * would show. So the adversary works in phases, with a healthy gap between them. Each phase enables only some faults,
+ * because some bugs show only while another fault is absent (swarm testing: Groce et al., ISSTA 2012).
+ *
+ * Within a phase, faults hit the same few nodes, called the victims, while the other nodes keep working. Only
+ * occasionally does a fault briefly hit all nodes. Most phases also delay some messages (faults/late.ts). About half of
+ * the faults start just when a victim sends a certain kind of message (see `Triggers`).
  */
 import type { Message } from '../message.ts';
 import type { Random } from '../runtime/random.ts';
@@ -17,23 +19,35 @@ import { isClient } from './network.ts';
 import { ProcessClock } from './process-clock.ts';
 import { pick, shuffled } from './random.ts';
 
-/** How long a phase lasts on average, in intervals. */
+/** The mean duration of a phase, as a multiple of the nemesis interval. */
 const PHASE_INTERVALS = 4;
-/** How long a killed node stays down, in intervals. Short, because its clients wait and test nothing. */
+/**
+ * The mean time that a killed node stays down, as a multiple of the nemesis interval. It is short, because the node's
+ * clients can test nothing meanwhile.
+ */
 const DEAD_INTERVALS = 0.15;
-/** The first phases kill no node: each kill leaves adds with unknown outcomes, which hide sums that are too large. */
+/**
+ * The number of initial phases in which no node is killed. A kill leaves adds with an unknown outcome, which widen the
+ * range of acceptable sums and so could hide double counting.
+ */
 const PHASES_WITHOUT_DEATH = 2;
-/** How long all nodes are hit at once, in intervals. */
+/** The maximum duration of a fault that hits all nodes at once, as a multiple of the nemesis interval. */
 const MOMENT_INTERVALS = 0.2;
-/** The longest time between two faults of a single node, in intervals. */
+/**
+ * In a cluster of one node, the maximum time between two faults of the same kind, as a multiple of the nemesis
+ * interval.
+ */
 const SELDOM_INTERVALS = 8;
 const SHARE_OF_MOMENTS = 0.1;
 const SHARE_OF_SLOW_PHASES = 0.9;
-/** More than half, because the first phases kill no node. */
+/**
+ * The probability that a phase kills nodes. It is higher than the 0.5 of other faults, to make up for the first phases,
+ * which never do.
+ */
 const SHARE_OF_DEADLY_PHASES = 0.75;
 const SHARE_OF_RELAPSES = 0.75;
 
-/** Replaces the beginning of some faults. */
+/** The adversary's own variants of some faults, by name. They use shorter delays than the standard faults. */
 const ownFaults: Readonly<Record<string, FaultKind['begin']>> = {
   duplicate: lateCopies,
   delay: lateSometimes,
@@ -43,19 +57,22 @@ export type AdversaryOptions = Omit<NemesisOptions<NodesTargets>, 'faults' | 'be
 
 /** The part of a run between two healthy gaps. */
 interface Phase {
-  /** Ends with the phase, and so do its timers. */
+  /** A clock whose timers are all cancelled when the phase ends. */
   readonly clock: ProcessClock;
   readonly victims: readonly string[];
-  /** Whether the cluster has one node, which is hit seldom and only for moments. */
+  /** Whether the cluster has only one node. Faults are then rare and short, because no other node can keep working. */
   readonly isSingleNode: boolean;
-  /** Nodes that were killed again just after a restart. They are not killed again, so their bugs can show. */
+  /**
+   * Nodes that were chosen to be killed a second time, just after a restart. They are then left alive for the rest of
+   * the phase, so that any damage can show.
+   */
   readonly relapsed: Set<string>;
 }
 
 interface Kind {
   readonly name: string;
   readonly begin: FaultKind<NodesTargets>['begin'];
-  /** Draws the times and victims of this fault only. */
+  /** The random stream for the times and victims of this kind of fault. Nothing else uses it. */
   readonly random: Random;
 }
 
@@ -63,7 +80,7 @@ export class Adversary {
   readonly active: ActiveFaults;
   readonly #options: AdversaryOptions;
   readonly #kinds: readonly Kind[];
-  /** Draws only the phases. */
+  /** The random stream for the duration and the victims of each phase. Each kind of fault has a separate stream. */
   readonly #random: Random;
   readonly #triggers = new Triggers();
   /** The nodes that were killed and have not answered init since. */
@@ -87,7 +104,7 @@ export class Adversary {
     this.#nextPhase();
   }
 
-  /** Ends all faults for good. */
+  /** Ends the current phase and all active faults, and cancels the faults that were scheduled. */
   heal(): void {
     this.#phase?.clock.end();
     this.#phase = undefined;
@@ -135,14 +152,17 @@ export class Adversary {
       const { name, random } = kind;
       const share = name === 'kill' ? SHARE_OF_DEADLY_PHASES : 0.5;
       if (random.next() >= share) continue;
-      // Harmless faults lose nothing, so they last for the whole phase.
+      // These faults never lose a message, so they can stay active for the whole phase.
       const isHarmless = name === 'duplicate' || (name === 'pause-store' && !phase.isSingleNode);
       if (isHarmless) this.#activate(phase, kind, phase.victims);
       else if (name !== 'kill' || !isEarly) this.#alternate(phase, kind);
     }
   }
 
-  /** Begins a fault again and again: after a random time, or when a victim then sends a certain kind of message. */
+  /**
+   * Turns a fault on and off repeatedly until the phase ends. Each time, it starts after a random delay, either at once
+   * or when a victim next sends a certain kind of message.
+   */
   #alternate(phase: Phase, kind: Kind): void {
     const { name, random } = kind;
     const again = (): void => this.#alternate(phase, kind);
@@ -174,7 +194,8 @@ export class Adversary {
   }
 
   #begin(phase: Phase, kind: Kind, victims: readonly string[], durationMs: number, ended: () => void): void {
-    // A starting node has nothing to lose yet, and must be able to get ready.
+    // Do not kill or pause a node that is still starting. It has no state to lose yet, and it must get a chance to
+    // answer init.
     const isOfNodes = kind.name === 'kill' || kind.name === 'pause';
     const hit = isOfNodes ? victims.filter((nodeId) => !this.#down.has(nodeId)) : victims;
     if (hit.length === 0) {
@@ -188,7 +209,10 @@ export class Adversary {
     });
   }
 
-  /** Begins a fault that affects only the given nodes. Partitions need all nodes, and duplicates do no harm. */
+  /**
+   * Starts a fault that affects only the nodes in `hit`. The exceptions are partitions, which involve all nodes, and
+   * duplicated messages, which are harmless enough to apply everywhere.
+   */
   #activate(phase: Phase, kind: Kind, hit: readonly string[]): ActiveFault {
     const { targets } = this.#options;
     const isOfAll = kind.name === 'partition' || kind.name === 'duplicate';
@@ -206,7 +230,10 @@ export class Adversary {
     });
   }
 
-  /** Kills most restarted nodes again when they send one of their first messages. */
+  /**
+   * Wraps the functions that kill, restart and pause nodes. The wrapper tracks which nodes are down, and usually
+   * arranges for a restarted node to be killed again when it sends one of its first messages.
+   */
   #control(phase: Phase, kind: Kind): NodeControl {
     const { nodes } = this.#options.targets;
     return {
@@ -231,22 +258,23 @@ export class Adversary {
     return this.#upTo(name === 'kill' ? 2 * DEAD_INTERVALS : 2, random);
   }
 
-  /** Draws a time in ms, up to this number of intervals. */
+  /** Returns a random duration in ms, between 0 and `intervals` times the nemesis interval. */
   #upTo(intervals: number, random: Random): number {
     return random.next() * intervals * this.#options.intervalMs;
   }
 }
 
 /**
- * The moments at which a fault does most harm: a node has just sent an acknowledgement, a change or a question. Random times
- * hardly ever hit them, and most failures of real systems need only a certain order of a few events (Yuan et al., OSDI 2014).
+ * The kinds of message right after which a fault does most harm: an acknowledgement to a client, a write to the store,
+ * or a read or request to another server. Faults at random times rarely hit these moments, although most failures of
+ * real systems need only a few events in a certain order (Yuan et al., OSDI 2014).
  */
 type Moment = 'acknowledgement' | 'change' | 'question';
 
 const momentNames: readonly Moment[] = ['acknowledgement', 'change', 'question'];
 
 const moments: Readonly<Record<Moment, (message: Message) => boolean>> = {
-  /** A node tells a client that its request is done. */
+  /** A node replies to a client that its request has succeeded. */
   acknowledgement: ({ dest, body }: Message): boolean =>
     isClient(dest) && body['type'] !== 'error' && body['type'] !== 'init_ok',
   /** A node sends a change to the store. */
@@ -257,11 +285,11 @@ const moments: Readonly<Record<Moment, (message: Message) => boolean>> = {
     isService(dest) ? body['type'] === 'read' : !isClient(dest) && body['in_reply_to'] === undefined,
 };
 
-/** A fault that waits for a message. */
+/** A fault that starts when one of certain nodes sends a certain kind of message. */
 interface Trigger {
-  /** Any of these moments begins the fault. */
+  /** The kinds of message that start the fault. Any one of them is enough. */
   readonly moments: readonly Moment[];
-  /** The possible senders of the message. */
+  /** Only a message from one of these nodes starts the fault. */
   readonly nodeIds: readonly string[];
   /** Begins the fault at the sender. */
   readonly begin: (nodeId: string) => void;
@@ -271,7 +299,7 @@ interface Trigger {
 class Triggers {
   readonly #waiting = new Set<Trigger>();
 
-  /** The first matching message begins the fault, once. */
+  /** Registers a trigger. It fires once, at the first matching message, and is then removed. */
   add(trigger: Trigger): void {
     this.#waiting.add(trigger);
   }

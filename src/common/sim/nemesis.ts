@@ -1,7 +1,7 @@
 /**
- * Begins and ends each fault at random times until everything heals.
+ * The nemesis, which is Jepsen's term for the fault injector. It turns each enabled fault on and off at random times.
  *
- * Each fault has its own random numbers, so a new fault does not change the times of the others.
+ * Each fault has its own stream of random numbers, so enabling another fault does not change the times of the others.
  */
 import type { Message } from '../message.ts';
 import type { Clock } from '../runtime/clock.ts';
@@ -25,7 +25,7 @@ export interface NemesisOptions<Reach extends Targets> {
 export class Nemesis<Reach extends Targets> {
   readonly active: ActiveFaults;
   readonly #options: NemesisOptions<Reach>;
-  /** Ends when everything heals. */
+  /** The clock for scheduled faults. `heal` cancels all of its timers. */
   readonly #clock: ProcessClock;
 
   constructor(options: NemesisOptions<Reach>) {
@@ -39,7 +39,7 @@ export class Nemesis<Reach extends Targets> {
     for (const [name, kind] of Object.entries(kinds)) if (faults.has(name)) this.#schedule(name, kind);
   }
 
-  /** Ends all faults for good. */
+  /** Ends all active faults, and starts no more. */
   heal(): void {
     this.#clock.end();
     this.active.endAll();
@@ -66,9 +66,9 @@ export class Nemesis<Reach extends Targets> {
 
 /** When a fault was active, in ms on the run's clock. */
 export interface FaultInterval {
-  /** The kind: `partition`. */
+  /** The name of the kind of fault, such as `partition`. */
   readonly fault: string;
-  /** For people: `halves: n0 n2 | n1`. */
+  /** A description for reports, such as `halves: n0 n2 | n1`. */
   readonly description: string;
   readonly fromMs: number;
   toMs: number;
@@ -90,7 +90,7 @@ export class ActiveFaults {
     this.#streams = streams;
   }
 
-  /** The active faults, for people. */
+  /** The descriptions of all active faults, joined into one line for display. */
   get description(): string {
     return [...this.#active.keys()].map(({ description }) => description).join('; ');
   }
@@ -126,7 +126,10 @@ export class ActiveFaults {
     return false;
   }
 
-  /** Returns the latency of each copy of a message; without faults, one copy takes `latencyMs`. */
+  /**
+   * Returns one latency for each copy of the message that will arrive: `[latencyMs]` without faults, and `[]` if it is
+   * lost.
+   */
   copiesMs(latencyMs: number, message: Message): readonly number[] {
     let copiesMs: readonly number[] = [latencyMs];
     for (const fault of this.#active.keys()) {

@@ -13,7 +13,7 @@ import { type Due, DueHeap } from './virtual-clock.ts';
 export const networkModels = ['maelstrom', 'ideal'] as const;
 export type NetworkModel = (typeof networkModels)[number];
 
-/** The fate of one copy of a message. Times are in ms on the run's clock. */
+/** Records when one copy of a message was sent, and whether and when it arrived. Times are in ms on the run's clock. */
 export interface Delivery {
   readonly id: number;
   readonly message: Message;
@@ -27,7 +27,10 @@ interface NetworkOptions {
   readonly clock: Clock;
   /** Draws the latency of the next message between nodes and services, in ms. */
   readonly latencyMs: () => number;
-  /** Returns the latency of each copy of a message; without faults, one copy takes `latencyMs`. No copies: it is lost. */
+  /**
+   * Returns one latency for each copy of the message that will arrive: `[latencyMs]` without faults, and `[]` if it is
+   * lost.
+   */
   readonly copiesMs: (latencyMs: number, message: Message) => readonly number[];
   /** Called when a message arrives, or leaves the inbox in the model `maelstrom`. If it returns true, the message is lost. */
   readonly isBlocked: (src: string, dest: string) => boolean;
@@ -37,9 +40,9 @@ interface NetworkOptions {
 
 export interface MessageCounts {
   all: number;
-  /** Between a client and a node. */
+  /** The number of messages between clients and nodes. */
   clients: number;
-  /** Between nodes and services. */
+  /** The number of messages that involve no client: between two nodes, or between a node and a service. */
   servers: number;
 }
 
@@ -57,7 +60,7 @@ interface Numbered extends Message {
 /** A receiver of messages. */
 interface Endpoint {
   readonly receive: (message: Message) => void;
-  /** Only in the model `maelstrom`. */
+  /** The receiver's queue of incoming messages. Undefined in the network model `ideal`, which has no queues. */
   readonly inbox: Inbox<Copy> | undefined;
 }
 
@@ -130,7 +133,8 @@ export class Network {
   #sendToServer(message: Numbered, sentMs: number): void {
     const { model, latencyMs, copiesMs } = this.#options;
     const drawnMs = latencyMs();
-    // Delays by faults pass before a message enters the inbox of Maelstrom's network, where it would hold up others.
+    // In the model `maelstrom`, a delay caused by a fault passes before the message enters the inbox. Inside the inbox,
+    // it would also hold up other messages.
     const inInboxMs = model === 'maelstrom' ? Math.trunc(drawnMs) : 0;
     const copies = copiesMs(model === 'maelstrom' ? 0 : drawnMs, message);
     for (const delayMs of copies)
@@ -138,7 +142,10 @@ export class Network {
     if (copies.length === 0) this.#report(message, sentMs, undefined);
   }
 
-  /** Lets a copy of a message between servers arrive after its delay. */
+  /**
+   * Calls `arrive` after `delayMs`, for one copy of a message between servers. Subclasses override this to control
+   * delivery.
+   */
   protected carry(_message: Message, delayMs: number, arrive: () => void): void {
     if (delayMs <= 0) arrive();
     else this.#options.clock.after(delayMs, arrive);
@@ -164,7 +171,7 @@ export class Network {
 
 /** Clients are named c0, c1, … as in Maelstrom. */
 export function isClient(name: string): boolean {
-  // Each message asks several times, and a regular expression takes longer.
+  // This runs several times for every message, and the loop is faster than a regular expression.
   if (name[0] !== 'c') return false;
   for (let at = 1; at < name.length; at++)
     if (name.charCodeAt(at) < ZERO || name.charCodeAt(at) > NINE) return false;
@@ -182,14 +189,14 @@ interface InboxOptions<T extends Due> {
 }
 
 /**
- * The inbox of one node or service on Maelstrom's network. Messages wait in the order in which they are due. The inbox takes
- * one at a time and waits out the rest of its latency before it delivers it and takes the next. So a message that is due
- * earlier but came later waits behind it.
+ * The inbox of one node or service, which behaves as in Maelstrom. Messages are ordered by the time at which they are
+ * due. The inbox takes the first message, waits until it is due, delivers it, and only then takes the next. A message
+ * that arrives during that wait is held up, even if it is due earlier.
  */
 class Inbox<T extends Due> {
   readonly #options: InboxOptions<T>;
   readonly #waiting = new DueHeap<T>();
-  /** The message whose latency is being waited out. */
+  /** The message that has been taken from the queue, and will be delivered when it is due. */
   #taken: T | undefined;
   #timer: Timer | undefined;
   #isBusy = false;
@@ -204,7 +211,7 @@ class Inbox<T extends Due> {
     if (!this.#isBusy) this.#takeNext();
   }
 
-  /** Loses everything in it. */
+  /** Closes the inbox, and reports every message that is still in it as lost. */
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();

@@ -1,10 +1,13 @@
-/** Gives each simulated process a clock and a gate that pauses it. */
+/** Helpers for simulating a process: a clock whose timers die with the process, and a gate that pauses the process. */
 import type { Clock, Timer } from '../runtime/clock.ts';
 
-/** Starts at 0 with a process, and cancels all timers when the process ends. */
+/** The clock of one simulated process. Its time starts at 0, and `end` cancels all of its timers. */
 export class ProcessClock implements Clock {
   readonly #clock: Clock;
-  /** The pending timers, unordered. Each knows its index, to remove itself ten times as fast as from a Set. */
+  /**
+   * The pending timers, in no order. Each timer stores its index here, which makes removal ten times faster than with a
+   * Set.
+   */
   readonly #timers: ProcessTimer[] = [];
   readonly #startedMs: number;
   #ended = false;
@@ -49,7 +52,7 @@ class ProcessTimer implements Timer {
     this.#timer.cancel();
   }
 
-  /** Removes this timer; the last one moves to its index. */
+  /** Removes this timer from the array of pending timers, by moving the last timer into its place. */
   #leave(): void {
     if (this.#pending[this.#index] !== this) return;
     const last = this.#pending.pop();

@@ -48,7 +48,10 @@ function fnv1a(text: string): number {
   return hash;
 }
 
-/** Returns a function that draws the options of a run, each from its own stream: a new option does not change the others. */
+/**
+ * Returns a function that picks a random value for a named option of a run. Each option has its own random stream, so
+ * adding an option does not change the values that a seed gives to the others.
+ */
 export const optionDrawer =
   (seed: number) =>
   <T>(option: string, choices: readonly T[]): T =>

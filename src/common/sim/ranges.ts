@@ -5,7 +5,10 @@
  * but their sums lie close together.
  */
 
-/** Ascending, neither overlapping nor adjacent: [[3, 5], [9, 9]] is {3, 4, 5, 9}. */
+/**
+ * A set of integers as inclusive ranges in ascending order, which neither overlap nor touch: [[3, 5], [9, 9]] is {3, 4,
+ * 5, 9}.
+ */
 export type Ranges = readonly (readonly [low: number, high: number])[];
 
 /** Returns all sums of `base` and a subset of `deltas`. Adding deltas in ascending order keeps the ranges few. */
@@ -13,12 +16,15 @@ export function subsetSums(base: number, deltas: readonly number[]): Ranges {
   return deltas.toSorted((a, b) => a - b).reduce<Ranges>(withOptional, [[base, base]]);
 }
 
-/** Returns the elements of `sums`, each with and without `delta`. */
+/**
+ * Returns the possible sums after an add that may or may not have happened: each of `sums`, with and without `delta`.
+ */
 export function withOptional(sums: Ranges, delta: number): Ranges {
   const [first] = sums;
   if (delta === 0 || first === undefined) return sums;
   const [low, high] = first;
-  // Nearly all sums are a single range, and every read of a run is judged by some.
+  // Fast path for a single range that stays contiguous. That is the usual case, and the checker calls this for every
+  // read.
   if (sums.length === 1 && Math.abs(delta) <= high - low + 1)
     return [[Math.min(low, low + delta), Math.max(high, high + delta)]];
   return union([...sums, ...shifted(sums, delta)]);
@@ -30,7 +36,7 @@ export const shifted = (ranges: Ranges, distance: number): Ranges =>
 export const includes = (ranges: Ranges, n: number): boolean =>
   ranges.some(([low, high]) => low <= n && n <= high);
 
-/** Uses Maelstrom's notation: `[3 5] [9 9]`. */
+/** Formats ranges in Maelstrom's notation, such as `[3 5] [9 9]`. */
 export const formatRanges = (ranges: Ranges): string =>
   ranges.map(([low, high]) => `[${low} ${high}]`).join(' ');
 

@@ -13,7 +13,9 @@ import { afterPromises, afterThisTurn } from '../runtime/system.ts';
  */
 const TICKS_PER_MS = 2 ** 10;
 
-/** After so many timers, the rest of the process gets a turn. */
+/**
+ * After this many simulated timers, the clock yields to the real event loop, so that I/O and signals are still handled.
+ */
 const EVENTS_PER_TURN = 1000;
 
 class Scheduled implements Due, Timer {
@@ -49,8 +51,9 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Lets time pass until `work` settles. Rejects if no timer is left while it is still pending. Before time moves on,
-   * `settle` lets other processes do what is due, and resolves with whether there was anything.
+   * Advances virtual time until `work` settles, and returns its result. Rejects if `work` is still pending when no
+   * timer is left. If `settle` is passed, it is called before each advance, to let external processes do their pending
+   * work. Time advances only when it resolves with false, which means that they had nothing to do.
    */
   async run<T>(work: Promise<T>, settle?: () => Promise<boolean>): Promise<T> {
     let settled = false;
@@ -58,7 +61,7 @@ export class VirtualClock implements Clock {
     // The caller gets a rejection through `watched`; here it only ends the loop.
     watched.catch(() => {});
     for (let events = 0; ; events++) {
-      // First all pending promises settle; now and then the rest of the process gets a turn as well.
+      // Let all pending promise callbacks run before the next timer. Occasionally, also yield to the real event loop.
       await new Promise<void>(events % EVENTS_PER_TURN === 0 ? afterThisTurn : afterPromises);
       if (settled) return watched;
       if (settle !== undefined && (await settle())) continue;
@@ -80,7 +83,7 @@ export class VirtualClock implements Clock {
 
 export interface Due {
   readonly atMs: number;
-  /** Breaks ties. Unique. */
+  /** A unique sequence number, which orders items that are due at the same time. */
   readonly order: number;
 }
 

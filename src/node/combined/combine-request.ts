@@ -1,8 +1,9 @@
 /**
- * Sends and handles `combine` requests, between nodes with the combined counter.
+ * Sends and handles `combine` requests, with which a node asks a combiner to store its claims (see
+ * combined-counter.ts).
  *
- * The request is `{"type": "combine", "claims": {"n1~k3f9qz": 7}, "read": true}`, and the reply
- * `{"type": "combine_ok", "totals": {"n0~a81m2b": 5, "n1~k3f9qz": 7}, "alone": true}`.
+ * A request looks like `{"type": "combine", "claims": {"n1~k3f9qz": 7}, "read": true}`, and its reply like `{"type":
+ * "combine_ok", "totals": {"n0~a81m2b": 5, "n1~k3f9qz": 7}, "alone": true}`.
  */
 import { decodeTotals, encodeTotals, type Totals } from './vector.ts';
 import type { CounterType } from '../../common/crdt/counter-type.ts';
@@ -10,11 +11,14 @@ import { RequestError } from '../requests.ts';
 import type { Handler } from '../message-loop.ts';
 import type { Call } from '../rpc.ts';
 
-/** A combiner's answer. */
+/** The reply of a combiner, which is a node that updates the shared totals on behalf of other nodes. */
 export interface Combined<Total> {
-  /** All totals, if they were asked for. */
+  /** The totals of all nodes if the request asked for them, and otherwise an empty map. */
   readonly totals: Totals<Total>;
-  /** Whether the combiner alone changes the vector. If not, reads are cheaper without it. */
+  /**
+   * Whether the combiner seems to be the only node that writes the shared totals. If not, it is cheaper to read them
+   * from the store directly.
+   */
   readonly isAlone: boolean;
 }
 
@@ -25,7 +29,10 @@ export type AskCombiner<Total> = (
   wantsTotals: boolean,
 ) => Promise<Combined<Total>>;
 
-/** Returns a function that asks another node. It rejects if the reply is an error, or missing. */
+/**
+ * Returns a function that sends a `combine` request to another node. That function rejects on an error reply or a
+ * timeout.
+ */
 export function askToCombine<Total>(arithmetic: CounterType<Total>, call: Call): AskCombiner<Total> {
   return async (nodeId, claims, wantsTotals) => {
     const reply = await call(nodeId, { type: 'combine', claims: encodeTotals(claims), read: wantsTotals });

@@ -1,11 +1,14 @@
 /**
- * Counts under one key that all nodes share.
+ * The counter for `--counter combined`, which keeps all totals under one key. Without faults, an operation costs at
+ * most four messages, regardless of the number of nodes.
  *
- * An operation costs at most four messages, however many nodes there are. A node sends its clients' adds to a
- * *combiner*, another node, which stores the claims of all nodes that asked it with one compare-and-swap, and answers
- * with all totals. Requests that arrive meanwhile share the next exchange. Claims can be repeated and take several
- * ways at once, so a node whose combiner is silent goes to the store itself. docs/how-it-works.md tells why this is
- * right.
+ * The value under that key is called the *vector*. A *claim* is a node's new total that still has to be merged into the
+ * vector. A node sends its claim to a *combiner*, one of the first nodes of the cluster. The combiner stores the claims
+ * of many nodes with one compare-and-swap, and replies with all totals. Requests that arrive in the meantime share the
+ * next exchange with the combiner.
+ *
+ * Claims merge by maximum, so it is safe to repeat a claim or to send it by several paths at once. A node whose
+ * combiner does not reply can therefore go to the store itself. docs/how-it-works.md has the details.
  */
 import type { CounterType } from '../../common/crdt/counter-type.ts';
 import { uniqueIntegers } from '../../common/runtime/random.ts';
@@ -19,11 +22,15 @@ import { SharedTotals } from './shared-totals.ts';
 import { none, type Totals } from './vector.ts';
 
 /**
- * While no more requests than these are on their way, the next exchange does not wait: that would save few messages.
+ * Up to this many requests may be in flight before the next exchange has to wait for the previous one. With so few
+ * requests, batching would save hardly any messages.
  */
 const FEW_REQUESTS = 4;
 
-/** All nodes must agree on the order of `nodeIds`. */
+/**
+ * The options of a combined counter. `nodeIds` must be in the same order on all nodes, because its first nodes are the
+ * combiners.
+ */
 export interface CombinedCounterOptions<Total>
   extends CounterOptions<Total>, Pick<QueueOptions, 'isInMemory'> {
   /** Calls `combine` on another node. */
@@ -38,11 +45,11 @@ export class CombinedCounter<Total> implements Counter {
   readonly #shared: SharedTotals<Total>;
   readonly #combiners: Combiners;
   readonly #open: OpenRequests;
-  /** The requests for the next exchange. */
+  /** The requests that are waiting to be sent to a combiner or to the store. */
   readonly #waiting: Queue<Total>;
-  /** How many requests are part of an exchange. */
+  /** The number of requests whose exchange with a combiner has started but not finished. */
   #inFlight = 0;
-  /** The total of this incarnation's adds, sent or not. */
+  /** The sum of all adds that this process has claimed, whether or not they have reached the store. */
   #total: Total;
 
   constructor(options: CombinedCounterOptions<Total>) {
@@ -75,8 +82,8 @@ export class CombinedCounter<Total> implements Counter {
   }
 
   /**
-   * Stores claims of other nodes. Resolves with all totals as they were at some moment after the call, if
-   * `wantsTotals`.
+   * Acts as the combiner for another node: merges that node's new totals, `claims`, into the store. If `wantsTotals` is
+   * set, also resolves with all totals as they were at some moment after this call.
    */
   async combine(claims: Totals<Total>, wantsTotals: boolean): Promise<Combined<Total>> {
     const [totals] = await Promise.all([
@@ -101,7 +108,7 @@ export class CombinedCounter<Total> implements Counter {
     return await request.reply.promise;
   }
 
-  /** Begins an exchange for all waiting requests. Resolves when the next can begin. */
+  /** Sends all waiting requests to a combiner or to the store. Resolves when the next group of requests may be sent. */
   async #exchange(): Promise<void> {
     const { requests } = this.#waiting;
     for (const request of requests) {
@@ -113,17 +120,21 @@ export class CombinedCounter<Total> implements Counter {
     if (this.#inFlight > FEW_REQUESTS) await exchanged;
   }
 
-  /** Asks a combiner to answer requests, or turns to the store. */
+  /**
+   * Tries to have a combiner answer the requests. If none does, the requests go to the store or wait for the next
+   * combiner.
+   */
   async #serve(requests: readonly Request<Total>[]): Promise<void> {
     const isForCombiner = this.#combiners.areUsefulForReads || requests.some(({ claims }) => claims.size > 0);
     if (isForCombiner && (await this.#combiners.ask(this.#asking(requests)))) return;
-    // There is another combiner for the next exchange, unless all are silent. A read costs no more without one.
+    // If another combiner is available, adds wait for the next exchange with it. Reads go straight to the store, which
+    // costs no more messages. If no combiner is available, everything goes to the store.
     const isForShared = this.#combiners.areAvailable ? isRead : () => true;
     this.#shared.add(requests.filter(isForShared));
     this.#waiting.add(requests.filter((request) => !isForShared(request)));
   }
 
-  /** Returns a function that asks another node to answer requests. */
+  /** Returns a function that sends `requests` to a given combiner, and resolves them with the combiner's reply. */
   #asking(requests: readonly Request<Total>[]): Ask {
     return async (nodeId) => {
       const claims = mergedClaims(this.#arithmetic, requests);
@@ -133,14 +144,17 @@ export class CombinedCounter<Total> implements Counter {
     };
   }
 
-  /** Stops working on a request. */
+  /** Removes a request that has succeeded or failed from all queues. */
   #drop(request: Request<Total>): void {
     request.isSettled = true;
     this.#waiting.delete(request);
     this.#shared.delete(request);
   }
 
-  /** Adds an add to our total, or refuses it if that would take a number in it past 2^53 − 1. */
+  /**
+   * Adds a request's delta to this process's total, and attaches the new total to the request as the claim to store.
+   * Rejects the request instead if the total would exceed 2^53 − 1.
+   */
   #claim(add: Request<Total>): void {
     const raised = this.#arithmetic.increment(this.#total, add.delta);
     if (raised === undefined) {

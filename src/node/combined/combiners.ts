@@ -1,24 +1,33 @@
 /**
- * Chooses the combiner that a node asks, and how long it waits.
+ * Chooses which combiner a node asks, and how long it waits for the reply.
  *
- * The first nodes of the cluster are combiners. All nodes prefer the first, then the second, and so on. A node waits
- * only for nodes before itself, so no two ever wait for each other. Combiners only save messages: a node that gets no
- * answer goes to the store itself.
+ * A combiner is a node that updates the shared totals on behalf of others. The first three nodes of the cluster are
+ * combiners, and every node prefers the first, then the second, and so on. A node only waits for nodes that come before
+ * it, so no two nodes ever wait for each other. Combiners only save messages: a node that gets no reply goes to the
+ * store itself.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 
 const MAX_COMBINERS = 3;
-/** How long a node that did not answer is skipped. Between one second and eight, the value hardly matters. */
+/**
+ * How long a combiner is skipped after it has failed to reply in time. Values from one to eight seconds work about
+ * equally well.
+ */
 const SILENCE_MS = 2000;
 
-/** Asks one node. Resolves with whether that node alone changes the vector, and rejects if it does not answer. */
+/**
+ * Sends requests to the combiner `nodeId`. Resolves with whether it is the only node that writes the shared totals.
+ * Rejects if it does not reply.
+ */
 export type Ask = (nodeId: string) => Promise<boolean>;
 
 export class Combiners {
   readonly #isCombiner: boolean;
   /** All combiners but this node. */
   readonly #others: readonly Combiner[];
-  /** The combiners before this node. */
+  /**
+   * The combiners that come before this node in the cluster's list of nodes. Only these are asked in normal operation.
+   */
   readonly #earlier: readonly Combiner[];
 
   constructor(nodeId: string, nodeIds: readonly string[], clock: Clock) {
@@ -32,27 +41,36 @@ export class Combiners {
     this.#earlier = this.#others.slice(0, index);
   }
 
-  /** Whether a combiner saves messages for reads alone. */
+  /**
+   * Whether it is worth sending reads to the first combiner even without any adds. That requires that it is responsive,
+   * and that no other node writes the shared totals.
+   */
   get areUsefulForReads(): boolean {
     return this.#earlier[0]?.isAlone === true && !this.#earlier[0].isSilent;
   }
 
-  /** Whether any combiner before this node is not silent. */
+  /**
+   * Whether at least one of the combiners that come before this node replied in time when it was last asked, or has not
+   * been asked yet.
+   */
   get areAvailable(): boolean {
     return this.#earlier.some((combiner) => !combiner.isSilent);
   }
 
   /**
-   * Asks all combiners, for requests whose swaps others have overtaken. Resolves when this node should try again
-   * itself: once the first combiner has answered or is silent, or at once if this node is a combiner, since others
-   * wait for it.
+   * Sends requests to all other combiners. This is used when this node's compare-and-swap keeps losing to other nodes.
+   * Resolves when this node should try the store again: when the first combiner has replied or timed out. If this node
+   * is a combiner itself, it resolves at once, because other nodes are waiting for it.
    */
   async askAll(ask: Ask): Promise<void> {
     const asked = this.#others.filter(({ isAwaited }) => !isAwaited).map((combiner) => combiner.ask(ask));
     if (!this.#isCombiner) await asked[0];
   }
 
-  /** Asks the first combiner that is not silent. Resolves with whether it answers in time; a later answer counts as well. */
+  /**
+   * Sends requests to the first responsive combiner, and resolves with whether it replied in time. A later reply still
+   * answers the requests. Unresponsive combiners are probed with the same requests when they are due.
+   */
   async ask(ask: Ask): Promise<boolean> {
     for (const combiner of this.#earlier) {
       if (!combiner.isSilent) return combiner.ask(ask);
@@ -68,7 +86,7 @@ class Combiner {
   readonly #clock: Clock;
   #isAlone = true;
   #isSilent = false;
-  /** When a silent combiner is asked again, beside another one. */
+  /** The time at which an unresponsive combiner should be probed again. Infinity while a request to it is pending. */
   #dueMs = 0;
 
   constructor(nodeId: string, timeout: AdaptiveTimeout, clock: Clock) {
@@ -77,17 +95,17 @@ class Combiner {
     this.#clock = clock;
   }
 
-  /** Whether nobody else changed the vector when it last answered. */
+  /** Whether this combiner said in its latest reply that no other node writes the shared totals. */
   get isAlone(): boolean {
     return this.#isAlone;
   }
 
-  /** Whether it did not answer in time when it was last asked. */
+  /** Whether this combiner failed to reply in time when it was last asked. */
   get isSilent(): boolean {
     return this.#isSilent;
   }
 
-  /** Whether it has been silent, and is being asked again. */
+  /** Whether this combiner is unresponsive, and a request that probes it again is already pending. */
   get isAwaited(): boolean {
     return this.#isSilent && this.#dueMs === Infinity;
   }
@@ -96,7 +114,7 @@ class Combiner {
     return this.#clock.nowMs() >= this.#dueMs;
   }
 
-  /** Resolves with whether there is an answer in time. */
+  /** Sends requests to this combiner, and resolves with whether it replies before the timeout. */
   ask(ask: Ask): Promise<boolean> {
     const startedMs = this.#clock.nowMs();
     const timeoutMs = this.#timeout.ms;
@@ -116,7 +134,8 @@ class Combiner {
         isInTime = false;
         this.#isSilent = false;
         this.#isAlone = isAlone;
-        // An answer that took very long, because its node was paused, says little of the next.
+        // Cap the sample. A very late reply, for example from a paused node, says little about how long the next will
+        // take.
         this.#timeout.measure(Math.min(this.#clock.nowMs() - startedMs, 2 * timeoutMs));
         resolve(true);
       }, miss);
@@ -124,18 +143,22 @@ class Combiner {
   }
 }
 
-/** The timeout before the first answer. */
+/** The timeout for a combiner's reply until a response time has been measured. */
 const FIRST_TIMEOUT_MS = 500;
 const MIN_TIMEOUT_MS = 20;
-/** Clients wait for a few seconds at most, and the store needs some of that time. */
+/**
+ * The longest timeout for a combiner's reply. Clients wait only a few seconds, and time must remain to fall back to the
+ * store.
+ */
 const MAX_TIMEOUT_MS = 600;
 
 /**
- * Learns how long to wait for an answer: a little longer than usual, as TCP waits for acknowledgements (RFC 6298).
+ * Derives the timeout for a combiner's reply from recent response times, in the same way as TCP's retransmission timer
+ * (RFC 6298).
  */
 class AdaptiveTimeout {
   #meanMs: number | undefined;
-  /** How far answers stray from the mean. */
+  /** A moving average of how much response times differ from their mean. */
   #deviationMs = 0;
 
   get ms(): number {

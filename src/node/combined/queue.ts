@@ -65,13 +65,16 @@ export class Queue<Total> {
   }
 }
 
-/** A request to the combined counter: an add, a read, or claims that another node wants stored. */
+/** A request to the combined counter: an add, a read, or another node's request to store its new totals. */
 export interface Request<Total> {
   /** The amount of an add; 0 for other requests. */
   readonly delta: number;
-  /** The claims to store: none for a read, and for an add the node's total with it, once it is sent. */
+  /**
+   * The new totals that must be stored before the request is answered. Empty for a read, and for an add that has not
+   * been sent yet.
+   */
   claims: Totals<Total>;
-  /** A read gets all totals. For other requests, any value will do. */
+  /** Resolved with all totals for a read. For other requests, the result is ignored. */
   readonly reply: OpenRequest<Totals<Total>>;
   isSettled: boolean;
 }
@@ -79,7 +82,7 @@ export interface Request<Total> {
 export const isRead = ({ delta, claims }: Pick<Request<unknown>, 'claims' | 'delta'>): boolean =>
   delta === 0 && claims.size === 0;
 
-/** Returns the claims of all requests. */
+/** Merges the new totals that the requests want to store into one map. */
 export const mergedClaims = <Total>(
   arithmetic: CounterType<Total>,
   requests: readonly Request<Total>[],

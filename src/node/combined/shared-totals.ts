@@ -1,8 +1,9 @@
 /**
- * Answers requests from the store, without a combiner.
+ * Answers the requests of the combined counter directly from the store, without asking a combiner.
  *
- * While this node alone changes the vector, one swap answers many requests. While others change it too, some swaps
- * are refused. Reads do not wait for that: they cost a barrier and a read of the vector.
+ * While this node is the only writer of the shared key, one compare-and-swap answers many adds and reads. When other
+ * nodes write the key too, some swaps fail. Reads then do not wait for a successful swap, but use a barrier and a read
+ * of the key.
  */
 import { LateClaims, type LateClaimsOptions } from './late-claims.ts';
 import { isRead, mergedClaims, Queue, type QueueOptions, type Request } from './queue.ts';
@@ -11,7 +12,10 @@ import { includes } from './vector.ts';
 
 interface SharedTotalsOptions<Total>
   extends SharedVectorOptions<Total>, QueueOptions, LateClaimsOptions<Total> {
-  /** Called when two swaps in a row have been refused. This node leaves the vector to others until it resolves. */
+  /**
+   * Called when at least two swaps in a row have lost to other nodes. This node does not swap again until the promise
+   * resolves.
+   */
   readonly onOvertaken: (requests: readonly Request<Total>[]) => Promise<void>;
 }
 
@@ -19,9 +23,9 @@ export class SharedTotals<Total> {
   readonly #options: SharedTotalsOptions<Total>;
   readonly #vector: SharedVector<Total>;
   readonly #lateClaims: LateClaims<Total>;
-  /** Requests that need a swap. */
+  /** The requests that will be answered by a compare-and-swap of the shared key. */
   readonly #swapping: Queue<Total>;
-  /** Reads that need only a read of the vector. */
+  /** The reads that will be answered by a barrier and a read of the shared key, without a compare-and-swap. */
   readonly #reading: Queue<Total>;
   #isAlone = false;
   /** How many swaps in a row have been refused. */
@@ -35,13 +39,14 @@ export class SharedTotals<Total> {
     this.#reading = new Queue(options, () => this.#read());
   }
 
-  /** Whether nobody else seems to change the vector. */
+  /** Whether this node seems to be the only one that writes the shared key. */
   get isAlone(): boolean {
     return this.#isAlone;
   }
 
   /**
-   * Answers requests once their claims are stored. Reads get all totals as they were at some moment after this call.
+   * Queues requests. An add is answered once its new total is in the store. A read is answered with all totals as they
+   * were at some moment after this call.
    */
   add(requests: readonly Request<Total>[]): void {
     const isForReading = (request: Request<Total>): boolean => isRead(request) && !this.#isAlone;
@@ -83,16 +88,21 @@ export class SharedTotals<Total> {
     this.#reading.add(reads);
     if (claims.size === 0) return;
     this.#lateClaims.refused(claims);
-    // More requests may wait by now. A node that stores their claims stores these too.
+    // Pass on all waiting requests, including those that arrived during the swap. Their claims include the earlier
+    // ones.
     if (this.#refusals > 1) await onOvertaken(this.#swapping.requests);
-    // Reads even if all have been answered meanwhile: otherwise the next swap would be refused as well.
+    // Read the key even if every request has been answered meanwhile. Otherwise the next swap would start from an
+    // outdated value and fail too.
     await this.#vector.read(isWaiting);
     if (this.#vector.latest.version > version) return;
     await this.#vector.barrier(isWaiting);
     await this.#vector.read(isWaiting);
   }
 
-  /** Answers reads, however often others swap. */
+  /**
+   * Answers the waiting reads with a barrier and a read of the shared key. Unlike a swap, this cannot lose to other
+   * nodes.
+   */
   async #read(): Promise<void> {
     const { requests, isWaiting } = this.#reading;
     await this.#vector.barrier(isWaiting);

@@ -1,8 +1,8 @@
 /**
- * Reads and swaps the vector of all totals in the store.
+ * Reads and updates the vector: the value under the store's key `totals`, which holds the totals of all nodes.
  *
- * It remembers the newest vector that this node has seen. A swap that succeeds proves that this was the store's
- * newest.
+ * It remembers the newest vector that this node has seen. If a compare-and-swap from that vector succeeds, the vector
+ * was up to date.
  */
 import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
 import { barrierOf } from '../counter.ts';
@@ -19,7 +19,10 @@ export interface SharedVectorOptions<Total> extends RetryOptions {
   readonly nodeId: string;
 }
 
-/** Each method repeats its request until there is a reply, or rejects once `isNeeded` returns false. */
+/**
+ * Accesses the shared key in the store. Each method retries its request until there is a reply, and rejects if
+ * `isNeeded` returns false before then.
+ */
 export class SharedVector<Total> {
   readonly #options: SharedVectorOptions<Total>;
   readonly #barrier: () => Promise<void>;
@@ -36,8 +39,8 @@ export class SharedVector<Total> {
   }
 
   /**
-   * Merges claims into the vector, if it is still as this node knows it. Resolves with whether the store says so; if
-   * its first reply was lost, the claims may be stored all the same.
+   * Merges new totals into the stored vector with a compare-and-swap from `latest`. Resolves with whether the store
+   * confirmed the swap. After false, the totals may still have been stored, by an earlier attempt whose reply was lost.
    */
   async swap(claims: Totals<Total>, isNeeded: () => boolean): Promise<boolean> {
     const { arithmetic, store } = this.#options;
@@ -53,7 +56,10 @@ export class SharedVector<Total> {
     return true;
   }
 
-  /** Reads the vector, in the state that the store shows this node. Resolves with whether it is newer than `latest` was. */
+  /**
+   * Reads the vector from the store, which may return a stale value. If it is newer than `latest`, updates `latest` and
+   * resolves with true.
+   */
   async read(isNeeded: () => boolean): Promise<boolean> {
     const { arithmetic, store } = this.#options;
     const found = await retry(() => store.read(KEY), isNeeded, this.#options);
@@ -65,7 +71,7 @@ export class SharedVector<Total> {
     return this.#see(vector);
   }
 
-  /** Brings this node to the store's newest state. */
+  /** Writes a unique value to the store, so that this node's next read cannot return a state from before that write. */
   barrier(isNeeded: () => boolean): Promise<void> {
     return retry(this.#barrier, isNeeded, this.#options);
   }

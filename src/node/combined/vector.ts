@@ -1,21 +1,28 @@
 /**
- * Holds all totals of a counter in one value.
+ * The vector: a single value that holds the totals of all nodes, so that one compare-and-swap can store the adds of
+ * many nodes.
  *
- * One compare-and-swap can then store the adds of many nodes. Each *incarnation* of a node, one start of its process,
- * counts from zero under a name of its own. So totals merge by maximum, however late, repeated or reordered they are,
- * and the totals of a dead incarnation are never mistaken for those of the next.
+ * Each incarnation of a node, meaning each start of its process, counts from zero under a new name. Totals can
+ * therefore be merged by maximum, even if they arrive late, twice or out of order, and a total from before a restart is
+ * never confused with one from after it.
  */
 import type { CounterType } from '../../common/crdt/counter-type.ts';
 import { isObject } from '../../common/runtime/json.ts';
 
-/** Totals by incarnation. A *claim* is a total that is yet to be stored. */
+/**
+ * Maps the name of each node process to its total. The same type holds *claims*, which are totals that have not been
+ * stored yet.
+ */
 export type Totals<Total> = ReadonlyMap<string, Total>;
 
 /** No totals, or no claims. */
 export const none: Totals<never> = new Map<string, never>();
 
 export interface Vector<Total> {
-  /** Every swap increments it. So every swap changes the store, and no value ever comes back. */
+  /**
+   * Incremented by every compare-and-swap. This ensures that each swap changes the store, and that no value ever
+   * repeats.
+   */
   readonly version: number;
   readonly totals: Totals<Total>;
 }

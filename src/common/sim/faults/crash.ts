@@ -2,7 +2,9 @@
 import { below, shuffled } from '../random.ts';
 import type { FaultContext, FaultKind, NodeControl } from './fault.ts';
 
-/** Draws one node in at least half of the cases, otherwise any number of them. */
+/**
+ * Chooses the nodes that a fault hits. Half of the time it is a single node, and otherwise a random number of nodes.
+ */
 function victims({ random, nodeIds }: FaultContext): string[] {
   const count = random.next() < 0.5 ? 1 : 1 + below(random, nodeIds.length);
   return shuffled(random, nodeIds).slice(0, count);

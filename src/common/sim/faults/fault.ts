@@ -8,31 +8,37 @@ import type { Message } from '../../message.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Random } from '../../runtime/random.ts';
 
-/** One kind of fault. `Reach` lists the things that it acts on, which not every kind of run has. */
+/**
+ * One kind of fault. `Reach` is what the fault needs to control, such as disks or etcd, which only some simulations
+ * have.
+ */
 export interface FaultKind<Reach extends Targets = Targets> {
-  /** Its line in `--help`. */
+  /** The description of this fault in `--help`. */
   readonly help: string;
   readonly begin: (context: FaultContext<Reach>) => ActiveFault;
 }
 
 export interface ActiveFault {
-  /** For people: which nodes, how bad. */
+  /** A description for reports, which says which nodes are affected and how badly. */
   readonly description: string;
   /** Called when a message arrives. If it returns true, the message is lost. */
   readonly isBlocked?: (src: string, dest: string) => boolean;
-  /** Changes how long each copy of a message takes, in ms. No copies: the message is lost. */
+  /**
+   * Takes the latency in ms of each copy of a message, and returns new latencies. Returning an empty array drops the
+   * message.
+   */
   readonly reroute?: (copiesMs: readonly number[], message: Message) => readonly number[];
-  /** Undoes the effects that do not end by themselves. */
+  /** Called when the fault ends, to undo lasting effects. For example, it restarts the nodes that were killed. */
   readonly end?: () => void;
 }
 
 export type FaultContext<Reach extends Targets = Targets> = Reach & OwnPorts;
 
-/** The ports that each fault has to itself. */
+/** The random stream and the clock that belong to a single active fault. */
 export interface OwnPorts {
-  /** Nothing else draws from it. */
+  /** A random stream that only this fault uses. */
   readonly random: Random;
-  /** Its timers end with the fault. */
+  /** A clock whose timers are cancelled when the fault ends. */
   readonly clock: Clock;
 }
 
@@ -52,19 +58,21 @@ export interface NodeControl {
   resume(nodeId: string): void;
 }
 
-/** Maelstrom nodes also have a key-value store. */
+/** What a fault can act on in a run of Maelstrom nodes: the nodes, and their key-value store. */
 export interface NodesTargets extends Targets {
   readonly store: StoreControl;
 }
 
 export interface StoreControl {
-  /** Lets the requests of a node wait. */
+  /** Makes the store hold back all requests from this node until `resume` is called. */
   pause(nodeId: string): void;
   /** Handles the waiting requests in order. */
   resume(nodeId: string): void;
 }
 
-/** Peers also have disks and an operator. */
+/**
+ * What a fault can act on in a simulated cluster of servers. It can also wipe their disks and act as their operator.
+ */
 export interface PeersTargets extends Targets {
   readonly nodes: PeersControl;
 }
@@ -74,11 +82,11 @@ export interface PeersControl extends NodeControl {
   wipe(nodeId: string): void;
   /** Removes a server from the cluster, by an operator's request to the server `by`. */
   remove(nodeId: string, by: string): void;
-  /** Registers it again at the other servers. */
+  /** Registers a removed server with the other servers again. */
   register(nodeId: string): void;
 }
 
-/** Servers on etcd share its members, slots and leases. */
+/** What a fault can act on in a simulation of servers on etcd: the servers, and the etcd cluster itself. */
 export interface EtcdTargets extends Targets {
   readonly etcd: EtcdControl;
 }
@@ -102,17 +110,20 @@ export interface EtcdControl {
   /** Whether a server has already created the store in etcd. */
   readonly hasStore: boolean;
   readonly heldSlots: readonly string[];
-  /** Ends the lease of a held slot. */
+  /** Expires the etcd lease on a slot, which is the name that a running server holds and counts under. */
   endLease(slot: string): void;
   /** Deletes all revisions except the latest. */
   compact(): void;
-  /** Returns a function that puts etcd back to its present state, as a new cluster with the same id or another. */
+  /** Takes a backup of etcd, and returns a function that restores it. `target` says what kind of cluster that creates. */
   backUp(): (target: RestoreTarget) => void;
-  /** Ends all logins, as a change of etcd's users does. */
+  /** Invalidates all authentication tokens, as etcd does when its users change. */
   endLogins(): void;
   /** Turns the alarm CORRUPT on or off. While it is on, only reads work. */
   setCorrupt(isCorrupt: boolean): void;
-  /** The same for the alarm NOSPACE. */
+  /**
+   * Turns etcd's NOSPACE alarm on or off. etcd raises that alarm when its database reaches the quota, and then rejects
+   * puts.
+   */
   setFull(isFull: boolean): void;
 }
 

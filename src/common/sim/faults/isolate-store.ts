@@ -1,8 +1,8 @@
 /**
- * Implements the fault `isolate-store`: nodes lose the key-value store.
+ * Implements the fault `isolate-store`, which cuts nodes off from the key-value store.
  *
- * It hits some nodes or all, and loses requests, replies, or both. When a reply is lost, the node cannot know whether its swap
- * took effect.
+ * It hits some or all nodes, and drops their requests, the replies, or both. When a reply is lost, the node cannot know
+ * whether its compare-and-swap took effect.
  */
 import { below, pick, shuffled } from '../random.ts';
 import type { FaultKind } from './fault.ts';

@@ -1,8 +1,9 @@
 /**
- * Delays messages for the adversary.
+ * The message delays that `--nemesis all` uses.
  *
- * Messages that all take the same time keep their order, which hides bugs: a read never overtakes an acknowledgement that a
- * node sent too early. Delays are log-uniform, from milliseconds to seconds, because the time-outs of a node are unknown.
+ * If all messages take the same time, they stay in order, and that hides bugs. For example, a read could never overtake
+ * the write of an add that was acknowledged too early. Delays are log-uniform, from milliseconds to seconds, because we
+ * do not know which timeouts the node uses.
  */
 import type { Message } from '../../message.ts';
 import type { Random } from '../../runtime/random.ts';
@@ -14,9 +15,12 @@ import { limits } from './unreliable-network.ts';
 type Begin = FaultKind['begin'];
 
 const SHORTEST_MS = 10;
-/** Delays for all messages of a node: up to more than most nodes wait for the store, but less than a client waits. */
+/**
+ * The range of the delay between a distant node and the store. The maximum exceeds most nodes' timeouts, but not the
+ * clients' timeout.
+ */
 const FAR_MS = [100, 2000] as const;
-/** The longest delay when messages of all nodes are late. */
+/** The maximum delay of the few messages that the `stragglers` fault holds back. */
 const STRAGGLER_MS = 200;
 const SCATTER_MS = 20;
 
@@ -74,8 +78,11 @@ export const lateCopies: Begin = ({ random }) => {
   };
 };
 
-/** Makes some messages slower than others, from any sender. */
+/** Starts one of two faults at random: one delays a few messages a lot, and the other delays every message a little. */
 export const slowSome: Begin = (context) => pick(context.random, [stragglers, scattered])(context);
 
-/** Makes some messages slower than others, or only those of the given nodes. */
+/**
+ * Starts one of two faults at random: one delays the given nodes' traffic with the store, and the other delays random
+ * messages.
+ */
 export const slow: Begin = (context) => pick(context.random, [farNodes, slowSome])(context);

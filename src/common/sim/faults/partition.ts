@@ -13,7 +13,10 @@ export const partition: FaultKind = {
   begin: ({ random, nodeIds }) => asFault(randomPartition(random, nodeIds)),
 };
 
-/** Never draws a minority third, which is empty with up to three nodes. For clusters that need not match Maelstrom. */
+/**
+ * A partition fault without Maelstrom's shape "minority third", which cuts off no node in clusters of up to three. Use
+ * it where the simulation does not have to match Maelstrom.
+ */
 export const effectivePartition: FaultKind = {
   ...partition,
   begin: ({ random, nodeIds }) => asFault(randomPartition(random, nodeIds, effectiveShapes)),
@@ -25,7 +28,7 @@ const asFault = ({ description, deafTo }: Partition): ActiveFault => ({
 });
 
 export interface Partition {
-  /** For people: `halves: n0 n2 | n1`. */
+  /** A description for reports, such as `halves: n0 n2 | n1`. */
   readonly description: string;
   /** For each receiver, the senders that it cannot hear. */
   readonly deafTo: ReadonlyMap<string, ReadonlySet<string>>;
@@ -41,14 +44,14 @@ export function randomPartition(
   return pick(random, shapes)(order, random);
 }
 
-/** Cuts nodes that come in random order. */
+/** Builds one shape of partition. `order` lists the nodes, already shuffled. */
 type Shape = (order: readonly string[], random: Random) => Partition;
 
 const oneNode: Shape = (order) => split('one node', order, 1);
 
 const halves: Shape = (order) => split('halves', order, order.length >> 1);
 
-/** Cuts nobody off if there are three nodes or fewer. */
+/** Cuts off fewer than a third of the nodes. With three nodes or fewer, that is none. */
 const minorityThird: Shape = (order) => split('minority third', order, Math.floor((order.length - 1) / 3));
 
 const majorities: Shape = (order, random) =>
@@ -86,7 +89,10 @@ function majoritiesRing(ring: readonly string[]): Partition {
   return { description: `majorities ring: ${ring.join(' ')}`, deafTo };
 }
 
-/** Does the same for more than five nodes: links a node with the fewest links to another until each hears a majority. */
+/**
+ * Builds a partition in which every node hears a majority, for more than five nodes. It repeatedly links the node that
+ * has the fewest links to another node, until every node has enough.
+ */
 function majoritiesMesh(nodes: readonly string[], random: Random): Partition {
   const majority = (nodes.length >> 1) + 1;
   const heard = new Map(nodes.map((node) => [node, new Set([node])]));

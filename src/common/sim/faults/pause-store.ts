@@ -1,7 +1,8 @@
 /**
- * Implements the fault `pause-store`: the key-value store stops repeatedly, as in failovers.
+ * Implements the fault `pause-store`: the key-value store stalls repeatedly, as it would during failovers.
  *
- * Replies are late, but none is lost. A node that treats a time-out as a failure counts twice.
+ * Replies are late, but none is lost. This catches a node that treats a timeout as a failure and adds again, which
+ * counts twice.
  */
 import type { FaultKind, NodesTargets } from './fault.ts';
 

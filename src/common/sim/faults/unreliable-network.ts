@@ -5,14 +5,23 @@
  */
 import type { FaultKind } from './fault.ts';
 
-/** The upper limits of the faults, which are drawn uniformly from 0 up to them. */
+/**
+ * The maximum severity of each fault. Whenever a fault starts, its actual values are drawn uniformly between 0 and
+ * these.
+ */
 export const limits = {
-  /** Share of messages lost. */
+  /** The fraction of messages that are lost. */
   loss: 0.3,
-  /** Share of messages delivered twice, and the longest delay of the second copy after the first. */
+  /**
+   * The fraction of messages that are delivered twice. The second copy arrives up to `duplicateDelayMs` after the
+   * first.
+   */
   duplication: 0.3,
   duplicateDelayMs: 5000,
-  /** Share of messages delayed, and the longest delay: longer than a client waits, so old requests still arrive. */
+  /**
+   * The fraction of messages that are delayed, by up to `delayMs`. That exceeds the clients' timeout, so a request can
+   * take effect after its client has given up.
+   */
   delay: 0.3,
   delayMs: 6000,
 } as const;
@@ -44,7 +53,7 @@ export const duplicate: FaultKind = {
   },
 };
 
-/** Late messages arrive in another order, or after their senders have given up. */
+/** Delays some messages, so that they arrive out of order, or after their senders have given up. */
 export const delay: FaultKind = {
   help: 'messages are late',
   begin: ({ random }) => {
