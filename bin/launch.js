@@ -1,9 +1,9 @@
 /**
- * Runs a program of dist/, with stack traces that name TypeScript lines.
+ * Runs a program from dist/, and maps its stack traces to lines of the TypeScript sources.
  *
- * Node can do that by itself (`--enable-source-maps`), but then reads the source map at each start, which takes 5 ms
- * or more. This file reads it when a stack trace is first needed. Worker threads pass through here too, since they
- * run the launcher of their program.
+ * `--enable-source-maps` would do the same, but it reads the source map at every start, which takes 5 ms or more. This
+ * file reads the map only when a stack trace is needed. Worker threads get the same treatment, because they run the
+ * same launcher.
  */
 const { existsSync, readFileSync } = require('node:fs');
 const { SourceMap } = require('node:module');
@@ -33,7 +33,7 @@ function mapStackTraces(program) {
 
   /**
    * @param {NodeJS.CallSite} site
-   * @param {string} text the same as V8 writes it
+   * @param {string} text the stack frame as V8 formats it
    */
   const mapped = (site, text) => {
     if (site.getFileName() !== program) return text;
@@ -53,7 +53,7 @@ function mapStackTraces(program) {
     try {
       frames = sites.map((site, i) => mapped(site, frames[i] ?? ''));
     } catch {
-      // The map cannot be read, so the lines of the bundle must do.
+      // If the source map cannot be read, keep the line numbers of the bundle.
     }
     return [String(error), ...frames].join('\n    at ');
   };

@@ -1,10 +1,9 @@
 /**
- * Builds the programs and the package into dist/.
+ * Builds the programs and the npm package into dist/.
  *
- * Each program that bin/ launches becomes one CommonJS bundle with a source map. Each entry point of the package
- * becomes an ECMAScript module and a CommonJS module in dist/package/. The argument `package` adds their types
- * (declarations.mjs); `test` adds the programs of test/, in dist/test/. An imported document becomes its text
- * (inline-document.mjs).
+ * Each program becomes one CommonJS bundle with a source map. Each entry point of the package becomes an ECMAScript
+ * module and a CommonJS module in dist/package/. With the argument `package`, it also writes the type declarations.
+ * With `test`, it writes those and also builds the programs of test/ into dist/test/.
  */
 import { rm, writeFile } from 'node:fs/promises';
 import { BUILT_FROM, ROOT, hashOfSources } from './sources.mjs';
@@ -15,7 +14,7 @@ const [{ build }, { inlineDocument }, { writeDeclarations }] = await Promise.all
   import('./declarations.mjs'),
 ]).catch((error) => {
   if (!String(error.code).endsWith('MODULE_NOT_FOUND')) throw error;
-  // npm leaves them out if NODE_ENV is `production`.
+  // npm omits the development dependencies if NODE_ENV is `production`, so the advice includes `--include=dev`.
   console.error('The development tools are not installed: run `npm ci --include=dev`');
   process.exit(1);
 });
@@ -75,7 +74,7 @@ const documentAsText = {
   },
 };
 
-/** @param {Record<string, string>} entryPoints by the path in dist/, without extension */
+/** @param {Record<string, string>} entryPoints maps each output path in dist/, without extension, to its source file */
 async function buildPrograms(entryPoints) {
   await build({
     absWorkingDir: ROOT,
@@ -94,8 +93,8 @@ async function buildPrograms(entryPoints) {
 }
 
 /**
- * Builds the package for Node and for bundlers, which minify it themselves. `g-counter` imports the client from the
- * file of `g-counter/client`, since both must export the same classes.
+ * Builds the package's entry points, without minifying them. `g-counter` imports the client from the file of
+ * `g-counter/client` instead of bundling a copy, because both must export the very same classes.
  */
 async function buildPackage() {
   for (const [format, extension] of /** @type {const} */ ([
@@ -127,7 +126,8 @@ async function buildPackage() {
   }
 }
 
-// The hash is taken first and written last: after a failed build, or changes meanwhile, the next one builds again.
+// Hash the sources before the build, but write the hash only afterwards. If the build fails, or the sources change
+// while it runs, dist/ then counts as out of date.
 await rm(BUILT_FROM, { force: true });
 const sources = hashOfSources();
 const [, , variant] = process.argv;

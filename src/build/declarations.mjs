@@ -1,8 +1,8 @@
 /**
  * Writes the package's type declarations with tsc.
  *
- * Only the entry points and the modules that they refer to get declarations. Each gets two, one for `import` and one
- * for `require`, because TypeScript takes the kind of a module from the name of its file.
+ * Only the entry points and the modules that they import get declarations. Each gets a `.d.ts` file for `import` and a
+ * `.d.cts` file for `require`, because TypeScript determines the module system from the file's extension.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -15,9 +15,9 @@ const SOURCES = 'src/client';
 const IMPORT = /\bfrom '\.\/([\w-]+)\.ts'/g;
 
 /**
- * Writes the declarations of modules, all of one folder, to another folder. Rejects with tsc's errors.
+ * Writes the declarations for the given modules of src/client into `outdir`. Rejects with tsc's output if tsc fails.
  *
- * @param {readonly string[]} entryPoints their paths
+ * @param {readonly string[]} entryPoints the paths of the modules
  * @param {string} outdir
  */
 export async function writeDeclarations(entryPoints, outdir) {
@@ -28,9 +28,10 @@ export async function writeDeclarations(entryPoints, outdir) {
     const names = entryPoints.map((path) => basename(relative(SOURCES, path), '.ts'));
     for (const name of names) {
       const declared = await readFile(join(all, 'client', `${name}.d.ts`), 'utf8');
-      // TypeScript refuses `#private` where its target is ES5, which older versions have by default.
+      // Replace `#private`, which is an error for users who compile to ES5, the default target of older TypeScript
+      // versions.
       const text = declared.replace(/^( *)#private;$/m, '$1private readonly hidden;');
-      // The modules that it refers to come next.
+      // Append the modules that this one imports, so that the outer loop handles them too.
       for (const [, other = ''] of text.matchAll(IMPORT)) if (!names.includes(other)) names.push(other);
       for (const extension of ['js', 'cjs']) {
         const path = join(ROOT, outdir, `${name}.d.${extension.replace('js', 'ts')}`);
@@ -44,7 +45,7 @@ export async function writeDeclarations(entryPoints, outdir) {
 
 /** @param {string} outDir */
 async function emit(outDir) {
-  // One of the modules is for Node only.
+  // The client's own tsconfig.json is for browsers. Extend it with Node's types, which src/client/node.ts needs.
   const project = join(outDir, 'tsconfig.json');
   const compilerOptions = { types: ['node'], typeRoots: [join(ROOT, 'node_modules/@types')] };
   const settings = {
@@ -53,7 +54,7 @@ async function emit(outDir) {
     include: [join(ROOT, SOURCES)],
   };
   await writeFile(project, JSON.stringify({ ...settings, exclude: [] }));
-  // Looked for only here: a build without declarations needs no TypeScript.
+  // Resolve TypeScript only now, so that a build without declarations works when it is not installed.
   const tsc = join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin/tsc');
   const emitting = ['--noEmit', 'false', '--declaration', '--emitDeclarationOnly', '--rootDir', 'src'];
   try {

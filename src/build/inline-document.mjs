@@ -1,8 +1,8 @@
 /**
- * Inlines the stylesheets and modules of an HTML or SVG document.
+ * Inlines the stylesheets and scripts of an HTML or SVG document.
  *
- * They are bundled and minified, and the result loads nothing. `import page from './page.html'` has this text as its
- * value, both in the bundles (src/build/build.mjs) and in tests (test/vitest.config.ts).
+ * They are bundled and minified, so the resulting document loads no other files. `import page from './page.html'` gives
+ * this text, both in the bundles (src/build/build.mjs) and in tests (test/vitest.config.ts).
  */
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -11,7 +11,10 @@ import { build } from 'esbuild';
 const STYLESHEET = /<link rel="stylesheet" href="(\.\/[^"]+\.css)" ?\/?>/g;
 const MODULE = /<script type="module" src="(\.\/[^"]+\.ts)"><\/script>/g;
 
-/** Text that would end a script or style early, or begin a comment that swallows its end. */
+/**
+ * Matches text that cannot be inlined, because it would close the `<script>` or `<style>` element early or start an
+ * HTML comment.
+ */
 const BREAKS_OUT = /<(?:\/script|\/style|!--)/i;
 
 /**
@@ -32,18 +35,20 @@ export async function inlineDocument(path) {
 }
 
 /**
+ * Replaces each match of `pattern` with the result of an asynchronous function.
+ *
  * @param {string} text
- * @param {RegExp} pattern its first group goes to `replacement`
+ * @param {RegExp} pattern its first capture group is passed to `replacement`
  * @param {(captured: string) => Promise<string>} replacement
  */
 async function replaceEach(text, pattern, replacement) {
   const matches = [...text.matchAll(pattern)];
   const replacements = await Promise.all(matches.map(([, captured = '']) => replacement(captured)));
-  // A function, since `$` has a meaning in a replacement that is a string.
+  // Pass a function, because `replaceAll` would interpret `$` in a replacement string.
   return text.replaceAll(pattern, () => replacements.shift() ?? '');
 }
 
-/** @param {string} entryPoint a stylesheet or a module, for a browser */
+/** @param {string} entryPoint the stylesheet or script to bundle and minify for a browser */
 async function minified(entryPoint) {
   const { outputFiles, warnings } = await build({
     entryPoints: [entryPoint],
@@ -53,7 +58,7 @@ async function minified(entryPoint) {
     format: 'iife',
     target: 'es2022',
     legalComments: 'none',
-    logLevel: 'silent', // the caller reports what is thrown
+    logLevel: 'silent', // The caller reports errors.
   });
   if (warnings.length > 0) throw new Error(warnings.map((warning) => warning.text).join('\n'));
   const text = outputFiles.map((file) => file.text.trimEnd()).join('');

@@ -1,8 +1,9 @@
 /**
- * Prints the steps that a checkout needs before its programs run.
+ * Prints the steps that maelstrom.sh must take before the programs of this checkout can run.
  *
- * That is nothing, `build`, or `install build` if the build's own tools are missing. It needs no tools itself. It
- * compares contents, not times, so a copy of a ready checkout is ready too.
+ * It prints nothing if dist/ is up to date, `build` if it is not, and `install build` if the build tools are missing
+ * too. This script needs no installed packages. It compares file contents instead of timestamps, so a copy of a built
+ * checkout also counts as built.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,11 +12,11 @@ import { BUILT_FROM, ROOT, hashOfSources } from './sources.mjs';
 /**
  * @typedef {{ version?: string, optional?: boolean, os?: string[], cpu?: string[], libc?: string[] }} Package
  * @param {string} path
- * @returns {Record<string, Package>} by the path of its folder
+ * @returns {Record<string, Package>} the packages that a lock file lists, by the path of their folder
  */
 const packagesIn = (path) => JSON.parse(readFileSync(join(ROOT, path), 'utf8')).packages;
 
-/** Whether npm has installed the packages of the lock file, with the development tools and those of this system. */
+/** Whether node_modules has every package in the lock file that this system needs, including the development tools. */
 function isInstalled() {
   try {
     const installed = packagesIn('node_modules/.package-lock.json');
@@ -30,7 +31,10 @@ function isInstalled() {
   }
 }
 
-/** Whether npm is certain to install a package here: it can leave out optional ones. */
+/**
+ * Whether npm always installs this package on this system. An optional package counts only if it is made for this OS
+ * and CPU.
+ */
 function isForHere(/** @type {Package} */ { optional = false, os, cpu, libc }) {
   if (!optional) return true;
   return Boolean(os?.includes(process.platform) && cpu?.includes(process.arch) && libc === undefined);

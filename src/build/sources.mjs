@@ -1,7 +1,8 @@
 /**
- * Hashes the sources, to tell whether dist/ is up to date.
+ * Hashes the sources, to find out whether dist/ is up to date.
  *
- * The build leaves the hash in dist/sources.sha256. Times would not do: they change when a checkout is copied.
+ * The build writes the hash to dist/sources.sha256. Timestamps would not work, because they change when a checkout is
+ * copied.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, readdirSync, statSync } from 'node:fs';
@@ -16,7 +17,7 @@ export const BUILT_FROM = join(ROOT, 'dist/sources.sha256');
 /** Returns a hash of the names and contents of all sources. */
 export function hashOfSources() {
   const hash = createHash('sha256');
-  // Editors can leave links there that lead nowhere.
+  // Skip directories, and the dangling symbolic links that some editors create as lock files.
   const isSource = (/** @type {string} */ path) =>
     statSync(join(ROOT, path), { throwIfNoEntry: false })?.isFile();
   const below = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' });

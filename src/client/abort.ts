@@ -1,7 +1,7 @@
 /**
- * Runs tasks when a signal is aborted, with one listener however many there are.
+ * Helpers for AbortSignal that add only one listener to a signal, however many calls share that signal.
  *
- * Node warns of a leak at eleven listeners, and Safari before 17.4 has no AbortSignal.any.
+ * Node.js warns about a leak when a signal has more than ten listeners, and Safari before 17.4 lacks `AbortSignal.any`.
  */
 
 const tasksOf = new WeakMap<AbortSignal, Set<() => void>>();
@@ -22,7 +22,9 @@ export function onAbort(signal: AbortSignal | null | undefined, task: () => void
   return () => tasks.delete(own);
 }
 
-/** A controller that is aborted as soon as one of the signals is. `release` ends that. */
+/**
+ * Returns a controller that is aborted as soon as any of the signals is. Call `release` to detach it from the signals.
+ */
 export function abortedWith(signals: readonly (AbortSignal | undefined)[]): {
   readonly controller: AbortController;
   readonly release: () => void;

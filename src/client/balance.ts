@@ -1,7 +1,8 @@
 /**
- * Counts up and down, such as likes that visitors take back.
+ * A value that can go up and down, such as likes that visitors can take back.
  *
- * Counters on servers only grow, so what is taken back has a counter of its own. The value is the difference.
+ * Counters on a server only grow, so decrements go to a second counter, `KEY/undone`. The value is the difference of
+ * the two.
  */
 import { UNDONE } from '../common/crdt/undone.ts';
 import type { CallOptions, IncrementOptions } from './call-options.ts';
@@ -24,14 +25,21 @@ export class Balance {
     this.#undone = key + UNDONE;
   }
 
-  /** Adds to the value. Resolves with the value afterwards; rejects like `CounterClient.increment`. */
+  /**
+   * Adds to the value, and resolves with the new value. Rejects with a CounterError, or with the reason of an aborted
+   * signal. After the error code `unknown`, the increment may have been counted.
+   */
   async increment(amount = 1, options: IncrementOptions = {}): Promise<number> {
-    // Reading first keeps a failed read from hiding that the increment counts.
+    // Read the other counter first. If that read came second and failed, the call would reject although the increment
+    // had counted.
     const undone = await this.#client.read(this.#undone, options);
     return (await this.#client.increment(this.#key, amount, options)) - undone;
   }
 
-  /** Subtracts from the value, which can fall below 0. Resolves and rejects like `increment`. */
+  /**
+   * Subtracts from the value, which can fall below 0, and resolves with the new value. Rejects with a CounterError, or
+   * with the reason of an aborted signal. After the error code `unknown`, the decrement may have been counted.
+   */
   async decrement(amount = 1, options: IncrementOptions = {}): Promise<number> {
     const counted = await this.#client.read(this.#key, options);
     return counted - (await this.#client.increment(this.#undone, amount, options));

@@ -1,21 +1,22 @@
-/** Declares the options of single calls, which the client and its balances share. */
+/** The options that can be passed to individual calls of `CounterClient` and `Balance`. */
 
 export interface CallOptions {
   readonly signal?: AbortSignal;
-  /** Replaces the client's `timeoutMs`. */
+  /** The timeout for this call in milliseconds. It overrides the client's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
 
 export interface IncrementOptions extends CallOptions {
   /**
-   * A text for a visitor, of 1 to 256 bytes. The increment counts unless an earlier one of the counter had the same text
-   * within the last days; either way the call resolves with the counter's value. Rejects with `not_supported` if the
-   * server cannot do this.
+   * Identifies a visitor who should be counted only once, in 1 to 256 bytes. If the server remembers an earlier
+   * increment of this counter with the same `once`, the new one is not counted. Either way, the call resolves with the
+   * counter's value. It rejects with `not_supported` if the server is too old for this.
    */
   readonly once?: string;
   /**
-   * A text that no other increment has, of 1 to 255 printable ASCII characters. Calls with the same key count once while the
-   * server remembers it, also from other processes. The client needs none for its own retries.
+   * A unique id for this increment, of 1 to 255 printable ASCII characters. Calls with the same key count once, even
+   * from different processes, for as long as the server remembers the key. Use it if your program can repeat a call.
+   * The client's own retries are safe without it.
    */
   readonly idempotencyKey?: string;
 }

@@ -1,8 +1,7 @@
 /**
- * Provides the client of a counter server, for browsers and Node.
+ * The client for g-counter-server, for browsers and Node.js. It is exported as `g-counter/client`.
  *
- * It is `g-counter/client`. Each increment counts once, even if messages are lost or repeated, and resolves when it
- * is durable.
+ * Each increment counts once, even if messages are lost or repeated, and its promise resolves when it is durable.
  */
 import { Balance } from './balance.ts';
 import { keyFrom, PLAIN_KEY } from './batch.ts';
@@ -19,20 +18,17 @@ export { type Balance, type CallOptions, type Counter, type IncrementOptions, Co
 
 export interface ClientOptions {
   /**
-   * The URLs of the servers, such as `http://127.0.0.1:8080`: one server, those of a cluster, or those on one etcd.
-   * The client uses the first healthy one. In a page, URLs can be relative to it. List servers that keep their
-   * counters on disk one by one, not behind one address.
+   * The URL of a server, such as `http://127.0.0.1:8080`, or a list of servers that form a cluster or share one etcd.
+   * The client uses the first healthy server. In a browser, a URL may be relative to the page. If servers keep their
+   * counters on disk, list each server instead of a load balancer in front of them.
    */
   readonly endpoints: string | readonly string[];
   /** Sent to the servers as `Authorization: Bearer TOKEN`. */
   readonly token?: string;
-  /**
-   * The most increments that can wait for their outcome; further ones reject with `too_many_waiting`. 100,000 by
-   * default.
-   */
+  /** The maximum number of unfinished increments, 100,000 by default. Further calls reject with `too_many_waiting`. */
   readonly maxWaiting?: number;
   /**
-   * The time-out in milliseconds for `increment`, `read`, each page of `list`, the first event of `watch`, and
+   * The timeout in milliseconds for `increment`, `read`, each page of `list`, the first event of `watch`, and
    * `close`. By default, increments wait until a server accepts them.
    */
   readonly timeoutMs?: number;
@@ -50,7 +46,7 @@ export class CounterClient {
     const isList = Array.isArray(endpoints) && endpoints.length > 0;
     const urls = isList ? endpoints.map(urlFrom) : [urlFrom(endpoints)];
     const system = systemPlatform();
-    // `window.fetch` refuses to be called as a method.
+    // Wrap the caller's function, because `window.fetch` throws if it is called as a method of another object.
     const platform =
       own === undefined
         ? system
@@ -85,19 +81,25 @@ export class CounterClient {
     return (await this.readMany([text], options)).get(text) ?? 0;
   }
 
-  /** A value that goes up and down: what the counter has, less what `KEY/undone` has. */
+  /**
+   * Returns an object for a value that can go up and down. The value is the counter `key` minus the counter
+   * `key/undone`.
+   */
   balance(key: string): Balance {
     return new Balance(this, keyFrom(key));
   }
 
-  /** Resolves with the values of several counters, by key. Rejects like `read`. */
+  /**
+   * Resolves with the values of several counters, by key. Rejects with a CounterError, or with the reason of an aborted
+   * signal.
+   */
   async readMany(keys: readonly string[], options: CallOptions = {}): Promise<Map<string, number>> {
     try {
       return await readValues(this.#pool, keys, options);
     } catch (error) {
       if (!(error instanceof CounterError && error.code === 'not_found')) throw error;
     }
-    // An older server has no such path.
+    // An older server does not have `/counters/values`, so read the counters one at a time.
     const values = new Map<string, number>();
     for (const key of new Set(keys)) values.set(key, await this.#readAlone(key, options));
     return values;
@@ -105,7 +107,8 @@ export class CounterClient {
 
   async #readAlone(key: string, options: CallOptions): Promise<number> {
     if (/^\.\.?$/.test(key)) {
-      // A path cannot contain such a segment. Of the counters that begin with this key, its own comes first.
+      // The keys `.` and `..` cannot be a segment of a URL path. List the counters with this prefix instead: if the key
+      // exists, it comes first.
       for await (const first of pages(this.#pool, key, options)) return first.key === key ? first.value : 0;
       return 0;
     }
@@ -113,26 +116,33 @@ export class CounterClient {
     return counterFrom(await readJson(this.#pool, path, options)).value;
   }
 
-  /** Yields the counters whose keys begin with a prefix, sorted by key. Throws what `read` rejects with. */
+  /**
+   * Yields the counters whose keys begin with `prefix`, sorted by key. Throws a CounterError, or the reason of an
+   * aborted signal.
+   */
   list(prefix = '', options: CallOptions = {}): AsyncGenerator<Counter, void, void> {
     return pages(this.#pool, prefix, options);
   }
 
   /**
-   * Yields the counters whose keys begin with a prefix, and each again when it changes, until the loop ends or the
-   * client is closed. Skips intermediate values of counters that change faster than they are read, but never the last
-   * one. A value can be repeated, and in a cluster an earlier one can follow after a change of server. Throws the
-   * signal's reason, or a CounterError if a server refuses, or if none responds in time at the start; it recovers
-   * from other failures.
+   * Yields every counter whose key begins with `prefix`, and then yields each counter again whenever it changes. It
+   * continues until you leave the loop or close the client, and reconnects by itself.
+   *
+   * If a counter changes faster than you consume values, intermediate values are skipped, but never the last one. A
+   * value may be repeated. In a cluster, an older value may follow a newer one after the client switches servers.
+   *
+   * Throws the reason of an aborted signal. Throws a CounterError if a server rejects the request, or if the first
+   * event does not arrive within the timeout.
    */
   watch(prefix = '', options: CallOptions = {}): AsyncGenerator<Counter, void, void> {
     return watchCounters(this.#pool, prefix, options);
   }
 
   /**
-   * Sends waiting increments, refuses further ones with `closed`, and ends all watches. Resolves when every outcome
-   * is known or, after the time-out, when every increment is settled. Not needed when a page is left: waiting
-   * increments are sent anyway.
+   * Sends all queued increments and ends all watches. Later increments reject with `closed`. Resolves when every
+   * increment has resolved or rejected, and no request is being retried any more; the client's timeout limits the wait
+   * for such retries. You need not call this when a page is left, because queued increments are then sent
+   * automatically.
    */
   close(): Promise<void> {
     this.#pool.closing.abort();
@@ -141,8 +151,8 @@ export class CounterClient {
 }
 
 /**
- * Mistakes that `fetch` cannot reach or would take for a relative path: a query or fragment, a user, several URLs in
- * one, and an address without `http://`.
+ * Matches common mistakes in an endpoint's URL: a query or fragment, a user name, several URLs in one string, or a host
+ * and port without `http://`.
  */
 const NO_ENDPOINT = /[?#]|\/\/[^/]*[@,]|^[^/:]*:\d/;
 

@@ -1,16 +1,19 @@
 /**
- * Defines the error that the client rejects with.
+ * The error that the client rejects with.
  *
- * It has a code for programs and a sentence for people. Unless the code is `unknown`, the request has not been
- * counted and never will be.
+ * `code` is for programs, and `message` for people. Unless the code is `unknown`, the increment has not been counted
+ * and never will be.
  */
 
 export class CounterError extends Error {
   override readonly name = 'CounterError';
   /**
-   * An error code of the server, such as `overflow` or `unauthorized`; `http_` with the status if the response is not
-   * from such a server; or one of the client's own codes: `unknown`, `unavailable`, `too_many_waiting`, `closed` and
-   * `invalid_amount`.
+   * The kind of error. It is one of:
+   *
+   * - an error code from the server, such as `overflow` or `unauthorized`;
+   * - `http_` followed by the status, if the response did not come from a g-counter server;
+   * - a code from the client: `unknown`, `unavailable`, `too_many_waiting`, `closed`, `not_supported`,
+   *   `invalid_amount`, `invalid_key` or `invalid_idempotency_key`.
    */
   readonly code: string;
 

@@ -1,7 +1,8 @@
 /**
- * Sends requests to one server and tracks its health.
+ * Sends requests to one server, and tracks that server's health.
  *
- * Also keeps how long the server remembers idempotency keys, and whether all servers on its store know them.
+ * It also stores what the server's `/health` says about retries: how long the server remembers idempotency keys, and
+ * whether it shares them with other servers.
  */
 import { abortedWith } from './abort.ts';
 import type { Batch } from './batch.ts';
@@ -9,17 +10,21 @@ import { CounterError } from './counter-error.ts';
 import { membersOf } from './json.ts';
 import { FRESH, type HttpResponse, type Platform } from './platform.ts';
 
-/** A server's answer, and what it says about the request. */
+/** The result of one HTTP request. The member `is` says whether the server carried the request out. */
 export type Answer = {
-  /** 0 without a response. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
   readonly json: unknown;
   readonly retryAfterMs: number;
 } & (
   | { readonly is: 'done'; readonly error?: undefined }
   /**
-   * `refused`: not done, and a retry would also be refused; `busy`: not done, but a retry can succeed; `unsent`: there
-   * was no connection; `open`: it may have been done.
+   * The ways in which a request can fail:
+   *
+   * - `refused`: the server did not carry it out, and would reject a retry too.
+   * - `busy`: the server did not carry it out, but a retry may succeed.
+   * - `unsent`: no connection was made.
+   * - `open`: the outcome is unknown, so the server may have carried it out.
    */
   | { readonly is: 'refused' | 'busy' | 'unsent' | 'open'; readonly error: CounterError }
 );
@@ -28,44 +33,63 @@ type Request = Pick<RequestInit, 'method' | 'body' | 'keepalive' | 'signal'> & {
   readonly headers?: Readonly<Record<string, string>>;
 };
 
-/** A server on etcd gives up after 10 s itself. */
+/**
+ * The longest time to wait for a response. It exceeds the 10 s after which a server on etcd gives up and returns an
+ * error.
+ */
 const TIMEOUT_MS = 15_000;
 const BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 5000;
 
-/** The wait after a number of failures in a row, at least 1: it doubles, and is drawn from its upper half. */
+/**
+ * Returns the backoff after `failures` consecutive failures, counted from 1. It doubles each time, with up to half
+ * removed as jitter.
+ */
 export const retryDelayMs = (platform: Platform, failures: number): number =>
   Math.min(MAX_BACKOFF_MS, BACKOFF_MS * 2 ** Math.min(failures - 1, 10)) * (0.5 + platform.random() / 2);
 
 export class Endpoint {
-  /** Batches with this server whose outcome is not known yet. */
+  /** The number of batches that are being sent to this server or retried there. */
   batches = 0;
-  /** Failures in a row. */
+  /** The number of consecutive failed batches and health checks. 0 means that the server is healthy. */
   failures = 0;
   /** The earliest time for the next attempt after a failure. */
   retryAtMs = 0;
-  /** Whether all servers on its store know its idempotency keys. */
+  /**
+   * Whether this server shares its idempotency keys with the other servers, as on etcd. A batch can then be retried at
+   * any of them.
+   */
   isShared = false;
-  /** How long it knows them; undefined until it has said so. */
+  /** How long this server remembers an idempotency key. Undefined until the first successful health check. */
   windowMs: number | undefined;
-  /** Whether the numbers of later batches free its memory of earlier ones. */
+  /** Whether this server discards its record of a batch as soon as a later batch reports that batch as finished. */
   freesNumbered = false;
-  /** The most that a batch can add to a counter by several calls. */
+  /**
+   * The largest amount that the client may create by summing calls for one counter. It reflects the limit of the
+   * client's token.
+   */
   maxSum: number;
   /**
-   * The name of the server for its idempotency keys: no other server behind this address counts a batch with it. Empty if there
-   * are several servers, undefined if the server has none.
+   * The name that the server reports. It goes into idempotency keys, so that no other server behind the same address
+   * counts the batch. It is empty once several servers have been seen behind the address, and undefined if the server
+   * reports no name.
    */
   name: string | undefined;
   /** The error of the last health check. */
   error: CounterError | undefined;
-  /** Whether it refused the last health check, which makes a retry useless. */
+  /**
+   * Whether the server rejected the last health check with a permanent error, such as a wrong token, so that retrying
+   * is pointless.
+   */
   isRefusing = false;
   isBeingChecked = false;
   readonly #url: string;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #platform: Platform;
-  /** Tokens in pages often permit no more than one call adds. */
+  /**
+   * The value of `maxSum` if the server reports no limit. It is 0 in a browser with a token, which disables summing,
+   * because such tokens often allow only small amounts.
+   */
   readonly #usualMaxSum: number;
 
   /** Throws a TypeError if the token cannot be sent in a header. */
@@ -82,12 +106,18 @@ export class Endpoint {
     this.maxSum = this.#usualMaxSum;
   }
 
-  /** Whether it can receive new increments. */
+  /**
+   * Whether new batches may be sent to this server: it has passed a health check, and its latest request has not
+   * failed.
+   */
   get isReady(): boolean {
     return this.windowMs !== undefined && this.failures === 0;
   }
 
-  /** The time-out for a batch. It leaves time for a few attempts while the server remembers the batch. */
+  /**
+   * The timeout for one attempt to send a batch. It is short enough for several attempts within the server's
+   * idempotency window.
+   */
   get #batchTimeoutMs(): number {
     return Math.min(TIMEOUT_MS, (this.windowMs || Infinity) / 4);
   }
@@ -97,8 +127,9 @@ export class Endpoint {
     const { path, body } = batch;
     const id = batch.idAt(this.name);
     const timeoutMs = this.#batchTimeoutMs;
-    // If the window is unknown, nothing is repeated. Another server can remember for longer, so the earliest deadline
-    // counts.
+    // Retries must end before the server forgets the first attempt. Keep the earliest deadline of all attempts, because
+    // servers can have different windows. If the window is unknown, the deadline is in the past and there are no
+    // retries.
     batch.untilMs = Math.min(batch.untilMs, this.#platform.nowMs() + (this.windowMs ?? 0) - timeoutMs);
     const type = body === '' ? undefined : { 'content-type': 'application/json' };
     const request = {
@@ -112,7 +143,7 @@ export class Endpoint {
     return answer;
   }
 
-  /** Checks the server's health, and learns about its idempotency keys. Never rejects. */
+  /** Requests `/health`, and stores the server's health and how it handles idempotency keys. Never rejects. */
   async check(signal: AbortSignal): Promise<void> {
     this.isBeingChecked = true;
     const answer = await this.ask('/health', { signal });
@@ -130,14 +161,14 @@ export class Endpoint {
       this.isShared = scope === 'store';
       this.freesNumbered = freesNumbered === true;
       this.maxSum = typeof maxAmount === 'number' ? maxAmount : this.#usualMaxSum;
-      // An older server does not report the window, so nothing is repeated there.
+      // An older server does not report its idempotency window. The window is then 0, so batches are not retried there.
       this.windowMs = 1000 * (Number(windowS) || 0);
     }
     this.#recordOutcome(answer, answer.is === 'done');
     this.isBeingChecked = false;
   }
 
-  /** Sends a request once, with a time-out of at most 15 s. Never rejects. */
+  /** Sends a request once, with a timeout of at most 15 s. Never rejects. */
   async ask(path: string, request: Request = {}, timeoutMs = TIMEOUT_MS): Promise<Answer> {
     const { signal } = request;
     const { controller, release } = abortedWith([signal ?? undefined]);
@@ -160,7 +191,10 @@ export class Endpoint {
     }
   }
 
-  /** Sends a request. Resolves with the response, whatever its status, and rejects without one. */
+  /**
+   * Sends a request with the client's token. Resolves with the response, whatever its status, and rejects if there is
+   * none.
+   */
   open(path: string, request: Request): Promise<HttpResponse> {
     return this.#platform.request(this.#url + path, {
       // A redirect can lead to a server that does not know the idempotency key.
@@ -178,7 +212,10 @@ export class Endpoint {
   }
 }
 
-/** Whether a request failed before there was a connection. Node says so, browsers do not. */
+/**
+ * Whether `fetch` failed before it made a connection, so the server cannot have seen the request. Only Node.js reports
+ * this.
+ */
 const hadNoConnection = (error: unknown): boolean =>
   NO_CONNECTION.has(membersOf(membersOf(error)['cause'])['code']);
 
@@ -189,7 +226,7 @@ const NO_CONNECTION: ReadonlySet<unknown> = new Set([
   'UND_ERR_CONNECT_TIMEOUT',
 ]);
 
-/** Interprets a response. Only JSON with the status 200 means "done". */
+/** Classifies a response as success or a kind of failure. Only status 200 with a JSON body counts as success. */
 export function answerFrom({ status, headers }: HttpResponse, text: string, platform: Platform): Answer {
   let json: unknown;
   try {
@@ -207,7 +244,10 @@ export function answerFrom({ status, headers }: HttpResponse, text: string, plat
   return { is: verdict(status, isTold ? code : ''), status, json, error, retryAfterMs };
 }
 
-/** Interprets an error's status and code, which can be empty. */
+/**
+ * Classifies a failed response as a permanent refusal, a temporary refusal (`busy`), or an unknown outcome (`open`).
+ * `code` is the error code in the body, or an empty string if the body has none.
+ */
 function verdict(status: number, code: string): 'refused' | 'busy' | 'open' {
   if (status === 200) return 'open';
   const isForNow = status >= 500 ? status !== 501 && status !== 505 : status === 408 || status === 429;

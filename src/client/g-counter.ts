@@ -52,12 +52,15 @@ export class GCounter {
     return GCounter.#of(incrementedTotals(gTotal, this.#totals, node, amount));
   }
 
-  /** Returns the larger total of each node. */
+  /** Returns a counter that combines both copies, by taking the larger total of each node. */
   merge(other: GCounter): GCounter {
     return GCounter.#of(merge(this.#totals, GCounter.#totalsOf(other)));
   }
 
-  /** Compares what two copies include; see Order. */
+  /**
+   * Returns whether this copy is `before`, `after` or `equal` to the other, or `concurrent` if each has increments that
+   * the other lacks.
+   */
   compare(other: GCounter): Order {
     return compareTotals(gTotal, this.#totals, GCounter.#totalsOf(other));
   }

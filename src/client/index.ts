@@ -1,7 +1,8 @@
 /**
- * Exports the client and the counters as values: `g-counter`.
+ * The package's main entry point, `g-counter`. It exports the client, and the immutable values `GCounter` and
+ * `PNCounter`.
  *
- * The JSON of a GCounter is the `nodes` of a server's counter.
+ * A `GCounter` has the same JSON format as the `nodes` field of a counter on a server.
  */
 export * from './client.ts';
 export { GCounter } from './g-counter.ts';

@@ -1,8 +1,8 @@
 /**
- * Reads the servers' JSON for the client.
+ * Extracts values from the servers' JSON responses.
  *
- * It reads no totals of nodes: some versions of V8 confuse escaped object keys (nodejs/node#63785), and names of
- * nodes are the only keys that can have escapes.
+ * The client never reads the totals of individual nodes. Node names are the only object keys that can contain escapes,
+ * and some versions of V8 parse such keys wrongly (nodejs/node#63785).
  */
 
 /** A counter as a server reports it. */
@@ -11,12 +11,15 @@ export interface Counter {
   readonly value: number;
 }
 
-/** The members of an object; for other values, none that a server would send. */
+/**
+ * Lets the caller read members of any JSON value without a type check. If the value is not an object, the members are
+ * undefined.
+ */
 export const membersOf = (json: unknown): Readonly<Record<string, unknown>> => Object(json);
 
 export const listFrom = (json: unknown): readonly unknown[] => (Array.isArray(json) ? json : []);
 
-/** Throws a TypeError if this is not a counter. */
+/** Extracts the key and the value of a counter from a response. Throws a TypeError if either is missing. */
 export function counterFrom(json: unknown): Counter {
   const { key, value } = membersOf(json);
   if (typeof key !== 'string' || typeof value !== 'number') throw new TypeError('this is not a counter');

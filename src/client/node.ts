@@ -1,7 +1,8 @@
 /**
- * Sends the client's requests by `node:http`: `g-counter/node`.
+ * The entry point `g-counter/node`, which offers a replacement for `fetch` that is based on `node:http`.
  *
- * Node takes a third of the time for them that it takes for `fetch`. What patches `fetch`, such as tracing, does not see them.
+ * It takes about a third of the time of Node's `fetch`. Tools that patch `fetch`, such as tracers, do not see its
+ * requests.
  */
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Agent as SecureAgent, request as secureRequest } from 'node:https';
@@ -11,7 +12,7 @@ import type { HttpResponse } from './platform.ts';
 const agent = new Agent({ keepAlive: true });
 const secureAgent = new SecureAgent({ keepAlive: true });
 
-/** For the option `fetch` of a client. */
+/** A faster transport for Node.js. Pass it as the `fetch` option of `CounterClient`. */
 export const nodeFetch: NonNullable<ClientOptions['fetch']> = (url, { method, headers, body, signal }) =>
   new Promise((resolve, reject) => {
     const options = {
@@ -23,12 +24,13 @@ export const nodeFetch: NonNullable<ClientOptions['fetch']> = (url, { method, he
     const sent = url.startsWith('https:')
       ? secureRequest(url, { ...options, agent: secureAgent }, onResponse)
       : request(url, { ...options, agent }, onResponse);
-    // As with fetch, the cause says whether there was a connection.
+    // As with `fetch`, the system error goes into `cause`. The client checks its code to see whether a connection was
+    // made.
     sent.on('error', (cause) => reject(new TypeError('the request failed', { cause })));
     sent.end(body);
   });
 
-/** As much of a Response as the client needs. */
+/** Wraps a `node:http` response in those parts of the `Response` interface that the client uses. */
 class NodeResponse implements HttpResponse {
   readonly #response: IncomingMessage;
   #body: HttpResponse['body'] = null;

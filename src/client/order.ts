@@ -1,7 +1,8 @@
 /** Defines how two copies of a counter compare. */
 
 /**
- * The partial order of counters. A counter is `before` another if merging the other changes it, but not vice versa;
- * `after` it in the reverse case; `equal`; or `concurrent`, if each has something that the other lacks.
+ * How one copy of a counter relates to another. It is `before` if the other copy has all of its changes and more,
+ * `after` in the opposite case, `equal` if both have the same changes, and `concurrent` if each has changes that the
+ * other lacks.
  */
 export type Order = 'before' | 'equal' | 'after' | 'concurrent';

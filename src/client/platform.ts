@@ -1,8 +1,7 @@
 /**
- * Wraps the parts of browsers and Node that the client needs.
+ * Wraps what the client needs from the browser or Node.js: `fetch`, time, timers and randomness.
  *
- * They are fetch, time, timers and randomness. Nothing else in this folder touches them, so tests run the rest in
- * virtual time.
+ * The rest of the client uses them only through `Platform`, so tests can run it in virtual time.
  */
 
 export type HttpResponse = Pick<Response, 'status' | 'body' | 'text'> & {
@@ -10,7 +9,10 @@ export type HttpResponse = Pick<Response, 'status' | 'body' | 'text'> & {
 };
 
 export interface Platform {
-  /** Whether the first request to each path can cost another one, as for pages of other origins. */
+  /**
+   * Whether this is a browser, where the first request to each path of another origin can cost an extra CORS preflight
+   * request.
+   */
   readonly hasPreflights: boolean;
   request(url: string, init: RequestInit): Promise<HttpResponse>;
   /** Milliseconds since some moment. Never goes back, and includes the time that the machine slept. */
@@ -22,7 +24,7 @@ export interface Platform {
    * event loop is over. Returns a function that cancels it.
    */
   after(delayMs: number, task: () => void): () => void;
-  /** Uniform in [0, 1). */
+  /** Returns a random number that is uniform in [0, 1). */
   random(): number;
   /** 128 random bits, as text. */
   uniqueId(): string;
@@ -30,13 +32,19 @@ export interface Platform {
   onPageHide(task: () => void): () => void;
 }
 
-/** Next.js would keep the responses of a build. Cloudflare Workers keep none, and some refuse this option. */
+/**
+ * The `fetch` options that disable caching, because Next.js would otherwise cache responses at build time. They are
+ * empty in Cloudflare Workers, which do not cache these requests and may reject the option.
+ */
 export const FRESH = 'WebSocketPair' in globalThis ? {} : ({ cache: 'no-store' } as const);
 
-/** If the time of day gains more than this on the timer, the machine has slept. Less can be a clock correction. */
+/**
+ * If the wall clock jumps ahead of the monotonic clock by more than this, we assume that the machine was asleep. A
+ * smaller jump may be a clock correction.
+ */
 const SLEEP_MS = 1000;
 
-/** The platform of this browser or of Node. */
+/** Returns the `Platform` that uses the real `fetch`, clock and timers of the browser or Node.js. */
 export function systemPlatform(): Platform {
   let sleptMs = 0;
   let aheadMs = Date.now() - performance.now();
@@ -52,7 +60,7 @@ export function systemPlatform(): Platform {
     },
     untilMs: (date) => Date.parse(date) - Date.now(),
     after(delayMs, task) {
-      // Node's shortest timer takes a millisecond. Browsers have no such function.
+      // Use `setImmediate` where it exists, because in Node.js even `setTimeout(task, 0)` takes a millisecond.
       const { setImmediate }: object & { readonly setImmediate?: (task: () => void) => unknown } = globalThis;
       if (delayMs === 0 && setImmediate !== undefined) {
         let isCancelled = false;
@@ -61,7 +69,7 @@ export function systemPlatform(): Platform {
         });
         return () => (isCancelled = true);
       }
-      // Timers with longer delays would fire at once.
+      // `setTimeout` fires immediately if the delay is 2^31 ms or more, so such a delay gets no timer at all.
       const timer = delayMs < 2 ** 31 ? setTimeout(task, delayMs) : undefined;
       return () => clearTimeout(timer);
     },

@@ -53,12 +53,18 @@ export class PNCounter {
     return PNCounter.#of(incrementedTotals(pnTotal, this.#totals, node, amount));
   }
 
-  /** Returns the larger sum of increments and of decrements of each node. */
+  /**
+   * Returns a counter that combines both copies, by taking each node's larger sum of increments and larger sum of
+   * decrements.
+   */
   merge(other: PNCounter): PNCounter {
     return PNCounter.#of(mergeTotals(pnTotal, this.#totals, PNCounter.#totalsOf(other)));
   }
 
-  /** Compares what two copies include; see Order. */
+  /**
+   * Returns whether this copy is `before`, `after` or `equal` to the other, or `concurrent` if each has changes that
+   * the other lacks.
+   */
   compare(other: PNCounter): Order {
     return compareTotals(pnTotal, this.#totals, PNCounter.#totalsOf(other));
   }

@@ -1,14 +1,14 @@
 /**
- * Chooses a healthy server and waits between attempts.
+ * Holds the client's list of servers, chooses a healthy one, and provides the delays between attempts.
  *
- * The client keeps a server while it is healthy. All waits end early when the page is about to be left.
+ * The client stays with one server for as long as it is healthy. All delays end early when the visitor leaves the page.
  */
 import { onAbort } from './abort.ts';
 import { CounterError } from './counter-error.ts';
 import { Endpoint } from './endpoint.ts';
 import type { Platform } from './platform.ts';
 
-/** Limits on a call. */
+/** The options with which a caller can cancel a call or limit its duration. */
 export interface Limits {
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;
@@ -23,7 +23,7 @@ export class Pool {
   readonly #timeoutMs: number;
   #current = 0;
 
-  /** Throws a TypeError if the token or the time-out is invalid. */
+  /** Throws a TypeError if the token or the timeout is invalid. */
   constructor(urls: readonly string[], token: string | undefined, platform: Platform, timeoutMs = Infinity) {
     this.#timeoutMs = timeoutMs;
     this.timeoutOf({});
@@ -31,35 +31,45 @@ export class Pool {
     this.platform = platform;
   }
 
-  /** All servers, starting with the present one. */
+  /** All servers in the order in which to try them, starting with the current one. */
   get inTurn(): readonly Endpoint[] {
     return [...this.endpoints.slice(this.#current), ...this.endpoints.slice(0, this.#current)];
   }
 
-  /** Whether the numbers of batches free the memory of the present server. */
+  /**
+   * Whether the current server discards its record of a batch as soon as a later batch reports that batch as finished.
+   */
   get freesNumbered(): boolean {
     return this.endpoints[this.#current]?.freesNumbered ?? false;
   }
 
-  /** The first healthy server, which becomes the present one; undefined if none is healthy. */
+  /** Returns the first healthy server, and makes it the current one. Returns undefined if no server is healthy. */
   choose(): Endpoint | undefined {
     const found = this.inTurn.find(({ isReady }) => isReady);
     if (found !== undefined) this.#current = this.endpoints.indexOf(found);
     return found;
   }
 
-  /** The time-out of a call. Throws a TypeError if it is invalid. */
+  /**
+   * Returns the timeout for a call: its own, or else the client's. Throws a TypeError unless that is a positive number.
+   */
   timeoutOf({ timeoutMs = this.#timeoutMs }: Limits): number {
     if (typeof timeoutMs === 'number' && timeoutMs > 0) return timeoutMs;
     throw new TypeError(`timeoutMs must be a number above 0, not ${String(timeoutMs)}`);
   }
 
-  /** How long to wait for one server, which leaves time for the others. */
+  /**
+   * Returns how long to wait for one server: an equal share of the time until the deadline, so that every server gets a
+   * chance.
+   */
   shareMs(untilMs: number): number {
     return (untilMs - this.platform.nowMs()) / this.endpoints.length;
   }
 
-  /** Sleeps between two attempts. Rejects with a CounterError if the next one would be too late. */
+  /**
+   * Sleeps before a retry. Rejects with the code `unavailable` instead if the retry would start after the deadline
+   * `untilMs`.
+   */
   async pause(delayMs: number, untilMs: number, cause: unknown, signal?: AbortSignal): Promise<void> {
     if (signal?.aborted !== true && this.platform.nowMs() + delayMs >= untilMs) {
       throw new CounterError('unavailable', 'no server answers', { cause });
@@ -67,7 +77,7 @@ export class Pool {
     await this.sleep(delayMs, signal);
   }
 
-  /** Resolves after a delay, when the signal is or was aborted, or at `wake`. */
+  /** Resolves after `delayMs`, or earlier if the signal is aborted or `wake` is called. It never rejects. */
   sleep(delayMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       if (signal?.aborted) return resolve();

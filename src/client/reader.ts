@@ -11,7 +11,10 @@ import type { Limits, Pool } from './pool.ts';
 const MAX_ATTEMPTS = 8;
 const PAGE = 1000;
 
-/** Requests a path from the servers in turn. Rejects with a CounterError, or the signal's reason. */
+/**
+ * Sends a GET request to each server in turn until one answers, for up to MAX_ATTEMPTS rounds. Resolves with the
+ * response's JSON. Rejects with a CounterError, or with the reason of an aborted signal.
+ */
 export async function readJson(
   pool: Pool,
   path: string,
@@ -29,7 +32,8 @@ export async function readJson(
       if (answer.is === 'done') return answer.json;
       if (answer.is === 'refused') throw answer.error;
       const { cause: reason } = answer.error;
-      // Frameworks such as Next.js throw errors with a digest, which must reach them.
+      // Next.js uses errors with a `digest` for its own control flow, and throws them from `fetch`. They must propagate
+      // unchanged.
       if (typeof membersOf(reason)['digest'] === 'string') throw reason;
       ({ retryAfterMs, error: cause } = answer);
     }
@@ -39,10 +43,16 @@ export async function readJson(
   }
 }
 
-/** The longest query with keys. Proxies accept heads of 8 KiB. */
+/**
+ * The maximum length of the query string in one request for several counters. Proxies commonly limit request headers to
+ * 8 KiB.
+ */
 const MAX_QUERY_CHARS = 4000;
 
-/** Resolves with the values of several counters, by key. Rejects like `readJson`. */
+/**
+ * Resolves with the values of several counters, by key, using as few requests as the length of a URL allows. Rejects
+ * with a CounterError, or with the reason of an aborted signal.
+ */
 export async function readValues(
   pool: Pool,
   keys: readonly string[],
@@ -66,7 +76,10 @@ export async function readValues(
   return values;
 }
 
-/** Yields the counters whose keys begin with a prefix, page by page. Throws what readJson rejects with. */
+/**
+ * Yields the counters whose keys begin with `prefix`, fetching one page at a time. Throws a CounterError, or the reason
+ * of an aborted signal.
+ */
 export async function* pages(
   pool: Pool,
   prefix: string,

@@ -1,12 +1,31 @@
 /**
- * Delivers increments to servers, exactly once.
+ * Delivers increments to the servers, so that each one is counted at most once, and exactly once if its promise
+ * resolves.
  *
- * Calls of one turn share a batch, and so do calls that arrive while another batch is under way. A batch is repeated
- * under its idempotency key until its outcome is known.
+ * **Batching.** A call to `increment` first waits in a queue, where calls for the same counter are summed. `#pump`
+ * turns the queue into batches (see batch.ts), each of which is one HTTP request. It runs at the end of the current
+ * turn of the event loop, or a few milliseconds later if other batches are in flight, so that concurrent calls share a
+ * request.
  *
- * One rule keeps this exact: a batch that a server may have received stays with its server, whatever that answers, unless all
- * servers on the same store know its key. A request can arrive twice, so even a temporary refusal does not prove that
- * the batch will not count. The client gives up before the server can forget the first attempt.
+ * **Retries.** Every batch has an idempotency key, and a server counts each key once. `#deliver` sends the same batch
+ * with the same key until a response shows whether it was counted. The hard part is to decide where and for how long a
+ * retry is safe:
+ *
+ * 1. A server with its own disk only knows the keys that it has seen itself. If server A counts a batch and its
+ *    response is lost, a retry at server B would count the batch again. So a batch that may have reached a server is
+ *    retried only there, even after a temporary refusal, because a delayed copy of the request could still be counted.
+ * 2. Servers on etcd share their keys, so a batch may be retried at any of them.
+ * 3. A batch that has certainly not been counted goes back into the queue, and may go to any server under a new key.
+ *    That is the case if no connection was made, or if the server has been removed from its cluster.
+ * 4. A server forgets keys after its idempotency window. Retries stop before then, and the calls reject with `unknown`.
+ *
+ * **Rejections.** A server applies a batch atomically, so one invalid increment makes it reject the whole batch. The
+ * batch is then split in halves, which are sent separately, until only the invalid calls fail.
+ *
+ * **Timeouts.** A call that times out or is aborted while it is still queued is withdrawn, and never counts. If it has
+ * been sent, it rejects with `unknown`, and its batch is still retried.
+ *
+ * **Leaving a page.** Timers stop when a visitor leaves a page, so everything in the queue is then sent at once.
  */
 import { onAbort } from './abort.ts';
 import {
@@ -28,22 +47,25 @@ import { listFrom, membersOf } from './json.ts';
 import type { Limits, Pool } from './pool.ts';
 
 /**
- * How long calls collect at most while batches are under way. If the server keeps a record of each batch for the whole
- * window, this is also the time between two batches.
+ * How long new calls are collected into the next batch while other batches are in flight. It is also the minimum time
+ * between batches for a server that has to remember every batch for its whole idempotency window.
  */
 const LINGER_MS = 3;
-/** The most concurrent batches for a server. Later calls are summed meanwhile. */
+/** The maximum number of batches in flight to one server. Further calls stay in the queue, where they are summed. */
 const MAX_BATCHES = 4;
-/** How often other servers behind an address may answer before the client gives up on the one that may have counted. */
+/**
+ * How many retries of a batch may reach the wrong server behind a load balancer before the client gives up on the
+ * batch.
+ */
 const MAX_MISSES = 8;
 /**
- * The longest body that the browser must deliver even after the page is left. Browsers allow 64 KiB at a time, enough
- * for MAX_BATCHES of these at three bytes a character.
+ * The longest body that is sent with `keepalive`, which makes the browser deliver it even after the page is left.
+ * Browsers allow 64 KiB of such bodies at a time, which is enough for MAX_BATCHES of them at three bytes per character.
  */
 const MAX_KEEPALIVE_CHARS = 5000;
 /**
- * How many requests share the increments when the page is left. A refused batch cannot be divided afterwards, so few increments
- * share one.
+ * The number of requests over which the queued increments are spread when the visitor leaves the page. There is no time
+ * to split and resend a rejected batch, so small batches limit how many increments one rejection takes with it.
  */
 const LAST_BATCHES = 8;
 
@@ -52,29 +74,34 @@ export class Sender {
   readonly #maxWaiting: number;
   readonly #clientId: string;
   readonly #ignorePage: () => void;
-  /** Entries without a batch, by key, in the order of their first calls. */
+  /** The queue of ordinary increments that have not been sent: one entry for each counter, in order of arrival. */
   readonly #unsent = new Map<string, Entry>();
-  /** Further entries without a batch, in groups that each become one. */
+  /**
+   * Queued entries that must not be summed with others. Each group becomes a batch of its own, and groups are sent
+   * first.
+   */
   readonly #groups: Entry[][] = [];
   readonly #onIdle: (() => void)[] = [];
-  /** The number of batches so far. */
+  /** The number of batches created so far, which is also the sequence number of the latest batch. */
   #batches = 0;
-  /** The numbers of the batches under way, in ascending order. */
+  /** The sequence numbers of the batches that are being sent or retried, in ascending order. */
   readonly #underWay = new Set<number>();
   /** When the last batch was sent. */
   #sentMs = -Infinity;
   /** The number of unsettled calls. */
   #waiting = 0;
-  /** Whether the time-out for closing has passed. */
+  /**
+   * Whether `close` was called longer ago than the client's timeout. Closing then stops waiting for batches in flight.
+   */
   #isLate = false;
   /** Aborted when closing has finished: nothing is sent afterwards. */
   readonly #over = new AbortController();
-  /** The delay of the planned `#pump`; Infinity if none is planned. */
+  /** The delay with which the next run of `#pump` was scheduled, or Infinity if none is scheduled. */
   #pumpAfterMs = Infinity;
   #cancelPump: () => void = () => {};
   /**
-   * Whether the page is about to be left. Its listeners can still increment, and those calls must not wait for a
-   * timer.
+   * Whether the visitor is leaving the page. Other `pagehide` listeners may still call `increment`, and those calls
+   * must be sent at once, because timers will not fire.
    */
   #isLeaving = false;
   #isRechecking = false;
@@ -85,7 +112,7 @@ export class Sender {
     this.#clientId = pool.platform.uniqueId();
     this.#ignorePage = pool.platform.onPageHide(() => {
       this.#isLeaving = true;
-      // Timers stop until the page returns, if it does.
+      // This timer fires only if the page keeps running or is restored from the back/forward cache.
       pool.platform.after(0, () => (this.#isLeaving = false));
       pool.wake();
       this.#pump(true);
@@ -126,8 +153,8 @@ export class Sender {
   }
 
   /**
-   * Sends all waiting calls. Resolves when the pool is closed and every outcome is known, or after the time-out when
-   * no call is waiting.
+   * Sends all queued calls, as part of closing the client. Resolves when every call is settled and no batch is in
+   * flight. After the client's timeout, it no longer waits for batches whose calls have all been settled.
    */
   flush(): Promise<void> {
     this.#pump();
@@ -153,7 +180,7 @@ export class Sender {
     this.#waiting++;
     if (call.idempotencyKey !== undefined) return void this.#groups.push([entryOf(key, [call], once)]);
     if (once !== undefined) {
-      // Older servers refuse requests with such entries, so these get batches of their own.
+      // Older servers reject any request that contains `once`, so these calls never share a batch with ordinary calls.
       const last = this.#groups.at(-1);
       const isOpen = last?.[0]?.once !== undefined && callersKeyOf(last[0].calls) === undefined;
       const group = isOpen && last.length < MAX_ENTRIES ? last : [];
@@ -186,7 +213,10 @@ export class Sender {
     };
   }
 
-  /** Settles a call without its outcome. If it was sent, its batch continues. */
+  /**
+   * Rejects a call that has timed out or was aborted. A queued call is withdrawn. If the call has been sent, it rejects
+   * with `unknown`, and its batch is still retried.
+   */
   #giveUp(call: Call, why: string, reason?: unknown): void {
     const { entry } = call;
     if (entry === undefined || entry.isSent) {
@@ -200,7 +230,10 @@ export class Sender {
     this.#settle(call, reason ?? new CounterError('unavailable', text, { cause }));
   }
 
-  /** Sends waiting calls after this turn, or after `delayMs` if batches are under way. */
+  /**
+   * Schedules the sending of queued calls: at the end of this turn of the event loop, or after `delayMs` if batches are
+   * in flight.
+   */
   #pumpSoon(delayMs = LINGER_MS): void {
     if (this.#isLeaving) return this.#pump(true);
     if (this.#pumpAfterMs === 0) return;
@@ -216,7 +249,10 @@ export class Sender {
     });
   }
 
-  /** Sends as many calls as possible, or all of them if the page is being left. */
+  /**
+   * Turns queued calls into batches and sends them, while a healthy server has room for more. `isLast` means that the
+   * page is being left, so everything is sent regardless of health and room.
+   */
   #pump(isLast = false): void {
     const most = isLast
       ? Math.ceil((this.#unsent.size + this.#groups.flat().length) / LAST_BATCHES)
@@ -231,7 +267,10 @@ export class Sender {
     }
   }
 
-  /** Takes at most `most` entries, which add at most `limit` to a counter. */
+  /**
+   * Removes the entries for the next batch from the queue: at most `most` entries, adding at most `limit` to any one
+   * counter.
+   */
   #nextEntries(most = MAX_ENTRIES, limit = Infinity): Entry[] {
     const group: Entry[] = this.#groups.shift() ?? [];
     if (group[0] === undefined) {
@@ -252,8 +291,9 @@ export class Sender {
   }
 
   /**
-   * Checks the health of the servers as soon as their waits end. Rejects all unsent calls if every server refuses the
-   * check.
+   * Called when no server is ready. Checks the health of each server whose backoff has ended, and schedules another
+   * attempt. If every server has rejected its health check, for example because of a wrong token, all queued calls
+   * fail.
    */
   #lookForServer(): void {
     const { endpoints, platform } = this.#pool;
@@ -316,7 +356,10 @@ export class Sender {
     this.#pumpSoon(0);
   }
 
-  /** Whether a batch has certainly not been counted, and is better sent to another server. */
+  /**
+   * Whether the answer proves that the batch has not been counted and never will be, so that its calls can be queued
+   * again for any server. Also records in the batch and the endpoint which server the attempt has reached.
+   */
   #isForOthers(batch: Batch, { is, error }: Answer, endpoint: Endpoint): boolean {
     if (is === 'unsent') return !batch.isOpen;
     if (error?.code === 'other_server') {
@@ -325,11 +368,15 @@ export class Sender {
       return !batch.hasArrived;
     }
     batch.hasArrived = true;
-    // The server has looked for an earlier attempt before it says this, and will not count any more.
+    // A removed server checks for an earlier attempt of the batch before it answers `removed`, and never counts
+    // anything again.
     return error?.code === 'removed' && !batch.isLost;
   }
 
-  /** Settles a batch if the answer tells its outcome. Returns whether it did. */
+  /**
+   * Finishes a batch if the answer shows whether it was counted: settles its calls, or queues them again in two halves
+   * after a rejection. Returns false if the batch still needs a retry.
+   */
   #settleIfKnown(batch: Batch, answer: Answer): boolean {
     if (answer.is === 'done') {
       const values = valuesFrom(answer.json);
@@ -340,9 +387,10 @@ export class Sender {
     }
     if (answer.is === 'open' || answer.is === 'done') batch.isOpen = true;
     if (answer.error?.code === 'other_server') return false;
-    // A server can refuse before it looks up the idempotency key, and an earlier attempt may have been counted.
+    // A rejection is not final if an earlier attempt may have been counted, because a server can reject a request
+    // before it looks up the idempotency key. Only a 409 is sent after that lookup.
     if (answer.is !== 'refused' || (batch.isOpen && answer.status !== CONFLICT)) return false;
-    // A server that does not know `once` refuses it so.
+    // This is how a server that does not support `once` rejects it.
     const isOlder = batch.isOnce && answer.error.message.includes('unknown member');
     const halves = SPLIT.has(answer.status) && !isOlder ? batch.halves() : [];
     this.#groups.push(...halves);
@@ -350,7 +398,10 @@ export class Sender {
     return true;
   }
 
-  /** Waits before the next attempt. Resolves with whether the server still remembers the first one then. */
+  /**
+   * Waits for the backoff before a retry. Resolves with whether the retry is still allowed: the server must still
+   * remember the batch's idempotency key, and the client must not have finished closing.
+   */
   async #mayRepeat(batch: Batch, { retryAfterMs }: Answer): Promise<boolean> {
     const { platform } = this.#pool;
     const leftMs = (): number => Math.max(0, batch.untilMs - platform.nowMs());
@@ -376,7 +427,10 @@ export class Sender {
     this.#endIfIdle();
   }
 
-  /** Finishes closing when no call is waiting, and no batch is pending or the time-out has passed. */
+  /**
+   * Completes `close` once every call is settled, and either no batch is in flight or the timeout for closing has
+   * passed.
+   */
   #endIfIdle(): void {
     if (!this.#isClosed || this.#waiting > 0) return;
     const isUnderWay = this.#hasUnsent || this.#pool.endpoints.some(({ batches }) => batches > 0);
@@ -390,12 +444,18 @@ export class Sender {
 const cannotCountOnce = (): CounterError =>
   new CounterError('not_supported', 'this server cannot count once for each visitor');
 
-/** The store refuses with this status only after it has looked up the idempotency key. */
+/**
+ * A server answers 409 only after it has looked up the idempotency key, so this status proves that no earlier attempt
+ * counted.
+ */
 const CONFLICT = 409;
-/** Refusals with these statuses can be the fault of one counter, or of their number. */
+/**
+ * The statuses after which a rejected batch is split and sent again, because a single counter or the batch's size may
+ * be the cause.
+ */
 const SPLIT: ReadonlySet<number> = new Set([400, 403, CONFLICT, 413]);
 
-/** The values in the answer to a batch; NaN for anything but numbers. */
+/** Extracts each counter's new value from the response to a batch. A missing value becomes NaN. */
 function valuesFrom(json: unknown): readonly number[] {
   const { results = [json] } = membersOf(json);
   return listFrom(results).map((result) => Number(membersOf(result)['new_value']));

@@ -1,7 +1,7 @@
 /**
- * Computes with totals for the public counters, and throws errors.
+ * The arithmetic that the exported `GCounter` and `PNCounter` classes share.
  *
- * src/common/crdt/ returns undefined where these functions throw.
+ * It wraps the functions in src/common/crdt/, and throws a TypeError or RangeError where those return undefined.
  */
 import { type CounterType, mergeTotals } from '../common/crdt/counter-type.ts';
 import type { Order } from './order.ts';
@@ -9,8 +9,8 @@ import type { Order } from './order.ts';
 type TotalsOf<Total> = ReadonlyMap<string, Total>;
 
 /**
- * Reads a counter of another copy of this package: programs that use both `import` and `require` have two. Throws a
- * TypeError for anything but a counter, such as its JSON.
+ * Returns the totals of a counter that was created by a second copy of this package, as in a program that uses both
+ * `import` and `require`. Throws a TypeError if `other` is not a counter object, for example if it is a counter's JSON.
  */
 export function totalsOfCopy<Total>(
   name: string,

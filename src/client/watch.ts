@@ -1,9 +1,9 @@
 /**
- * Watches counters across reconnections, without missing a last value.
+ * Implements `watch`, which reconnects as needed and never misses a counter's latest value.
  *
- * To resume a stream, the client sends the id of the last event, and the server continues after it. A server that no
- * longer knows the event sends `reset`. The client then reads all counters from the same server, because another one
- * of a cluster might not have them yet.
+ * To resume a stream, the client sends the id of the last event, and the server continues after that event. If the
+ * server does not know the event, it sends `reset`. The client then lists all counters from that same server, because
+ * another server in a cluster might be further behind.
  */
 import { abortedWith } from './abort.ts';
 import { CounterError } from './counter-error.ts';
@@ -12,7 +12,7 @@ import { type Counter, counterFrom } from './json.ts';
 import type { Limits, Pool } from './pool.ts';
 import { pages } from './reader.ts';
 
-/** Servers send something every 15 s, so a connection that is silent for this long is dead. */
+/** Servers send at least a heartbeat every 15 s, so a connection that is silent for this long is considered dead. */
 const SILENCE_MS = 40_000;
 
 /** Implements `CounterClient.watch`. */
@@ -84,7 +84,10 @@ async function* follow(
   }
 }
 
-/** A server-sent event. EventSource can neither send a token nor run in Node 20. */
+/**
+ * A server-sent event. We parse these ourselves, because `EventSource` cannot send a token and does not exist in
+ * Node.js 20.
+ */
 interface ServerEvent {
   readonly type: string | undefined;
   readonly id: string;
@@ -105,7 +108,8 @@ async function* eventsFrom(
     const parts = (text + decoder.decode(value, { stream: true })).split(/\r?\n\r?\n/);
     text = parts.pop() ?? '';
     for (const part of parts) {
-      // Not `.` and the flag `m`: for them, U+2028 in a key ends a line.
+      // This avoids `.` and the `m` flag, because both treat U+2028 as a line end, and a counter's key may contain that
+      // character.
       const field = (name: string): string | undefined =>
         new RegExp(`(?:^|\\n)${name}: ?([^\\r\\n]*)`).exec(part)?.[1];
       // This server's events have one line of data. Blocks without data, such as comments, are not events.
