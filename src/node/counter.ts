@@ -76,20 +76,22 @@ export class PerNodeCounter<Total> implements Counter {
     this.#requests = new OpenRequests(clock, deadlineMs);
   }
 
-  async add(delta: number): Promise<void> {
-    if (delta === 0) return;
-    const add = this.#requests.open<void>(() => this.#adds.delete(add));
-    this.#adds.set(add, delta);
-    this.#startWriting();
-    await add.promise;
+  add(delta: number): Promise<void> {
+    if (delta === 0) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      const add = this.#requests.open(resolve, reject, () => this.#adds.delete(add));
+      this.#adds.set(add, delta);
+      this.#startWriting();
+    });
   }
 
-  async read(): Promise<number> {
-    const reads = this.#waitingReads;
-    const read = this.#requests.open<number>(() => reads.delete(read));
-    reads.add(read);
-    this.#startWriting();
-    return await read.promise;
+  read(): Promise<number> {
+    return new Promise((resolve, reject) => {
+      const reads = this.#waitingReads;
+      const read = this.#requests.open(resolve, reject, () => reads.delete(read));
+      reads.add(read);
+      this.#startWriting();
+    });
   }
 
   close(): void {

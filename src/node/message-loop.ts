@@ -103,12 +103,12 @@ export class MaelstromNode {
   }
 
   async #answer(request: Message): Promise<void> {
-    const { type, delta } = request.body;
+    const { type, msg_id: id, delta } = request.body;
     try {
       if (typeof type !== 'string') throw new RequestError('malformed-request', 'a request needs a type');
       if (type === 'init') {
         this.#init(request.body);
-        return this.#reply(request, { type: 'init_ok' });
+        return this.#reply(request, { type: 'init_ok', in_reply_to: id });
       }
       const counter = this.#state?.counter;
       if (counter === undefined) throw new RequestError('temporarily-unavailable', `${type} before init`);
@@ -117,14 +117,17 @@ export class MaelstromNode {
           throw new RequestError('malformed-request', `${JSON.stringify(delta)} is not a valid delta`);
         }
         await counter.add(delta);
-        return this.#reply(request, { type: 'add_ok' });
+        return this.#reply(request, { type: 'add_ok', in_reply_to: id });
       }
-      if (type === 'read') return this.#reply(request, { type: 'read_ok', value: await counter.read() });
+      if (type === 'read') {
+        const value = await counter.read();
+        return this.#reply(request, { type: 'read_ok', value, in_reply_to: id });
+      }
       const handler = counter.handlers?.get(type);
       if (handler === undefined) throw new RequestError('not-supported', `unknown request type ${type}`);
-      return this.#reply(request, await handler(request.body));
+      return this.#reply(request, { ...(await handler(request.body)), in_reply_to: id });
     } catch (error) {
-      return this.#reply(request, this.#errorBody(error));
+      return this.#reply(request, { ...this.#errorBody(error), in_reply_to: id });
     }
   }
 
@@ -148,11 +151,10 @@ export class MaelstromNode {
 
   /** Sends the reply to a request, unless the request has no `msg_id` and therefore does not expect one. */
   #reply(request: Message, body: OutgoingBody): void {
-    const id = request.body['msg_id'];
-    if (!isMessageId(id)) return;
+    if (!isMessageId(body.in_reply_to)) return;
     // Before `init`, the node does not know its id, so it uses the id that the request was addressed to.
     const src = this.#state?.nodeId ?? request.dest;
-    this.#options.send({ src, dest: request.src, body: { ...body, in_reply_to: id } });
+    this.#options.send({ src, dest: request.src, body });
   }
 
   /** Converts an error into the body of an error reply. Anything but a RequestError is a bug, and is reported as `crash`. */

@@ -23,7 +23,6 @@ export class RequestError extends Error {
 
 /** A client's request, with the functions that settle its promise. Only the first `resolve` or `reject` has an effect. */
 export interface OpenRequest<Result> {
-  readonly promise: Promise<Result>;
   /** Set by the counter while this add is part of a message that has been sent, and that the store may still apply. */
   mayTakeEffect: boolean;
   resolve(result: Result): void;
@@ -34,7 +33,10 @@ export interface OpenRequest<Result> {
 export class OpenRequests {
   readonly #clock: Clock;
   readonly #deadlineMs: number;
-  readonly #open = new Set<OpenRequest<unknown>>();
+  /** The time at which each open request expires. A Map keeps the order of insertion, so the first entry expires first. */
+  #expiries = new Map<OpenRequest<unknown>, number>();
+  /** Whether `#expire` is scheduled. One timer serves all requests, because a timer for each is much slower. */
+  #hasTimer = false;
 
   constructor(clock: Clock, deadlineMs: number) {
     this.#clock = clock;
@@ -42,56 +44,60 @@ export class OpenRequests {
   }
 
   /**
-   * Opens a request, which fails by itself unless it is answered within the deadline. `onSettled` runs as soon as the
-   * request succeeds or fails. Throws a RequestError if too many requests are open.
+   * Opens a request for the promise that `resolve` and `reject` belong to. The request fails by itself unless it is
+   * answered within the deadline. `onSettled` runs as soon as it succeeds or fails. Throws a RequestError if too many
+   * requests are open.
    */
-  open<Result>(onSettled: () => void): OpenRequest<Result> {
-    if (this.#open.size >= MAX_OPEN_REQUESTS) {
+  open<Result>(
+    resolve: (result: Result) => void,
+    reject: (error: unknown) => void,
+    onSettled: () => void,
+  ): OpenRequest<Result> {
+    if (this.#expiries.size >= MAX_OPEN_REQUESTS) {
       throw new RequestError('temporarily-unavailable', `${MAX_OPEN_REQUESTS} requests are waiting`);
     }
-    const timer = this.#clock.after(this.#deadlineMs, () =>
-      request.reject(new RequestError('temporarily-unavailable', `no reply within ${this.#deadlineMs} ms`)),
-    );
-    const settle = (): void => {
-      timer.cancel();
-      if (this.#open.delete(request)) onSettled();
-    };
-    const { promise, resolve, reject } = withResolvers<Result>();
     const request: OpenRequest<Result> = {
-      promise,
       mayTakeEffect: false,
-      resolve(result) {
-        settle();
+      resolve: (result) => {
+        if (this.#remove(request)) onSettled();
         resolve(result);
       },
-      reject(error) {
-        settle();
+      reject: (error) => {
+        if (this.#remove(request)) onSettled();
         const isUncertain = request.mayTakeEffect && error instanceof RequestError;
         reject(isUncertain ? new RequestError('timeout', error.message) : error);
       },
     };
-    this.#open.add(request);
+    this.#expiries.set(request, this.#clock.nowMs() + this.#deadlineMs);
+    if (!this.#hasTimer) this.#expire();
     return request;
   }
 
   /** Fails all open requests. */
   close(): void {
     const error = new RequestError('temporarily-unavailable', 'the node is stopping');
-    for (const request of this.#open) request.reject(error);
+    for (const request of this.#expiries.keys()) request.reject(error);
   }
-}
 
-/** The same as `Promise.withResolvers`, which Node.js 20 lacks. */
-function withResolvers<T>(): {
-  promise: Promise<T>;
-  resolve: (value: T) => void;
-  reject: (error: unknown) => void;
-} {
-  let resolve!: (value: T) => void;
-  let reject!: (error: unknown) => void;
-  const promise = new Promise<T>((onResult, onError) => {
-    resolve = onResult;
-    reject = onError;
-  });
-  return { promise, resolve, reject };
+  /** Forgets a request, and returns whether it was still open. */
+  #remove(request: OpenRequest<unknown>): boolean {
+    const wasOpen = this.#expiries.delete(request);
+    // Start afresh when possible. In V8, a long-lived Map whose entries keep changing slows down garbage collection.
+    if (this.#expiries.size === 0) this.#expiries = new Map();
+    return wasOpen;
+  }
+
+  /** Fails the requests whose deadline has passed, and schedules itself for the next deadline. */
+  #expire(): void {
+    this.#hasTimer = false;
+    for (const [request, expiryMs] of this.#expiries) {
+      const leftMs = expiryMs - this.#clock.nowMs();
+      if (leftMs > 0) {
+        this.#hasTimer = true;
+        this.#clock.after(leftMs, () => this.#expire());
+        return;
+      }
+      request.reject(new RequestError('temporarily-unavailable', `no reply within ${this.#deadlineMs} ms`));
+    }
+  }
 }

@@ -97,15 +97,16 @@ export class CombinedCounter<Total> implements Counter {
     this.#open.close();
   }
 
-  async #request(delta: number, claims: Totals<Total>): Promise<Totals<Total>> {
-    const request: Request<Total> = {
-      delta,
-      claims,
-      isSettled: false,
-      reply: this.#open.open(() => this.#drop(request)),
-    };
-    this.#waiting.add([request]);
-    return await request.reply.promise;
+  #request(delta: number, claims: Totals<Total>): Promise<Totals<Total>> {
+    return new Promise((resolve, reject) => {
+      const request: Request<Total> = {
+        delta,
+        claims,
+        isSettled: false,
+        reply: this.#open.open(resolve, reject, () => this.#drop(request)),
+      };
+      this.#waiting.add([request]);
+    });
   }
 
   /** Sends all waiting requests to a combiner or to the store. Resolves when the next group of requests may be sent. */
