@@ -1,17 +1,21 @@
 #!/bin/sh
-# Sets the project up and explains why a node counts wrong, or runs the node of this project under Maelstrom, or under
-# the workbench where there is no Maelstrom.
+# Builds the project if necessary, and then tests a node with Maelstrom or with the built-in workbench.
 #
-#   ./maelstrom.sh explain FILE    the smallest run in which a node counts wrong, and why
-#   ./maelstrom.sh                 the standard challenge: 3 nodes, 100 operations/s, 20 s, partitions; the workbench
-#                                  judges every read of it, Maelstrom the final ones
-#   ./maelstrom.sh test -w …       any other run, such as a command of the course; the arguments go to the engine as they are
-#   ./maelstrom.sh test --challenge 3d FILE    the course's command for a stage, on the workbench
+#   ./maelstrom.sh                 run the challenge on our node: 3 nodes, 100 operations/s, 20 s, partitions
+#   ./maelstrom.sh explain FILE    find the smallest run in which your node fails, and explain why
+#   ./maelstrom.sh test -w …       run any other test; the arguments are passed on unchanged
+#   ./maelstrom.sh test --challenge 3d FILE    run the course's test for one stage, on the workbench
 #
-# The engine is the first of these that there is: $MAELSTROM (a launcher), $MAELSTROM_JAR, maelstrom on the PATH, the
-# release downloaded to .maelstrom/, a download of it (if java is there), the workbench. ENGINE=maelstrom or
-# ENGINE=workbench decides it. Paths in the arguments are relative to this folder if --bin is found here, and otherwise to the
-# caller. The workbench's own commands, such as explain, are always for the workbench, with paths relative to the caller.
+# The program that runs a test is called the engine. The script uses the first of these that is available: $MAELSTROM (the
+# path of Maelstrom's launcher script), $MAELSTROM_JAR, maelstrom on the PATH, an earlier download in .maelstrom/, a new
+# download if Java is installed, and finally the workbench. Set ENGINE=maelstrom or ENGINE=workbench to force one of them.
+# In the default run, Maelstrom checks only the final reads, and the workbench checks every read.
+#
+# A download comes from Maelstrom's releases on GitHub over HTTPS, and is not checked against a hash. To use a copy that
+# you have verified yourself, set MAELSTROM or MAELSTROM_JAR.
+#
+# For `test`, paths in the arguments are relative to this folder if the --bin file exists here, and otherwise to the
+# current directory. Commands that only the workbench has, such as explain, always use the current directory.
 set -eu
 unset CDPATH
 
@@ -27,7 +31,7 @@ die() {
   exit "$1"
 }
 
-# The path of a program given by the caller, who may be in another folder.
+# Resolves the name or path of a program relative to the directory that the script was started in.
 from_caller() {
   case $1 in
     /*) printf '%s\n' "$1" ;;
@@ -36,14 +40,15 @@ from_caller() {
   esac
 }
 
-# Whether Maelstrom can be downloaded now; $why_not says why not. After a failure it is not tried again for a day.
+# Succeeds if Maelstrom can be downloaded, and otherwise puts the reason into $why_not. After a failed download, the
+# script does not try again for a day.
 can_download() {
   if [ "${ENGINE:-}" != maelstrom ] && [ -n "$(find "$FAILED" -mtime -1 2>/dev/null)" ]; then
-    why_not='Maelstrom could not be downloaded today; ENGINE=maelstrom tries again'
+    why_not='Maelstrom could not be downloaded today; set ENGINE=maelstrom to try again'
   elif ! java -version >/dev/null 2>&1; then
-    why_not='there is no java to run Maelstrom with'
+    why_not='Maelstrom needs Java, which is not installed'
   elif ! command -v curl >/dev/null; then
-    why_not='there is no curl to download Maelstrom with'
+    why_not='downloading Maelstrom needs curl, which is not installed'
   elif ! headers=$(curl -fsSIL --connect-timeout 5 --max-time 5 "$URL" 2>/dev/null); then
     why_not="Maelstrom could not be downloaded from $URL"
     { mkdir -p .maelstrom && touch "$FAILED"; } 2>/dev/null || :
@@ -53,24 +58,25 @@ can_download() {
   return 1
 }
 
-# Gives up on a download: the next run does without it.
+# Deletes a failed download, records the failure so that the next run uses the workbench, and exits.
 not_usable() {
   rm -rf .maelstrom/unpacked .maelstrom/release.part
   : >"$FAILED"
-  die 1 "$1; ENGINE=workbench does without it"
+  die 1 "$1; set ENGINE=workbench to run without Maelstrom"
 }
 
-# What is in the place of the release is complete and has been started once.
+# Downloads and unpacks Maelstrom. It is moved to its final path only after it has started successfully, so a later run
+# never finds an incomplete copy.
 download() {
   mkdir -p .maelstrom
   rm -rf .maelstrom/unpacked
   curl -fL --progress-bar --connect-timeout 5 --speed-limit 1000 --speed-time 30 -o .maelstrom/release.part "$URL" ||
     not_usable 'the download failed'
-  # That of the last answer, if it says it: the others redirect.
+  # Take the Content-Length of the last response, if it has one. The earlier responses are redirects.
   length=$(printf '%s\n' "$headers" | tr -d '\r' |
     awk '/^HTTP/ { said = "" } tolower($1) == "content-length:" { said = $2 } END { print said }')
   [ -z "$length" ] || [ "$(wc -c <.maelstrom/release.part)" -eq "$length" ] ||
-    not_usable "the download does not have its $length bytes"
+    not_usable "the download does not have the expected size of $length bytes"
   mkdir .maelstrom/unpacked
   tar -xjf .maelstrom/release.part -C .maelstrom/unpacked || not_usable 'the download cannot be unpacked'
   output=$(.maelstrom/unpacked/maelstrom/maelstrom test --help 2>&1 </dev/null) ||
@@ -95,7 +101,7 @@ set_up() {
   esac
 }
 
-# A new clone builds with this alone: 5 MB instead of 90.
+# A fresh clone needs only esbuild to build. That is 5 MB, instead of 90 MB for all development tools.
 install_esbuild() {
   esbuild=$(node -p "'esbuild@' + require('./package-lock.json').packages['node_modules/esbuild'].version")
   echo "installing $esbuild (npm install)"
@@ -105,18 +111,19 @@ install_esbuild() {
 
 install_tools() {
   echo 'installing development tools (npm ci)'
-  # Whatever the environment leaves out: without them there is nothing to build with.
+  # The --include flags override settings such as NODE_ENV=production, which would leave out the build tools.
   keep_modules
   npm ci --include=dev --include=optional --no-audit --no-fund --loglevel=error || restore_modules
   trap - INT TERM HUP
   rm -rf "$KEPT"
 }
 
-# npm ci begins by removing what is installed. If it fails, as it does without a network, that is put back.
+# npm ci starts by deleting node_modules. Move the folder aside, so that it can be restored if npm ci fails, for example
+# without a network.
 keep_modules() {
   rm -rf "$KEPT"
   mkdir -p .maelstrom
-  # A file system of its own cannot be moved.
+  # The move fails if node_modules is a mount point. Then go on without a backup.
   mv node_modules "$KEPT" 2>/dev/null || return 0
   trap 'restore_modules' INT TERM HUP
 }
@@ -126,10 +133,10 @@ restore_modules() {
   [ -e "$KEPT" ] || die 1 'npm ci failed'
   rm -rf node_modules
   mv "$KEPT" node_modules
-  die 1 'npm ci failed; node_modules is as it was before'
+  die 1 'npm ci failed; node_modules has been restored'
 }
 
-# Enters the folder of this script, also where it is called by a link, or by a link to a link.
+# Changes to the folder that contains this script, following any chain of symbolic links.
 enter_own_folder() {
   script=$0
   while
@@ -139,7 +146,7 @@ enter_own_folder() {
     esac
     [ -L "$script" ]
   do
-    # The dot keeps line feeds at the end of a name.
+    # Append a dot, because $(...) would strip any newlines at the end of the name.
     target=$(readlink "$script" && echo .)
     target=${target%??}
     case $target in
@@ -152,10 +159,10 @@ enter_own_folder() {
 
 caller=$PWD
 enter_own_folder
-# A script that was copied to another project must not set that up.
+# If this script has been copied into another project, it must not install or build anything there.
 grep -q '"name": "g-counter"' package.json 2>/dev/null && [ -e src/build/set-up.mjs ] || die 1 "$PWD is not a checkout of g-counter"
 
-# A ZIP file, or a copy by way of Windows, has lost these permissions.
+# The executable bits are lost if the checkout came from a ZIP file or was copied through Windows.
 [ -x bin/g-counter ] || chmod +x bin/*
 
 workbench=$PWD/bin/g-counter-workbench
@@ -165,7 +172,7 @@ previous=
 for word in "$@"; do
   case $word in
     --) break ;;
-    # Maelstrom does not have this flag.
+    # Only the workbench has --challenge.
     --challenge | --challenge=*) own_command=yes ;;
     --bin=*) bin=${word#--bin=} ;;
   esac
@@ -177,7 +184,7 @@ case ${1:-} in
 esac
 
 if [ -n "$own_command" ]; then
-  # The output can be JSON.
+  # Send build messages to stderr, because the command's own output may be JSON.
   set_up >&2
   cd "$caller"
   exec "$workbench" "$@"
@@ -185,21 +192,21 @@ fi
 
 case ${ENGINE:-} in
   '' | maelstrom | workbench) ;;
-  *) die 2 "ENGINE is maelstrom or workbench, not '$ENGINE'" ;;
+  *) die 2 "ENGINE must be maelstrom or workbench, not '$ENGINE'" ;;
 esac
 
 launcher=
 if [ "${ENGINE:-}" = workbench ]; then
-  why='ENGINE says so'
+  why='selected by ENGINE'
 elif [ -n "${MAELSTROM:-}" ]; then
   launcher=$(from_caller "$MAELSTROM")
-  [ -x "$launcher" ] || die 2 "MAELSTROM=$MAELSTROM is not a program"
-  why='MAELSTROM says so'
+  [ -x "$launcher" ] || die 2 "MAELSTROM=$MAELSTROM is not an executable file"
+  why='selected by MAELSTROM'
 elif [ -n "${MAELSTROM_JAR:-}" ]; then
   jar=$(from_caller "$MAELSTROM_JAR")
   [ -f "$jar" ] || die 2 "MAELSTROM_JAR=$MAELSTROM_JAR is not a file"
   launcher=java
-  why='MAELSTROM_JAR says so'
+  why='selected by MAELSTROM_JAR'
 elif launcher=$(command -v maelstrom); then
   why='it is on the PATH'
 elif [ -x "$DOWNLOADED" ]; then
@@ -209,7 +216,7 @@ elif can_download; then
   launcher=$DOWNLOADED
   why="release $RELEASE is being downloaded"
 elif [ "${ENGINE:-}" = maelstrom ]; then
-  die 1 "no Maelstrom: $why_not. Set MAELSTROM to its launcher or MAELSTROM_JAR to its jar."
+  die 1 "Maelstrom is not available: $why_not. Set MAELSTROM to its launcher script, or MAELSTROM_JAR to its jar file."
 else
   why=$why_not
 fi
@@ -224,7 +231,7 @@ set_up
 
 if [ $# -eq 0 ]; then
   set -- test -w g-counter --bin bin/g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition
-  # Maelstrom does not have this flag.
+  # Only the workbench has --check.
   [ -n "$launcher" ] || set -- "$@" --check strict
 fi
 [ "$launcher" != "$DOWNLOADED" ] || launcher=$PWD/$DOWNLOADED

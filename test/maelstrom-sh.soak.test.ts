@@ -39,7 +39,7 @@ test('MAELSTROM gets the arguments unchanged, and its exit status is ours', () =
   const args = ['test', '-w', 'g-counter', '--bin', 'a path', '--time-limit', '10', '--', '', '*'];
   const { status, stdout } = script({ MAELSTROM: launcher('maelstrom') }, ...args);
   expect(stdout).toBe(
-    `engine: Maelstrom (MAELSTROM says so)\n${args.map((argument) => `<${argument}>\n`).join('')}`,
+    `engine: Maelstrom (selected by MAELSTROM)\n${args.map((argument) => `<${argument}>\n`).join('')}`,
   );
   expect(status).toBe(7);
 });
@@ -262,7 +262,7 @@ describe('what is not ready is set up', () => {
     writeFileSync(join(path, file), content);
     writeFileSync(join(path, 'src/new.mjs'), '');
     const { status, said, stderr } = onWorkbench(join(path, 'maelstrom.sh'));
-    expect([status, stderr]).toEqual([1, 'maelstrom.sh: npm ci failed; node_modules is as it was before\n']);
+    expect([status, stderr]).toEqual([1, 'maelstrom.sh: npm ci failed; node_modules has been restored\n']);
     expect(said).toMatch(/^installing development tools \(npm ci\) npm ci /);
     expect(existsSync(join(path, 'node_modules/tool/package.json'))).toBe(true);
   });
@@ -348,14 +348,14 @@ describe('a release that is downloaded', () => {
   });
 
   test.each([
-    ['too short', WORKS, (bytes: number) => bytes + 1, 'does not have its \\d+ bytes'],
-    ['too long', WORKS, (bytes: number) => bytes - 1, 'does not have its \\d+ bytes'],
+    ['too short', WORKS, (bytes: number) => bytes + 1, 'does not have the expected size of \\d+ bytes'],
+    ['too long', WORKS, (bytes: number) => bytes - 1, 'does not have the expected size of \\d+ bytes'],
     ['broken', 'echo no main manifest >&2; exit 1', undefined, 'does not start: no main manifest'],
   ])('and is %s is not used, and today not tried again', (name, launched, length, why) => {
     const { run, first, isThere } = downloading(name, launched, length);
     expect([first.status, isThere]).toEqual([1, false]);
     expect(first.stderr).toMatch(
-      new RegExp(`^maelstrom.sh: the download ${why}; ENGINE=workbench does without it\n$`),
+      new RegExp(`^maelstrom.sh: the download ${why}; set ENGINE=workbench to run without Maelstrom\n$`),
     );
     expect(run().stdout).toMatch(/^engine: the built-in workbench \(Maelstrom could not be downloaded today/);
   });
@@ -396,13 +396,13 @@ test('a maelstrom on the PATH is used, unless ENGINE asks for the workbench', ()
   const path = { PATH: `${directory}:${process.env['PATH'] ?? ''}` };
   expect(script(path, '--version').stdout).toBe('engine: Maelstrom (it is on the PATH)\n<--version>\n');
   expect(script({ ...path, ENGINE: 'workbench' }, '--version').stdout).toMatch(
-    /^engine: the built-in workbench \(ENGINE says so\)\n\d+\.\d+\.\d+\n$/,
+    /^engine: the built-in workbench \(selected by ENGINE\)\n\d+\.\d+\.\d+\n$/,
   );
 });
 
 test.each([
-  [{ ENGINE: 'docker' }, "ENGINE is maelstrom or workbench, not 'docker'"],
-  [{ MAELSTROM: '/nowhere/maelstrom' }, 'MAELSTROM=/nowhere/maelstrom is not a program'],
+  [{ ENGINE: 'docker' }, "ENGINE must be maelstrom or workbench, not 'docker'"],
+  [{ MAELSTROM: '/nowhere/maelstrom' }, 'MAELSTROM=/nowhere/maelstrom is not an executable file'],
   [{ MAELSTROM_JAR: '/nowhere.jar' }, 'MAELSTROM_JAR=/nowhere.jar is not a file'],
 ])('%j fails with one line and status 2', (env, complaint) => {
   const { status, stdout, stderr } = script(env);

@@ -12,7 +12,8 @@ export function onAbort(signal: AbortSignal | null | undefined, task: () => void
   let tasks = tasksOf.get(signal);
   if (tasks === undefined) {
     const all = new Set<() => void>();
-    tasksOf.set(signal, (tasks = all));
+    tasks = all;
+    tasksOf.set(signal, all);
     signal.addEventListener('abort', () => {
       for (const each of all) each();
     });

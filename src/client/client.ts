@@ -48,9 +48,7 @@ export class CounterClient {
     const system = systemPlatform();
     // Wrap the caller's function, because `window.fetch` throws if it is called as a method of another object.
     const platform =
-      own === undefined
-        ? system
-        : { ...system, request: (...asked: Parameters<typeof own>) => own(...asked) };
+      own === undefined ? system : { ...system, request: (...args: Parameters<typeof own>) => own(...args) };
     this.#pool = new Pool(urls, token, platform, timeoutMs);
     this.#sender = new Sender(this.#pool, maxWaiting);
   }

@@ -236,12 +236,12 @@ export function answerFrom({ status, headers }: HttpResponse, text: string, plat
   const retryAfterMs = retryAfter ? 1000 * Number(retryAfter) || platform.untilMs(retryAfter) || 0 : 0;
   if (status === 200 && json !== undefined) return { is: 'done', status, json, retryAfterMs };
   const { code, message } = membersOf(membersOf(json)['error']);
-  const isTold = typeof code === 'string';
+  const hasCode = typeof code === 'string';
   const error = new CounterError(
-    isTold ? code : `http_${status}`,
-    typeof message === 'string' ? message : 'this is not the response of a counter server',
+    hasCode ? code : `http_${status}`,
+    typeof message === 'string' ? message : 'the response is not from a g-counter server; check the endpoint',
   );
-  return { is: verdict(status, isTold ? code : ''), status, json, error, retryAfterMs };
+  return { is: verdict(status, hasCode ? code : ''), status, json, error, retryAfterMs };
 }
 
 /**

@@ -22,6 +22,7 @@ export const listFrom = (json: unknown): readonly unknown[] => (Array.isArray(js
 /** Extracts the key and the value of a counter from a response. Throws a TypeError if either is missing. */
 export function counterFrom(json: unknown): Counter {
   const { key, value } = membersOf(json);
-  if (typeof key !== 'string' || typeof value !== 'number') throw new TypeError('this is not a counter');
+  if (typeof key !== 'string' || typeof value !== 'number')
+    throw new TypeError('the response does not contain a counter');
   return { key, value };
 }

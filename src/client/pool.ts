@@ -72,7 +72,7 @@ export class Pool {
    */
   async pause(delayMs: number, untilMs: number, cause: unknown, signal?: AbortSignal): Promise<void> {
     if (signal?.aborted !== true && this.platform.nowMs() + delayMs >= untilMs) {
-      throw new CounterError('unavailable', 'no server answers', { cause });
+      throw new CounterError('unavailable', 'no server answered in time', { cause });
     }
     await this.sleep(delayMs, signal);
   }

@@ -85,7 +85,7 @@ export class Sender {
   /** The number of batches created so far, which is also the sequence number of the latest batch. */
   #batches = 0;
   /** The sequence numbers of the batches that are being sent or retried, in ascending order. */
-  readonly #underWay = new Set<number>();
+  readonly #inFlight = new Set<number>();
   /** When the last batch was sent. */
   #sentMs = -Infinity;
   /** The number of unsettled calls. */
@@ -95,7 +95,7 @@ export class Sender {
    */
   #isLate = false;
   /** Aborted when closing has finished: nothing is sent afterwards. */
-  readonly #over = new AbortController();
+  readonly #finished = new AbortController();
   /** The delay with which the next run of `#pump` was scheduled, or Infinity if none is scheduled. */
   #pumpAfterMs = Infinity;
   #cancelPump: () => void = () => {};
@@ -129,12 +129,15 @@ export class Sender {
       const { signal, once } = limits;
       const timeoutMs = this.#pool.timeoutOf(limits);
       if (!Number.isSafeInteger(amount) || amount < 1) {
-        throw new CounterError('invalid_amount', 'the amount must be a whole number from 1');
+        throw new CounterError('invalid_amount', 'the amount must be a whole number of at least 1');
       }
       signal?.throwIfAborted();
       if (this.#isClosed) throw new CounterError('closed', 'the client is closed');
       if (this.#waiting >= this.#maxWaiting) {
-        throw new CounterError('too_many_waiting', `${this.#waiting} increments wait`);
+        throw new CounterError(
+          'too_many_waiting',
+          `${this.#waiting} increments are already waiting (see maxWaiting)`,
+        );
       }
       const idempotencyKey = idempotencyKeyFrom(limits);
       const call: Call = {
@@ -158,7 +161,7 @@ export class Sender {
    */
   flush(): Promise<void> {
     this.#pump();
-    void this.#pool.sleep(this.#pool.timeoutOf({}), this.#over.signal).then(() => {
+    void this.#pool.sleep(this.#pool.timeoutOf({}), this.#finished.signal).then(() => {
       this.#isLate = true;
       this.#endIfIdle();
     });
@@ -178,7 +181,10 @@ export class Sender {
 
   #add(key: string, call: Call, once: string | undefined): void {
     this.#waiting++;
-    if (call.idempotencyKey !== undefined) return void this.#groups.push([entryOf(key, [call], once)]);
+    if (call.idempotencyKey !== undefined) {
+      this.#groups.push([entryOf(key, [call], once)]);
+      return;
+    }
     if (once !== undefined) {
       // Older servers reject any request that contains `once`, so these calls never share a batch with ordinary calls.
       const last = this.#groups.at(-1);
@@ -197,7 +203,10 @@ export class Sender {
       this.#groups.push([entry]);
       entry = undefined;
     }
-    if (entry === undefined) this.#unsent.set(key, (entry = entryOf(key)));
+    if (entry === undefined) {
+      entry = entryOf(key);
+      this.#unsent.set(key, entry);
+    }
     addTo(entry, call);
   }
 
@@ -220,12 +229,12 @@ export class Sender {
   #giveUp(call: Call, why: string, reason?: unknown): void {
     const { entry } = call;
     if (entry === undefined || entry.isSent) {
-      const text = `${why}: it was sent, and may count`;
+      const text = `${why}: the increment was sent, and may have been counted`;
       return this.#settle(call, new CounterError('unknown', text, { cause: reason }));
     }
     removeFrom(entry, call);
     if (entry.calls.size === 0 && this.#unsent.get(entry.key) === entry) this.#unsent.delete(entry.key);
-    const text = `${why}: it was not sent, and does not count`;
+    const text = `${why}: the increment was not sent, and does not count`;
     const { error: cause } = this.#pool.inTurn[0] ?? {};
     this.#settle(call, reason ?? new CounterError('unavailable', text, { cause }));
   }
@@ -239,7 +248,7 @@ export class Sender {
     if (this.#pumpAfterMs === 0) return;
     const { platform, freesNumbered } = this.#pool;
     const pauseMs = freesNumbered ? 0 : this.#sentMs + LINGER_MS - platform.nowMs();
-    const afterMs = Math.max(0, pauseMs, this.#underWay.size > 0 ? delayMs : 0);
+    const afterMs = Math.max(0, pauseMs, this.#inFlight.size > 0 ? delayMs : 0);
     if (afterMs >= this.#pumpAfterMs) return;
     this.#cancelPump();
     this.#pumpAfterMs = afterMs;
@@ -257,7 +266,7 @@ export class Sender {
     const most = isLast
       ? Math.ceil((this.#unsent.size + this.#groups.flat().length) / LAST_BATCHES)
       : MAX_ENTRIES;
-    while (this.#hasUnsent && !this.#over.signal.aborted) {
+    while (this.#hasUnsent && !this.#finished.signal.aborted) {
       const endpoint = this.#pool.choose() ?? (isLast ? this.#pool.inTurn[0] : undefined);
       if (endpoint === undefined) return this.#lookForServer();
       if (endpoint.batches >= MAX_BATCHES && !isLast) return;
@@ -307,12 +316,12 @@ export class Sender {
     for (const endpoint of endpoints) {
       if (endpoint.isBeingChecked) continue;
       const leftMs = endpoint.retryAtMs - platform.nowMs();
-      if (leftMs <= 0) void endpoint.check(this.#over.signal).then(() => this.#pump());
+      if (leftMs <= 0) void endpoint.check(this.#finished.signal).then(() => this.#pump());
       else waitMs = Math.min(waitMs, leftMs);
     }
     if (waitMs === Infinity || this.#isRechecking) return;
     this.#isRechecking = true;
-    void this.#pool.sleep(waitMs, this.#over.signal).then(() => {
+    void this.#pool.sleep(waitMs, this.#finished.signal).then(() => {
       this.#isRechecking = false;
       this.#pump();
     });
@@ -320,25 +329,25 @@ export class Sender {
 
   #batchOf(entries: readonly Entry[]): Batch {
     const number = ++this.#batches;
-    const [oldest = number] = this.#underWay;
+    const [oldest = number] = this.#inFlight;
     return new Batch(entries, this.#clientId, number, oldest - 1, this.#pool.platform.hasPreflights);
   }
 
   async #deliver(batch: Batch, first: Endpoint): Promise<void> {
     let endpoint = first;
-    this.#underWay.add(batch.number);
+    this.#inFlight.add(batch.number);
     this.#sentMs = this.#pool.platform.nowMs();
     endpoint.batches++;
     for (;;) {
       const answer = await endpoint.send(batch, batch.body.length <= MAX_KEEPALIVE_CHARS);
       if (this.#settleIfKnown(batch, answer)) break;
-      if (this.#isForOthers(batch, answer, endpoint)) {
+      if (this.#canSendElsewhere(batch, answer, endpoint)) {
         this.#groups.push(batch.unsent());
         break;
       }
       if (batch.isLost || batch.misses > MAX_MISSES || !(await this.#mayRepeat(batch, answer))) {
         const { error: cause } = answer;
-        const text = 'the server may not remember it any more: it may count';
+        const text = 'the increment may have been counted, and cannot be retried safely';
         const isKnown = cause !== undefined && !batch.isOpen;
         this.#settleAll(batch, isKnown ? cause : new CounterError('unknown', text, { cause }));
         break;
@@ -350,7 +359,7 @@ export class Sender {
       endpoint = other;
       endpoint.batches++;
     }
-    this.#underWay.delete(batch.number);
+    this.#inFlight.delete(batch.number);
     endpoint.batches--;
     this.#endIfIdle();
     this.#pumpSoon(0);
@@ -360,7 +369,7 @@ export class Sender {
    * Whether the answer proves that the batch has not been counted and never will be, so that its calls can be queued
    * again for any server. Also records in the batch and the endpoint which server the attempt has reached.
    */
-  #isForOthers(batch: Batch, { is, error }: Answer, endpoint: Endpoint): boolean {
+  #canSendElsewhere(batch: Batch, { is, error }: Answer, endpoint: Endpoint): boolean {
     if (is === 'unsent') return !batch.isOpen;
     if (error?.code === 'other_server') {
       endpoint.name = '';
@@ -406,8 +415,8 @@ export class Sender {
     const { platform } = this.#pool;
     const leftMs = (): number => Math.max(0, batch.untilMs - platform.nowMs());
     const waitMs = Math.max(retryAfterMs, retryDelayMs(platform, ++batch.failures));
-    await this.#pool.sleep(Math.min(waitMs, leftMs()), this.#over.signal);
-    return leftMs() > 0 && !this.#over.signal.aborted;
+    await this.#pool.sleep(Math.min(waitMs, leftMs()), this.#finished.signal);
+    return leftMs() > 0 && !this.#finished.signal.aborted;
   }
 
   /** Settles the remaining calls of a batch with the values of their counters, or with an error. */
@@ -433,16 +442,16 @@ export class Sender {
    */
   #endIfIdle(): void {
     if (!this.#isClosed || this.#waiting > 0) return;
-    const isUnderWay = this.#hasUnsent || this.#pool.endpoints.some(({ batches }) => batches > 0);
-    if (isUnderWay && !this.#isLate) return;
+    const isInFlight = this.#hasUnsent || this.#pool.endpoints.some(({ batches }) => batches > 0);
+    if (isInFlight && !this.#isLate) return;
     this.#ignorePage();
-    this.#over.abort();
+    this.#finished.abort();
     for (const resolve of this.#onIdle.splice(0)) resolve();
   }
 }
 
 const cannotCountOnce = (): CounterError =>
-  new CounterError('not_supported', 'this server cannot count once for each visitor');
+  new CounterError('not_supported', 'the server does not support the option once; upgrade the server');
 
 /**
  * A server answers 409 only after it has looked up the idempotency key, so this status proves that no earlier attempt

@@ -19,12 +19,12 @@ export function totalsOfCopy<Total>(
 ): TotalsOf<Total> {
   const { toJSON }: { readonly toJSON?: unknown } = Object(other);
   if (typeof toJSON === 'function') return new Map(totalEntriesFrom(toJSON.call(other), isTotal));
-  throw new TypeError(`this is not a ${name}: create one from JSON with ${name}.fromJSON`);
+  throw new TypeError(`expected a ${name}: create one from JSON with ${name}.fromJSON`);
 }
 
 export function valueOf<Total>(type: CounterType<Total>, totals: TotalsOf<Total>): number {
   const value = type.value(totals.values());
-  if (value === undefined) throw new RangeError('the value passes 2^53 - 1');
+  if (value === undefined) throw new RangeError('the value exceeds 2^53 - 1');
   return value;
 }
 
@@ -34,9 +34,9 @@ export function incrementedTotals<Total>(
   node: string,
   amount: number,
 ): TotalsOf<Total> {
-  if (!type.isDelta(amount)) throw new TypeError(`${String(amount)} cannot be added to this counter`);
+  if (!type.isDelta(amount)) throw new TypeError(`${String(amount)} is not a valid amount for this counter`);
   const total = type.increment(totals.get(node) ?? type.zero, amount);
-  if (total === undefined) throw new RangeError('the total would pass 2^53 - 1');
+  if (total === undefined) throw new RangeError('the total would exceed 2^53 - 1');
   const incremented = new Map(totals).set(node, total);
   valueOf(type, incremented);
   return incremented;
@@ -48,11 +48,13 @@ export function totalEntriesFrom<Total>(
   isTotal: (json: unknown) => json is Total,
 ): [node: string, total: Total][] {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) {
-    throw new TypeError('a counter in JSON is an object of totals by node');
+    throw new TypeError('expected an object that maps each node to its total');
   }
   return Object.entries(json).map(([node, total]: [string, unknown]) => {
     if (!isTotal(total))
-      throw new TypeError(`${JSON.stringify(total)} cannot be a total of ${JSON.stringify(node)}`);
+      throw new TypeError(
+        `${JSON.stringify(total)} is not a valid total for the node ${JSON.stringify(node)}`,
+      );
     return [node, total];
   });
 }

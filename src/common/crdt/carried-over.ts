@@ -34,7 +34,8 @@ export const carriedOverAs = ({ nodeId, suffix, earlier, original }: Identity): 
  * value: if the lower bound exceeds their sum, the difference is added to the directory's own total.
  */
 export function carriedOver({ identity, wasAlone }: Origin, state: CounterState): GCounter {
-  const ownName = carriedOverAs(identity) ?? '';
+  const ownName = carriedOverAs(identity);
+  if (ownName === undefined) throw new Error('internal error: an imported directory has no random replica id');
   const nodes = nodesOf(identity, state);
   const totals = new Map<string, number>();
   let own = state.value;

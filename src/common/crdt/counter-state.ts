@@ -102,7 +102,10 @@ export function incremented(
     const sum = plus(value, amount);
     return sum === undefined ? undefined : { own: own + amount, suffix, others, lowerBound, value: sum };
   }
-  const isAhead = lowerBound > own + (valueOf(others) ?? 0);
+  const foreign = valueOf(others);
+  if (foreign === undefined)
+    throw new Error('internal error: the totals of a stored counter exceed 2^53 - 1');
+  const isAhead = lowerBound > own + foreign;
   const raisedLowerBound = isAhead ? plus(lowerBound, amount) : lowerBound;
   if (raisedLowerBound === undefined) return undefined;
   return checked(own + amount, suffix, others, raisedLowerBound);
