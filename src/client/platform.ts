@@ -20,8 +20,8 @@ export interface Platform {
   /** Milliseconds until a date from a header; NaN if it is invalid. */
   untilMs(date: string): number;
   /**
-   * Runs a task once after a delay, or never if the delay is Infinity. With 0, runs it as soon as the present turn of the
-   * event loop is over. Returns a function that cancels it.
+   * Runs a task once after a delay, or never if the delay is Infinity. With 0, runs it as soon as the present turn of
+   * the event loop is over. Returns a function that cancels it.
    */
   after(delayMs: number, task: () => void): () => void;
   /** Returns a random number that is uniform in [0, 1). */

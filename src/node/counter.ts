@@ -59,8 +59,9 @@ export class PerNodeCounter<Total> implements Counter {
   #readGroups = 0;
   #isWriting = false;
   /**
-   * This node's total, if its latest CAS is known to have succeeded. No older CAS can change the key after that, because
-   * the total that it expects is gone. Undefined after a start, while a CAS is in flight, and after a CAS was given up.
+   * This node's total, if its latest CAS is known to have succeeded. No older CAS can change the key after that,
+   * because the total that it expects is gone. Undefined after a start, while a CAS is in flight, and after a CAS was
+   * given up.
    */
   #ownTotal: Total | undefined;
   /** The largest total that this node has seen under each key while answering reads. */
@@ -144,7 +145,9 @@ export class PerNodeCounter<Total> implements Counter {
     return retry(() => this.#readOwnTotal(), isNeeded, this.#options);
   }
 
-  /** Returns the adds for the next CAS, and the total that they lead to. Rejects any add that would overflow the total. */
+  /**
+   * Returns the adds for the next CAS, and the total that they lead to. Rejects any add that would overflow the total.
+   */
   #nextBatch(from: Total): { batch: OpenRequest<void>[]; to: Total } {
     const batch: OpenRequest<void>[] = [];
     let to = from;
@@ -202,7 +205,8 @@ export class PerNodeCounter<Total> implements Counter {
     const total = await this.#readOwnTotal();
     if (this.#isAtLeast(total, from) && !this.#arithmetic.equals(total, from))
       return { isConfirmed: false, total };
-    // The key has not grown, so the store compared `from` with a stale state. Throwing makes `retry` send the CAS again.
+    // The key has not grown, so the store compared `from` with a stale state. Throwing makes `retry` send the CAS
+    // again.
     throw new Error(
       `the store refused to swap ${JSON.stringify(from)} in a key that holds ${JSON.stringify(total)}`,
     );
@@ -235,7 +239,9 @@ export class PerNodeCounter<Total> implements Counter {
     this.#startWriting();
   }
 
-  /** Reads this node's total. Throws if it is smaller than a total seen earlier, which means that the store lost data. */
+  /**
+   * Reads this node's total. Throws if it is smaller than a total seen earlier, which means that the store lost data.
+   */
   async #readOwnTotal(): Promise<Total> {
     const total = await this.#readTotal(this.#ownKey);
     const largest = this.#largestTotal(this.#ownKey);

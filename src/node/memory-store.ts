@@ -1,4 +1,6 @@
-/** The store for `--store memory`, which lets a node run without Maelstrom. Its values are lost when the process ends. */
+/**
+ * The store for `--store memory`, which lets a node run without Maelstrom. Its values are lost when the process ends.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { KeyValueStore, SwapOutcome } from './seq-kv-client.ts';
 

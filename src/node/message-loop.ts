@@ -157,7 +157,10 @@ export class MaelstromNode {
     this.#options.send({ src, dest: request.src, body });
   }
 
-  /** Converts an error into the body of an error reply. Anything but a RequestError is a bug, and is reported as `crash`. */
+  /**
+   * Converts an error into the body of an error reply. Anything but a RequestError is a bug, and is reported as
+   * `crash`.
+   */
   #errorBody(error: unknown): OutgoingBody {
     if (error instanceof RequestError)
       return { type: 'error', code: errorCodes[error.kind].code, text: error.message };

@@ -35,7 +35,9 @@ export class ReplayWarnings {
     this.#verboseLog = verboseLog;
   }
 
-  /** Reports a line that is not a message. A file in UTF-16 gets one warning, and so does a message that spans lines. */
+  /**
+   * Reports a line that is not a message. A file in UTF-16 gets one warning, and so does a message that spans lines.
+   */
   lineIgnored(line: string, lineNumber: number): void {
     if (lineNumber !== this.#previousLine + 1) this.#openBrackets = 0;
     this.#previousLine = lineNumber;

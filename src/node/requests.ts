@@ -21,7 +21,9 @@ export class RequestError extends Error {
   }
 }
 
-/** A client's request, with the functions that settle its promise. Only the first `resolve` or `reject` has an effect. */
+/**
+ * A client's request, with the functions that settle its promise. Only the first `resolve` or `reject` has an effect.
+ */
 export interface OpenRequest<Result> {
   /** Set by the counter while this add is part of a message that has been sent, and that the store may still apply. */
   mayTakeEffect: boolean;
@@ -33,7 +35,9 @@ export interface OpenRequest<Result> {
 export class OpenRequests {
   readonly #clock: Clock;
   readonly #deadlineMs: number;
-  /** The time at which each open request expires. A Map keeps the order of insertion, so the first entry expires first. */
+  /**
+   * The time at which each open request expires. A Map keeps the order of insertion, so the first entry expires first.
+   */
   #expiries = new Map<OpenRequest<unknown>, number>();
   /** Whether `#expire` is scheduled. One timer serves all requests, because a timer for each is much slower. */
   #hasTimer = false;

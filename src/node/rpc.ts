@@ -56,7 +56,9 @@ export class Rpc {
     });
   }
 
-  /** Resolves the call with message id `id`. A reply that is too late, duplicated or from the wrong sender is ignored. */
+  /**
+   * Resolves the call with message id `id`. A reply that is too late, duplicated or from the wrong sender is ignored.
+   */
   receive(id: number, { src, body }: Pick<Message, 'src' | 'body'>): void {
     const call = this.#pending.get(id);
     if (call?.dest !== src) return;

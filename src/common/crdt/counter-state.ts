@@ -54,8 +54,8 @@ export function nodesOf(
 export const nodeCount = ({ own, others }: CounterState): number => others.size + (own > 0 ? 1 : 0);
 
 /**
- * Returns the totals by replica id, and the lower bound under LOWER_BOUND. Both merge by taking the larger value, so code that
- * stores or sends parts treats them alike.
+ * Returns the totals by replica id, and the lower bound under LOWER_BOUND. Both merge by taking the larger value, so
+ * code that stores or sends parts treats them alike.
  */
 export function partsOf(identity: Pick<Identity, 'nodeId'>, state: CounterState): GCounter {
   const nodes = nodesOf(identity, state);

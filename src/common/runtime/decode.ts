@@ -1,8 +1,8 @@
 /**
  * Decodes untrusted JSON from the network or the disk.
  *
- * Each function returns a value of the type in its name, or throws a DecodeError whose message tells a person what is wrong. No
- * function converts or guesses values.
+ * Each function returns a value of the type in its name, or throws a DecodeError whose message tells a person what is
+ * wrong. No function converts or guesses values.
  */
 import { isObject, parseJson } from './json.ts';
 

@@ -40,8 +40,8 @@ export function readLines(input: Readable, onLine: (line: string) => void, onEnd
 
 /**
  * Decodes `input` as UTF-8 and prepares it for `readline`, which has two problems. It buffers lines of any length, so
- * this cuts lines that are too long. It also ends a line at U+2028 and U+2029, which JSON allows inside strings, so this
- * replaces them with their JSON escapes.
+ * this cuts lines that are too long. It also ends a line at U+2028 and U+2029, which JSON allows inside strings, so
+ * this replaces them with their JSON escapes.
  */
 export const guardLines = (input: Readable): Readable => input.setEncoding('utf8').pipe(new LineGuard());
 

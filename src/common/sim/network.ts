@@ -1,9 +1,10 @@
 /**
  * Carries messages between clients, nodes and services.
  *
- * Messages to and from clients arrive at once, all others after a random latency. The model `maelstrom` copies Maelstrom's
- * network: latencies in whole milliseconds, and an inbox for each receiver that delivers one message at a time (`Inbox`). In
- * the model `ideal`, messages do not wait for each other. In both, the nemesis can also lose and duplicate messages.
+ * Messages to and from clients arrive at once, all others after a random latency. The model `maelstrom` copies
+ * Maelstrom's network: latencies in whole milliseconds, and an inbox for each receiver that delivers one message at a
+ * time (`Inbox`). In the model `ideal`, messages do not wait for each other. In both, the nemesis can also lose and
+ * duplicate messages.
  */
 import type { Message } from '../message.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
@@ -32,7 +33,10 @@ interface NetworkOptions {
    * lost.
    */
   readonly copiesMs: (latencyMs: number, message: Message) => readonly number[];
-  /** Called when a message arrives, or leaves the inbox in the model `maelstrom`. If it returns true, the message is lost. */
+  /**
+   * Called when a message arrives, or leaves the inbox in the model `maelstrom`. If it returns true, the message is
+   * lost.
+   */
   readonly isBlocked: (src: string, dest: string) => boolean;
   readonly onSend?: ((message: Message) => void) | undefined;
   readonly onDelivery?: ((delivery: Delivery) => void) | undefined;

@@ -1,8 +1,8 @@
 /**
  * Represents sets of integers as closed ranges.
  *
- * Checkers use them for the possible sums when the outcome of many adds is unknown: such adds have exponentially many subsets,
- * but their sums lie close together.
+ * Checkers use them for the possible sums when the outcome of many adds is unknown: such adds have exponentially many
+ * subsets, but their sums lie close together.
  */
 
 /**

@@ -1,8 +1,8 @@
 /**
  * Simulates time: the clock jumps to the next timer.
  *
- * It jumps only when no promise is left to settle. A simulated minute takes a fraction of a second, and timers always run in the
- * same order: by time, and timers for the same moment in the order in which they were set.
+ * It jumps only when no promise is left to settle. A simulated minute takes a fraction of a second, and timers always
+ * run in the same order: by time, and timers for the same moment in the order in which they were set.
  */
 import type { Clock, Timer } from '../runtime/clock.ts';
 import { afterPromises, afterThisTurn } from '../runtime/system.ts';

@@ -1,4 +1,7 @@
-/** Queues the requests of the combined counter, and serves them in rounds. Requests that arrive during a round share the next. */
+/**
+ * Queues the requests of the combined counter, and serves them in rounds. Requests that arrive during a round share the
+ * next.
+ */
 import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
 import { type Clock, pause } from '../../common/runtime/clock.ts';
 import type { OpenRequest } from '../requests.ts';
@@ -11,7 +14,9 @@ export const MAX_GATHER_MS = 10;
 
 export interface QueueOptions {
   readonly clock: Clock;
-  /** Whether the store is in this process's memory. Rounds then take no time, so the queue never pauses between them. */
+  /**
+   * Whether the store is in this process's memory. Rounds then take no time, so the queue never pauses between them.
+   */
   readonly isInMemory?: boolean;
 }
 

@@ -1,8 +1,8 @@
 /**
  * Declares the interfaces of faults and of their targets.
  *
- * A fault begins at a random time with a random shape. While it is active it can block or delay messages, and act on nodes,
- * their disks and their stores. It never touches messages to or from clients.
+ * A fault begins at a random time with a random shape. While it is active it can block or delay messages, and act on
+ * nodes, their disks and their stores. It never touches messages to or from clients.
  */
 import type { Message } from '../../message.ts';
 import type { Clock } from '../../runtime/clock.ts';
@@ -114,7 +114,9 @@ export interface EtcdControl {
   endLease(slot: string): void;
   /** Deletes all revisions except the latest. */
   compact(): void;
-  /** Takes a backup of etcd, and returns a function that restores it. `target` says what kind of cluster that creates. */
+  /**
+   * Takes a backup of etcd, and returns a function that restores it. `target` says what kind of cluster that creates.
+   */
   backUp(): (target: RestoreTarget) => void;
   /** Invalidates all authentication tokens, as etcd does when its users change. */
   endLogins(): void;

@@ -1,8 +1,9 @@
 /**
  * Implements the fault `partition`: nodes cannot hear some of the others.
  *
- * Services and clients stay reachable from everywhere. Maelstrom draws the same shapes (`jepsen.nemesis.combined`): one node,
- * halves, a third or less, or a ring in which every node hears a different majority. Only the one-way cuts are our own.
+ * Services and clients stay reachable from everywhere. Maelstrom draws the same shapes (`jepsen.nemesis.combined`): one
+ * node, halves, a third or less, or a ring in which every node hears a different majority. Only the one-way cuts are
+ * our own.
  */
 import type { Random } from '../../runtime/random.ts';
 import { pick, shuffled } from '../random.ts';
