@@ -127,7 +127,7 @@ const missingNames = (text: string): string[] =>
 
 test('each name in code is one of the sources', () => {
   expect(missingNames(allText)).toEqual([]);
-  expect(missingNames('`StoredCounter.add` `noSuchName` `#noMethod` `#commit` `ApiMistake`')).toEqual([
+  expect(missingNames('`PerNodeCounter.add` `noSuchName` `#noMethod` `#commit` `ApiMistake`')).toEqual([
     'noSuchName',
     '#noMethod',
     'ApiMistake',

@@ -35,7 +35,8 @@ export const carriedOverAs = ({ nodeId, suffix, earlier, original }: Identity): 
  */
 export function carriedOver({ identity, wasAlone }: Origin, state: CounterState): GCounter {
   const ownName = carriedOverAs(identity);
-  if (ownName === undefined) throw new Error('internal error: an imported directory has no random replica id');
+  if (ownName === undefined)
+    throw new Error('internal error: an imported directory has no random replica id');
   const nodes = nodesOf(identity, state);
   const totals = new Map<string, number>();
   let own = state.value;
