@@ -40,7 +40,10 @@ const WAIT_MS = 100;
  * Finds a request that failed while its node was trying to reach an unreachable node. This is a mistake in challenges
  * that require every request to succeed, even during a partition.
  */
-export function waitsForOthers({ events }: Trace, failed: Operation | undefined): Finding[] {
+export function waitsForOthers({ events, operations, stopped }: Trace): Finding[] {
+  // If a node exited, the crash is the problem, whatever became of its requests.
+  if (stopped?.kind === 'exit') return [];
+  const failed = operations.find(({ failure }) => failure !== undefined);
   // A malformed reply is wrong whether or not other nodes can be reached.
   if (failed?.failure === undefined || failed.failure.kind === 'malformed') return [];
   const { node, f, invoked, completed } = failed;

@@ -115,7 +115,7 @@ function candidatesFor(found: Counterexample): Finding[] {
     return { protocol: protocolCauses, endless: whyEndless, errors: () => [] }[found.level](trace);
   if (trace.stopped === undefined && operation === undefined) return whyEndless(trace);
   return [
-    ...(challenge.isAvailable ? waitsForOthers(trace, operation) : []),
+    ...(challenge.isAvailable ? waitsForOthers(trace) : []),
     ...protocolCauses(trace),
     ...(isTraceable ? causeOfSilence(trace, operation) : []),
     ...whyEndless(trace),

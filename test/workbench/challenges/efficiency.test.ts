@@ -169,7 +169,7 @@ test('a rate that is not reached is put down to the machine only if its cores we
   const notesAt = (busyShare: number): string[] =>
     paceNotes(checkRun(trace, { messageCounts: results.messages, lagMs: 0, busyShare }, described).results);
   expect(notesAt(0.3)).toEqual([
-    expect.stringMatching(/^Clients reached \d+ of 200 operations\/s: each waits/),
+    expect.stringMatching(/^Clients reached only \d+ of 200 operations\/s, because each client waits/),
   ]);
   expect(notesAt(1)).toEqual([expect.stringMatching(/^This machine could not keep up: clients reached/)]);
 });
