@@ -19,6 +19,7 @@
  * docs/how-it-works.md has the proof.
  */
 import type { CounterType } from '../common/crdt/counter-type.ts';
+import { pause } from '../common/runtime/clock.ts';
 import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
 import type { Counter } from './message-loop.ts';
 import { type OpenRequest, OpenRequests, RequestError } from './requests.ts';
@@ -27,6 +28,8 @@ import type { KeyValueStore } from './seq-kv-client.ts';
 
 /** The maximum number of groups of reads that may be fetching the totals at the same time. */
 const MAX_READ_GROUPS = 16;
+/** The longest pause between two writes. See `gatherMs`. */
+export const MAX_GATHER_MS = 10;
 
 export interface CounterOptions<Total> extends RetryOptions {
   /** The arithmetic of totals. A total is a plain number, except with `--workload pn-counter`. */
@@ -37,6 +40,8 @@ export interface CounterOptions<Total> extends RetryOptions {
   readonly nodeIds: readonly string[];
   /** How long a client's request may take before it fails. */
   readonly deadlineMs: number;
+  /** True with `--store memory`. Writes then take no time, so there is no reason to pause between them. */
+  readonly isInMemory?: boolean;
 }
 
 /** Unanswered adds with their deltas, in order of arrival. */
@@ -105,17 +110,21 @@ export class PerNodeCounter<Total> implements Counter {
 
   /** Writes to the store, one write at a time, for as long as requests are waiting. */
   async #writeLoop(): Promise<void> {
+    const { clock, isInMemory = false } = this.#options;
     this.#isWriting = true;
     for (;;) {
       // Only reads that arrived before a write was sent may rely on it. Later reads wait for the next write.
       const reads = this.#takeWaitingReads();
       if (reads.size === 0 && this.#adds.size === 0) break;
+      const startedMs = clock.nowMs();
       try {
         await this.#write(reads);
         if (reads.size > 0) void this.#answerReads(reads);
       } catch (error) {
         for (const request of [...this.#adds.keys(), ...reads]) request.reject(error);
       }
+      const pauseMs = isInMemory ? 0 : gatherMs(clock.nowMs() - startedMs);
+      if (pauseMs > 0 && this.#adds.size + this.#waitingReads.size > 0) await pause(clock, pauseMs);
     }
     this.#isWriting = false;
   }
@@ -278,6 +287,14 @@ export function barrierOf(store: KeyValueStore, nodeId: string, random: Random):
   const nextValue = uniqueIntegers(random);
   return () => store.write(`barrier-${nodeId}`, nextValue());
 }
+
+/**
+ * Returns how long to pause after a write that took `writeMs`: a sixteenth of that time, or 0 if that is under 1 ms.
+ * The clients that the write has answered are about to send new requests. Without the pause, those would just miss the
+ * next write and have to wait for all of it. The pause only improves latency, and correctness does not depend on it.
+ */
+export const gatherMs = (writeMs: number): number =>
+  writeMs < 16 ? 0 : Math.min(writeMs / 16, MAX_GATHER_MS);
 
 export const totalOverflowError = (delta: number): RequestError =>
   new RequestError('abort', `adding ${delta} would take this node's total past the limit of 2^53 - 1`);

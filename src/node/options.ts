@@ -78,10 +78,10 @@ function createNode<Total>(arithmetic: CounterType<Total>, options: CounterNodeO
   const createCounter = ({ nodeId, nodeIds, call }: Cluster): Counter => {
     const isInMemory = options.storeName === 'memory';
     const store = isInMemory ? new MemoryKeyValueStore() : new KeyValueClient(options.storeName, call);
-    const counterOptions = { ...options, arithmetic, store, nodeId, nodeIds };
+    const counterOptions = { ...options, arithmetic, store, isInMemory, nodeId, nodeIds };
     return options.counter === 'per-node'
       ? new PerNodeCounter(counterOptions)
-      : new CombinedCounter({ ...counterOptions, isInMemory, ask: askToCombine(arithmetic, call) });
+      : new CombinedCounter({ ...counterOptions, ask: askToCombine(arithmetic, call) });
   };
   // A reply is still useful after its request has been repeated, so replies are accepted until the client's deadline.
   return new MaelstromNode({

@@ -17,7 +17,7 @@ import type { Counter, Handler } from '../message-loop.ts';
 import { OpenRequests } from '../requests.ts';
 import { type AskCombiner, type Combined, combineHandler } from './combine-request.ts';
 import { type Ask, Combiners } from './combiners.ts';
-import { isRead, mergedClaims, Queue, type QueueOptions, type Request } from './queue.ts';
+import { isRead, mergedClaims, Queue, type Request } from './queue.ts';
 import { SharedTotals } from './shared-totals.ts';
 import { none, type Totals } from './vector.ts';
 
@@ -31,8 +31,7 @@ const FEW_REQUESTS = 4;
  * The options of a combined counter. `nodeIds` must be in the same order on all nodes, because its first nodes are the
  * combiners.
  */
-export interface CombinedCounterOptions<Total>
-  extends CounterOptions<Total>, Pick<QueueOptions, 'isInMemory'> {
+export interface CombinedCounterOptions<Total> extends CounterOptions<Total> {
   /** Calls `combine` on another node. */
   readonly ask: AskCombiner<Total>;
 }

@@ -3,22 +3,12 @@
  * next.
  */
 import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
-import { type Clock, pause } from '../../common/runtime/clock.ts';
+import { pause } from '../../common/runtime/clock.ts';
+import { type CounterOptions, gatherMs } from '../counter.ts';
 import type { OpenRequest } from '../requests.ts';
 import { none, type Totals } from './vector.ts';
 
-/** The pause between two rounds, as a fraction of the duration of the previous round. */
-const GATHER_SHARE = 1 / 16;
-/** The longest pause between two rounds. */
-export const MAX_GATHER_MS = 10;
-
-export interface QueueOptions {
-  readonly clock: Clock;
-  /**
-   * Whether the store is in this process's memory. Rounds then take no time, so the queue never pauses between them.
-   */
-  readonly isInMemory?: boolean;
-}
+export type QueueOptions = Pick<CounterOptions<unknown>, 'clock' | 'isInMemory'>;
 
 export class Queue<Total> {
   readonly #options: QueueOptions;
@@ -61,10 +51,8 @@ export class Queue<Total> {
       } catch (error) {
         for (const { reply } of this.requests) reply.reject(error);
       }
-      // The clients that this round has answered are about to send new requests. Without a short pause, those requests
-      // would just miss the next round and have to wait for all of it.
-      const gatherMs = Math.min((clock.nowMs() - startedMs) * GATHER_SHARE, MAX_GATHER_MS);
-      if (!isInMemory && gatherMs >= 1 && this.isWaiting()) await pause(clock, gatherMs);
+      const pauseMs = isInMemory ? 0 : gatherMs(clock.nowMs() - startedMs);
+      if (pauseMs > 0 && this.isWaiting()) await pause(clock, pauseMs);
     }
     this.#isRunning = false;
   }

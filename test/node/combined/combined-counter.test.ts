@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { CombinedCounter } from '../../../src/node/combined/combined-counter.ts';
 import { RequestError } from '../../../src/node/requests.ts';
 import type { KeyValueStore } from '../../../src/node/seq-kv-client.ts';
-import { MAX_GATHER_MS } from '../../../src/node/combined/queue.ts';
+import { MAX_GATHER_MS } from '../../../src/node/counter.ts';
 import { gTotal } from '../../../src/common/crdt/g-counter.ts';
 import { isObject } from '../../../src/common/runtime/json.ts';
 import { silent } from '../../../src/common/runtime/log.ts';

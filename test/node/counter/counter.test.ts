@@ -110,11 +110,26 @@ describe('cost', () => {
     expect(await requestsDuring(reads)).toHaveLength(6);
   });
 
+  test('a client that adds again as soon as it is answered is in time for the next swap', async () => {
+    const { clock, counter, requestsDuring } = setUp();
+    await clock.run(counter.add(1));
+    const addTwice = async (): Promise<void> => {
+      await counter.add(1);
+      await new Promise<void>((resolve) => clock.after(1, resolve));
+      await counter.add(1);
+    };
+    expect(await requestsDuring(() => Promise.all([addTwice(), counter.add(10)]))).toEqual([
+      'cas counter-n0 1 2',
+      'cas counter-n0 2 13',
+    ]);
+  });
+
   test('over a store in memory, no request waits for others, however slow the machine is', async () => {
     let nowMs = 0;
     const counter = new PerNodeCounter({
       arithmetic: gTotal,
       store: new MemoryKeyValueStore(),
+      isInMemory: true,
       nodeId: 'n0',
       nodeIds: ['n0'],
       deadlineMs: DEADLINE_MS,
