@@ -27,19 +27,25 @@ const id = fc.oneof(
     .map(([number, behind]) => `client;n=${number};done=${Math.max(0, number - behind)}`),
 );
 
-const increment = fc.record({
-  type: fc.constant('increment'),
-  increments: fc
-    .array(
-      fc.record(
-        { key, amount: upTo(3), once: fc.constantFrom('ann', 'bob'), maxAmount: upTo(9) },
-        { requiredKeys: ['key', 'amount'] },
-      ),
-      { minLength: 1, maxLength: 3 },
-    )
-    .map(withHashes),
-  idempotency: maybe(fc.record({ id, formerId: maybe(id), fingerprint: fc.constant('same') })),
-});
+const increment = fc
+  .record({
+    type: fc.constant('increment'),
+    increments: fc
+      .array(
+        fc.record(
+          { key, amount: upTo(3), once: fc.constantFrom('ann', 'bob'), maxAmount: upTo(9) },
+          { requiredKeys: ['key', 'amount'] },
+        ),
+        { minLength: 1, maxLength: 3 },
+      )
+      .map(withHashes),
+    idempotency: maybe(fc.record({ id, formerId: maybe(id) })),
+  })
+  .map(({ type, increments, idempotency }) => {
+    // Requests with the same number of counters share a fingerprint, so that retries are frequent and their records fit.
+    const fingerprint = String(new Set(increments.map((each) => each.key)).size);
+    return { type, increments, idempotency: idempotency && { ...idempotency, fingerprint } };
+  });
 
 const limits = fc.record({
   maxCounters: upTo(12),
@@ -66,7 +72,7 @@ const request: fc.Arbitrary<Request> = fc.oneof(
     weight: 1,
     arbitrary: id.map((each): Request => ({
       type: 'records',
-      records: [{ id: each, fingerprint: 'same', values: '\x85\x01', nodeId: 'old' }],
+      records: [{ id: each, fingerprint: '1', values: '\x85\x01', nodeId: 'old' }],
     })),
   },
 );
