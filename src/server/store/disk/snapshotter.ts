@@ -32,7 +32,7 @@ interface SnapshotterOptions extends Committed {
   readonly nowMs: () => number;
   /** The size of the existing `counters.json` in bytes, or undefined if there is none. */
   readonly snapshotBytes: number | undefined;
-  /** While the server runs, it does not truncate a log that is smaller than this many bytes. */
+  /** The log must be larger than this many bytes before its size triggers a snapshot and a truncation. */
   readonly minLogBytes: number;
   /** Logs when snapshots fail, and when they succeed again. */
   readonly warn: Log;
@@ -46,7 +46,7 @@ const MIN_DELAY_MS = 500;
 const INTERVAL_MS_PER_BYTE = 1_800_000 / 2 ** 20;
 /** The maximum interval between snapshots. `setTimeout` cannot wait longer than about 25 days. */
 const MAX_INTERVAL_MS = 20 * 86_400_000;
-/** The default size that the log must reach before a running server truncates it. */
+/** The default for `minLogBytes`: the size that the log must exceed before its size triggers a truncation. */
 export const MIN_LOG_BYTES = 16 * 2 ** 20;
 /**
  * Before old segments are deleted, their idempotency records are copied to the end of the log in log records of about
