@@ -1,7 +1,7 @@
 /**
  * Looks up the permissions of tokens, which can be replaced while the server runs.
  *
- * The server's own tokens permit everything. A restricted token permits reading certain counters, or incrementing them by at
+ * The main tokens permit everything. A restricted token permits reading certain counters, or incrementing them by at
  * most a certain amount.
  */
 import { createHmac, hash } from 'node:crypto';
@@ -37,7 +37,7 @@ export interface RestrictedGrant {
 const OWNER_CHARS = 16;
 
 export interface TokenList {
-  /** The server's own tokens, which permit everything. */
+  /** The main tokens, which permit everything. */
   readonly full: readonly string[];
   /** A token that occurs several times has all of those permissions. */
   readonly restricted?: readonly RestrictedToken[];

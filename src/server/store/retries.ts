@@ -2,13 +2,13 @@
  * Decides when a request is a retry. Both engines follow this rule:
  *
  *   Each token has its own idempotency keys. If a token has not used a key itself, the same request with that key is also a
- *   retry if it was first sent with the server's own token, or with a token that has since been removed.
+ *   retry if it was first sent with the server's main token, or with a token that has since been removed.
  *
  * When a request with an idempotency key counts, the store keeps a *record* of it for a window of time (idempotency.ts). The
  * record has the response and a *fingerprint*, which is a hash of the counters, amounts and visitors in the request. Two
  * requests are "the same" if their fingerprints are equal. The *id* of the record consists of the key and its *owner*, which
  * stands for the token (key-owners.ts). Each restricted token is an owner. All other requests have the *shared owner*: those
- * with one of the server's own tokens, those at a server without tokens, and those that releases before 0.2.0 have stored.
+ * with a main token, those at a server without tokens, and those that releases before 0.2.0 have stored.
  *
  * The first sentence of the rule keeps callers apart. Two shops that both send `order-17` to the same counter are both
  * counted, and neither can block the other's keys. The second sentence lets a caller change its token between two attempts.

@@ -65,7 +65,7 @@ describe('the idempotency keys of a restricted token', () => {
     expect(await add('shop', 'orders/all', 'order-18')).toBe(2);
   });
 
-  test("count the same request once for each token, unless the server's own token has sent it first", async () => {
+  test('count the same request once for each token, unless the main token has sent it first', async () => {
     const values = [];
     for (const token of ['page', 'other', 'main']) values.push(await add(token, 'likes/same', 'same'));
     for (const token of ['main', 'page']) values.push(await add(token, 'likes/same', 'again'));

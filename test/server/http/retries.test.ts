@@ -22,7 +22,7 @@ interface Request {
 
 /** The rule as the manual states it. */
 class Model {
-  /** The restricted token of each caller. Caller 0 has the server's own token. */
+  /** The restricted token of each caller. Caller 0 has the main token. */
   readonly tokens = [SERVER_TOKEN, 'token-1', 'token-2', 'token-3'];
   readonly values = new Map(COUNTERS.map((counter) => [counter, 0]));
   readonly #counted: (Request & { token: string; value: number })[] = [];

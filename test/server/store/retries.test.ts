@@ -7,7 +7,7 @@ import type { Store } from '../../../src/server/store/store.ts';
 import { EtcdSite, LIMITS, type SiteServer } from '../../support/etcd/etcd-site.ts';
 import { openStore } from '../../support/http/http-server.ts';
 
-/** `main` is the server's own token. The others are restricted. */
+/** `main` is the main token. The others are restricted. */
 type Token = 'main' | 'shop' | 'other' | 'new';
 type Outcome = 'counts' | 'is a retry' | 'is refused';
 type Step = [token: Token, key: string, amount: number, outcome: Outcome] | { remove: Token };
@@ -22,11 +22,11 @@ const cases: Record<string, readonly Step[]> = {
     [['shop', 'k', 1, 'counts'], ['shop', 'k', 2, 'is refused']],
   'two valid tokens do not share keys':
     [['shop', 'k', 1, 'counts'], ['other', 'k', 1, 'counts'], ['new', 'k', 2, 'counts']],
-  "the server's own token does not share the keys of a valid token":
+  "the main token does not share the keys of a valid token":
     [['shop', 'k', 1, 'counts'], ['main', 'k', 1, 'counts']],
-  "a request that was first sent with the server's own token is a retry":
+  "a request that was first sent with the main token is a retry":
     [['main', 'k', 1, 'counts'], ['shop', 'k', 1, 'is a retry'], ['shop', 'k', 1, 'is a retry']],
-  "another request under a key of the server's own token counts":
+  "another request under a key of the main token counts":
     [['main', 'k', 1, 'counts'], ['shop', 'k', 2, 'counts']],
   'a request that was first sent with a removed token is a retry':
     [['shop', 'k', 1, 'counts'], { remove: 'shop' }, ['new', 'k', 1, 'is a retry'], ['main', 'k', 1, 'is a retry']],
@@ -44,7 +44,7 @@ const cases: Record<string, readonly Step[]> = {
     [['other', 'c;n=99;done=98', 1, 'counts'], ['shop', 'c;n=1;done=0', 1, 'counts']],
   'a late copy is also refused if the client had a removed token':
     [['shop', 'c;n=2;done=1', 1, 'counts'], { remove: 'shop' }, ['new', 'c;n=1;done=0', 1, 'is refused'], ['new', 'c;n=3;done=2', 1, 'counts']],
-  "a late copy is also refused if the client had the server's own token":
+  "a late copy is also refused if the client had the main token":
     [['main', 'c;n=2;done=1', 1, 'counts'], ['shop', 'c;n=1;done=0', 1, 'is refused']],
   'a client that a token has already used keeps its own numbers':
     [['shop', 'c;n=1;done=0', 1, 'counts'], ['other', 'c;n=99;done=98', 1, 'counts'], { remove: 'other' }, ['shop', 'c;n=2;done=1', 1, 'counts']],
