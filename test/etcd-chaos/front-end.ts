@@ -27,10 +27,10 @@ export class FrontEnd {
   /** Counts its kills and stops. */
   #interruptions = 0;
 
-  /** Resolves when it serves, on one member of etcd. */
-  static async open(name: string, etcd: EtcdCluster, access: EtcdAccess, member: number): Promise<FrontEnd> {
+  /** Starts a server, and resolves when it serves. With `member`, it can only reach that etcd member while it starts. */
+  static async open(name: string, etcd: EtcdCluster, access: EtcdAccess, member?: number): Promise<FrontEnd> {
     const links = await Promise.all(etcd.endpoints.map((endpoint) => Link.open(portOf(endpoint))));
-    const others = [...links.keys()].filter((each) => each !== member);
+    const others = [...links.keys()].filter((each) => member !== undefined && each !== member);
     const frontEnd = new FrontEnd(name, await freePort(), links, access);
     frontEnd.setLinks(others, 'cut');
     await frontEnd.#serving();
