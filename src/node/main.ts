@@ -62,12 +62,10 @@ function main(args: string[]): void {
 
   process.on('SIGTERM', () => void stop());
   process.on('SIGINT', () => void stop());
-  void runMessageLoop(node, process.stdin, output, (line, number) => warnings.lineIgnored(line, number)).then(
-    () => {
-      warnings.inputEnded(node.isUnanswered ? options.storeName : undefined);
-      return stop();
-    },
-  );
+  void runMessageLoop(node, process.stdin, output, warnings.checkLine).then(() => {
+    warnings.inputEnded(node.isUnanswered ? options.storeName : undefined);
+    return stop();
+  });
 }
 
 try {

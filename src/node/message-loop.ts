@@ -18,22 +18,23 @@ import { RequestError } from './requests.ts';
 import { type Call, Rpc } from './rpc.ts';
 
 /**
- * Passes each line of `input` to `node`, or to `onOtherLine` if the line is not a message. Resolves when the input
- * ends. Reading pauses while too much of the node's `output` is waiting to be written.
+ * Delivers each message in `input` to `node`, and resolves when the input ends. Lines that are not messages are
+ * skipped. `checkLine` sees every line, so that it can warn about mistakes. Reading pauses while too much of the node's
+ * `output` is waiting to be written.
  */
 export async function runMessageLoop(
   node: MaelstromNode,
   input: Readable,
   output: LineWriter,
-  onOtherLine: (line: string, lineNumber: number) => void,
+  checkLine: (line: string, lineNumber: number, message: Message | undefined) => void,
 ): Promise<void> {
   const lines = createInterface({ input: guardLines(input), crlfDelay: Infinity });
   let lineNumber = 0;
   lines.on('line', (line) => {
     lineNumber++;
     const message = decodeMessage(line);
-    if (message === undefined) onOtherLine(line, lineNumber);
-    else node.deliver(message);
+    checkLine(line, lineNumber, message);
+    if (message !== undefined) node.deliver(message);
     output.throttle(lines);
   });
   await once(lines, 'close');

@@ -5,6 +5,7 @@
  * status. Under Maelstrom, every line is a message and the store answers, so nothing is printed.
  */
 import { printable } from '../common/cli/arguments.ts';
+import { isMessageId, type Message } from '../common/message.ts';
 import { asError } from '../common/runtime/error.ts';
 import { parseJson } from '../common/runtime/json.ts';
 import { MAX_LINE_CHARS } from '../common/runtime/lines.ts';
@@ -25,6 +26,7 @@ export class ReplayWarnings {
   #ignoredLines = 0;
   #warnings = 0;
   #isUtf16 = false;
+  #hasWarnedOfId = false;
   /** The number of the latest line that was not a message. */
   #previousLine = 0;
   /** The number of brackets that the lines since the latest warning have left open. */
@@ -35,10 +37,25 @@ export class ReplayWarnings {
     this.#verboseLog = verboseLog;
   }
 
+  /** Call this for every line of input. `message` is undefined if the line is not a message. */
+  readonly checkLine = (line: string, lineNumber: number, message: Message | undefined): void => {
+    if (message === undefined) this.#lineIgnored(line, lineNumber);
+    else this.#checkId(message.body['msg_id'], lineNumber);
+  };
+
+  /** Warns, once, about a `msg_id` such as `"1"`. The node carries out such a request, but does not reply. */
+  #checkId(id: unknown, lineNumber: number): void {
+    if (isMessageId(id) || id === undefined || id === null || this.#hasWarnedOfId) return;
+    this.#hasWarnedOfId = true;
+    this.#warn(
+      `line ${lineNumber}: msg_id must be an integer without quotes; requests with any other id get no reply`,
+    );
+  }
+
   /**
    * Reports a line that is not a message. A file in UTF-16 gets one warning, and so does a message that spans lines.
    */
-  lineIgnored(line: string, lineNumber: number): void {
+  #lineIgnored(line: string, lineNumber: number): void {
     if (lineNumber !== this.#previousLine + 1) this.#openBrackets = 0;
     this.#previousLine = lineNumber;
     if (BLANK_OR_COMMENT.test(line)) return;

@@ -10,6 +10,7 @@ import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
+import { filesImportedBy } from '../support/docs/architecture-rules.ts';
 import { allText, documents, filesBelow, textOf } from '../support/docs/documents.ts';
 import { linksOf } from '../support/docs/markdown.ts';
 import { listFrom, objectFrom, textFrom } from '../support/json.ts';
@@ -86,8 +87,15 @@ test('it has every file that the manual links', () => {
       .filter((link) => !/^(?:https?:|#)/.test(link))
       .map((link) => join(dirname(path), link.split('#')[0] ?? '')),
   );
-  expect(linked).toContain('src/node/main.ts');
+  expect(linked).toContain('src/node/message-loop.ts');
   expect(linked.filter((path) => !files.includes(path))).toEqual([]);
+});
+
+test('the sources in it import only files that it has', () => {
+  const sources = files.filter((path) => path.startsWith('src/'));
+  const imported = sources.flatMap((path) => filesImportedBy({ path, text: readFileSync(path, 'utf8') }));
+  expect(imported).toContain('src/common/message.ts');
+  expect(imported.filter((path) => !files.includes(path))).toEqual([]);
 });
 
 test('it leaves out the secrets that the manual puts into deploy/', async () => {

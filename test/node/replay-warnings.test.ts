@@ -64,6 +64,13 @@ describe('a line that is not a message', () => {
   });
 });
 
+test('message ids in quotes, which get no reply, are reported once', async () => {
+  expect(await replay(plain.replaceAll(/"msg_id":(\d)/g, '"msg_id":"$1"'))).toEqual({
+    replies: [],
+    warnings: [expect.stringContaining('line 1: msg_id must be an integer')],
+  });
+});
+
 test('pretty-printed messages get one warning each, at their first line', async () => {
   const pretty = messages.map((message) => JSON.stringify(message, undefined, 2)).join('\n');
   const firstLines = pretty.split('\n').flatMap((line, index) => (line === '{' ? [index + 1] : []));
