@@ -382,7 +382,8 @@ export class Cluster {
       if (isAway(member) || (!isFirst && isPeer(member))) await this.#membership.isStillPeer(member);
       if (!this.#receivers().includes(member)) return false;
       const isNeeded = this.#replication.mayLack(member);
-      // An exchange waits longer for its answers than a ping does, so it can reach a server that is only slow.
+      // Try a silent server once if it has answered before. It may only be slow, and an exchange has a longer timeout
+      // than a ping.
       if (!isAway(member) || (isFirst && isNeeded && member.heardMs !== undefined)) {
         try {
           return this.#hasTwin

@@ -441,7 +441,8 @@ export class Membership {
       );
       return;
     }
-    // Several processes can take turns behind one address; the delay keeps this from becoming a busy loop.
+    // If a different process has answered at a peer's address, wait before pinging it. Several processes may be taking
+    // turns behind one address, which would otherwise cause a busy loop.
     const isNew = !isPeer(member) || before?.bootId !== bootId;
     this.#settle(member, 'alive', '', isPeer(member) ? MIN_BACKOFF_MS : 0);
     if (isNew) this.#announce(member, { upMs, bootId });
@@ -494,7 +495,8 @@ export class Membership {
   ): Promise<boolean> {
     const rival = other.process?.bootId;
     if (rival === bootId) {
-      // Operators know the registered address, so it is preferred as long as it answers.
+      // One process answers at both addresses. Keep the existing one, unless it is suspect or only the new one was
+      // registered by an operator.
       const isPreferred = member.source === 'registered' && other.source !== 'registered';
       if (!isPreferred && other.state !== 'suspect') {
         this.#settle(member, 'alias', `it is the same server as ${other.address}`, RECHECK_MS);
@@ -670,7 +672,7 @@ interface MembershipOptions {
   readonly onDuplicate: (address: Address) => void;
 }
 
-/** Digests the node ids of all members, including this server, and the removals. Their order does not matter. */
+/** Hashes the node ids of this server and its peers, together with the removals. Their order does not matter. */
 function membershipDigest(nodeIds: readonly string[], removals: Removals): string {
   const lines = [...nodeIds, '', ...removalLines(removals)].toSorted(byCodeUnits);
   return encodeDigest(hashText(lines.join('\n')));

@@ -249,7 +249,7 @@ export class Replication {
   async #push(link: Link): Promise<void> {
     const { member } = link;
     if (!this.#index.changes.remembers(link.position)) {
-      // The peer has been behind for too long: the index has dropped changes that it lacks.
+      // The peer is so far behind that the index has dropped changes that it lacks, so compare all counters instead.
       link.position = this.#index.changes.position;
       void this.#compare(link);
       return;

@@ -181,7 +181,9 @@ class PeersRun implements PeersControl {
     attempt();
   }
 
-  /** A registration that began before a removal can end after it, and then overrides it. */
+  /**
+   * Registers a node at one server. This also overrides any removal that happens while the registration is in progress.
+   */
   async #register(nodeId: string, cluster: Cluster): Promise<void> {
     this.#registeredMs.set(nodeId, this.#clock.nowMs());
     await cluster.register(addressOfNode(nodeId)).catch(() => {});

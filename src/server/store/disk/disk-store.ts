@@ -429,7 +429,8 @@ export class DiskStore implements Store {
    */
   #nextIdentity(): Identity {
     const suffix = randomSuffix(this.#options.random.next());
-    // An import into etcd may have used the first random id, which `carriedOverAs` must find again.
+    // Always keep the first random id: an import into etcd may have stored totals under it, and a second import must
+    // use the same name.
     const isKept = carriedOverAs(this.#identity) === this.replicaId || this.#hasCounted();
     return isKept ? withSuffix(this.#identity, suffix) : { ...this.#identity, suffix };
   }
