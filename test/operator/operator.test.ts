@@ -22,6 +22,8 @@ describe('the manual', () => {
     ['restoring a backup', 'kill a, restore a'],
     ['rolling a volume back', 'stop a, rollback a'],
     ['rolling a volume back while addresses change hands', 'swap a, rollback-reuse b, rollback-swap c'],
+    ['stopping a server that has not noticed a swap of its peers', 'swap a, hang b, stop-cut-off c'],
+    ['removing a server that has just swapped its address', 'move a, swap b, remove c'],
     ['bringing a removed server back', 'remove a, stop a, start a, register a'],
   ])('keeps each increment exactly once while %s', async (_, steps) => {
     expect(await play(stepsFrom(steps))).toMatchObject({ problem: undefined });

@@ -280,7 +280,9 @@ class World {
    */
   async #remove(node: Node, helper: Node | undefined): Promise<void> {
     const addresses = new Set([this.#hosts[node].machine, node].map(addressOfNode));
-    const ids = this.#hasReusedAddress ? [node] : addresses;
+    // The address of a server that is down may have passed to another server, or the other way round.
+    const exactId = this.#standings[node].isUp ? addressOfNode(this.#hosts[node].machine) : node;
+    const ids = this.#hasReusedAddress ? [exactId] : addresses;
     const helpers = new Set([helper, ...NODES.filter((each) => each !== node && !this.#isGone(each))]);
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       for (const id of ids) {

@@ -336,10 +336,9 @@ export class Cluster {
     const lacking = this.#receivers().filter(
       (member) => !served.has(member) && this.#replication.mayLack(member),
     );
-    const displaced = this.#options.replica.counters.size === 0 ? [] : this.displaced.keys();
     return {
       isComplete: isSettled && served.size > 0,
-      lacking: [...lacking.map(({ address }) => address), ...displaced],
+      lacking: [...lacking.map(({ address }) => address), ...this.#displacedReceivers()],
     };
   }
 
@@ -351,8 +350,18 @@ export class Cluster {
     for (;;) {
       const isGiven = await within(this.#options.clock, HAND_OVER_RETRY_MS, giving, () => undefined);
       if (isGiven !== undefined) return isGiven;
-      if (this.#membership.hasMoved(member)) return false;
+      if (this.#membership.hasMoved(member) && !this.#mayHideDisplacedPeer(member)) return false;
     }
+  }
+
+  /** Returns the node ids of the displaced peers that a handover should reach. */
+  #displacedReceivers(): string[] {
+    return this.#options.replica.counters.size === 0 ? [] : [...this.displaced.keys()];
+  }
+
+  /** Whether a handover should keep trying a silent address, because a displaced peer may have moved there. */
+  #mayHideDisplacedPeer(member: Member): boolean {
+    return isAway(member) && this.#displacedReceivers().length > 0;
   }
 
   /**
@@ -380,7 +389,11 @@ export class Cluster {
     const { clock } = this.#options;
     for (let isFirst = true; clock.nowMs() < untilMs; isFirst = false) {
       if (isAway(member) || (!isFirst && isPeer(member))) await this.#membership.isStillPeer(member);
-      if (!this.#receivers().includes(member)) return false;
+      if (!this.#receivers().includes(member)) {
+        if (!this.#mayHideDisplacedPeer(member)) return false;
+        await pause(clock, HAND_OVER_RETRY_MS);
+        continue;
+      }
       const isNeeded = this.#replication.mayLack(member);
       // Try a silent server once if it has answered before. It may only be slow, and an exchange has a longer timeout
       // than a ping.
