@@ -5,7 +5,7 @@
  *
  * - The program implements a Maelstrom workload that is not part of the course.
  * - No plan fails, but a plan that could fail the program gives no verdict (see policy.ts). Such a plan gets a second
- *   attempt after all other plans have finished, unless `SEARCH_BUDGET_MS` has passed.
+ *   attempt after all other plans have finished, unless the search has given up.
  * - The program misses a latency limit while the machine is overloaded.
  */
 import { systemClock } from '../../common/runtime/system.ts';
@@ -22,7 +22,7 @@ import { findCounterexamples, type Findings, NOTHING, searchPlan } from './searc
 import { simulate } from './simulation.ts';
 
 /**
- * After this long, the next plan that gives no verdict ends the search for a stage, because the rest would likely too.
+ * After this long, the search for a stage gives up if several plans have given no verdict.
  */
 const SEARCH_BUDGET_MS = 18_000;
 

@@ -47,7 +47,7 @@ export const NOTHING: Findings = {
 interface Scope {
   /** The levels whose plans are tried. The default is all levels. */
   readonly levels?: readonly Level[];
-  /** Once this signal is aborted, the next inconclusive attempt ends the search. */
+  /** Once this signal is aborted, the search ends as soon as `MAX_INCONCLUSIVE` plans are inconclusive. */
   readonly budget?: AbortSignal | undefined;
   /** Whether to leave out the generated runs. */
   readonly isSmallOnly?: boolean;
@@ -203,6 +203,12 @@ const SHORT_MS = 100;
  */
 const atOnceAfter = ({ shortestTimerMs, hasTimers }: PlanTrace): number =>
   shortestTimerMs > SHORT_MS ? 4 : hasTimers ? 2 : 1;
+
+/**
+ * A search that is over its time budget gives up when this many plans are inconclusive. One is not enough, because a
+ * program that starts slowly is always over the budget, and a single inconclusive plan usually passes its second attempt.
+ */
+const MAX_INCONCLUSIVE = 3;
 
 interface Trial extends plans.TestCase {
   readonly rank: number;
@@ -362,7 +368,8 @@ class Search {
         this.#wasEndless ||= result.trace.isEndless;
         if (result.kind !== 'failed' && trial.level !== 'strict')
           this.#settleMs = Math.max(this.#settleMs ?? 0, result.settleMs);
-        if (result.kind === 'inconclusive' && budget?.aborted) this.#givenUp.abort();
+        const inconclusive = this.#trials.filter((each) => each.result?.kind === 'inconclusive');
+        if (budget?.aborted && inconclusive.length >= MAX_INCONCLUSIVE) this.#givenUp.abort();
         this.#cancelUnneeded();
       });
       this.#showStatus();

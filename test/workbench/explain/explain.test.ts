@@ -562,13 +562,25 @@ test('a time-out that goes off too early proves nothing', async () => {
   });
 });
 
-test('a search ends at the first plan without a verdict when its time is up', async () => {
+test('a search that is out of time gives up after a few plans without a verdict', async () => {
   const node = nodeWith(TellsAtIntervals);
-  const subject = { challenge: counter, hostsOn: unseenTimers(node), inRealTime: inMemory(node) };
-  const { counterexamples, inconclusive, passed } = await findCounterexamples(subject, {
+  const context = { challenge: counter, hostsOn: unseenTimers(node), inRealTime: inMemory(node) };
+  const late = await findCounterexamples(context, { budget: AbortSignal.abort() });
+  const patient = await findCounterexamples(context);
+  expect(late.counterexamples).toEqual([]);
+  expect(late.inconclusive.length).toBeGreaterThan(1);
+  expect(late.passed.length).toBeLessThan(patient.passed.length);
+});
+
+test('a search that is out of time still repeats a single plan without a verdict', async () => {
+  const node = nodeWith(TellsAtIntervals);
+  const hostsOn = vi.fn<HostsOn>(inMemory(node)).mockImplementationOnce(unseenTimers(node));
+  const context = { challenge: counter, hostsOn, inRealTime: inMemory(node) };
+  const { inconclusive, passed } = await findCounterexamples(context, {
+    levels: ['required'],
     budget: AbortSignal.abort(),
   });
-  expect([counterexamples, inconclusive.length > 1, passed]).toEqual([[], true, []]);
+  expect([inconclusive, passed[0]?.text]).toEqual([[], 'add n0']);
 });
 
 /** Keeps one total for all nodes: the largest that it has heard of. */
