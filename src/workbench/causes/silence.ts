@@ -3,6 +3,8 @@ import type { Message } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { dataRaceIn, missingHandlerIn } from '../facts/facts.ts';
 import { messagesOf } from '../facts/messages.ts';
+import { isNode } from '../hosts/addresses.ts';
+import { toJson } from '../hosts/node-lines.ts';
 import { MAX_MESSAGES } from '../run/run.ts';
 import { isEqual } from '../run/services.ts';
 import { deliveriesIn, type Event, type Operation, type Trace } from '../run/trace.ts';
@@ -107,14 +109,27 @@ export function plainCause(trace: Trace, failed: Operation | undefined): Finding
     return [id === 'crashes' ? { ...finding, remedy: STARTUP_REMEDY } : finding];
   }
   // A trace records only the first `MAX_MESSAGES` messages, so in a longer run the last message is unknown.
-  const last = deliveriesIn(events).length < MAX_MESSAGES ? messagesTo(events, node).at(-1) : undefined;
-  const lastMessage =
-    last === undefined
+  const received = deliveriesIn(events).length < MAX_MESSAGES ? messagesTo(events, node) : [];
+  const last = received.at(-1);
+  // Under load, further requests arrive while a node is crashing, so the last message need not be the one that it
+  // failed on. The last message from another node is the other likely candidate.
+  const lastFromPeer = received.findLast(({ src }) => isNode(src));
+  const lastMessages = [
+    last === undefined ? '' : ` The last message sent to it was ${describeMessage(last)}.`,
+    lastFromPeer === undefined || lastFromPeer === last
       ? ''
-      : ` The last message sent to it was ${shownUpTo(LAST_MESSAGE_LENGTH, { ...last.body, msg_id: undefined })}, from ${isClient(last.src) ? 'a client' : last.src}.`;
+      : ` The last one from another node was ${describeMessage(lastFromPeer)}.`,
+  ].join('');
   const observed =
     reason === undefined ? `${node} exited during the run` : `The stderr of ${node} says ${reason}`;
-  return [because(id, `${observed}.${lastMessage}`)];
+  return [because(id, `${observed}.${lastMessages}`)];
+}
+
+/** Formats a message with its sender. If the message is too long to show, its length is given too. */
+function describeMessage({ src, body }: Message): string {
+  const json = toJson({ ...body, msg_id: undefined });
+  const length = json.length > LAST_MESSAGE_LENGTH ? ` (${counted(json.length, 'character')})` : '';
+  return `${shownUpTo(LAST_MESSAGE_LENGTH, json)}${length}, from ${isClient(src) ? 'a client' : src}`;
 }
 
 /** Whether a node exited without ever having written a message, not even its reply to init. */

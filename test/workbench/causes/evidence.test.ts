@@ -257,3 +257,17 @@ test('a large id that has kept all of its digits is not said to be rounded', () 
   );
   expect(causeOf(first)?.id).toBe('repeats-id');
 });
+
+test('a crash under load also names the last message from another node, with its length', async () => {
+  const node: Node =
+    ({ others, tell }) =>
+    (body) => {
+      if (body['type'] === 'read') throw new Error('line too long');
+      if (body['type'] !== 'broadcast') return undefined;
+      for (const other of others) tell(other, { type: 'backlog', records: 'x'.repeat(1000) });
+      return { type: 'broadcast_ok' };
+    };
+  expect((await foundIn('3b', 'broadcast n1', node)).cause?.evidence).toMatch(
+    /The last one from another node was {"type":"backlog".*\(1031 characters\), from n1\.$/,
+  );
+});
