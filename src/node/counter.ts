@@ -13,9 +13,9 @@
  *
  * **A restart loses nothing.** A node keeps nothing on disk, and acknowledges an add only when the store has it. A new
  * process reads its total from the store before its first CAS. A CAS of the previous process may still be in flight,
- * so the node does not rely on its own copy of the total until one of its own CAS requests has succeeded.
+ * so the node does not rely on its own copy of the total until it has seen the key change from the value that it read.
  *
- * Only one write is in flight at a time, and all requests that arrive in the meantime share the next one.
+ * The node works on one write at a time, and all requests that arrive in the meantime share the next one.
  * docs/how-it-works.md has the proof.
  */
 import type { CounterType } from '../common/crdt/counter-type.ts';
@@ -64,12 +64,15 @@ export class PerNodeCounter<Total> implements Counter {
   #readGroups = 0;
   #isWriting = false;
   /**
-   * This node's total, if its latest CAS is known to have succeeded. No older CAS can change the key after that,
-   * because the total that it expects is gone. Undefined after a start, while a CAS is in flight, and after a CAS was
-   * given up.
+   * This node's total, if the key is known to hold the `to` of the latest CAS. No older CAS can change the key after
+   * that, because the total that it expects is gone. Undefined after a start, while a CAS is in flight, and after a CAS
+   * was given up.
    */
   #ownTotal: Total | undefined;
-  /** The largest total that this node has seen under each key while answering reads. */
+  /**
+   * The largest total that this node has seen under each key. Reads sum these, so that a group of reads that finishes
+   * late cannot return less than a group that finished earlier.
+   */
   readonly #largestTotals = new Map<string, Total>();
 
   constructor(options: CounterOptions<Total>) {
@@ -121,6 +124,7 @@ export class PerNodeCounter<Total> implements Counter {
         await this.#write(reads);
         if (reads.size > 0) void this.#answerReads(reads);
       } catch (error) {
+        // Retries only end in an error if nobody is waiting any more, or if the key holds something other than a total.
         for (const request of [...this.#adds.keys(), ...reads]) request.reject(error);
       }
       const pauseMs = isInMemory ? 0 : gatherMs(clock.nowMs() - startedMs);
@@ -137,7 +141,10 @@ export class PerNodeCounter<Total> implements Counter {
     return reads;
   }
 
-  /** Changes the store, so that `reads` cannot see a stale state: with a CAS if adds are waiting, or else a barrier. */
+  /**
+   * Changes the store, so that `reads` cannot see a stale state: with a CAS if adds are waiting, or else with a
+   * barrier. A refused CAS changes nothing, but `#swap` then writes a barrier anyway.
+   */
   async #write(reads: Reads): Promise<void> {
     const isNeeded = (): boolean => this.#adds.size > 0 || reads.size > 0;
     if (this.#adds.size > 0) {
