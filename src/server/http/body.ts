@@ -42,7 +42,7 @@ export const readBody = (
  * Parses a body from `readBody` as JSON or as a form. An empty body gives `{}`. Throws an ApiError if it is malformed.
  */
 export const decodeBody = (request: IncomingMessage, bytes: Buffer, schema: Schema): unknown =>
-  isOfType(FORM_TYPE, request) ? fieldsOfForm(bytes.toString('latin1'), schema) : jsonFrom(bytes);
+  isOfType(FORM_TYPE, request) ? fieldsOfForm(bytes, schema) : jsonFrom(bytes);
 
 function jsonFrom(bytes: Buffer): unknown {
   if (bytes.length === 0) return {};
@@ -138,11 +138,11 @@ const NOTHING = Buffer.alloc(0);
  * Converts a URL-encoded form to the object that the equivalent JSON body would give. Throws an ApiError if a field
  * occurs twice, or if the text is actually JSON.
  */
-function fieldsOfForm(text: string, { properties }: Schema): Readonly<Record<string, unknown>> {
-  if (/^\s*[[{]/.test(text)) {
+function fieldsOfForm(bytes: Buffer, { properties }: Schema): Readonly<Record<string, unknown>> {
+  if (/^\s*[[{]/.test(bytes.toString())) {
     throw new ApiError('invalid_body', 'the body is JSON, not a form: send Content-Type: application/json');
   }
-  const fields = fieldsIn(text);
+  const fields = fieldsIn(bytes.toString('latin1'));
   const names = new Set(fields.map(([name]) => name));
   if (names.size < fields.length)
     throw new ApiError('invalid_body', 'the form has the same field more than once');

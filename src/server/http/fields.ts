@@ -18,14 +18,16 @@ const PRIVATE_USE = 0xf700;
 
 /**
  * Decodes a name or a value. A page in Latin-1 sends bytes that are not UTF-8, and `URLSearchParams` would replace all of them
- * with the same character. Two visitors or idempotency keys would then become one, so each byte gets its own character here.
+ * with the same character. Two visitors or idempotency keys would then become one, so each such byte gets its own character here.
  */
 function textOfField(encoded: string): string {
   if (!/[%+\u0080-\u00ff]/.test(encoded)) return encoded;
   const latin1 = encoded
     .replaceAll('+', ' ')
     .replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)));
-  const bytes = Buffer.from(latin1, 'latin1');
-  if (isUtf8(bytes)) return bytes.toString();
-  return Array.from(bytes, (byte) => String.fromCodePoint(byte < 128 ? byte : PRIVATE_USE + byte)).join('');
+  return latin1.replaceAll(/[\u0080-\u00ff][\u0080-\u00bf]*/g, (sequence) => {
+    const bytes = Buffer.from(sequence, 'latin1');
+    if (isUtf8(bytes)) return bytes.toString();
+    return Array.from(bytes, (byte) => String.fromCodePoint(PRIVATE_USE + byte)).join('');
+  });
 }

@@ -62,6 +62,8 @@ function isMistakeFor(
   return word.startsWith(start) && didYouMean(word, [name]) !== '';
 }
 
+/** No amount is longer than this in any notation. The limit also bounds the time that the patterns below can take. */
+const MAX_AMOUNT_CHARS = 64;
 /** Digits in groups of three with one kind of separator, as in `1,000,000`, or grouped as in India, as in `10,00,000`. */
 const GROUPED = String.raw`\d{1,3}([.,_' ])\d{3}(?:\1\d{3})*|\d{1,2}(?:,\d\d)+,\d{3}`;
 /** A number with a decimal point or comma and an optional exponent. A plus sign in a query is decoded as a space. */
@@ -75,6 +77,7 @@ const NUMBER = new RegExp(
  * versions and IP addresses are not numbers, and `n=0.731` is the usual way to bypass a cache.
  */
 function isAmount(word: string, text: string): boolean {
+  if (text.length > MAX_AMOUNT_CHARS) return false;
   if (/^n(?:um)?$/.test(word) && /^0\.\d{3,}$/.test(text)) return false;
   // One character cannot separate both thousands and decimals, as it would in `1.200.3`.
   const hasAmbiguousSeparator = /([.,]).*\1(?:\d{0,2}|\d{4,}) *$/.test(text);

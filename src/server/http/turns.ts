@@ -5,13 +5,14 @@
  * however many requests wait, and liveness checks and peers, which skip the queue, are answered at once. Costly requests such
  * as lists have a queue of their own, from which one request runs in each turn.
  *
- * New connections follow one rule: the first request of one new connection joins the queue in each turn, and no first request
- * is held back for longer than `MAX_DELAY_MS`.
+ * New connections follow one rule: for each millisecond that requests have worked, the first request of one new connection
+ * joins the queue, and no first request is held back for longer than `MAX_DELAY_MS`.
  *
  * The first half of the rule protects established connections. A new connection costs several times as much as a request, so
- * a few hundred clients without keep-alive would otherwise take most of the time. An idle server has very short turns, so one
- * connection per turn does not slow it down. The second half protects new connections. When thousands of clients reconnect
- * after a restart, the clients that are already served make the turns long, and the rest would otherwise wait for minutes.
+ * a few hundred clients without keep-alive would otherwise take most of the time. At least one first request joins in each
+ * turn, and an idle server has very short turns, so it delays nobody. The second half protects new connections. When
+ * thousands of clients reconnect after a restart, the clients that are already served make the turns long with I/O that does
+ * not count as work, and the rest would otherwise wait for many seconds.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 import { ApiError } from '../store/api-error.ts';
@@ -121,9 +122,10 @@ export class Turns {
     this.#afterThisTurn(this.#endTurn);
   }
 
-  /** Moves the oldest first request to the queue, and all others that have been held back for long enough. */
+  /** Moves first requests to the queue: their share for this turn, and all that have been held back for long enough. */
   #admitFirstRequests(nowMs: number): void {
-    const end = this.#heldBack.findIndex(({ untilMs }, index) => index > 0 && untilMs > nowMs);
+    const share = Math.max(1, this.#spentMs);
+    const end = this.#heldBack.findIndex(({ untilMs }, index) => index >= share && untilMs > nowMs);
     for (const { task } of this.#heldBack.splice(0, end === -1 ? Infinity : end)) this.#queue.push(task);
   }
 

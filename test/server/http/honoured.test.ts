@@ -78,6 +78,16 @@ test.each([
   expect(await value('latin')).toBe(before + texts.length);
 });
 
+test('an invalid byte leaves the rest of a text in UTF-8 as it is', async () => {
+  const cutOff = `${encodeURIComponent('я'.repeat(100))}%D1`;
+  expect((await server.post(`/counter/incr/cut?once=${cutOff}`)).status).toBe(200);
+  expect((await server.get(`/badge/cut.svg?label=${cutOff}`)).body).toContain('яяя');
+});
+
+test('a very long value is not taken for an amount', async () => {
+  expect((await server.post(`/counter/incr/long?by=1${',000'.repeat(3000)}`)).status).toBe(200);
+});
+
 describe('a view', () => {
   test.each([
     ['once', '?once=v1', {}],

@@ -69,8 +69,21 @@ test('beside hundreds of clients without keep-alive, established connections get
   for (let n = 0; n < 200; n++) load.client(true, 0.1, count('views'));
   for (let n = 0; n < 8; n++) load.client(false, 3, count('batches'));
   await load.runUntil(1000);
-  expect(served.batches * 3).toBeGreaterThan(900);
-  expect(served.views).toBeGreaterThanOrEqual(2 * 200);
+  expect(served.batches * 3).toBeGreaterThan(750);
+  expect(served.views).toBeGreaterThan(500);
+});
+
+test('a few clients without keep-alive are not held back for long by the long turns of batches', async () => {
+  const load = new Load();
+  let views = 0;
+  const view = (): boolean => {
+    views++;
+    return true;
+  };
+  for (let n = 0; n < 32; n++) load.client(true, 0.1, view);
+  for (let n = 0; n < 8; n++) load.client(false, 10, () => false);
+  await load.runUntil(1000);
+  expect(views).toBeGreaterThan(32 * 6);
 });
 
 test('when thousands of clients reconnect, each gets its first response within a second', async () => {
