@@ -45,7 +45,8 @@ export class EtcdClient implements Etcd {
   }
 
   txn(endpoint: Endpoint, txn: Txn, timeoutMs: number): Promise<TxnResult> {
-    const isLocal = this.#options.isSerializable && isReadOnly(txn);
+    const isRequested = txn.success.some((each) => 'range' in each && each.serializable === true);
+    const isLocal = (isRequested || this.#options.isSerializable) && isReadOnly(txn);
     const work = ({ model, revision }: Member): TxnResult =>
       isLocal ? model.staleTxn(txn, Math.max(revision, model.compactRevision)) : model.txn(txn);
     return this.#ask(endpoint, timeoutMs, work, { isLocal });

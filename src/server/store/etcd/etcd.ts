@@ -83,6 +83,11 @@ export interface Range {
   readonly revision?: number;
   /** If true, etcd returns only the keys, and every value is an empty string. */
   readonly keysOnly?: boolean;
+  /**
+   * If true for all operations of a transaction, the member answers from its own data, even while it has no leader. The
+   * result can be stale, so it must never be used for counting.
+   */
+  readonly serializable?: boolean;
 }
 
 export interface TxnResult {

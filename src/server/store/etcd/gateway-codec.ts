@@ -45,7 +45,7 @@ function operationJson(operation: Operation): object {
   }
   const end = operation.rangeEnd === undefined ? {} : { range_end: keyText(operation.rangeEnd) };
   if ('delete' in operation) return { request_delete_range: { key: keyText(operation.delete), ...end } };
-  const { range, limit, revision, keysOnly } = operation;
+  const { range, limit, revision, keysOnly, serializable } = operation;
   return {
     request_range: {
       key: keyText(range),
@@ -53,6 +53,7 @@ function operationJson(operation: Operation): object {
       limit: limit?.toString(),
       revision: revision?.toString(),
       keys_only: keysOnly,
+      serializable,
     },
   };
 }

@@ -88,7 +88,7 @@ export class StoreLocation {
     const warned = new Set<string>();
     let tieEndsMs = Infinity;
     for (; ; await pause(clock, RETRY_MS)) {
-      const survey = await this.#survey();
+      const survey = await this.#survey(endpoints);
       const withStore = survey.reports.filter(({ hasStore }) => hasStore);
       if (withStore.length > 0) return this.#choose(withStore, survey);
       this.#checkAccess(survey);
@@ -129,11 +129,15 @@ export class StoreLocation {
     return { ...result, results: result.results.slice(markers.length) };
   }
 
-  #choose(reports: readonly Report[], survey: Survey): Endpoint[] {
+  /** Adopts the cluster that `reports` come from. Rejects with a StartError if another cluster has an equal claim. */
+  async #choose(reports: readonly Report[], survey: Survey): Promise<Endpoint[]> {
     const { clock, warn } = this.#options;
     const [first] = reports;
     assert(first !== undefined, 'a cluster is chosen by at least one report');
-    const other = reports.find(({ clusterId }) => clusterId !== first.clusterId);
+    // The real cluster may only be without a leader for a moment, while a stale copy of it answers.
+    const leaderless = await this.#survey([...survey.errors.keys()], { serializable: true });
+    const claims = [...reports, ...leaderless.reports.filter(({ hasStore }) => hasStore)];
+    const other = claims.find(({ clusterId }) => clusterId !== first.clusterId);
     if (other !== undefined) {
       const both = first.hasStore ? `, and both contain ${this.#store}` : '';
       throw new StartError(
@@ -150,7 +154,7 @@ export class StoreLocation {
     // A member of the chosen cluster can report no store if another server created the store during the survey.
     const members = survey.reports.filter(({ clusterId }) => clusterId === first.clusterId);
     for (const report of survey.reports)
-      if (!members.includes(report)) this.#skip(report.endpoint, this.#noStore);
+      if (!members.includes(report)) this.#skip(report.endpoint, this.#stray);
     return members.map(({ endpoint }) => endpoint);
   }
 
@@ -176,7 +180,7 @@ export class StoreLocation {
   async #moveTo(endpoint: Endpoint, clusterId: string): Promise<void> {
     const { clock, warn } = this.#options;
     const other = await this.#readOrigin(endpoint, clusterId);
-    if (other === undefined) throw this.#skip(endpoint, this.#noStore);
+    if (other === undefined) throw this.#skip(endpoint, this.#stray);
     if (!this.ownState().sharesHistoryWith(other)) {
       throw this.#skip(
         endpoint,
@@ -184,13 +188,18 @@ export class StoreLocation {
       );
     }
     const isSilent = (): boolean => clock.nowMs() - this.#answeredMs >= SILENCE_MS;
-    const hasStopped = isSilent() && !(await this.#hasRunningMember()) && isSilent();
+    const wasSilent = isSilent();
+    const running = wasSilent ? await this.#findRunningMember() : undefined;
     // A concurrent request may have completed the move in the meantime.
     if (clusterId === this.#clusterId) return;
-    if (!hasStopped) {
+    if (!wasSilent || running !== undefined || !isSilent()) {
+      const condition =
+        running === undefined
+          ? `if no member of its current cluster answers for ${SILENCE_MS / 1000} s`
+          : `when you stop the member of its current cluster that is still running at ${running}`;
       throw this.#skip(
         endpoint,
-        `belongs to another cluster, which has a copy of ${this.#store}. This server switches to the copy if no member of its current cluster answers for ${SILENCE_MS / 1000} s`,
+        `belongs to another cluster, which has a copy of ${this.#store}. This server switches to the copy ${condition}`,
       );
     }
     this.#clusterId = clusterId;
@@ -199,15 +208,22 @@ export class StoreLocation {
     );
   }
 
-  /** Resolves with whether any address leads to a member of the current cluster, even to one that has no leader. */
-  async #hasRunningMember(): Promise<boolean> {
+  /** Resolves with the address of a running member of the current cluster, even if it has no leader, or else undefined. */
+  async #findRunningMember(): Promise<Endpoint | undefined> {
     const { etcd, endpoints, timeoutMs } = this.#options;
-    // A status does not need a leader, but some versions of etcd only give it to administrators, so ask in both ways.
-    const statuses = endpoints.map((endpoint) =>
-      this.#logins.send(endpoint, () => etcd.status(endpoint, timeoutMs)).catch(asEtcdError),
-    );
-    const [{ reports }, ...answers] = await Promise.all([this.#survey(), ...statuses]);
-    return [...reports, ...answers].some((each) => 'clusterId' in each && each.clusterId === this.#clusterId);
+    // Neither request needs a leader. But the read needs a valid token, which a member without a leader cannot issue, and
+    // some versions of etcd only give a status to administrators. So ask in both ways.
+    const statuses = endpoints.map(async (endpoint) => {
+      const status = await this.#logins
+        .send(endpoint, () => etcd.status(endpoint, timeoutMs))
+        .catch(asEtcdError);
+      return { endpoint, clusterId: status instanceof EtcdError ? undefined : status.clusterId };
+    });
+    const [{ reports }, ...answers] = await Promise.all([
+      this.#survey(endpoints, { serializable: true }),
+      ...statuses,
+    ]);
+    return [...reports, ...answers].find(({ clusterId }) => clusterId === this.#clusterId)?.endpoint;
   }
 
   /**
@@ -243,12 +259,13 @@ export class StoreLocation {
     return state;
   }
 
-  async #survey(): Promise<Survey> {
-    const { endpoints } = this.#options;
+  /** Asks endpoints whether they have the store. With `serializable`, members that have no leader answer too. */
+  async #survey(endpoints: readonly Endpoint[], options: Pick<Range, 'serializable'> = {}): Promise<Survey> {
+    const markers = this.#markers.map((marker) => ({ ...marker, ...options }));
     const answers = await Promise.all(
       endpoints.map(async (endpoint) => ({
         endpoint,
-        result: await this.#read(endpoint, this.#markers).catch(asEtcdError),
+        result: await this.#read(endpoint, markers).catch(asEtcdError),
       })),
     );
     const reports: Report[] = [];
@@ -284,6 +301,11 @@ export class StoreLocation {
 
   get #store(): string {
     return `the store '${this.#options.prefix.slice(0, -1)}'`;
+  }
+
+  /** Restoring a backup would be the wrong fix for a single stray, so this message names the fix for each situation. */
+  get #stray(): string {
+    return `belongs to another cluster, which does not contain ${this.#store}, and is not used. If the other members work, stop this one and add it to their cluster again. Only if all members have lost their data, restore a backup, or restart the servers to count from zero`;
   }
 
   get #noStore(): string {

@@ -7,7 +7,7 @@ import { type Etcd, EtcdError } from '../../../../src/server/store/etcd/etcd.ts'
 import { EtcdSite, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
-/** What an address leads to. A member without a leader only answers a request for its status. */
+/** What an address leads to. A member without a leader only answers serializable reads and requests for its status. */
 type Target = EtcdModel | { readonly leaderless: EtcdModel } | 'other users' | undefined;
 
 /** A site with the addresses a, b, c and so on. At first, all of them lead to `site.model`. */
@@ -47,7 +47,13 @@ class Addresses extends EtcdSite {
     };
     return {
       ...modelEtcd(this.model),
-      txn: async (endpoint, txn) => (await reach((this.latest = endpoint))).txn(txn),
+      txn: async (endpoint, txn) => {
+        this.latest = endpoint;
+        const target = this.at[endpoint];
+        const isSerializable = txn.success.some((each) => 'range' in each && each.serializable === true);
+        const isLocal = isSerializable && typeof target === 'object' && 'leaderless' in target;
+        return (isLocal ? target.leaderless : await reach(endpoint)).txn(txn);
+      },
       grantLease: async (endpoint, ttlSeconds) => (await reach(endpoint)).grantLease(ttlSeconds),
       keepLeaseAlive: async (endpoint, id) => (await reach(endpoint)).keepLeaseAlive(id),
       status: async (endpoint, timeoutMs) => {
@@ -193,6 +199,16 @@ describe('a running server', () => {
     expect(await client.add('likes')).toBe(11);
   });
 
+  test('stays with a member that has no leader and refuses its status, and names that member', async () => {
+    const site = new Addresses();
+    const status = () => Promise.reject(new EtcdError('unauthenticated', 'permission denied'));
+    const server = await site.counting({ etcd: { ...site.etcd(), status } });
+    site.only({ a: { leaderless: site.model }, b: site.cluster(site.model) });
+    await site.pass(30_000);
+    expect(await server.client.add('likes')).toBe('unavailable');
+    expect(server.said.join()).toContain('still running at a');
+  });
+
   test('fails no request because one address rejects its user', async () => {
     const site = new Addresses();
     const { client } = await site.counting();
@@ -243,6 +259,13 @@ describe('a starting server', () => {
     const stray = site.cluster();
     site.only({ a: 'other users', b: stray, c: stray, d: stray, e: site.model });
     expect(await (await site.start()).client.add('likes')).toBe(11);
+  });
+
+  test('does not choose a copy while the original cluster is running without a leader', async () => {
+    const site = new Addresses();
+    await site.counting();
+    site.only({ a: { leaderless: site.model }, c: site.cluster(site.model) });
+    await expect(site.start()).rejects.toThrow('are not members of one cluster');
   });
 
   test('fails if two clusters contain the store', async () => {
