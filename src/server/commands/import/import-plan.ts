@@ -189,7 +189,7 @@ function checkSource(
   const shared = unchanged.size === keys ? [] : ownExport.sharedTotals();
   if (shared.length > 0 && !force) {
     throw new BadFile(
-      `the server already has the file's totals named ${shared.map(shown).join(', ')}, so the file seems to be its own export, and importing it would count them twice: check --from and --url. If the file is from another server, remove those totals from it`,
+      `the server already has the file's totals named ${shared.map(shown).join(', ')}, so the file seems to be its own export, and importing it would count them twice: check --from and --url. If the file is from another server that has imported the same counts, remove those totals from it. To import them anyway, add --force`,
     );
   }
   const isLikeExport = shared.length > 0 || ownExport.resemblesExport(keys);

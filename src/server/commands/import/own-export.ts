@@ -42,7 +42,7 @@ export class OwnExport {
       const inFile = exportedTotals.get(name)?.get(key);
       if (inFile === undefined) continue;
       if (isRandom(name)) this.#sharedReplicaIds.add(name);
-      else if (imported.has(name) && total >= inFile) {
+      else if (imported.has(name) && total === inFile) {
         this.#contained.set(name, (this.#contained.get(name) ?? 0) + 1);
       }
     }
@@ -65,7 +65,7 @@ export class OwnExport {
   /**
    * Returns the names of the totals in a JSON export that the server already has. A random replica id is unique, so one
    * counter with that id is proof. Two servers can give unrelated imports the same source name, so an imported total
-   * qualifies only if the server has at least the file's total in every counter. A plain replica id such as `node-1`
+   * qualifies only if the server has exactly the file's total in every counter. A plain replica id such as `node-1`
    * proves nothing, because most servers have that id.
    */
   sharedTotals(): string[] {

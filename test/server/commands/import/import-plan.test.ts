@@ -100,7 +100,7 @@ describe('a JSON export with --source', () => {
   };
 
   test.each([
-    ['all totals of an earlier import', '{"tea": {"old~imported": 90, "node-1": 2}}', 'old~imported'],
+    ['all totals of an earlier import', '{"tea": {"old~imported": 100, "node-1": 2}}', 'old~imported'],
     ['a total of the same random replica id', '{"ink": {"node-1~k3f9qz": 6}}', 'node-1~k3f9qz'],
     [
       'such a total in a response of the API',
@@ -119,6 +119,7 @@ describe('a JSON export with --source', () => {
   test.each<[string, string, ReadOptions?]>([
     ['the same plain replica id', '{"tea": {"node-1": 5}}'],
     ['another import with the same name', '{"tea": {"old~imported": 7}, "fog": {"old~imported": 31}}'],
+    ['a smaller total under the same source name', '{"tea": {"old~imported": 90, "node-1": 2}}'],
     ['other keys because of --prefix', '{"k": {"node-1~k3f9qz": 4}}', { prefix: 'in' }],
     ['a chosen total', '{"ink": {"node-1": 3, "node-1~k3f9qz": 4}}', { countColumn: 'node-1' }],
   ])('is imported if it has %s', async (_, file, options) => {

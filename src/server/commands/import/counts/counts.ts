@@ -8,7 +8,7 @@ import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
 import { type KeyOptions, KeyRemarks } from './key-remarks.ts';
 import { SharedKeys } from './shared-keys.ts';
-import { TotalRows } from './total-rows.ts';
+import { Subtotals, TotalRows } from './total-rows.ts';
 import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 
 export interface ReadOptions extends JsonOptions, KeyOptions {
@@ -61,6 +61,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const keyRemarks = new KeyRemarks(options);
   const sharedKeys = new SharedKeys(table, columns);
   const totalRows = new TotalRows();
+  const subtotals = new Subtotals();
   let rows = 0;
   let skipped = 0;
   for (const { line, cells } of table.rows()) {
@@ -69,8 +70,12 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     if (name === '' || cell === '') {
       skipped++;
       if (options.skipEmpty) continue;
-      const what = name === '' ? 'the key is empty' : `${shown(name)} has no count`;
-      throw new BadFile(`${what}: correct the row, or leave out such rows with --skip-empty`, line);
+      const remedy = 'correct the row, or leave out such rows with --skip-empty';
+      if (name !== '') throw new BadFile(`${shown(name)} has no count: ${remedy}`, line);
+      throw new BadFile(
+        `the key is empty: ${remedy}. If the row is a grand total, also remove any subtotals, which would count twice`,
+        line,
+      );
     }
     const key = keyOf(name, line, options);
     const count = reader.read(cell, line);
@@ -87,8 +92,11 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     if (earlier !== undefined) sharedKeys.addRepeat(String(name), line);
     // With --paths, rows that are written differently can have the same key.
     if (earlier === undefined || options.paths) keyRemarks.add(String(name), key);
-    totalRows.add({ name: String(name), count, line });
+    const row = { name: String(name), count, line };
+    totalRows.add(row);
+    subtotals.add(key, row, cells, columns.key);
   }
+  if (columns.count !== undefined && table.isReport && !options.force) subtotals.check(byKey);
   const remarks = [
     ...sharedKeys.check({ isOneCounter: byKey.size === 1, isKeyChosen: options.keyColumn !== undefined }),
     ...keyRemarks.lines(),

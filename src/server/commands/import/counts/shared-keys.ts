@@ -19,6 +19,8 @@ const MAX_NAMED_COLUMNS = 4;
 interface Differences {
   readonly example: string;
   readonly columns: readonly Column[];
+  /** A key with a row that leaves a cell empty which another of its rows fills, as the subtotals of SQL's ROLLUP do. */
+  readonly keyWithGap: string | undefined;
 }
 
 export class SharedKeys {
@@ -52,7 +54,7 @@ export class SharedKeys {
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
     if (key === undefined || differences === undefined) return [];
 
-    const { example, columns } = differences;
+    const { example, columns, keyWithGap } = differences;
     const candidates = keyCandidatesAmong(columns);
     if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
       throw oneCounterRefusal(example, key, candidates, all);
@@ -61,6 +63,11 @@ export class SharedKeys {
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
     return [
       `warning: rows with the same key, such as ${shown(example)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
+      ...(keyWithGap === undefined
+        ? []
+        : [
+            `warning: a row of ${shown(keyWithGap)} has an empty cell where its other rows have a value. If such rows are subtotals, remove them, or the keys count twice`,
+          ]),
     ];
   }
 
@@ -69,21 +76,24 @@ export class SharedKeys {
     const firstRows = new Map<string, readonly Cell[]>();
     const differing = new Set<Column>();
     let example: string | undefined;
+    let keyWithGap: string | undefined;
     for (const { cells, line } of this.#table.rows()) {
-      if (line > this.#lastLine || differing.size === others.length) break;
+      if (line > this.#lastLine) break;
       const name = String(cells[this.#chosen.key] ?? '');
       if (!this.#repeated.has(name)) continue;
       const first = firstRows.get(name) ?? cells;
       firstRows.set(name, first);
       for (const column of others) {
-        if ((cells[column.index] ?? '') === (first[column.index] ?? '')) continue;
+        const [cell = '', firstCell = ''] = [cells[column.index], first[column.index]];
+        if (cell === firstCell) continue;
+        if (cell === '' || firstCell === '') keyWithGap ??= name;
         differing.add(column);
         example ??= name;
       }
     }
     return example === undefined
       ? undefined
-      : { example, columns: others.filter((column) => differing.has(column)) };
+      : { example, keyWithGap, columns: others.filter((column) => differing.has(column)) };
   }
 }
 

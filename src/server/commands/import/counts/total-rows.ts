@@ -5,7 +5,7 @@
  * other rows gets a warning.
  */
 import { looksLikePath } from './paths.ts';
-import { BadFile, MAX_LISTED, shown, type Table } from './table.ts';
+import { BadFile, type Cell, MAX_LISTED, shown, type Table } from './table.ts';
 
 export interface CountedRow {
   /** The key as the file has it, before `--prefix` and `--paths` are applied. */
@@ -14,9 +14,15 @@ export interface CountedRow {
   readonly line: number;
 }
 
-/** Matches the keys that label a row as a total. docs/moving.md lists these labels. */
-const TOTAL_LABEL =
-  /^(?:(?:(?:grand |sub)?totals?|итого|всего)(?: .*)?|totale|totaal|sum|summe|insgesamt|gesamt(?:summe|ergebnis)?|[合总總総][计計]|[합총]계):?$/i;
+/** The labels of a row of totals, which docs/moving.md lists. In a key, more words may follow a label of the first kind. */
+const OPEN_LABELS = '(?:grand |sub)?totals?|итого|всего';
+const OTHER_LABELS = 'totale|totaal|sum|summe|insgesamt|gesamt(?:summe|ergebnis)?|[合总總総][计計]|[합총]계';
+
+/** Matches the keys that label a row as a total. */
+const TOTAL_LABEL = new RegExp(`^(?:(?:${OPEN_LABELS})(?: .*)?|${OTHER_LABELS}):?$`, 'i');
+
+/** Matches a cell that consists of a label alone, so that a title such as "Total eclipse" does not match. */
+const LABEL_CELL = new RegExp(`^(?:${OPEN_LABELS}|${OTHER_LABELS}):?$`, 'i');
 
 /** Matches the labels that spreadsheets give to the subtotal of one key, such as "/tea Total". */
 const SUBTOTAL_LABEL = / (?:(?:sub)?total|ergebnis|summe|итог|集計|汇总)$/i;
@@ -90,6 +96,33 @@ export class TotalRows {
         ...this.#labeled.map(({ name, count, line }) => `  line ${line}: ${shown(name)}, ${count}`),
       ],
     );
+  }
+}
+
+/**
+ * Finds subtotals that repeat the key of the rows which they sum up, such as `/tea,Total,789` after a row for each month.
+ * Import sums the rows of a key, so such a row would double a real counter.
+ */
+export class Subtotals {
+  /** For each key that has labeled rows, the first of them and the sum of their counts. */
+  readonly #byKey = new Map<string, { readonly first: CountedRow; readonly sum: number }>();
+
+  /** `keyColumn` is the index of the row's key in `cells`. */
+  add(key: string, row: CountedRow, cells: readonly Cell[], keyColumn: number): void {
+    if (!cells.some((cell, index) => index !== keyColumn && LABEL_CELL.test(String(cell)))) return;
+    const { first = row, sum = 0 } = this.#byKey.get(key) ?? {};
+    this.#byKey.set(key, { first, sum: sum + row.count });
+  }
+
+  /** Throws a BadFile if a key has counts both in rows with a label and in rows without one. */
+  check(counts: ReadonlyMap<string, number>): void {
+    for (const [key, { first, sum }] of this.#byKey) {
+      if (sum === 0 || sum === counts.get(key)) continue;
+      throw new BadFile(
+        `this row of ${shown(first.name)} is labeled as a total of that key's other rows, so the key would count twice: remove all such rows. If they are not totals, add --force`,
+        first.line,
+      );
+    }
   }
 }
 

@@ -439,3 +439,26 @@ describe('an export', () => {
     expect(await exported([counterOf('thé', 1)], 'csv')).toBe('\ufeffkey,value\nthé,1\n');
   });
 });
+
+describe('subtotals that repeat their key', () => {
+  const report = (label: string): string =>
+    `path,month,views\n/tea,2026-10,412\n/tea,2026-11,377\n/tea,${label},789\n/fog,2026-10,158\n`;
+
+  test.each(['Total', 'subtotal', 'Summe'])(
+    'are refused if a cell says %s, unless the import is forced',
+    (label) => {
+      expect(read(report(label))).toMatch(/^4: this row of "\/tea" is labeled as a total/);
+      expect(read(report(label), { force: true })).toEqual({ '/tea': 1578, '/fog': 158 });
+    },
+  );
+
+  test('get a warning of their own if the cell is empty', () => {
+    expect(countsOf(report('')).remarks.join()).toContain('If such rows are subtotals');
+    expect(countsOf(report('2026-12')).remarks.join()).not.toContain('subtotals');
+  });
+
+  test('are not confused with a title that is or begins with a label', () => {
+    const file = 'path,title,views\n/a,Sum,4\n/a,Sum,5\n/b,Total eclipse,7\n/b,Eclipse,1\n';
+    expect(read(file)).toEqual({ '/a': 9, '/b': 8 });
+  });
+});
