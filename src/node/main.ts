@@ -29,6 +29,8 @@ Try it:
 
 /** How long a stopping node waits for the process that reads its stdout to take the remaining output. */
 const FLUSH_TIMEOUT_MS = 500;
+/** How long the node keeps working after a signal, so that requests which the store is about to answer still succeed. */
+const SIGNAL_GRACE_MS = 20;
 
 function main(args: string[]): void {
   // A node is useless once nobody reads its replies, but it can do without a reader for its warnings.
@@ -60,8 +62,9 @@ function main(args: string[]): void {
     systemClock.after(FLUSH_TIMEOUT_MS, () => process.exit(0));
   }
 
-  process.on('SIGTERM', () => void stop());
-  process.on('SIGINT', () => void stop());
+  const stopSoon = (): void => void systemClock.after(SIGNAL_GRACE_MS, () => void stop());
+  process.on('SIGTERM', stopSoon);
+  process.on('SIGINT', stopSoon);
   void runMessageLoop(node, process.stdin, output, warnings.checkLine).then(() => {
     warnings.inputEnded(node.isUnanswered ? options.storeName : undefined);
     return stop();

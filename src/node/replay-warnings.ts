@@ -79,7 +79,7 @@ export class ReplayWarnings {
     if (silentStore !== undefined && silentStore !== 'memory') {
       this.#warn(
         `stdin ended and ${silentStore} never answered; to replay a file, add --store memory, ` +
-          'or use g-counter-workbench replay FILE',
+          "or use g-counter-workbench replay FILE if the file contains the store's replies",
       );
     }
   }
@@ -101,7 +101,7 @@ function whyNotAMessage(line: string): string {
   } catch (error) {
     if (text.indexOf('{') > 0) return 'there is text before the first {, such as a log prefix; remove it';
     if (bracketBalance(text) > 0) {
-      return 'invalid JSON: a bracket is still open at the end of the line; each message must be on one line (jq -c . does that)';
+      return 'invalid JSON: a bracket is still open; add the missing }, or if the message continues below, note that each message must be on one line (jq -c . does that)';
     }
     return `invalid JSON: ${printable(asError(error).message)}`;
   }
