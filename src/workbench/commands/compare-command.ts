@@ -25,7 +25,7 @@ export const compareHelp = `Usage: g-counter-workbench compare A B [options]
 
 Tests two programs, one after the other, with the same seed, and shows their
 results side by side. To pass arguments to a program, quote them together with
-it: './my-node --verbose'.
+it: './my-node 100ms'.
 
 ${flagsHelp({ ...maelstromFlags, ...compareFlags })}
 

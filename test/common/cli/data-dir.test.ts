@@ -87,14 +87,14 @@ describe('a setting that came with its quotes', () => {
 
   test.each(settings)('is refused at the first start: %j', (setting) => {
     expect(() => warningsOf({ ...setting, DATA_DIR: 'd' })).toThrow(
-      `${Object.keys(setting)[0]} has quotes around it, which would be part of the value: leave that out`,
+      `${Object.keys(setting)[0]} has quotes around it, which would become part of the value: set the variable to the bare value`,
     );
   });
 
   test.each(settings)('is used, with a warning, where somebody has counted with it: %j', (setting) => {
     counted('d');
     expect(warningsOf({ ...setting, DATA_DIR: join(here, 'd') })).toEqual([
-      `${Object.keys(setting)[0]} has quotes around it, which is part of the value: before you leave that out, see who else uses it`,
+      `${Object.keys(setting)[0]} has quotes around it, which is treated as part of the value: before you correct it, check whether clients, peers or stored counters depend on the current value`,
     ]);
   });
 
@@ -141,7 +141,7 @@ describe('white space around a variable, which nobody sees', () => {
     'is refused at the first start: %j',
     (setting) => {
       expect(() => warningsOf({ DATA_DIR: 'd', ...setting })).toThrow(
-        `${Object.keys(setting)[0]} has white space around it, which would be part of the value: leave that out`,
+        `${Object.keys(setting)[0]} has white space around it, which would become part of the value: set the variable to the bare value`,
       );
     },
   );
@@ -150,7 +150,7 @@ describe('white space around a variable, which nobody sees', () => {
     counted('d');
     expect(warningsOf({ ...setting, DATA_DIR: join(here, 'd') })).toEqual([
       expect.stringContaining(
-        `${Object.keys(setting)[0]} has white space around it, which is part of the value`,
+        `${Object.keys(setting)[0]} has white space around it, which is treated as part of the value`,
       ),
     ]);
   });
