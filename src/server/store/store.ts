@@ -119,7 +119,11 @@ export interface Idempotency {
   readonly id: string;
   /** A hash of the request's content. A retry has the same fingerprint. */
   readonly fingerprint: string;
-  /** Set if the first attempt can have come with another token. Without it, only the record with `id` is looked up. */
+  /**
+   * The restricted tokens that the server accepts. A client may change its token before it retries. So if this is set
+   * and no request is remembered under `id`, the store also looks for the same request from the main token or a removed
+   * token.
+   */
   readonly validOwners?: ValidOwners;
 }
 

@@ -193,8 +193,8 @@ export class Visitors {
 }
 
 /**
- * A max-heap of counters, ordered by their number of visitors. At the limit, each new visitor evicts a visitor of the
- * largest counter, so finding that counter must be fast.
+ * A max-heap of counters, ordered by their number of visitors. At the limit, each new visitor evicts a visitor of a
+ * view counter or, if there is none, of the largest counter. So finding the largest counter must be fast.
  */
 class SizeHeap {
   readonly #heap: VisitorsOfCounter[] = [];

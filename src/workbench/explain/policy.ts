@@ -206,7 +206,8 @@ function wasSlow(found: Counterexample, shortestTimerMs = Infinity): boolean {
   const hasAsked = sentBy(events, node, invoked.index, completed.index).some(
     ({ delivery }) => !isClient(delivery.message.dest),
   );
-  // A node that showed no timer may still have one that lockstep cannot see.
+  // If the answer took longer than `limitMs`, one of the node's own timeouts may have fired. Lockstep cannot see every
+  // timer, so the limit is `PROMPT_MS` if it saw none.
   const limitMs = shortestTimerMs === Infinity ? PROMPT_MS : Math.max(PROMPT_MS, shortestTimerMs / 2);
   return hasAsked && completed.timeMs - invoked.timeMs > limitMs;
 }

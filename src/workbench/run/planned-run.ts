@@ -182,8 +182,8 @@ class PlannedRun {
       clock,
       startHost: hosting.startHost,
       lateRepliesSilence: true,
-      // In real time, keep the client that sent `init` for longer. On a busy machine, even an immediate second reply to
-      // `init` can arrive late, and that must not silence the node.
+      // If a node replies to `init` a second time after that client has left, all its further output is ignored. On a
+      // busy machine even an immediate second reply can arrive late, so in real time the client stays longer.
       maxStayMs: hosting.realClock && WAIT_MS,
       onProtocolProblem: ({ node, kind, text, silenced }) => {
         // Silencing a node stops the run, except for a late reply in a long run. A long partition causes late replies,

@@ -90,8 +90,9 @@ export function valueReader(
 ): (body: Body) => readonly number[] {
   const sample = messages.slice(0, SAMPLE);
   const rejected = new Set<string>();
-  // The numbers in a rejected field were counted as received values, which may have made other fields look plausible.
-  // Repeat the test until no more fields are rejected.
+  // Reject the message fields that do not hold broadcast values. Until a field is rejected, its numbers count as values
+  // that the receiver knows, which can make another field seem to hold broadcast values. So repeat until no more are
+  // rejected.
   for (let before = -1; rejected.size > before;) {
     before = rejected.size;
     for (const field of implausibleFields(sample, adds, rejected)) rejected.add(field);
