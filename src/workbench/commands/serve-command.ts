@@ -40,7 +40,9 @@ export async function serveCommand(args: string[], stop: AbortSignal): Promise<n
   if (values['help']) return printHelp(serveHelp);
   const { port, store, hostNames } = new Settings(values).valuesOf(serveFlags);
   if (!statSync(store, { throwIfNoEntry: false })?.isDirectory()) {
-    throw new UsageError(`--store ${store} is not a directory; the first run creates it`);
+    throw new UsageError(
+      `--store ${store} is not a directory; test and simulate record their runs in ./store, in the directory where they are started`,
+    );
   }
   let server: RunServer;
   try {

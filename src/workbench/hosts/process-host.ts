@@ -255,7 +255,9 @@ function mistakeIn(bin: string, wasRefused: boolean): string {
     return '';
   }
   if (COMPILED.test(bytes.toString('latin1', 0, 4)))
-    return wasRefused || isForeignOnLinux(bytes) ? ', because it is built for another processor' : '';
+    return wasRefused || isForeignOnLinux(bytes)
+      ? ', because it is built for another processor or operating system'
+      : '';
   const start = String(bytes);
   if (/^#!.*\r\n/.test(start)) return ', because it has Windows line endings: save it with LF line endings';
   if (start.startsWith('#!')) return '';

@@ -167,7 +167,9 @@ export function decodeEntry(value: string): Entry {
     if (typeof each !== 'number')
       requests.push(Array.isArray(each) ? incrementsFrom(each) : OtherRequest(each));
     else if (last === undefined || requests.length + integer(each) > MAX_REQUESTS) {
-      throw new DecodeError('the entry has an invalid repeat count');
+      throw new DecodeError(
+        `this log entry repeats a request that it does not contain, or expands to more than ${MAX_REQUESTS} requests`,
+      );
     } else for (let times = 0; times < each; times++) requests.push(last);
   }
   return {

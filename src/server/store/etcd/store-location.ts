@@ -247,7 +247,8 @@ export class StoreLocation {
     try {
       if (head !== undefined) {
         const [piece] = await read([{ range: keys.piece(headFrom(head).id, 0) }]);
-        if (piece === undefined) throw new DecodeError('a piece of its snapshot is missing');
+        if (piece === undefined)
+          throw new DecodeError('the snapshot of the counters in that cluster lacks its first piece');
         state.load(piece.value);
       } else if (entry !== undefined) {
         state.apply(decodeEntry(entry.value), 0, entry.modRevision, entry.value.length);
