@@ -1,14 +1,16 @@
 /** The steps of the manual for an upgrade, from each earlier release that has clusters, while clients count. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../support/etcd/etcd-cluster.ts';
 import { eventually } from '../support/eventually.ts';
 import { Load } from '../support/http/load.ts';
+import { temporaryDirectory } from '../support/process/program.ts';
 import { hasReleases, launcherOf, releasesSuffix } from '../support/process/releases.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { freePort } from '../support/process/servers.ts';
 
 const MORE = 200;
 
-test.runIf(hasReleases).each(['7c94479', '0d50b57', 'd001218'] as const)(
+test.runIf(hasReleases).each(['7c94479', '0d50b57', 'd001218', '4d7a9ba5'] as const)(
   `a cluster of %s is upgraded one server after the other, and keeps each increment exactly once${releasesSuffix}`,
   async (release) => {
     const ports = [await freePort(), await freePort(), await freePort()];
@@ -32,3 +34,36 @@ test.runIf(hasReleases).each(['7c94479', '0d50b57', 'd001218'] as const)(
     await eventually(() => Promise.all(servers.map((server) => load.check(server))));
   },
 );
+
+describe.skipIf(!hasReleases)(`data that 0.3.0 wrote while it was killed under load${releasesSuffix}`, () => {
+  /** Kills the release three times while clients count, and lets today's server answer their retries. */
+  async function upgradeAfterKills(
+    store: readonly string[],
+  ): Promise<{ values: number[]; acknowledged: number[] }> {
+    const keys = ['a', 'b', 'c', 'd'];
+    const target = { port: await freePort() };
+    const settings = { isBare: true, args: ['--port', String(target.port), ...store] };
+    const load = new Load({ clients: 16, keys, targets: () => [target] });
+    for (let kills = 0; kills < 3; kills++) {
+      const earlier = await startServer({ ...settings, launcher: launcherOf('4d7a9ba5') });
+      await load.more(MORE);
+      await earlier.kill('SIGKILL');
+    }
+    const server = await startServer(settings);
+    await load.more(MORE);
+    await load.end();
+    const values = await Promise.all(keys.map(async (key) => (await server.read(key)).value));
+    return { values, acknowledged: keys.map(load.acknowledged) };
+  }
+
+  test('opens whole on a disk', async () => {
+    const { values, acknowledged } = await upgradeAfterKills(['--data-dir', temporaryDirectory()]);
+    expect(values).toEqual(acknowledged);
+  });
+
+  test.skipIf(!hasEtcd)(`opens whole on etcd${etcdSuffix}`, async () => {
+    const { endpoint } = await EtcdCluster.start(1);
+    const { values, acknowledged } = await upgradeAfterKills(['--store', `etcd://${endpoint}/killed`]);
+    expect(values).toEqual(acknowledged);
+  });
+});

@@ -12,6 +12,7 @@ import {
   type EtcdRelease,
   hasReleases,
   launcherOf,
+  type Oracle,
   releasesSuffix,
 } from '../../support/process/releases.ts';
 import { ServerProcess } from '../../support/process/server-process.ts';
@@ -26,7 +27,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
   const storeOf = (prefix: string): string[] => ['--store', `etcd://${etcd.endpoint}/${prefix}`];
 
   /** A server of a release, or of this version, that may not serve yet. */
-  const start = (prefix: string, release?: EtcdRelease | 'a7cf8b44', port = 0): ServerProcess =>
+  const start = (prefix: string, release?: EtcdRelease | Oracle, port = 0): ServerProcess =>
     new ServerProcess({
       isBare: true,
       args: ['--port', String(port), ...storeOf(prefix)],
@@ -63,28 +64,36 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
     },
   );
 
-  test('from a7cf8b44 and back, one server at a time under load, counts what was acknowledged', async () => {
-    const ports = [await freePort(), await freePort(), await freePort()];
-    const servers = await Promise.all(ports.map((port) => start('rolling', 'a7cf8b44', port).serving()));
-    const load = new Load({ clients: 16, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
-    const increments = Array.from({ length: 230 }, (_, n) => ({ key: `${n}`.padEnd(245, 'x') }));
-    const filling = { method: 'POST', path: '/counters/incr', body: JSON.stringify({ increments }) } as const;
-    for (const release of [undefined, 'a7cf8b44'] as const) {
-      // Enough for a snapshot, which the servers of the other version start from.
-      for (let batch = 0; batch < 160; batch++) await ask({ port: ports[0] ?? 0 }, filling, 60_000);
-      for (const [index, port] of ports.entries()) {
-        await servers[index]?.kill(index === 1 ? 'SIGKILL' : 'SIGTERM');
-        servers[index] = await start('rolling', release, port).serving();
-        await load.more(50);
+  test.each(['a7cf8b44', '4d7a9ba5'] as const)(
+    'from %s and back, one server at a time under load, counts what was acknowledged',
+    async (earlier) => {
+      const prefix = `rolling-${earlier}`;
+      const ports = [await freePort(), await freePort(), await freePort()];
+      const servers = await Promise.all(ports.map((port) => start(prefix, earlier, port).serving()));
+      const load = new Load({ clients: 16, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
+      const increments = Array.from({ length: 230 }, (_, n) => ({ key: `${n}`.padEnd(245, 'x') }));
+      const filling = {
+        method: 'POST',
+        path: '/counters/incr',
+        body: JSON.stringify({ increments }),
+      } as const;
+      for (const release of [undefined, earlier]) {
+        // Enough for a snapshot, which the servers of the other version start from.
+        for (let batch = 0; batch < 160; batch++) await ask({ port: ports[0] ?? 0 }, filling, 60_000);
+        for (const [index, port] of ports.entries()) {
+          await servers[index]?.kill(index === 1 ? 'SIGKILL' : 'SIGTERM');
+          servers[index] = await start(prefix, release, port).serving();
+          await load.more(50);
+        }
       }
-    }
-    await load.end();
-    for (const server of servers) {
-      for (const key of KEYS) expect((await server.read(key)).value).toBe(load.acknowledged(key));
-      expect(server.stderr).not.toContain('different results');
-    }
-    await stop(...servers);
-  });
+      await load.end();
+      for (const server of servers) {
+        for (const key of KEYS) expect((await server.read(key)).value).toBe(load.acknowledged(key));
+        expect(server.stderr).not.toContain('different results');
+      }
+      await stop(...servers);
+    },
+  );
 
   // Each step starts a server, or stops the one that runs. `o` is old, `n` and `m` are new.
   test.each(['onom', 'nooo', 'oono', 'nnoomo', 'nomoo', 'onnnoo'])(
