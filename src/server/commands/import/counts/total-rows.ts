@@ -114,10 +114,11 @@ export class Subtotals {
     this.#byKey.set(key, { first, sum: sum + row.count });
   }
 
-  /** Throws a BadFile if a key has counts both in rows with a label and in rows without one. */
+  /** Throws a BadFile if a key has rows both with and without a label, and the labeled rows are at least half of its sum. */
   check(counts: ReadonlyMap<string, number>): void {
     for (const [key, { first, sum }] of this.#byKey) {
-      if (sum === 0 || sum === counts.get(key)) continue;
+      const unlabeled = (counts.get(key) ?? sum) - sum;
+      if (unlabeled === 0 || sum < unlabeled) continue;
       throw new BadFile(
         `this row of ${shown(first.name)} is labeled as a total of that key's other rows, so the key would count twice: remove all such rows. If they are not totals, add --force`,
         first.line,

@@ -458,7 +458,8 @@ describe('subtotals that repeat their key', () => {
   });
 
   test('are not confused with a title that is or begins with a label', () => {
-    const file = 'path,title,views\n/a,Sum,4\n/a,Sum,5\n/b,Total eclipse,7\n/b,Eclipse,1\n';
-    expect(read(file)).toEqual({ '/a': 9, '/b': 8 });
+    const file =
+      'path,title,views\n/a,Sum,4\n/a,Sum,5\n/b,Total eclipse,7\n/b,Eclipse,1\n/c,tea,412\n/c,sum,3\n';
+    expect(read(file)).toEqual({ '/a': 9, '/b': 8, '/c': 415 });
   });
 });
