@@ -201,7 +201,7 @@ export async function inLockstep(
     cluster: challenge,
     storeModel,
     settleMs: settles ? settleMs : undefined,
-    timeoutMs: isFaultFree(plan) ? FIRST_TIMEOUT_MS : undefined,
+    timeoutMs: isFaultFree(plan) && !context.answersSlowly ? FIRST_TIMEOUT_MS : undefined,
     answerToRecheck: (soFar): Operation | undefined => {
       const found = counterexampleIn(soFar, challenge, level);
       if (found === undefined || !policy.canRecheckInPlace(found, context.shrinksFor === 'example'))

@@ -27,6 +27,8 @@ export interface Context extends Hosts {
   readonly settleMs?: number;
   /** Whether the nodes kept sending each other messages forever in an earlier plan. */
   readonly wasEndless?: boolean;
+  /** Whether an earlier plan passed only when its clients waited longer than they do in a first run. */
+  readonly answersSlowly?: boolean;
   /**
    * Set while a counterexample is being shrunk. With `example`, the attempt cannot change the verdict, so it needs less
    * proof. With `verdict`, a smaller plan that fails would turn a warning into a failure.

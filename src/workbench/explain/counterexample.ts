@@ -161,10 +161,11 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
   const warnings: Counterexample[] = [];
   if (hasBrokenProtocol(trace))
     warnings.push({ ...base, level: 'protocol', problem: 'a node broke the protocol' });
+  // A small plan only passes if its timeout did not happen again in a later run, so there is nothing to warn about.
+  const isUnderLoad = isLong(trace.plan) && isFaultFree(trace.plan);
   const operation = trace.operations.find(
     ({ final, failure }) =>
-      failure &&
-      (final || failure.kind === 'malformed' || (failure.kind === 'timeout' && isFaultFree(trace.plan))),
+      failure && (final || failure.kind === 'malformed' || (failure.kind === 'timeout' && isUnderLoad)),
   );
   if (operation !== undefined) {
     const problem =

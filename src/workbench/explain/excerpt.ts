@@ -75,11 +75,8 @@ function excerptOf(found: Counterexample, focus: Focus): Line[] {
     { ...focus, operations: [...copies.values()] },
   );
   const requests = counted(trace.operations.length, 'request');
-  const times = kind === 'violation' ? [...challenge.check(trace, level)].length : 1;
-  return [
-    ...story,
-    sentence(
-      `(this happened ${times === 1 ? 'once' : `${times} times`} in ${requests}; the others are not shown)`,
-    ),
-  ];
+  // Only violations can be counted. Any other problem ends the run, or lasts from then on.
+  const times = kind === 'violation' ? [...challenge.check(trace, level)].length : undefined;
+  const howOften = times === undefined ? 'in a run of' : `${times === 1 ? 'once' : `${times} times`} in`;
+  return [...story, sentence(`(this happened ${howOften} ${requests}; the others are not shown)`)];
 }

@@ -7,7 +7,7 @@
  */
 import { type Challenge, type Level, LEVELS } from '../challenges/challenge.ts';
 import { Interrupted } from '../hosts/host.ts';
-import { isLong, type Plan } from '../run/plan.ts';
+import { isFaultFree, isLong, type Plan } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import { counted } from '../run/words.ts';
 import { type Attempt, attempt } from './attempt.ts';
@@ -231,6 +231,7 @@ class Search {
   #settleMs: number | undefined;
   /** Whether the nodes kept sending each other messages forever in some run. */
   #wasEndless = false;
+  #answersSlowly = false;
   #leftOut = 0;
   /** Aborting this cancels the remaining plans, which then count as inconclusive. */
   readonly #givenUp = new AbortController();
@@ -342,7 +343,12 @@ class Search {
   }
 
   #currentContext(): Context {
-    return { ...this.#context, wasEndless: this.#wasEndless, settleMs: this.#settleMs ?? SETTLE_MS };
+    return {
+      ...this.#context,
+      wasEndless: this.#wasEndless,
+      answersSlowly: this.#answersSlowly,
+      settleMs: this.#settleMs ?? SETTLE_MS,
+    };
   }
 
   async #try(trial: Trial, queue: Queue): Promise<void> {
@@ -366,6 +372,7 @@ class Search {
           (await attempt(trial, { ...this.#currentContext(), stop, onWait, onSuspected }));
         trial.result = result;
         this.#wasEndless ||= result.trace.isEndless;
+        this.#answersSlowly ||= neededFullTimeout(result);
         if (result.kind !== 'failed' && trial.level !== 'strict')
           this.#settleMs = Math.max(this.#settleMs ?? 0, result.settleMs);
         const inconclusive = this.#trials.filter((each) => each.result?.kind === 'inconclusive');
@@ -409,6 +416,13 @@ function distinct(all: readonly Diagnosed[]): Diagnosed[] {
       : anomalyOf(other) === anomalyOf(found);
   return all.filter((found, at) => !all.slice(0, at).some((other) => repeats(found, other)));
 }
+
+/** Whether a small plan without faults timed out in its first run, but not when its clients waited Maelstrom's 5 s. */
+const neededFullTimeout = ({ kind, trace: { plan, operations } }: Attempt): boolean =>
+  kind !== 'failed' &&
+  !isLong(plan) &&
+  isFaultFree(plan) &&
+  operations.some(({ failure }) => failure?.kind === 'timeout');
 
 function problemIn({ result }: Trial): Counterexample[] {
   const found = result?.kind === 'failed' ? result.counterexample : result?.warning;

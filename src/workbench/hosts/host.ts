@@ -32,6 +32,8 @@ export interface Host {
    * Only processes in real time have this method, because virtual time stands still while a process waits.
    */
   spawnedMs?(): number;
+  /** Returns how much longer than alone the process may need to start, because the other nodes of its run start too. */
+  waitForOthersMs?(): number;
 }
 
 /** Output that a node has written without a terminating newline. */

@@ -56,9 +56,9 @@ export function programHosts(
   };
   // WORKBENCH_NO_PROC=1 makes Linux behave like a system without /proc, such as macOS.
   const isVisible = canSeeThreads && environment['WORKBENCH_NO_PROC'] !== '1';
-  const queue = new StartQueue(Math.max(2, availableParallelism()), systemClock);
+  const queue = new StartQueue(Math.max(2, availableParallelism()));
   const inRealTime: HostsOn = (_, { priority } = {}) =>
-    new FreeRun(queue.forRun(start({}), priority), isVisible);
+    new FreeRun(queue.forRun(start({}), priority), isVisible, () => startMs);
   // With a single thread, Go runs its goroutines in the same order each time.
   const inLockstep: HostsOn = (clock, { onWait, budgetMs, priority } = {}) =>
     new Lockstep(clock, queue.forRun(start({ GOMAXPROCS: '1' }), priority), onWait, budgetMs);
@@ -78,8 +78,12 @@ class FreeRun implements Hosting {
   readonly #threads = new Map<string, Threads>();
   readonly #isVisible: boolean;
 
-  constructor(startProcess: StartQueued, isVisible: boolean) {
+  /** `startMs` returns the shortest time that the program has needed to start, or Infinity if it never has. */
+  constructor(startProcess: StartQueued, isVisible: boolean, startMs: () => number) {
     this.#isVisible = isVisible;
+    // The nodes start together, and in the worst case they share one core. A node is not to blame for that wait.
+    const waitForOthersMs = (): number =>
+      startMs() === Infinity ? 0 : startMs() * Math.max(0, this.#threads.size - 1);
     this.startHost = (nodeId, events) => {
       // Messages from other servers are held back until the node has written something. Otherwise a node that starts
       // late would read them together with init, and its threads could handle them before init.
@@ -102,6 +106,7 @@ class FreeRun implements Hosting {
       return {
         ...host,
         spawnedMs: () => spawnedMs,
+        waitForOthersMs,
         deliver: (message) =>
           isClient(message.src) ? host.deliver(message) : started.pass(() => host.deliver(message)),
         kill: () => {

@@ -2,19 +2,16 @@
  * Limits how many processes of the program under test are starting at the same time.
  *
  * A JVM needs about a second of CPU time before it reads its input, and `explain` has many runs in progress at once. If
- * all their nodes started together, none would answer `init` within 10 s, and a correct program would fail. So each
- * process waits here for a slot, and holds that slot until it writes its first message or ends.
+ * all their nodes started together, none would answer `init` within 10 s, and a correct program would fail. So a run
+ * waits here until fewer processes than the limit are starting. A process counts as starting until it writes its first
+ * message or ends.
+ *
+ * The nodes of one run then start together, as they do under Maelstrom, even if that exceeds the limit. Otherwise the
+ * first nodes would wait seconds for the last, and a timer that expects `topology` soon after `init` would fire too early.
  */
-import type { Clock, Timer } from '../../common/runtime/clock.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import type { HostEvents } from './host.ts';
 import type { ProcessHost, StartProcess } from './process-host.ts';
-
-/**
- * A node may stay silent until it hears from another node of its run, which may still be in the queue. So if a process
- * holds its slot for this long, the remaining nodes of its run are started without a slot being free.
- */
-export const MAX_SILENT_MS = 4000;
 
 /** A process that may still be waiting for its slot. Messages that are delivered in the meantime are buffered. */
 export interface QueuedProcess extends ProcessHost {
@@ -28,25 +25,23 @@ export type StartQueued = (nodeId: string, events: HostEvents) => QueuedProcess;
 
 interface Entry {
   /** Shared by all processes of one run. */
-  readonly run: { priority: number };
+  readonly run: { readonly priority: number; hasBegun: boolean };
   readonly spawn: () => void;
 }
 
 export class StartQueue {
   readonly #limit: number;
-  readonly #clock: Clock;
   #waiting: Entry[] = [];
-  /** The processes that hold a slot, each with its timer for `MAX_SILENT_MS`. */
-  readonly #starting = new Map<Entry, Timer>();
+  /** The processes that hold a slot. */
+  readonly #starting = new Set<Entry>();
 
-  constructor(limit: number, clock: Clock) {
+  constructor(limit: number) {
     this.#limit = limit;
-    this.#clock = clock;
   }
 
-  /** Returns the function that starts the nodes of one run. Runs with a higher `priority` get their slots first. */
+  /** Returns the function that starts the nodes of one run. Runs with a higher `priority` begin first. */
   forRun(startProcess: StartProcess, priority = 0): StartQueued {
-    const run = { priority };
+    const run = { priority, hasBegun: false };
     return (nodeId, events) => {
       let host: ProcessHost | undefined;
       const spawned = new Gate();
@@ -88,34 +83,24 @@ export class StartQueue {
   }
 
   #remove(entry: Entry): void {
-    const timer = this.#starting.get(entry);
-    if (timer === undefined) {
-      this.#waiting = this.#waiting.filter((other) => other !== entry);
-      return;
-    }
-    timer.cancel();
-    this.#starting.delete(entry);
-    this.#fillSlots();
+    if (this.#starting.delete(entry)) this.#fillSlots();
+    else this.#waiting = this.#waiting.filter((other) => other !== entry);
   }
 
   #fillSlots(): void {
-    while (this.#starting.size < this.#limit) {
-      const highest = Math.max(...this.#waiting.map(({ run }) => run.priority));
-      const next = this.#waiting.find(({ run }) => run.priority === highest);
-      if (next === undefined) return;
-      this.#spawn(next);
+    for (let next = this.#next(); next !== undefined; next = this.#next()) {
+      this.#waiting.splice(this.#waiting.indexOf(next), 1);
+      next.run.hasBegun = true;
+      this.#starting.add(next);
+      next.spawn();
     }
   }
 
-  #spawn(entry: Entry): void {
-    const { run } = entry;
-    // The first node's timers are running from now on, so no other run may get ahead of the rest of its cluster.
-    run.priority = Infinity;
-    this.#waiting = this.#waiting.filter((other) => other !== entry);
-    entry.spawn();
-    const timer = this.#clock.after(MAX_SILENT_MS, () => {
-      for (const other of this.#waiting.filter((each) => each.run === run)) this.#spawn(other);
-    });
-    this.#starting.set(entry, timer);
+  /** Returns the next process that may be spawned now, or undefined if there is none. */
+  #next(): Entry | undefined {
+    const sibling = this.#waiting.find(({ run }) => run.hasBegun);
+    if (sibling !== undefined || this.#starting.size >= this.#limit) return sibling;
+    const highest = Math.max(...this.#waiting.map(({ run }) => run.priority));
+    return this.#waiting.find(({ run }) => run.priority === highest);
   }
 }

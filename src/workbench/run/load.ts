@@ -56,11 +56,12 @@ export class Load {
    */
   apply(isOver: () => boolean, haveSent: () => boolean): Promise<boolean> {
     return this.#step.f === 'load'
-      ? this.#atRate(this.#step.ms, isOver)
+      ? this.atRate(this.#step.ms, isOver)
       : this.#atOnce(this.#step, isOver, haveSent);
   }
 
-  async #atRate(ms: number, isOver: () => boolean): Promise<boolean> {
+  /** Sends requests at the course's rate for `ms`, and waits for their outcomes. Resolves with false if `isOver` ended it. */
+  async atRate(ms: number, isOver: () => boolean): Promise<boolean> {
     const { clock } = this.#ports;
     const endMs = clock.nowMs() + ms;
     for (let dueMs = clock.nowMs(); clock.nowMs() < endMs;) {

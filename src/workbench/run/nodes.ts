@@ -309,7 +309,7 @@ export class Nodes implements NodeControl {
       // during which a fault is active does not count either.
       const check = (): void => {
         const fromMs = Math.max(sentMs, host.spawnedMs?.() ?? sentMs, lastFaultMs?.() ?? sentMs);
-        const leftMs = fromMs + INIT_TIMEOUT_MS - clock.nowMs();
+        const leftMs = fromMs + INIT_TIMEOUT_MS + (host.waitForOthersMs?.() ?? 0) - clock.nowMs();
         if (leftMs <= 0) fail(`did not answer init within ${INIT_TIMEOUT_MS / 1000} s`);
         else timer = clock.after(Math.min(leftMs, INIT_TIMEOUT_MS), check);
       };

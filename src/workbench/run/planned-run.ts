@@ -62,6 +62,8 @@ const MAX_PARTS = 20;
  * correct.
  */
 const LATER_READS_MS = [2500, 5500, FULL_SETTLE_MS];
+/** How long a load without faults continues if one of its requests has timed out. */
+const AFTER_TIMEOUT_MS = 1000;
 /** The longest time for which the step `wait` waits for a message between nodes. */
 export const WAIT_MS = 1000;
 /**
@@ -366,6 +368,11 @@ class PlannedRun {
       return isWrong?.(this.#trace(undefined)) === true;
     };
     this.#isOver = !(await this.#load.apply(isOver, () => this.#network.counted.length > 0));
+    // A request times out after the load has ended, or near its end. Only later requests can show whether that was a
+    // single slow reply, or whether the node has stopped answering.
+    const hadTimeout = recorder.operations.some(({ failure }) => failure?.kind === 'timeout');
+    if (hadTimeout && !this.#isOver && step.f === 'load' && isFaultFree(this.#plan))
+      this.#isOver = !(await this.#load.atRate(AFTER_TIMEOUT_MS, isOver));
   }
 
   /**

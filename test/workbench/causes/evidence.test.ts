@@ -271,3 +271,22 @@ test('a crash under load also names the last message from another node, with its
     /The last one from another node was {"type":"backlog".*\(1031 characters\), from n1\.$/,
   );
 });
+
+test('a poll that is out of order because a rejected cas was ignored names that cas', async () => {
+  const ignoring: Node = (ports) => {
+    const entries: [number, unknown][] = [];
+    return async (body) => {
+      if (body['type'] === 'poll') return { type: 'poll_ok', msgs: { '1': entries } };
+      const last = Number((await ports.ask('lin-kv', { type: 'read', key: 'last' }))?.['value'] ?? 0);
+      const cas = { type: 'cas', key: 'last', from: last, to: last + 1, create_if_not_exists: true };
+      const offset = (await ports.ask('lin-kv', cas))?.['type'] === 'cas_ok' ? last + 1 : last;
+      entries.push([offset, body['msg']]);
+      return { type: 'send_ok', offset };
+    };
+  };
+  const { problem, cause } = await foundUnshrunk('5a', 'send k1 n0 + send k1 n0', ignoring);
+  expect([problem, cause?.id]).toEqual([
+    expect.stringContaining('offset 1 before offset 0'),
+    'swap-given-up',
+  ]);
+});

@@ -252,6 +252,28 @@ test('a program that only times out while other runs are in progress passes ever
   expect(passed.map(({ text }) => text)).toEqual(idle.passed.map(({ text }) => text));
 });
 
+test('a program whose replies take 1.6 s times out in only one plan, because later plans wait the full 5 s', async () => {
+  const slow: Node = (ports) => {
+    const handle = broadcast()(ports);
+    return async (body, src) => {
+      if (body['type'] === 'broadcast' && src.startsWith('c')) await pause(ports.clock, 1600);
+      return handle(body, src);
+    };
+  };
+  const { counterexamples, attempts } = await findCounterexamples(
+    { challenge: lighter('3b'), hostsOn: hosted(slow) },
+    { levels: ['required'], isSmallOnly: true },
+  );
+  const timedOut = [...attempts.values()].filter(({ trace }) =>
+    trace.operations.some(({ failure }) => failure),
+  );
+  expect([counterexamples.map(({ problem }) => problem), attempts.size > 1, timedOut.length]).toEqual([
+    [],
+    true,
+    1,
+  ]);
+});
+
 test.each([
   [8000, 'passed'],
   [11_000, 'failed'],
@@ -331,6 +353,20 @@ describe('in a long run', () => {
         delaying(broadcast(), 60_000, (count) => count >= 5),
       ),
     ).toEqual(['required']);
+  });
+
+  test('a node that stops answering one kind of request fails, although the load ends before the first timeout', async () => {
+    const hanging: Node = (ports) => {
+      const handle = broadcast()(ports);
+      let count = 0;
+      return async (body, src) => {
+        if (body['type'] === 'broadcast' && ++count > 5) await pause(ports.clock, 60_000);
+        return handle(body, src);
+      };
+    };
+    const context = { challenge: lighter('3a'), hostsOn: hosted(hanging) };
+    const { counterexamples } = await searchPlan(planOf('load 2000', '3a'), context);
+    expect(counterexamples).toMatchObject([{ level: 'required', kind: 'unanswered' }]);
   });
 
   /** Sends each peer heartbeats that say how many were lost. After a long gap, the peer crashes on its next write. */

@@ -5,6 +5,7 @@
  * there is a message at that offset.
  */
 import { isObject } from '../../../common/runtime/json.ts';
+import { whyRefusalIgnored } from '../../causes/missing.ts';
 import { listIn } from '../../facts/messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual, mapKey } from '../../run/services.ts';
@@ -153,7 +154,10 @@ function* pollsOutOfOrder(trace: Trace, logs: Logs): Iterable<Violation> {
         anomaly: 'int-nonmonotonic-poll',
         problem: `${operation.node} returned offset ${order} for key ${shown(key)}`,
         key,
-        why: () => asText() ?? (higher && lower && whyArrivalOrder(trace, operation, higher, lower)),
+        why: () =>
+          asText() ??
+          [lower ?? [], higher ?? []].flat().flatMap((send) => whyRefusalIgnored(trace, send) ?? [])[0] ??
+          (higher && lower && whyArrivalOrder(trace, operation, higher, lower)),
         whyFromReplies: () => asText() ?? (isRepeated ? undefined : unsortedPoll(operation, key)),
         isContradiction: true,
       };
