@@ -69,6 +69,9 @@ export function programHosts(
   };
 }
 
+/** The CPU time that a program is assumed to need for its start, until one of its processes has finished starting. */
+const ASSUMED_START_MS = 2000;
+
 /** Lets the processes of a run execute freely in real time, as they do under Maelstrom. */
 class FreeRun implements Hosting {
   readonly timeoutFiredEarly = true;
@@ -82,8 +85,9 @@ class FreeRun implements Hosting {
   constructor(startProcess: StartQueued, isVisible: boolean, startMs: () => number) {
     this.#isVisible = isVisible;
     // The nodes start together, and in the worst case they share one core. A node is not to blame for that wait.
-    const waitForOthersMs = (): number =>
-      startMs() === Infinity ? 0 : startMs() * Math.max(0, this.#threads.size - 1);
+    const eachMs = (): number =>
+      startMs() === Infinity ? ASSUMED_START_MS / availableParallelism() : startMs();
+    const waitForOthersMs = (): number => eachMs() * Math.max(0, this.#threads.size - 1);
     this.startHost = (nodeId, events) => {
       // Messages from other servers are held back until the node has written something. Otherwise a node that starts
       // late would read them together with init, and its threads could handle them before init.
