@@ -106,9 +106,13 @@ export class EtcdMember {
   async save(snapshot: string, access: readonly string[] = []): Promise<void> {
     const url = `${this.#gateway.tls === undefined ? 'http' : 'https'}://${this.endpoint}`;
     // This must not block, because the connections between members pass through proxies in this process.
-    await promisify(execFile)('etcdctl', ['--endpoints', url, ...access, 'snapshot', 'save', snapshot], {
-      env: ETCDCTL,
-    });
+    await promisify(execFile)(
+      'etcdctl',
+      ['--endpoints', url, '--dial-timeout=60s', ...access, 'snapshot', 'save', snapshot],
+      {
+        env: ETCDCTL,
+      },
+    );
   }
 
   /** Stops the member's process. The default signal, SIGKILL, simulates a crash. */
