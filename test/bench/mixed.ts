@@ -60,9 +60,14 @@ async function reconnect({ port }: ServerProcess): Promise<number> {
   let slowestMs = 0;
   // The load ends in time even at a release that would starve some clients for as long as it lasts.
   const isOver = (): boolean => unanswered === 0 || performance.now() > startMs + 2 * DURATION_MS;
-  const client = async (): Promise<void> => {
+  const connect = async (): Promise<Connection> => {
     const connection = await Connection.open(port);
     await connection.ask(increment);
+    return connection;
+  };
+  const client = async (): Promise<void> => {
+    // An earlier release can drop a connection in the burst. Its client then tries once more.
+    const connection = await connect().catch(connect);
     slowestMs = performance.now() - startMs;
     unanswered--;
     while (!isOver()) await connection.ask(increment);

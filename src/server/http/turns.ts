@@ -5,11 +5,11 @@
  * however many requests wait, and liveness checks and peers, which skip the queue, are answered at once. Costly requests such
  * as lists have a queue of their own, from which one request runs in each turn.
  *
- * New connections follow one rule: for each millisecond that requests have worked, the first request of one new connection
- * joins the queue, and no first request is held back for longer than `MAX_DELAY_MS`.
+ * New connections follow one rule: for each millisecond that the queue has worked, the first request of one new connection
+ * runs, and a first request that has waited for `MAX_DELAY_MS` joins the queue.
  *
  * The first half of the rule protects established connections. A new connection costs several times as much as a request, so
- * a few hundred clients without keep-alive would otherwise take most of the time. At least one first request joins in each
+ * a few hundred clients without keep-alive would otherwise take most of the time. At least one first request runs in each
  * turn, and an idle server has very short turns, so it delays nobody. The second half protects new connections. When
  * thousands of clients reconnect after a restart, the clients that are already served make the turns long with I/O that does
  * not count as work, and the rest would otherwise wait for many seconds.
@@ -19,8 +19,8 @@ import { ApiError } from '../store/api-error.ts';
 
 /** How long requests may work in one turn. */
 const SLICE_MS = 5;
-/** The longest that first requests are held back for the queue, and that the queue is paused for accepting connections. */
-const MAX_DELAY_MS = 400;
+/** The longest that a first request is kept out of the queue, and that the queue is paused for accepting connections. */
+const MAX_DELAY_MS = 500;
 
 /** The limit on the size of all writes that wait for a turn or for the store: 128 full batches, about a second of work. */
 const MAX_WAITING_BYTES = 8 * 2 ** 20;
@@ -34,12 +34,17 @@ const OVERLOADED = new ApiError(
 
 type Task = () => void;
 
+interface WaitingRequest {
+  readonly run: Task;
+  readonly arrivedMs: number;
+}
+
 export class Turns {
   readonly #clock: Clock;
   readonly #afterThisTurn: (task: Task) => void;
-  readonly #queue: Task[] = [];
+  readonly #queue: WaitingRequest[] = [];
   /** The first requests of new connections that have not joined the queue yet, oldest first. */
-  readonly #heldBack: { readonly task: Task; readonly untilMs: number }[] = [];
+  readonly #firstRequests: WaitingRequest[] = [];
   readonly #costly: Task[] = [];
   #waitingBytes = 0;
   /** How long requests have worked in this turn. */
@@ -57,18 +62,17 @@ export class Turns {
 
   /** Calls `work` when it is the request's turn, which can be at once. `isFirst` marks the first request of a connection. */
   run<T>(isFirst: boolean, work: () => T | Promise<T>): T | Promise<T> {
-    this.#planEnd();
     if (!isFirst && this.#queue.length === 0 && this.#spentMs < SLICE_MS) return this.#timed(work);
+    this.#planEnd();
     return new Promise((resolve, reject) => {
-      const task = (): void => {
+      const run = (): void => {
         try {
           resolve(this.#timed(work));
         } catch (error) {
           reject(error);
         }
       };
-      if (isFirst) this.#heldBack.push({ task, untilMs: this.#clock.nowMs() + MAX_DELAY_MS });
-      else this.#queue.push(task);
+      (isFirst ? this.#firstRequests : this.#queue).push({ run, arrivedMs: this.#clock.nowMs() });
     });
   }
 
@@ -99,7 +103,9 @@ export class Turns {
     this.#hasAccepted = true;
   }
 
+  /** Runs a request and adds its time to this turn. It also plans the end of the turn, at which waiting requests go on. */
   #timed<T>(work: () => T): T {
+    this.#planEnd();
     const startMs = this.#clock.nowMs();
     try {
       return work();
@@ -122,18 +128,18 @@ export class Turns {
     this.#afterThisTurn(this.#endTurn);
   }
 
-  /** Moves first requests to the queue: their share for this turn, and all that have been held back for long enough. */
-  #admitFirstRequests(nowMs: number): void {
-    const share = Math.max(1, this.#spentMs);
-    const end = this.#heldBack.findIndex(({ untilMs }, index) => index >= share && untilMs > nowMs);
-    for (const { task } of this.#heldBack.splice(0, end === -1 ? Infinity : end)) this.#queue.push(task);
-  }
-
-  #runSlice(): void {
+  /** Runs the oldest requests of a list for one slice, but not more than `most` of them. */
+  #runSlice(requests: WaitingRequest[], most = Infinity): void {
     this.#spentMs = 0;
     let count = 0;
-    while (count < this.#queue.length && this.#spentMs < SLICE_MS) this.#queue[count++]?.();
-    this.#queue.splice(0, count);
+    while (count < Math.min(most, requests.length) && this.#spentMs < SLICE_MS) requests[count++]?.run();
+    requests.splice(0, count);
+  }
+
+  #queueOverdueRequests(nowMs: number): void {
+    const end = this.#firstRequests.findIndex(({ arrivedMs }) => nowMs - arrivedMs < MAX_DELAY_MS);
+    for (const request of this.#firstRequests.splice(0, end === -1 ? Infinity : end))
+      this.#queue.push(request);
   }
 
   readonly #endTurn = (): void => {
@@ -141,11 +147,10 @@ export class Turns {
     const isAccepting = this.#hasAccepted && nowMs - this.#servedMs < MAX_DELAY_MS;
     this.#isEndPlanned = this.#hasAccepted = false;
     if (isAccepting) return this.#planEnd();
-    this.#admitFirstRequests(nowMs);
-    this.#runSlice();
+    this.#runSlice(this.#firstRequests, Math.max(1, Math.floor(this.#spentMs)));
+    this.#queueOverdueRequests(nowMs);
+    this.#runSlice(this.#queue);
     this.#runCostly();
     this.#servedMs = this.#clock.nowMs();
-    // The next turn needs a fresh slice if this one has used time, and must continue if requests still wait.
-    if (this.#spentMs > 0 || this.#queue.length > 0 || this.#heldBack.length > 0) this.#planEnd();
   };
 }

@@ -103,7 +103,7 @@ test('a server with nothing else to do serves one new connection in each turn, w
   const turns = new Turns(new VirtualClock(), (task) => tasks.push(task));
   const served: number[] = [];
   for (const n of [1, 2, 3]) void turns.run(true, () => served.push(n));
-  for (const expected of [[1], [1, 2], [1, 2, 3]]) {
+  for (const expected of [[1], [1, 2], [1, 2, 3], [1, 2, 3]]) {
     tasks.shift()?.();
     expect(served).toEqual(expected);
   }
