@@ -1,6 +1,6 @@
 /** Finds the problem in the trace of a plan, if there is one. diagnose.ts looks for its cause afterwards. */
 import type { Challenge, Level, Violation } from '../challenges/challenge.ts';
-import { dataRaceIn, hasBrokenProtocol, lossyWriteIn } from '../facts/facts.ts';
+import { dataRaceIn, endlessCasLoopsIn, hasBrokenProtocol, lossyWriteIn } from '../facts/facts.ts';
 import { isPeerMessage } from '../facts/peer-messages.ts';
 import { isBetweenNodes } from '../hosts/addresses.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
@@ -130,14 +130,20 @@ function onlyErrors({ plan, operations }: PlanTrace, { afterStart }: Challenge):
  *
  * If the course's command demands total availability, that is any operation that does not succeed. Otherwise, an error
  * counts as an answer, and requests may fail during a fault. In a long run, Maelstrom treats an occasional timeout or
- * malformed reply as an unknown outcome, so only a node that has stopped answering fails.
+ * malformed reply as an unknown outcome, so a node only fails if it has stopped answering, or if the request is stuck in a
+ * loop that repeats a rejected cas.
  */
 function unanswered(trace: PlanTrace, { isAvailable }: Challenge): Operation | undefined {
   const { plan, operations } = trace;
   if (isAvailable) return operations.find(({ failure }) => failure !== undefined);
   if (!isFaultFree(plan)) return undefined;
-  if (isLong(plan)) return operations.find((each) => hasTimedOut(each) && stopsAnsweringAt(each, trace));
-  return operations.find((each) => hasTimedOut(each) || each.failure?.kind === 'malformed');
+  if (!isLong(plan))
+    return operations.find((each) => hasTimedOut(each) || each.failure?.kind === 'malformed');
+  const timedOut = operations.filter(hasTimedOut);
+  const loops = timedOut.length === 0 ? [] : endlessCasLoopsIn(trace);
+  const isStuck = ({ node, invoked, completed }: Operation): boolean =>
+    loops.some((first) => first.node === node && first.at > invoked.index && first.at < completed.index);
+  return timedOut.find((each) => stopsAnsweringAt(each, trace) || isStuck(each));
 }
 
 const hasTimedOut = ({ failure }: Operation): boolean => failure?.kind === 'timeout';

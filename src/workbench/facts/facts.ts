@@ -120,6 +120,23 @@ export function isSpinning({ events }: Trace): boolean {
 }
 
 /**
+ * Returns the first call of each loop in which a node sends the very same cas again and again, and the store rejects it
+ * until the trace ends. A node that reads the key again, or that gets its lock in the end, is not in such a loop.
+ */
+export function endlessCasLoopsIn({ events }: Trace): StoreCall[] {
+  const loops = new Map<string, { readonly first: StoreCall; rejections: number }>();
+  for (const call of callsOf(events)) {
+    if (call.type !== 'cas' || call.reply === undefined) continue;
+    const { key, from, to } = call.request.body;
+    const id = toJson([call.node, call.store, key, from, to]);
+    const loop = loops.get(id) ?? { first: call, rejections: 0 };
+    loop.rejections = call.reply.body['type'] === 'cas_ok' ? 0 : loop.rejections + 1;
+    loops.set(id, loop);
+  }
+  return [...loops.values()].filter(({ rejections }) => rejections > LOOP).map(({ first }) => first);
+}
+
+/**
  * Whether a node was killed before any node had sent a message to a store or to another node. In that case, the state
  * of the killed node cannot have been saved anywhere.
  */

@@ -369,6 +369,27 @@ describe('in a long run', () => {
     expect(counterexamples).toMatchObject([{ level: 'required', kind: 'unanswered' }]);
   });
 
+  test.each([
+    ['repeats a rejected cas that has never worked fails', 5, true],
+    ['waits for a lock that earlier requests got only warns', 1, false],
+  ])('a request that %s', async (_, firstUse, isFailure) => {
+    const blocked: Node = (ports) => {
+      const handle = broadcast()(ports);
+      const set = (value: number) => ports.ask('lin-kv', { type: 'write', key: 'k', value });
+      const swap = () => ports.ask('lin-kv', { type: 'cas', key: 'k', from: 0, to: 1 });
+      let count = 0;
+      return async (body, src) => {
+        const number = body['type'] === 'broadcast' ? ++count : 0;
+        if (number === firstUse || number === 5) {
+          await set(number === 5 ? 1 : 0);
+          while ((await swap())?.['type'] !== 'cas_ok') await pause(ports.clock, 5);
+        }
+        return handle(body, src);
+      };
+    };
+    expect((await levelsIn('3a', blocked)).includes('required')).toBe(isFailure);
+  });
+
   /** Sends each peer heartbeats that say how many were lost. After a long gap, the peer crashes on its next write. */
   const crashingOnBacklog =
     (node: Node): Node =>
