@@ -107,7 +107,9 @@ test('a full disk makes the server read-only; what it acknowledged is there afte
     acknowledged++;
     answer = await full.post('/counter/incr/k');
   }
-  expect(errorOf(answer)).toBe('503 unknown_outcome');
+  // The write that fills the disk is usually an increment, but it can also be the record of a snapshot.
+  expect(errorOf(answer)).toMatch(/^503 (?:unknown_outcome|read_only)$/);
+  const mayHaveCounted = errorOf(answer) === '503 unknown_outcome';
   expect(errorOf(await full.post('/counter/incr/k'))).toBe('503 read_only');
   expect(errorOf(await full.post('/counter/merge/k', { nodes: { other: 1 } }))).toBe('503 read_only');
   const health = await full.get('/health');
@@ -119,7 +121,7 @@ test('a full disk makes the server read-only; what it acknowledged is there afte
 
   const roomy = await full.restart({});
   const { value } = await roomy.read('k');
-  expect([acknowledged, acknowledged + 1]).toContain(value);
+  expect([acknowledged, acknowledged + Number(mayHaveCounted)]).toContain(value);
   expect(await roomy.increment('k')).toBe(value + 1);
 });
 
