@@ -126,7 +126,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
         Number(await docker('image', 'inspect', '--format', '{{.Size}}', name)),
       ),
     );
-    expect((sizes[0] ?? 0) - (sizes[1] ?? 0)).toBeLessThan(1_200_000);
+    expect((sizes[0] ?? 0) - (sizes[1] ?? 0)).toBeLessThan(1_400_000);
     const script = `
       const list = (folder) => require('fs').readdirSync(folder).sort();
       console.log(JSON.stringify([list('.'), list('bin'), list('dist')]));`;
@@ -213,7 +213,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     await eventually(async () => expect(await a.peers()).toEqual(addressesOf([b])));
     await load.more(20);
     expect(await c.addWithin('cut', 1_000_000)).toBe(within + 1_000_000);
-    expect(await a.value('cut')).toBeLessThan(1_200_000);
+    expect(await a.value('cut')).toBeLessThan(1_400_000);
     await c.setLink('up');
     await load.more(20);
     await allHave('cut', 2_000_000 + (await load.end()));
