@@ -7,6 +7,7 @@
  */
 import type { ErrorName } from '../common/error-codes.ts';
 import type { Clock } from '../common/runtime/clock.ts';
+import { TimeoutQueue } from '../common/runtime/timeout-queue.ts';
 
 /** The maximum number of unanswered requests. Further requests fail at once with `temporarily-unavailable`. */
 export const MAX_OPEN_REQUESTS = 100_000;
@@ -33,75 +34,57 @@ export interface OpenRequest<Result> {
 }
 
 export class OpenRequests {
-  readonly #clock: Clock;
-  readonly #deadlineMs: number;
-  /**
-   * The time at which each open request expires. A Map keeps the order of insertion, so the first entry expires first.
-   */
-  #expiries = new Map<OpenRequest<unknown>, number>();
-  /** Whether `#expire` is scheduled. One timer serves all requests, because a timer for each is much slower. */
-  #hasTimer = false;
+  readonly #requests: TimeoutQueue<OpenRequest<unknown>>;
 
   constructor(clock: Clock, deadlineMs: number) {
-    this.#clock = clock;
-    this.#deadlineMs = deadlineMs;
+    this.#requests = new TimeoutQueue(clock, deadlineMs, (request) =>
+      request.reject(new RequestError('temporarily-unavailable', `no reply within ${deadlineMs} ms`)),
+    );
   }
 
   /**
    * Opens a request for the promise that `resolve` and `reject` belong to. The request fails by itself unless it is
-   * answered within the deadline. `onSettled` runs as soon as it succeeds or fails. Throws a RequestError if too many
-   * requests are open.
+   * answered within the deadline. `onSettled` runs as soon as it succeeds or fails, but never before this method has
+   * returned. Throws a RequestError if too many requests are open.
    */
   open<Result>(
     resolve: (result: Result) => void,
     reject: (error: unknown) => void,
     onSettled: () => void,
   ): OpenRequest<Result> {
-    if (this.#expiries.size >= MAX_OPEN_REQUESTS) {
-      throw new RequestError('temporarily-unavailable', `${MAX_OPEN_REQUESTS} requests are waiting`);
-    }
+    if (this.#requests.size >= MAX_OPEN_REQUESTS) throw overloadError();
+    let isSettled = false;
+    const settle = (): void => {
+      if (isSettled) return;
+      isSettled = true;
+      this.#requests.delete(ticket);
+      onSettled();
+    };
     const request: OpenRequest<Result> = {
       mayTakeEffect: false,
       resolve: (result) => {
-        if (this.#remove(request)) onSettled();
+        settle();
         resolve(result);
       },
       reject: (error) => {
-        if (this.#remove(request)) onSettled();
+        settle();
         const isUncertain = request.mayTakeEffect && error instanceof RequestError;
         reject(isUncertain ? new RequestError('timeout', error.message) : error);
       },
     };
-    this.#expiries.set(request, this.#clock.nowMs() + this.#deadlineMs);
-    if (!this.#hasTimer) this.#expire();
+    const ticket = this.#requests.add(request);
     return request;
   }
 
   /** Fails all open requests. */
   close(): void {
-    const error = new RequestError('temporarily-unavailable', 'the node is stopping');
-    for (const request of this.#expiries.keys()) request.reject(error);
-  }
-
-  /** Forgets a request, and returns whether it was still open. */
-  #remove(request: OpenRequest<unknown>): boolean {
-    const wasOpen = this.#expiries.delete(request);
-    // Start afresh when possible. In V8, a long-lived Map whose entries keep changing slows down garbage collection.
-    if (this.#expiries.size === 0) this.#expiries = new Map();
-    return wasOpen;
-  }
-
-  /** Fails the requests whose deadline has passed, and schedules itself for the next deadline. */
-  #expire(): void {
-    this.#hasTimer = false;
-    for (const [request, expiryMs] of this.#expiries) {
-      const leftMs = expiryMs - this.#clock.nowMs();
-      if (leftMs > 0) {
-        this.#hasTimer = true;
-        this.#clock.after(leftMs, () => this.#expire());
-        return;
-      }
-      request.reject(new RequestError('temporarily-unavailable', `no reply within ${this.#deadlineMs} ms`));
-    }
+    const error = stoppingError();
+    for (const request of this.#requests.drain()) request.reject(error);
   }
 }
+
+export const overloadError = (): RequestError =>
+  new RequestError('temporarily-unavailable', `${MAX_OPEN_REQUESTS} requests are waiting`);
+
+export const stoppingError = (): RequestError =>
+  new RequestError('temporarily-unavailable', 'the node is stopping');

@@ -288,6 +288,25 @@ describe('deadlines', () => {
     expect(await clock.run(Promise.all(durations))).toEqual(durations.map(() => DEADLINE_MS));
   });
 
+  test('a request whose deadline passes while it is being opened fails with an ordinary error', async () => {
+    const clock = new VirtualClock();
+    let stalledMs = 0;
+    const counter = new PerNodeCounter({
+      arithmetic: gTotal,
+      store: new DistantStore(clock),
+      nodeId: 'n0',
+      nodeIds: ['n0'],
+      deadlineMs: 1,
+      retryMs: RETRY_MS,
+      // As on a busy machine, more than the deadline passes between any two readings of the clock.
+      clock: { nowMs: () => clock.nowMs() + (stalledMs += 2), after: (ms, task) => clock.after(ms, task) },
+      random: streams(1)('n0'),
+      log: silent,
+    });
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('temporarily-unavailable');
+    expect(await clock.run(errorKind(counter.read()))).toBe('temporarily-unavailable');
+  });
+
   test('an add that has failed definitely is left out of the swap that it was waiting for', async () => {
     const { clock, store, counter, other, pass } = setUp();
     store.behave = () => 'deaf';
@@ -388,10 +407,9 @@ describe('bounds', () => {
     expect(await clock.run(Promise.all(reads))).toEqual(reads.map(() => 0));
   });
 
-  test('a total that falls is an error, not a wrong number', async () => {
+  test('adds fail, and the key is left alone, if the store refuses a swap and shows a smaller total', async () => {
     const { clock, store, counter } = setUp();
     await clock.run(counter.add(5));
-    await clock.run(counter.read());
     await store.values.write('counter-n0', 3);
     expect(await clock.run(errorKind(counter.add(1)))).toBe('timeout');
     expect(await clock.run(errorKind(counter.add(1)))).toBe('temporarily-unavailable');
