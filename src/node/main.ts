@@ -1,11 +1,14 @@
 /**
  * The entry point of `g-counter`, a Maelstrom node. Start reading the solution in message-loop.ts.
  *
- * The program stops when stdin ends or a signal arrives. It first answers every open request with an error.
+ * The program stops when stdin ends or a signal arrives. It first answers every open request with an error, except
+ * that with `--store memory`, the end of stdin lets all requests finish. It then waits until all output is written,
+ * however slow the reader is. Only a signal limits that wait.
  */
 import { reportsUsage } from '../common/cli/arguments.ts';
 import { helpOf, optionsFrom } from '../common/cli/settings.ts';
 import { version } from '../common/cli/version.ts';
+import { pause } from '../common/runtime/clock.ts';
 import { LineWriter } from '../common/runtime/lines.ts';
 import { silent } from '../common/runtime/log.ts';
 import { afterThisTurn, stderrLog, systemClock, systemRandom } from '../common/runtime/system.ts';
@@ -27,7 +30,7 @@ Try it:
     '{"src":"c1","dest":"n1","body":{"type":"add","msg_id":2,"delta":5}}' \\
     '{"src":"c1","dest":"n1","body":{"type":"read","msg_id":3}}' | g-counter --store memory`;
 
-/** How long a stopping node waits for the process that reads its stdout to take the remaining output. */
+/** How long the node waits after a signal for the process that reads its output to take the rest. */
 const FLUSH_TIMEOUT_MS = 500;
 /** How long the node keeps working after a signal, so that requests which the store is about to answer still succeed. */
 const SIGNAL_GRACE_MS = 20;
@@ -58,14 +61,19 @@ function main(args: string[]): void {
     await new Promise<void>(afterThisTurn);
     node.close();
     await new Promise<void>(afterThisTurn);
-    output.flush(() => process.exit(0));
+    output.flush(() => process.stderr.write('', () => process.exit(0)));
+  }
+
+  async function stopAtSignal(): Promise<void> {
+    await pause(systemClock, SIGNAL_GRACE_MS);
+    await stop();
     systemClock.after(FLUSH_TIMEOUT_MS, () => process.exit(0));
   }
 
-  const stopSoon = (): void => void systemClock.after(SIGNAL_GRACE_MS, () => void stop());
-  process.on('SIGTERM', stopSoon);
-  process.on('SIGINT', stopSoon);
-  void runMessageLoop(node, process.stdin, output, warnings.checkLine).then(() => {
+  process.on('SIGTERM', () => void stopAtSignal());
+  process.on('SIGINT', () => void stopAtSignal());
+  void runMessageLoop(node, process.stdin, output, warnings.checkLine).then(async () => {
+    await node.drained();
     warnings.inputEnded(node.isUnanswered ? options.storeName : undefined);
     return stop();
   });

@@ -3,7 +3,8 @@
  *
  * This is the first of the solution's three parts. It passes adds and reads to the counter (counter.ts), which keeps
  * its totals in Maelstrom's key-value store (seq-kv-client.ts). The store's replies arrive on the same input as the
- * clients' requests, so the loop never waits for one request to finish before it reads the next line.
+ * clients' requests, so the loop never waits for one request to finish before it reads the next line. With
+ * `--store memory`, it reads on as well, but queues each request until the previous request has been answered.
  */
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -14,7 +15,7 @@ import type { Clock } from '../common/runtime/clock.ts';
 import { guardLines, type LineWriter } from '../common/runtime/lines.ts';
 import type { Log } from '../common/runtime/log.ts';
 import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
-import { RequestError } from './requests.ts';
+import { MAX_OPEN_REQUESTS, overloadError, RequestError, stoppingError } from './requests.ts';
 import { type Call, Rpc } from './rpc.ts';
 
 /**
@@ -28,14 +29,16 @@ export async function runMessageLoop(
   output: LineWriter,
   checkLine: (line: string, lineNumber: number, message: Message | undefined) => void,
 ): Promise<void> {
-  const lines = createInterface({ input: guardLines(input), crlfDelay: Infinity });
+  const text = guardLines(input);
+  const lines = createInterface({ input: text, crlfDelay: Infinity });
   let lineNumber = 0;
   lines.on('line', (line) => {
     lineNumber++;
     const message = decodeMessage(line);
     checkLine(line, lineNumber, message);
     if (message !== undefined) node.deliver(message);
-    output.throttle(lines);
+    // Pause the stream and not `lines`, because newer versions of Node.js throw if `lines` is resumed after its end.
+    output.throttle(text);
   });
   await once(lines, 'close');
 }
@@ -70,7 +73,12 @@ export interface NodeOptions {
   readonly isDelta: (json: unknown) => json is number;
   readonly send: (message: Message) => void;
   /** How long the node accepts a reply to a request of its own. */
-  readonly rpcTimeoutMs: number;
+  readonly replyTimeoutMs: number;
+  /**
+   * Whether the node answers each request before it begins the next, so that its replies depend only on the order of
+   * its input. Replies to the node's own requests are never held back, because the current request may need them.
+   */
+  readonly isSequential?: boolean;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -81,6 +89,10 @@ export class MaelstromNode {
   readonly #options: NodeOptions;
   /** Undefined until `init` arrives. */
   #state: { readonly nodeId: string; readonly rpc: Rpc; readonly counter: Counter } | undefined;
+  /** Resolves when the last request in the queue has been answered. Only a sequential node has a queue. */
+  #queue = Promise.resolve();
+  #queueLength = 0;
+  #isClosed = false;
 
   constructor(options: NodeOptions) {
     this.#options = options;
@@ -95,17 +107,34 @@ export class MaelstromNode {
   deliver(message: Message): void {
     const inReplyTo = message.body['in_reply_to'];
     if (isMessageId(inReplyTo)) this.#state?.rpc.receive(inReplyTo, message);
+    else if (this.#options.isSequential === true) this.#enqueue(message);
     else void this.#answer(message);
   }
 
-  /** Answers all open requests with an error. */
+  /** Resolves when all requests that a sequential node has received so far are answered. Other nodes resolve at once. */
+  drained(): Promise<void> {
+    return this.#queue;
+  }
+
+  /** Answers all open requests, and all later ones, with an error. */
   close(): void {
+    this.#isClosed = true;
     this.#state?.counter.close();
+  }
+
+  #enqueue(request: Message): void {
+    if (this.#queueLength >= MAX_OPEN_REQUESTS) return this.#replyWithError(request, overloadError());
+    this.#queueLength++;
+    this.#queue = this.#queue.then(async () => {
+      await this.#answer(request);
+      this.#queueLength--;
+    });
   }
 
   async #answer(request: Message): Promise<void> {
     const { type, msg_id: id, delta } = request.body;
     try {
+      if (this.#isClosed) throw stoppingError();
       if (typeof type !== 'string') throw new RequestError('malformed-request', 'a request needs a type');
       if (type === 'init') {
         this.#init(request.body);
@@ -128,7 +157,7 @@ export class MaelstromNode {
       if (handler === undefined) throw new RequestError('not-supported', `unknown request type ${type}`);
       return this.#reply(request, { ...(await handler(request.body)), in_reply_to: id });
     } catch (error) {
-      return this.#reply(request, { ...this.#errorBody(error), in_reply_to: id });
+      return this.#replyWithError(request, error);
     }
   }
 
@@ -141,11 +170,11 @@ export class MaelstromNode {
       if (this.#state.nodeId === nodeId) return;
       throw new RequestError('malformed-request', `this node is ${this.#state.nodeId} already`);
     }
-    const { createCounter, send, random, clock, rpcTimeoutMs } = this.#options;
+    const { createCounter, send, random, clock, replyTimeoutMs } = this.#options;
     // Message ids start at a random number, so that a late reply to an earlier process with this node id is not
     // mistaken for a reply to this process.
     const firstId = uniqueIntegers(random)();
-    const rpc = new Rpc((dest, body) => send({ src: nodeId, dest, body }), firstId, clock, rpcTimeoutMs);
+    const rpc = new Rpc((dest, body) => send({ src: nodeId, dest, body }), firstId, clock, replyTimeoutMs);
     const call: Call = (dest, body) => rpc.call(dest, body);
     this.#state = { nodeId, rpc, counter: createCounter({ nodeId, nodeIds: [...new Set(nodeIds)], call }) };
   }
@@ -156,6 +185,10 @@ export class MaelstromNode {
     // Before `init`, the node does not know its id, so it uses the id that the request was addressed to.
     const src = this.#state?.nodeId ?? request.dest;
     this.#options.send({ src, dest: request.src, body });
+  }
+
+  #replyWithError(request: Message, error: unknown): void {
+    this.#reply(request, { ...this.#errorBody(error), in_reply_to: request.body['msg_id'] });
   }
 
   /**

@@ -75,8 +75,8 @@ export function createCounterNode(options: CounterNodeOptions): MaelstromNode {
 }
 
 function createNode<Total>(arithmetic: CounterType<Total>, options: CounterNodeOptions): MaelstromNode {
+  const isInMemory = options.storeName === 'memory';
   const createCounter = ({ nodeId, nodeIds, call }: Cluster): Counter => {
-    const isInMemory = options.storeName === 'memory';
     const store = isInMemory ? new MemoryKeyValueStore() : new KeyValueClient(options.storeName, call);
     const counterOptions = { ...options, arithmetic, store, isInMemory, nodeId, nodeIds };
     return options.counter === 'per-node'
@@ -88,6 +88,7 @@ function createNode<Total>(arithmetic: CounterType<Total>, options: CounterNodeO
     ...options,
     createCounter,
     isDelta: arithmetic.isDelta,
-    rpcTimeoutMs: options.deadlineMs,
+    replyTimeoutMs: options.deadlineMs,
+    isSequential: isInMemory,
   });
 }

@@ -5,7 +5,7 @@
  * status. Under Maelstrom, every line is a message and the store answers, so nothing is printed.
  */
 import { printable } from '../common/cli/arguments.ts';
-import { isMessageId, type Message } from '../common/message.ts';
+import { type Body, isMessageId, type Message } from '../common/message.ts';
 import { asError } from '../common/runtime/error.ts';
 import { parseJson } from '../common/runtime/json.ts';
 import { MAX_LINE_CHARS } from '../common/runtime/lines.ts';
@@ -26,7 +26,8 @@ export class ReplayWarnings {
   #ignoredLines = 0;
   #warnings = 0;
   #isUtf16 = false;
-  #hasWarnedOfId = false;
+  #hasWarnedOfInvalidId = false;
+  #hasWarnedOfMissingId = false;
   /** The number of the latest line that was not a message. */
   #previousLine = 0;
   /** The number of brackets that the lines since the latest warning have left open. */
@@ -40,16 +41,27 @@ export class ReplayWarnings {
   /** Call this for every line of input. `message` is undefined if the line is not a message. */
   readonly checkLine = (line: string, lineNumber: number, message: Message | undefined): void => {
     if (message === undefined) this.#lineIgnored(line, lineNumber);
-    else this.#checkId(message.body['msg_id'], lineNumber);
+    else this.#checkId(message.body, lineNumber);
   };
 
-  /** Warns, once, about a `msg_id` such as `"1"`. The node carries out such a request, but does not reply. */
-  #checkId(id: unknown, lineNumber: number): void {
-    if (isMessageId(id) || id === undefined || id === null || this.#hasWarnedOfId) return;
-    this.#hasWarnedOfId = true;
-    this.#warn(
-      `line ${lineNumber}: msg_id must be an integer without quotes; requests with any other id get no reply`,
-    );
+  /**
+   * Warns about requests that the node carries out without a reply: once about a `msg_id` such as `"1"`, and once about
+   * a missing `msg_id`. An add without a `msg_id` gets no warning, because a later read shows its effect.
+   */
+  #checkId({ type, msg_id: id }: Body, lineNumber: number): void {
+    if (id === undefined || id === null) {
+      if ((type !== 'read' && type !== 'init') || this.#hasWarnedOfMissingId) return;
+      this.#hasWarnedOfMissingId = true;
+      this.#warn(
+        `line ${lineNumber}: this ${type} has no msg_id, so it gets no reply; add "msg_id": ${lineNumber} to its body, ` +
+          'and an id to any later request that lacks one',
+      );
+    } else if (!isMessageId(id) && !this.#hasWarnedOfInvalidId) {
+      this.#hasWarnedOfInvalidId = true;
+      this.#warn(
+        `line ${lineNumber}: msg_id must be an integer without quotes; requests with any other id get no reply`,
+      );
+    }
   }
 
   /**

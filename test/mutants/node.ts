@@ -16,19 +16,19 @@ type Ports = Parameters<CreateNode>[0];
 const nodeOptions = (
   ports: Ports,
   create: (options: MutantOptions) => MutantCounter,
-  rpcTimeoutMs = 1000,
+  replyTimeoutMs = 1000,
 ): NodeOptions => ({
   ...ports,
   log: silent,
-  rpcTimeoutMs,
+  replyTimeoutMs,
   isDelta: pnTotal.isDelta,
   createCounter: (cluster) =>
     create({ ...ports, ...cluster, store: new KeyValueClient('seq-kv', cluster.call) }),
 });
 
 /** A node with the given kind of counter. */
-export function nodeWith(Kind: MutantKind, rpcTimeoutMs?: number): CreateNode {
-  return (ports) => new MaelstromNode(nodeOptions(ports, (options) => new Kind(options), rpcTimeoutMs));
+export function nodeWith(Kind: MutantKind, replyTimeoutMs?: number): CreateNode {
+  return (ports) => new MaelstromNode(nodeOptions(ports, (options) => new Kind(options), replyTimeoutMs));
 }
 
 /** Does not match replies with requests, and so counts a swap as often as its reply arrives. */

@@ -1,7 +1,16 @@
 /** What the real binary says on stderr about a file that is piped into it. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { add, addOk, init, initOk, read, readOk, startNode } from '../support/process/node-process.ts';
+import {
+  add,
+  addOk,
+  init,
+  initOk,
+  read,
+  readOk,
+  startNode,
+  toNode,
+} from '../support/process/node-process.ts';
 
 const messages = [init(), add(2, 5), read(3)];
 const lines = messages.map((message) => JSON.stringify(message));
@@ -68,6 +77,32 @@ test('message ids in quotes, which get no reply, are reported once', async () =>
   expect(await replay(plain.replaceAll(/"msg_id":(\d)/g, '"msg_id":"$1"'))).toEqual({
     replies: [],
     warnings: [expect.stringContaining('line 1: msg_id must be an integer')],
+  });
+});
+
+describe('a request without a msg_id', () => {
+  test.each([
+    [
+      'a read',
+      [init(), toNode({ type: 'read' }), toNode({ type: 'read' })],
+      'line 2: this read has no msg_id',
+    ],
+    ['a read whose id is null', [init(), toNode({ type: 'read', msg_id: null })], 'line 2: this read has no'],
+    ['an init', [toNode({ ...init().body, msg_id: undefined })], 'line 1: this init has no msg_id'],
+  ])(
+    'gets one warning if it is %s, because only the reply would show its result',
+    async (_, sent, warning) => {
+      const { warnings } = await replay(sent.map((message) => JSON.stringify(message)).join('\n'));
+      expect(warnings).toEqual([expect.stringContaining(warning)]);
+    },
+  );
+
+  test('gets no warning if it is an add, because a later read shows its result', async () => {
+    const silentAdd = JSON.stringify(toNode({ type: 'add', delta: 5 }));
+    expect(await replay(`${initLine}\n${silentAdd}\n${readLine}\n`)).toEqual({
+      replies: [initOk, readOk(3, 5)],
+      warnings: [],
+    });
   });
 });
 
