@@ -13,6 +13,11 @@ import { ServerProcess } from '../../support/process/server-process.ts';
 
 afterEach(endAll);
 
+/** How long etcd keeps a token that is not used. */
+const TOKEN_TTL_S = 2;
+/** An outage in which the tokens expire, and which is longer than the timeout of a request. */
+const OUTAGE_MS = 15_000;
+
 const storeOn = ({ endpoints }: EtcdCluster): string[] => ['--store', `etcd://${endpoints.join()}/likes`];
 const start = (...args: readonly string[]): Promise<ServerProcess> =>
   new ServerProcess({ isBare: true, args: ['--port', '0', ...args] }).serving();
@@ -119,26 +124,58 @@ describe.skipIf(!hasEtcd)(`a restore of etcd${etcdSuffix}`, () => {
     for (const { stderr } of servers) expect(stderr).toContain('etcd has gone back to an earlier state');
   });
 
-  test('to one member, with users, is used by a running server that has refused an empty etcd', async () => {
+  test('to one member, with users, makes a server ask for a restart, which works with a shorter --store', async () => {
     const [etcd, empty] = await Promise.all([EtcdCluster.start(3, '--bcrypt-cost=4'), EtcdCluster.start(1)]);
     const link = await Link.open();
     const store = `etcd://${[...etcd.endpoints.slice(0, 2), link.address].join()}/likes`;
-    const server = await start('--store', store, ...(await enableUsers(etcd)));
-    const add = (id: string): Promise<number> =>
-      eventually(() => server.increment('likes', 1, { 'idempotency-key': id }));
-    await add('before');
+    const users = await enableUsers(etcd);
+    const server = await start('--store', store, ...users);
+    await eventually(() => server.increment('likes', 1, { 'idempotency-key': 'before' }));
     const snapshot = join(temporaryDirectory(), 'snapshot');
     await etcd.members[0]?.save(snapshot, ['--user=root:secret']);
     link.target = portOf(empty.endpoint);
     await Promise.all(etcd.members.map((member) => member.kill()));
-    await until(async () =>
-      (await server.get('/health')).body.includes("does not contain the store 'likes'"),
-    );
     await etcd.members[0]?.restore(snapshot, { isAlone: true });
-    expect(await add('after')).toBe(2);
+    await until(() => server.stderr.includes(`etcd at ${etcd.endpoint} is not in the cluster`));
+    await until(async () =>
+      (await server.get('/health')).body.includes('restart the servers, with a shorter --store'),
+    );
+    await server.kill('SIGKILL');
+    const restarted = await start('--store', `etcd://${etcd.endpoint}/likes`, ...users);
+    expect(await restarted.increment('likes')).toBe(2);
     expect((await run('etcdctl', ['--endpoints', empty.endpoint, 'get', '--prefix', 'likes/'])).stdout).toBe(
       '',
     );
+  });
+
+  test('that leaves a stale copy at one address loses nothing while a real member is down and the tokens expire', async () => {
+    const etcd = await EtcdCluster.start(3, '--bcrypt-cost=4', `--auth-token-ttl=${TOKEN_TTL_S}`);
+    const [first, , copy] = etcd.members;
+    const flags = [...storeOn(etcd), ...(await enableUsers(etcd))];
+    const server = await start(...flags);
+    const clients = new Clients([server]);
+    await clients.more(50);
+    const snapshot = join(temporaryDirectory(), 'snapshot');
+    await first?.save(snapshot, ['--user=root:secret']);
+    await clients.more(50);
+    await copy?.restore(snapshot, { isAlone: true });
+    await clients.more(50);
+
+    // The remaining real member has no leader, so the server cannot log in there. Only the copy accepts its login.
+    await first?.kill();
+    await until(() => server.stderr.includes(`etcd at ${copy?.endpoint} `));
+    await pass(OUTAGE_MS);
+    expect((await server.get('/health')).status).toBe(503);
+    await first?.start();
+    await clients.more(50);
+    await clients.end();
+
+    await copy?.kill();
+    await until(async () => (await server.get('/metrics')).body.includes('etcd_waiting 0'));
+    const counters = await countersAt(await start(...flags));
+    expect(await countersAt(server)).toEqual(counters);
+    expect([...clients.acknowledged.keys()].filter((key) => !counters.has(key))).toEqual([]);
+    expect(new Set(counters.values())).toEqual(new Set(['1']));
   });
 
   test('loses nothing at all if a later export is merged before clients count again', async () => {

@@ -15,7 +15,7 @@ import { eachIsFound } from '../../../support/workbench/planted-bugs.ts';
 const firstSeeds = {
   'place-not-compared': 26,
   'cut-not-noticed': 16,
-  'restore-not-noticed': 210,
+  'restore-not-noticed': 265,
   'keeps-token': 16,
   'serializable-reads': 13,
   'unknown-is-refused': 16,

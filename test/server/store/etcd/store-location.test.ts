@@ -7,7 +7,7 @@ import { type Etcd, EtcdError } from '../../../../src/server/store/etcd/etcd.ts'
 import { EtcdSite, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
-/** What an address leads to. A member without a leader only answers serializable reads and requests for its status. */
+/** What an address leads to. A member without a leader only answers serializable reads. */
 type Target = EtcdModel | { readonly leaderless: EtcdModel } | 'other users' | undefined;
 
 /** A site with the addresses a, b, c and so on. At first, all of them lead to `site.model`. */
@@ -56,12 +56,6 @@ class Addresses extends EtcdSite {
       },
       grantLease: async (endpoint, ttlSeconds) => (await reach(endpoint)).grantLease(ttlSeconds),
       keepLeaseAlive: async (endpoint, id) => (await reach(endpoint)).keepLeaseAlive(id),
-      status: async (endpoint, timeoutMs) => {
-        const target = this.at[endpoint];
-        const model =
-          typeof target === 'object' && 'leaderless' in target ? target.leaderless : await reach(endpoint);
-        return modelEtcd(model).status(endpoint, timeoutMs);
-      },
       closeIdleConnections: () => (this.connection = undefined),
     };
   }
@@ -103,7 +97,9 @@ describe('a running server', () => {
     site.only(Object.fromEntries(Array.from(names, (name) => [name, stray])));
     await site.pass(60_000);
     expect(await server.client.add('likes')).toBe('unavailable');
-    expect(await reasonOf(server)).toMatch(/does not contain the store.*restart the servers/);
+    expect(await reasonOf(server)).toMatch(
+      /is not in the cluster that this server started on.*restore a backup/,
+    );
     site.at['c'] = site.model;
     expect([await server.client.add('likes'), stray.revision]).toEqual([11, 1]);
     expect(server.said.filter((line) => line.startsWith('etcd at '))).toHaveLength(names.length);
@@ -147,66 +143,54 @@ describe('a running server', () => {
     site.only({ a: other, b: other, c: other });
     await site.pass(60_000);
     expect(await server.client.add('likes')).toBe('unavailable');
-    expect(await reasonOf(server)).toContain('unrelated store');
+    expect(await reasonOf(server)).toContain('is not in the cluster that this server started on');
     site.at['c'] = site.model;
     expect(await server.client.add('likes')).toBe(11);
   });
 
   test.each([{}, SNAPSHOTS])(
-    'continues from a backup that is restored to one member (%j)',
+    'continues from a backup that is restored with the same cluster id (%j)',
     async (settings) => {
       const site = new Addresses();
-      const { client, store } = await site.counting(settings);
-      const restored = site.cluster(site.model);
-      // This merge changes the store's replica id after the backup.
-      await client.merge('likes', { [store.replicaId]: 99 });
-      site.only({ b: restored });
-      await site.pass(7000);
+      const { client } = await site.counting(settings);
+      const restore = site.model.backUp();
+      await client.add('likes', 5);
+      restore();
+      await site.pass(1000);
       expect(await client.add('likes')).toBe(11);
     },
   );
 
-  test('continues from a backup that was taken before the upgrade from the old layout', async () => {
-    const site = new Addresses();
-    site.put(OLD_LAYOUT);
-    const restored = site.cluster(site.model);
-    const { client } = await site.counting();
-    site.only({ a: restored });
-    await site.pass(10_000);
-    expect(await client.add('likes')).toBe(11);
-  });
+  test.each([{}, SNAPSHOTS])(
+    'asks for a restart after a restore with a new cluster id (%j)',
+    async (settings) => {
+      const site = new Addresses();
+      const server = await site.counting(settings);
+      site.only({ b: site.cluster(site.model) });
+      await site.pass(60_000);
+      expect(await server.client.add('likes')).toBe('unavailable');
+      for (const text of [await reasonOf(server), server.said.join()])
+        expect(text).toContain('restart the servers, with a shorter --store');
+      const restarted = await site.start({ ...settings, endpoints: ['b'] });
+      expect(await restarted.client.add('likes')).toBe(11);
+    },
+  );
 
-  test('moves to a copy only when every member of its cluster has stopped, and then stays there', async () => {
+  test.each([
+    ['are down', () => undefined],
+    ['have no leader', (site: Addresses) => ({ leaderless: site.model })],
+    ['reject its user', () => 'other users' as const],
+  ])('never moves to a stale copy while the real members %s', async (_, outage) => {
     const site = new Addresses();
-    const { client, said } = await site.counting();
+    const server = await site.counting();
     const copy = site.cluster(site.model);
-    await client.add('likes', 10);
-    for (const [b, durationMs] of [
-      [undefined, 3000],
-      [{ leaderless: site.model }, 60_000],
-    ] as const) {
-      site.only({ a: copy, b });
-      await site.pass(durationMs);
-      site.only({ a: copy, b: site.model });
-      expect(await client.value('likes')).toBe(20);
-    }
-    expect(said.join()).toContain('if no member of its current cluster answers for 5 s');
-    site.only({ a: copy });
-    expect(await client.value('likes')).toBe(10);
-    site.only({ b: site.model, c: site.model });
-    await site.pass(2000);
-    site.at['a'] = copy;
-    expect(await client.add('likes')).toBe(11);
-  });
-
-  test('stays with a member that has no leader and refuses its status, and names that member', async () => {
-    const site = new Addresses();
-    const status = () => Promise.reject(new EtcdError('unauthenticated', 'permission denied'));
-    const server = await site.counting({ etcd: { ...site.etcd(), status } });
-    site.only({ a: { leaderless: site.model }, b: site.cluster(site.model) });
-    await site.pass(30_000);
+    await server.client.add('likes', 10);
+    site.only({ a: copy, b: outage(site), c: outage(site) });
+    await site.pass(600_000);
     expect(await server.client.add('likes')).toBe('unavailable');
-    expect(server.said.join()).toContain('still running at a');
+    expect(await reasonOf(server)).toBeDefined();
+    site.only({ a: copy, b: site.model, c: site.model });
+    expect(await server.client.add('likes')).toBe(21);
   });
 
   test('fails no request because one address rejects its user', async () => {
@@ -246,39 +230,106 @@ describe('a starting server', () => {
     site.put(OLD_LAYOUT);
     const stray = site.cluster();
     site.only({ a: stray });
-    site.clock.after(awayMs, () => (site.at['b'] = site.model));
+    site.clock.after(awayMs, () => site.only({ a: stray, b: site.model, c: site.model }));
     const said: string[] = [];
     const { client } = await site.start({ warn: (line) => said.push(line) });
     expect([await client.add('likes'), stray.revision]).toEqual([11, 1]);
     expect(said.filter((line) => line.includes('most addresses in --store'))).toHaveLength(1);
   });
 
-  test('uses the one address that has the store, whatever the others lead to', async () => {
+  test('waits for its cluster while only a stale copy answers, and says how to start with fewer members', async () => {
+    const site = new Addresses();
+    const { client } = await site.counting();
+    const copy = site.cluster(site.model);
+    await client.add('likes', 10);
+    site.only({ c: copy });
+    site.clock.after(600_000, () => site.only({ a: site.model, b: site.model }));
+    const said: string[] = [];
+    const started = await site.start({ warn: (line) => said.push(line) });
+    expect(await started.client.add('likes')).toBe(21);
+    expect(said[0]).toMatch(/most addresses in --store.*does not answer at a, b.*shorten --store/);
+  });
+
+  test('uses the cluster that most addresses lead to, although others lead to a stray or reject its user', async () => {
     const site = new Addresses('abcde');
     await site.counting();
-    const stray = site.cluster();
-    site.only({ a: 'other users', b: stray, c: stray, d: stray, e: site.model });
+    site.only({ a: 'other users', b: site.cluster(), c: site.model, d: site.model, e: site.model });
     expect(await (await site.start()).client.add('likes')).toBe(11);
   });
 
-  test('does not choose a copy while the original cluster is running without a leader', async () => {
+  test('keeps waiting while a stray has more addresses than its cluster, but no majority', async () => {
+    const site = new Addresses('abcde');
+    await site.counting();
+    const stray = site.cluster();
+    site.only({ a: stray, b: stray, c: site.model });
+    site.clock.after(60_000, () => Object.assign(site.at, { d: site.model, e: site.model }));
+    expect(await (await site.start()).client.add('likes')).toBe(11);
+  });
+
+  test.each(['a', 'b'])(
+    'chooses the half of its addresses with the store, if %s leads to a stray',
+    async (name) => {
+      const site = new Addresses('ab');
+      await site.counting();
+      site.at[name] = site.cluster();
+      expect(await (await site.start()).client.add('likes')).toBe(11);
+    },
+  );
+
+  test.each([
+    ['has a leader', (site: Addresses) => site.model],
+    ['has no leader', (site: Addresses) => ({ leaderless: site.model })],
+  ])(
+    'fails if most addresses lead to an empty cluster, and the cluster with the store %s',
+    async (_, real) => {
+      const site = new Addresses();
+      await site.counting();
+      const empty = site.cluster();
+      site.only({ a: empty, b: empty, c: real(site) });
+      await expect(site.start()).rejects.toThrow(
+        'are not members of one cluster, and only c contains the store',
+      );
+      expect(empty.revision).toBe(1);
+    },
+  );
+
+  test('fails if most addresses lead to a copy, while the original cluster is running without a leader', async () => {
     const site = new Addresses();
     await site.counting();
-    site.only({ a: { leaderless: site.model }, c: site.cluster(site.model) });
+    const copy = site.cluster(site.model);
+    site.only({ a: { leaderless: site.model }, b: copy, c: copy });
+    await expect(site.start()).rejects.toThrow('are not members of one cluster, and both');
+  });
+
+  test.each(['answers', 'is down'])(
+    'fails if two clusters contain the store, and the third address %s',
+    async (third) => {
+      const site = new Addresses();
+      await site.counting();
+      site.only({
+        a: site.model,
+        b: third === 'answers' ? site.model : undefined,
+        c: await site.unrelated(),
+      });
+      await expect(site.start()).rejects.toThrow(/a and etcd at c are not members of one cluster, and both/);
+    },
+  );
+
+  test('creates a store in the cluster that most addresses lead to, and never on a stray', async () => {
+    const site = new Addresses();
+    const stray = site.cluster();
+    site.at['a'] = stray;
+    expect([await (await site.start()).client.add('likes'), stray.revision]).toEqual([1, 1]);
+  });
+
+  test('creates no store if each half of its addresses leads to another empty cluster', async () => {
+    const site = new Addresses('ab');
+    site.at['b'] = site.cluster();
     await expect(site.start()).rejects.toThrow('are not members of one cluster');
   });
 
-  test('fails if two clusters contain the store', async () => {
+  test('creates no store if one address rejects its user', async () => {
     const site = new Addresses();
-    await site.counting();
-    site.at['c'] = await site.unrelated();
-    await expect(site.start()).rejects.toThrow(/a and etcd at c are not members of one cluster, and both/);
-  });
-
-  test('creates no store if its addresses lead to different clusters, or if one rejects its user', async () => {
-    const site = new Addresses();
-    site.at['c'] = site.cluster();
-    await expect(site.start()).rejects.toThrow('are not members of one cluster');
     site.at['c'] = 'other users';
     await expect(site.start()).rejects.toThrow('etcd at c denies access: authentication failed');
     expect(site.model.revision).toBe(1);
