@@ -12,6 +12,7 @@ import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts';
 import { ClusterFile, type Remembered } from './cluster/cluster-file.ts';
+import { removalAdvice } from './cluster/removals.ts';
 import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
@@ -110,7 +111,7 @@ export class Life {
     const { lacking } = await this.cluster.handOver(untilMs);
     if (lacking.length > 0)
       warn(
-        `stopped before it could send its latest counts to ${lacking.join(', ')}: keep the data directory, because it may hold counts that no other server has`,
+        `stopped before it could send its latest counts to ${lacking.join(', ')}: keep the data directory, because it may hold counts that no other server has. ${removalAdvice(lacking)}`,
       );
     this.cluster.stop();
     const written = within(clock, DISK_TIMEOUT_MS, this.#clusterFile.close(), () =>
@@ -174,15 +175,16 @@ export class Life {
     if (decision === 'keep') return;
     const { log, warn } = this.#options;
     const { replicaId } = this.store;
-    const reason = `not all peers answer (missing: ${unconfirmedPeers(this.cluster.confirmations).join(', ')})`;
+    const missing = unconfirmedPeers(this.cluster.confirmations);
+    const reason = `not all peers answer (missing: ${missing.join(', ')})`;
     if (decision === 'keep-at-limit') {
       return warn(
-        `${reason}, but this server keeps the replica id ${replicaId} because it has already changed its id ${MAX_EARLIER_IDS} times. If its disk was rolled back, stop the server and start it on a copy of its data directory`,
+        `${reason}, but this server keeps the replica id ${replicaId} because it has already changed its id ${MAX_EARLIER_IDS} times. If its disk was rolled back, stop the server and start it on a copy of its data directory. ${removalAdvice(missing)}`,
       );
     }
     await this.store.renewReplicaId();
     log(
-      `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back`,
+      `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back. ${removalAdvice(missing)}`,
     );
   }
 }

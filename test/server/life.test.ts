@@ -21,11 +21,14 @@ function begin(nodeIds: readonly string[], onFailure = (problem: string): void =
     onDelivery: () => {},
   });
   const duplicates: string[] = [];
+  const logs: string[] = [];
+  const log = (line: string): void => void logs.push(line);
   const machine = (nodeId: string, name = nodeId): Host => {
     const host = new Host({
       nodeId,
       nodeIds,
-      createPeer: (ports) => shippedPeer({ ...ports, onDuplicate: () => void duplicates.push(name) }),
+      createPeer: (ports) =>
+        shippedPeer({ ...ports, log, warn: log, onDuplicate: () => void duplicates.push(name) }),
       network,
       clock,
       streams: streams(name.length),
@@ -54,7 +57,7 @@ function begin(nodeIds: readonly string[], onFailure = (problem: string): void =
     );
   const valueAt = ({ disk }: Host): number => disk.store?.counters.get('k')?.value ?? 0;
   const run = <T>(work: Promise<T> | undefined): Promise<T | undefined> => clock.run(Promise.resolve(work));
-  return { machine, started, pass, count, valueAt, run, cut, duplicates };
+  return { machine, started, pass, count, valueAt, run, cut, duplicates, logs };
 }
 
 test('a server refuses increments until it has what a peer has', async () => {
@@ -140,6 +143,21 @@ test('starts without peers leave a bounded number of replica ids, and none that 
   }
   expect(valueAt(a)).toBe(80);
   expect(a.disk.parts('k').size).toBeLessThanOrEqual(65);
+});
+
+test('the log lines about a missing peer name the request that removes it', async () => {
+  const { machine, started, pass, count, run, logs } = begin(['a', 'b']);
+  const [a, b] = [await started(machine('a')), await started(machine('b'))];
+  b.kill();
+  await pass(30_000);
+  a.kill();
+  await count(await started(a));
+  await run(a.peer?.stop(async () => {}));
+  const advice = (id: string): string => `remove it: send {"id":"${id}"} to POST /remove-peer`;
+  const lineWith = (text: string) => logs.findLast((line) => line.includes(text));
+  expect(lineWith('does not answer')).toContain(advice('b'));
+  expect(lineWith('not all peers answer')).toContain(advice('b'));
+  expect(lineWith('stopped before it could send')).toContain(advice(addressOfNode('b')));
 });
 
 test('a removed server refuses increments, also after a restart, until it is registered again', async () => {

@@ -16,7 +16,7 @@ import { isAway, isPeer, type Member } from './member.ts';
 import { Membership } from './membership.ts';
 import type { Request, ResponseBody, Sender } from './messages.ts';
 import { PeerRpc, type Transport } from './peer-rpc.ts';
-import { enterCluster, mayShareReplicaId, nodeIdsIn, type Replica } from './replica.ts';
+import { enterCluster, hasTotalOf, mayShareReplicaId, nodeIdsIn, type Replica } from './replica.ts';
 import { Replication } from './replication.ts';
 
 export interface ClusterOptions {
@@ -74,7 +74,7 @@ export type RemovalResult =
    * server's own node id.
    */
   | { readonly kind: 'address-forgotten' }
-  /** Nothing has changed, because no other server of the cluster has this address or node id. */
+  /** Nothing has changed, because this server knows no other server with this address or node id. */
   | { readonly kind: 'unknown' };
 
 /** A server whose beacons have arrived here, with the times of its first and its latest beacon. */
@@ -279,8 +279,10 @@ export class Cluster {
   }
 
   async #removeByNodeId(nodeId: string): Promise<RemovalResult> {
-    const isKnown = this.#membership.knownNodeIds().includes(nodeId) || this.#membership.isRemoved(nodeId);
-    if (!isKnown || nodeId === this.#options.replica.identity.nodeId) return { kind: 'unknown' };
+    const { replica } = this.#options;
+    // A server that has replaced another has never met its predecessor, and only knows it from the totals.
+    const isKnown = this.#membership.hasKnown(nodeId) || hasTotalOf(replica, nodeId);
+    if (!isKnown || nodeId === replica.identity.nodeId) return { kind: 'unknown' };
     const member = this.expected.find(({ process }) => process?.id === nodeId);
     const isAnswering =
       member !== undefined && (await this.#membership.isStillPeer(member)) && member.process?.id === nodeId;

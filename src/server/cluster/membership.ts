@@ -54,6 +54,7 @@ import {
   MAX_REMOVALS,
   mergeRemovals,
   redated,
+  removalAdvice,
   removalLines,
   type Removals,
   sameRemovals,
@@ -155,6 +156,11 @@ export class Membership {
   knownNodeIds(): string[] {
     const expected = this.expected().flatMap(({ process }) => process?.id ?? []);
     return [...new Set([...expected, ...this.#lastAddresses.keys()])];
+  }
+
+  /** Whether the server with this node id is or was a peer, as far as this server remembers. */
+  hasKnown(nodeId: string): boolean {
+    return this.knownNodeIds().includes(nodeId) || this.#removals.has(nodeId);
   }
 
   /**
@@ -626,6 +632,15 @@ export class Membership {
     if (concerned.has(id)) this.#setOut(this.isRemoved(id));
   }
 
+  #logSilence(member: Member): void {
+    const { address, process, reason } = member;
+    // A server that has moved is not missing, and removing its node id would remove it at its new address.
+    const isMissing = process !== undefined && !this.hasMoved(member);
+    this.#options.log(
+      `${address} does not answer: ${reason}${isMissing ? `. ${removalAdvice([process.id])}` : ''}`,
+    );
+  }
+
   #settle(member: Member, state: MemberState, reason: string, delayMs: number): void {
     assert(canBecome(member.state, state), `a member cannot go from ${member.state} to ${state}`);
     assert(
@@ -640,7 +655,7 @@ export class Membership {
     this.#members.wake(member, delayMs);
     if (state === 'suspect') this.#checkOtherAddresses(member);
     if (wasPeer && !isPeer(member)) {
-      if (state === 'unreachable') this.#options.log(`${member.address} does not answer: ${reason}`);
+      if (state === 'unreachable') this.#logSilence(member);
       this.#options.replication.leave(member, state !== 'unreachable');
       this.#options.onChange();
     }

@@ -99,3 +99,9 @@ export function changedNodeIds(before: Removals, after: Removals): Set<string> {
 /** Returns a line for each removal, for the digest of the membership. */
 export const removalLines = (removals: Removals): string[] =>
   [...removals].map(([id, { version, removed }]) => `${id} ${version} ${removed}`);
+
+/** Tells the operator how to remove servers that are missing. `missing` has their node ids or addresses, at least one. */
+export function removalAdvice([first, ...others]: readonly string[]): string {
+  const advice = `If ${first} is gone for good, remove it: send ${JSON.stringify({ id: first })} to POST /remove-peer`;
+  return others.length === 0 ? advice : `${advice}. The same goes for ${others.join(', ')}`;
+}

@@ -44,6 +44,13 @@ export function nodeIdsIn({ counters }: Pick<Replica, 'counters'>): string[] {
   return [...replicaIds].filter(isRandom).map((id) => id.slice(0, id.lastIndexOf('~')));
 }
 
+/** Whether any counter has a total of the server with this node id, under a plain or a random replica id. */
+export function hasTotalOf({ counters }: Pick<Replica, 'counters'>, nodeId: string): boolean {
+  const isItsId = (replicaId: string): boolean => nodeId !== '' && replicaId.split('~', 1)[0] === nodeId;
+  for (const { others } of counters.list('')) if ([...others.keys()].some(isItsId)) return true;
+  return false;
+}
+
 /** Switches to a random replica id unless the disk already has one, and logs the change together with `reason`. */
 export async function enterCluster(
   replica: Pick<Replica, 'identity' | 'useRandomReplicaId'>,

@@ -154,7 +154,7 @@ export const removePeer = route('POST /remove-peer', {
         throw new ApiError('unknown_peer', `no peer has the address ${body.id}: see GET /discovery`);
       throw new ApiError(
         'invalid_id',
-        "the id must be host:port, such as 127.0.0.1:8081, or a peer's node id",
+        'the id must be host:port, such as 127.0.0.1:8081, or the node id of another server that was a peer of this one or has a total on it',
       );
     }
     await save(cluster);

@@ -36,7 +36,7 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     invalid_count: [400, '`count` is not a whole number from 0 to 2^53 − 1'],
     invalid_cursor: [400, '`cursor` is not a `next_cursor` value, or `order` is not `key`'],
     invalid_floor: [400, '`floor` is not a whole number from 0 to 2^53 − 1'],
-    invalid_id: [400, '`id` is not a `host:port` address'],
+    invalid_id: [400, '`id` is not a `host:port` address, nor a node id that `/remove-peer` knows'],
     invalid_idempotency_key: [
       400,
       'the idempotency key is empty, too long, not ASCII, or sent more than once',

@@ -117,6 +117,27 @@ test('a running peer that is removed by its node id hands over its counts', asyn
   expect([a.replica.value('views'), c.isOut]).toEqual([5, true]);
 });
 
+test('a replacement removes the server that it has replaced, which it only knows from the totals', async () => {
+  const { sim, a, b, c } = await withBDown();
+  const replacement = sim.start({ nodeId: 'node-4', host: b.host });
+  await sim.pass(60_000);
+  expect(await sim.run(replacement.cluster.remove('node-2'))).toEqual({ kind: 'removed', nodeId: 'node-2' });
+  await sim.pass(5000);
+  for (const { cluster } of [a, c]) expect(cluster.confirmations.known).not.toContain('node-2');
+  expect(replacement.replica.value('likes')).toBe(3);
+});
+
+test.each(['old', 'old~2', 'old~k3f9qz'])(
+  'a server can be removed by its node id if only its total under %s is left',
+  async (replicaId) => {
+    const { sim, a } = await withBDown();
+    await sim.run(a.replica.merge(new Map([['views', new Map([[replicaId, 5]])]])));
+    for (const other of ['ol', 'old~k3f9qz'])
+      expect(await sim.run(a.cluster.remove(other))).toEqual({ kind: 'unknown' });
+    expect(await sim.run(a.cluster.remove('old'))).toEqual({ kind: 'removed', nodeId: 'old' });
+  },
+);
+
 test.each(['node-1', 'node-9', ''])(
   '%j is not the node id of a peer, so nothing is removed',
   async (nodeId) => {

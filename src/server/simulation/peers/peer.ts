@@ -28,6 +28,7 @@ interface PeerPorts {
   readonly onFailure: (error: unknown) => void;
   /** Called when an older process has its node id: the server has to stop. */
   readonly onDuplicate?: () => void;
+  readonly log?: Log;
   readonly warn?: Log;
 }
 
@@ -78,6 +79,7 @@ export const openPeer = (ports: PeerPorts, store: DiskStore, replica: Replica): 
     onDuplicate: () => {
       throw new Error(`${ports.nodeId} wrongly reports that another server has its node id`);
     },
+    log: silent,
     warn: silent,
     ...ports,
     store,
@@ -86,5 +88,4 @@ export const openPeer = (ports: PeerPorts, store: DiskStore, replica: Replica): 
     keyring: simulatedKeyring,
     maxPeers: MAX_PEERS,
     isFinding: true,
-    log: silent,
   });
