@@ -83,6 +83,8 @@ interface Comparison {
   readonly unchanged: ReadonlySet<string>;
   /** The number of counters whose value is at least the count in the file. */
   readonly covered: number;
+  /** The number of counters whose value is exactly the count in the file. */
+  readonly equal: number;
   /** The earlier imports into the file's counters, by the names of their totals. */
   readonly imports: ReadonlyMap<string, EarlierImport>;
   readonly ownExport: OwnExport;
@@ -131,6 +133,7 @@ async function compare(
   const imports = new Map<string, EarlierImport>();
   const ownExport = new OwnExport(file);
   let covered = 0;
+  let equal = 0;
   for await (const counter of counters) {
     const { key, value, nodes } = counter;
     const count = file.byKey.get(key);
@@ -139,6 +142,7 @@ async function compare(
     addToImports(imports, { key, count, value, imported });
     ownExport.add(counter, count, imported);
     if (value >= count) covered++;
+    if (value === count) equal++;
 
     const earlierTotal = imported.get(totalName) ?? 0;
     if (earlierTotal >= count) {
@@ -148,7 +152,7 @@ async function compare(
     values.set(key, value);
     if (earlierTotal > 0) earlierTotals.set(key, earlierTotal);
   }
-  return { values, earlierTotals, unchanged, covered, imports, ownExport };
+  return { values, earlierTotals, unchanged, covered, equal, imports, ownExport };
 }
 
 function addToImports(imports: Map<string, EarlierImport>, overlap: Overlap): void {
@@ -182,7 +186,7 @@ const LIKE_OWN_EXPORT = 'the server already has these counts, as if the file wer
 function checkSource(
   file: Counts,
   keys: number,
-  { unchanged, covered, imports, ownExport }: Comparison,
+  { unchanged, covered, equal, imports, ownExport }: Comparison,
   own: EarlierImport | undefined,
   { source, update, force }: SourceOptions,
 ): string[] {
@@ -193,17 +197,30 @@ function checkSource(
     );
   }
   const isLikeExport = shared.length > 0 || ownExport.resemblesExport(keys);
-  const exportWarning = `${LIKE_OWN_EXPORT}. If it is, the import doubles them`;
   const earlier = [...imports.values()].toSorted((a, b) => sharedKeysOf(b) - sharedKeysOf(a));
+
+  /** Returns at most one warning that the import may double the counts. It names the most certain reason. */
+  const doublingWarning = (mayBeExport: boolean): string[] => {
+    const addsCounts = unchanged.size < keys;
+    const twin = earlier.find((each) => each !== own && each.same === keys);
+    if (addsCounts && twin !== undefined) {
+      return [
+        `the source ${twin.source} already has exactly the file's count for every key. If these are the same counts, the import doubles them`,
+      ];
+    }
+    // `resemblesExport` ignores counts that equal an imported total, so it misses an export of several imports.
+    const isExactExport = addsCounts && file.isExport && equal === keys;
+    return mayBeExport || isExactExport ? [`${LIKE_OWN_EXPORT}. If it is, the import doubles them`] : [];
+  };
 
   if (update) {
     if (own === undefined) throw unknownSourceRefusal(source ?? '', earlier);
     // Nightly totals often match the server's values by chance, so only warn if the file has the form of an export.
-    return [...(isLikeExport && file.isExport ? [exportWarning] : []), ...shrunkWarning(own)];
+    return [...doublingWarning(isLikeExport && file.isExport), ...shrunkWarning(own)];
   }
   if (own !== undefined && hasDifferences(own)) throw secondFileRefusal([own], isLikeExport);
   // If the source has the same counts already, this repeats or completes an import that was allowed before.
-  if (source !== undefined || own !== undefined || keys === 0) return isLikeExport ? [exportWarning] : [];
+  if (source !== undefined || own !== undefined || keys === 0) return doublingWarning(isLikeExport);
 
   if (earlier.length > 0) throw secondFileRefusal(earlier, isLikeExport);
   if (isLikeExport || covered === keys) {

@@ -9,6 +9,8 @@ import { historyOf, valuesAfter } from './honest-files.ts';
 import { isListedRefusal } from './refusals.ts';
 
 class Server {
+  /** The warnings of the latest successful import. */
+  warnings: readonly string[] = [];
   readonly #counters = new Map<string, Map<string, number>>();
 
   constructor(counters: Record<string, Record<string, number>> = {}) {
@@ -28,7 +30,8 @@ class Server {
     }
     try {
       const all = { source: undefined, update: false, force: false, ...options };
-      const { changes, totalName } = await planImport(countsOf(file, all), list, all);
+      const { changes, totalName, warnings } = await planImport(countsOf(file, all), list, all);
+      this.warnings = warnings;
       for (const { key, total } of changes) this.#set(key, totalName, total);
       return '';
     } catch (error) {
@@ -89,6 +92,45 @@ describe('a second file', () => {
   test('is offered as an update of each source that its keys have', async () => {
     const refusal = await new Server(counters).import('tea,141\nfog,11\n');
     expect(refusal.match(/(?<=--source )\w+(?= --update)/g)).toEqual(['blog', 'shop']);
+  });
+});
+
+describe('an import under a new source', () => {
+  const counters = {
+    tea: { 'blog~imported': 310, 'node-1': 2 },
+    fog: { 'blog~imported': 42 },
+    ink: { 'shop~imported': 7 },
+  };
+
+  test.each([
+    ['the same file', 'path,views\ntea,310\nfog,42\n'],
+    ['a part of the file', 'tea,310\n'],
+    ['the file with a count of 0 added', 'tea,310\nfog,42\nmoss,0\n'],
+  ])('warns, and names the other source, if that source has the counts of %s', async (_, file) => {
+    const server = new Server(counters);
+    expect(await server.import(file, { source: 'ga' })).toBe('');
+    expect(server.warnings).toEqual([expect.stringMatching(/the source blog already has exactly.*doubles/)]);
+  });
+
+  test("warns about the server's own CSV export, if the counters hold only counts from several imports", async () => {
+    const server = new Server(counters);
+    expect(await server.import('key,value\nfog,42\nink,7\n', { source: 'ga' })).toBe('');
+    expect(server.warnings).toEqual([expect.stringContaining('its own export')]);
+  });
+
+  test.each([
+    ['one count differs', 'tea,310\nfog,50\n'],
+    ['one key is new', 'tea,310\nfog,42\nmoss,1\n'],
+    ['the counts match those of two different sources', 'tea,310\nink,7\n'],
+  ])('does not warn if %s', async (_, file) => {
+    const server = new Server(counters);
+    expect([await server.import(file, { source: 'ga' }), server.warnings]).toEqual(['', []]);
+  });
+
+  test('does not warn again when it is repeated, because the repeat adds nothing', async () => {
+    const server = new Server(counters);
+    for (let times = 0; times < 2; times++) await server.import('tea,310\nfog,42\n', { source: 'ga' });
+    expect(server.warnings).toEqual([]);
   });
 });
 

@@ -6,11 +6,14 @@
  */
 import { isIdName, isPeriodName, isPlainKeyName } from './column-names.ts';
 import { type Column, type Columns, columnsOf, argumentFor, isDate, isUsed, labelOf } from './columns.ts';
+import { History } from './history.ts';
 import { looksLikePath } from './paths.ts';
 import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
 
 /** The warning is based on this many repeated keys at most, which limits the time and memory that a large file needs. */
 const MAX_REPEATS = 1000;
+/** For the same reason, rows are compared with others of their key and date for this many pairs of the two at most. */
+const MAX_PERIODS = 100_000;
 
 /** The number of columns that the warning names. */
 const MAX_NAMED_COLUMNS = 4;
@@ -19,6 +22,8 @@ const MAX_NAMED_COLUMNS = 4;
 interface Differences {
   readonly example: string;
   readonly columns: readonly Column[];
+  /** The first key with rows that differ in another way than the rows of a history do. */
+  readonly suspect: string | undefined;
   /** A key with a row that leaves a cell empty which another of its rows fills, as the subtotals of SQL's ROLLUP do. */
   readonly keyWithGap: string | undefined;
 }
@@ -43,8 +48,8 @@ export class SharedKeys {
   }
 
   /**
-   * Returns a warning if rows with the same key differ in another column. Throws a BadFile instead if the whole file
-   * would become one counter, the user has not chosen the key column, and another column could have the keys.
+   * Returns a warning if rows with the same key differ in another column, unless they are a history. Throws a BadFile
+   * instead if the whole file would become one counter, the user has not chosen the key column, and another column could have the keys.
    */
   check({ isOneCounter, isKeyChosen }: { isOneCounter: boolean; isKeyChosen: boolean }): string[] {
     if (this.#repeated.size === 0) return [];
@@ -54,15 +59,16 @@ export class SharedKeys {
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
     if (key === undefined || differences === undefined) return [];
 
-    const { example, columns, keyWithGap } = differences;
+    const { example, columns, suspect, keyWithGap } = differences;
     const candidates = keyCandidatesAmong(columns);
     if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
       throw oneCounterRefusal(example, key, candidates, all);
     }
+    if (suspect === undefined) return [];
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
     return [
-      `warning: rows with the same key, such as ${shown(example)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
+      `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
       ...(keyWithGap === undefined
         ? []
         : [
@@ -71,29 +77,40 @@ export class SharedKeys {
     ];
   }
 
-  /** Reads the rows again, and compares each row that has a repeated key with the first row that has that key. */
+  /**
+   * Reads the rows again, and compares each row that has a repeated key with the first row that has that key. It also
+   * compares the row with the first row for the same key and date, because two posts with one title can each have a
+   * history.
+   */
   #differencesIn(others: readonly Column[]): Differences | undefined {
-    const firstRows = new Map<string, readonly Cell[]>();
+    const history = new History(others);
+    const firstOfKey = new Map<string, readonly Cell[]>();
+    const firstOfPeriod = new Map<string, readonly Cell[]>();
     const differing = new Set<Column>();
     let example: string | undefined;
+    let suspect: string | undefined;
     let keyWithGap: string | undefined;
     for (const { cells, line } of this.#table.rows()) {
       if (line > this.#lastLine) break;
       const name = String(cells[this.#chosen.key] ?? '');
       if (!this.#repeated.has(name)) continue;
-      const first = firstRows.get(name) ?? cells;
-      firstRows.set(name, first);
-      for (const column of others) {
-        const [cell = '', firstCell = ''] = [cells[column.index], first[column.index]];
-        if (cell === firstCell) continue;
-        if (cell === '' || firstCell === '') keyWithGap ??= name;
-        differing.add(column);
+      const period = `${name}\n${history.periodOf(cells)}`;
+      if (!firstOfKey.has(name)) firstOfKey.set(name, cells);
+      if (!firstOfPeriod.has(period) && firstOfPeriod.size < MAX_PERIODS) firstOfPeriod.set(period, cells);
+      for (const first of [firstOfKey.get(name) ?? cells, firstOfPeriod.get(period) ?? cells]) {
+        const columns = others.filter(({ index }) => (cells[index] ?? '') !== (first[index] ?? ''));
+        if (columns.length === 0) continue;
         example ??= name;
+        for (const column of columns) differing.add(column);
+        if (history.includes(cells, first)) continue;
+        suspect ??= name;
+        if (columns.some(({ index }) => (cells[index] ?? '') === '' || (first[index] ?? '') === ''))
+          keyWithGap ??= name;
       }
     }
     return example === undefined
       ? undefined
-      : { example, keyWithGap, columns: others.filter((column) => differing.has(column)) };
+      : { example, suspect, keyWithGap, columns: others.filter((column) => differing.has(column)) };
   }
 }
 

@@ -260,8 +260,6 @@ describe('rows with the same key', () => {
     ['post,key,value\ntea,views,4\ntea,likes,1\nfog,views,5\n', { views: 9, likes: 1 }, 'column "post"'],
     ['id,path,views\n1,/a,5\n2,/a,6\n3,/a,7\n', { '/a': 18 }, 'column "id"'],
     ['id,slug,likes\n1,tea,5\n2,tea,6\n', { tea: 11 }, 'column "id"'],
-    ['id,name,day,count\n1,up,2026-01-01,5\n2,up,2026-01-02,6\n', { up: 11 }, 'columns "id", "day"'],
-    ['date,post,likes\n2026-01-01,tea,5\n2026-01-02,tea,6\n', { tea: 11 }, 'column "date"'],
   ])('are summed with a warning if another column tells them apart: %j', (file, counts, columns) => {
     expect(read(file)).toEqual(counts);
     expect(remarksOn(file)).toContain(`although they differ in ${columns}.`);
@@ -272,6 +270,41 @@ describe('rows with the same key', () => {
     ['id,title,likes\n1,Tea,5\n1,Tea,6\n2,Fog,7\n', { Tea: 11, Fog: 7 }],
   ])('are summed without a warning if nothing tells them apart: %j', (file, counts) => {
     expect([read(file), remarksOn(file)]).toEqual([counts, '']);
+  });
+
+  /** Returns the warnings about a file in which the key `tea` has one row for each of `rows`, under `header`. */
+  function remarksOnRows(header: string, rows: readonly string[]): string {
+    const file = [`path,views,${header}`, ...rows.map((row) => `tea,5,${row}`)].join('\n');
+    return countsOf(file, { keyColumn: 'path', countColumn: 'views' }).remarks.join();
+  }
+
+  test.each([
+    ['date', ['2026-01-01', '2026-01-02']],
+    ['Datum', ['9.1.2026', '10.12.2026']],
+    ['when', ['20260101', '20260102']],
+    ['when', ['1767225600', '1767312000']],
+    ['when', ['2026-01-01T09:00:00Z', '2026-01-01T10:00:00.5Z']],
+    ['when', ['"Jan 31, 2026"', '"February 1, 2026"']],
+    ['month', ['Jan', 'Feb']],
+    ['year,month', ['2025,12', '2026,1']],
+    ['date,hour', ['2026-01-01,09:00', '2026-01-01,10:00']],
+    ['id,date', ['1,2026-01-01', '2,2026-01-02']],
+    ['date,bounce rate,time on page', ['2026-01-01,12.5%,00:01:10', '2026-01-02,,00:00:45']],
+    ['date,title', ['2026-01-01,Tea', '2026-01-02,Tea']],
+  ])('get no warning if they differ in a date, and otherwise only in numbers: %s %j', (header, rows) => {
+    expect(remarksOnRows(header, rows)).toBe('');
+  });
+
+  test.each([
+    ['a word in place of a date', 'month', ['Jan', 'Feb', 'All']],
+    ['dates of different lengths', 'date', ['2026-01-01', '2026-01', '2026']],
+    ['numeric dates of different lengths', 'period', ['20260101', '202601']],
+    ['a text besides the date', 'date,country', ['2026-01-01,DE', '2026-01-02,All']],
+    ['another id on the same date', 'id,date', ['7,2026-01-01', '7,2026-01-02', '8,2026-01-02']],
+    ['a duration, but no date', 'time on page', ['00:01:10', '00:00:45']],
+    ['a number of seconds, but no date', 'engagement time', ['70', '45']],
+  ])('get a warning if they have %s', (_, header, rows) => {
+    expect(remarksOnRows(header, rows)).toContain('are summed although they differ in');
   });
 });
 
