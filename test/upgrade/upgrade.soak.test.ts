@@ -10,9 +10,16 @@ import { freePort } from '../support/process/servers.ts';
 
 const MORE = 200;
 
-test.runIf(hasReleases).each(['7c94479', '0d50b57', 'd001218', '4d7a9ba5'] as const)(
-  `a cluster of %s is upgraded one server after the other, and keeps each increment exactly once${releasesSuffix}`,
-  async (release) => {
+// The format on disk has not changed since 0.3.0, so the servers can also go back to the later releases.
+test.runIf(hasReleases).each([
+  ['7c94479', 'is upgraded'],
+  ['0d50b57', 'is upgraded'],
+  ['d001218', 'is upgraded'],
+  ['4d7a9ba5', 'is upgraded and downgraded'],
+  ['2be8cdb2', 'is upgraded and downgraded'],
+] as const)(
+  `a cluster of %s %s one server after the other, and keeps each increment exactly once${releasesSuffix}`,
+  async (release, steps) => {
     const ports = [await freePort(), await freePort(), await freePort()];
     const peers = ports.map((port) => `127.0.0.1:${port}`).join();
     const settings = ports.map((port, n) => ({
@@ -23,12 +30,14 @@ test.runIf(hasReleases).each(['7c94479', '0d50b57', 'd001218', '4d7a9ba5'] as co
     const servers = await Promise.all(settings.map((each) => startServer({ ...each, launcher })));
     const load = new Load({ clients: 16, targets: () => servers, arePeers: true });
     await load.more(MORE);
-    for (const [index, server] of servers.entries()) {
-      await server.kill('SIGTERM');
-      const upgraded: ServerProcess = await server.restart(settings[index]);
-      servers[index] = upgraded;
-      await eventually(async () => expect((await upgraded.get('/health')).status).toBe(200));
-      await load.more(MORE);
+    for (const version of steps === 'is upgraded' ? [{}] : [{}, { launcher }]) {
+      for (const [index, server] of servers.entries()) {
+        await server.kill('SIGTERM');
+        const restarted: ServerProcess = await server.restart({ ...settings[index], ...version });
+        servers[index] = restarted;
+        await eventually(async () => expect((await restarted.get('/health')).status).toBe(200));
+        await load.more(MORE);
+      }
     }
     await load.end();
     await eventually(() => Promise.all(servers.map((server) => load.check(server))));

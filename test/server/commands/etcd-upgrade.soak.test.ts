@@ -64,7 +64,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
     },
   );
 
-  test.each(['a7cf8b44', '4d7a9ba5'] as const)(
+  test.each(['a7cf8b44', '4d7a9ba5', '2be8cdb2'] as const)(
     'from %s and back, one server at a time under load, counts what was acknowledged',
     async (earlier) => {
       const prefix = `rolling-${earlier}`;

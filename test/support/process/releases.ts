@@ -19,8 +19,8 @@ export const ETCD_RELEASES = ['0d50b57', 'd001218', 'ee53c80'] as const;
 
 export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
-/** Those that today's server is compared with, request by request and step by step. The last two are 0.2.0 and 0.3.0. */
-export const ORACLES = ['ee53c80', 'a7cf8b44', '4d7a9ba5'] as const;
+/** Those that today's server is compared with, request by request and step by step. The last three are 0.2.0 to 0.4.0. */
+export const ORACLES = ['ee53c80', 'a7cf8b44', '4d7a9ba5', '2be8cdb2'] as const;
 
 export type Oracle = (typeof ORACLES)[number];
 
