@@ -101,7 +101,8 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     ...sharedKeys.check({ isOneCounter: byKey.size === 1, isKeyChosen: options.keyColumn !== undefined }),
     ...keyRemarks.lines(),
   ];
-  if (columns.count !== undefined) remarks.push(...totalRows.check(table, options.force ?? false));
+  if (columns.count !== undefined)
+    remarks.push(...totalRows.check(table, options.force ?? false, sharedKeys.hasHistory));
   else if (table.names.length > 1) {
     remarks.push('warning: every row counts as one visit, including any rows of bots or events');
   }

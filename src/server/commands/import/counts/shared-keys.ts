@@ -34,6 +34,7 @@ export class SharedKeys {
   /** Keys that occur in more than one row, as the file writes them. */
   readonly #repeated = new Set<string>();
   #lastLine = 0;
+  #isHistory = false;
 
   constructor(table: Table, chosen: Columns) {
     this.#table = table;
@@ -64,6 +65,7 @@ export class SharedKeys {
     if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
       throw oneCounterRefusal(example, key, candidates, all);
     }
+    this.#isHistory = suspect === undefined;
     if (suspect === undefined) return [];
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
@@ -76,6 +78,9 @@ export class SharedKeys {
           ]),
     ];
   }
+
+  /** Whether a key, as the file writes it, has several rows in a file that is a history. Call `check` first. */
+  readonly hasHistory = (name: string): boolean => this.#isHistory && this.#repeated.has(name);
 
   /**
    * Reads the rows again, and compares each row that has a repeated key with the first row that has that key. It also

@@ -59,9 +59,10 @@ export class TotalRows {
   /**
    * Throws a BadFile if a row of a report is labeled as a total and no other row has a larger count, unless `force` is
    * set. The count does not have to be the exact sum, because a report can omit rows or count a visitor of two pages
-   * once. Otherwise returns warnings about rows that may be totals.
+   * once. Otherwise returns warnings about rows that may be totals. `hasHistory` says whether a key has rows for several
+   * dates. One such row can only equal the sum of the others by chance.
    */
-  check({ isReport, isExport }: Table, force: boolean): string[] {
+  check({ isReport, isExport }: Table, force: boolean, hasHistory: (name: string) => boolean): string[] {
     const total = this.#largestTotal;
     const isLargest = this.#largestOtherCount > 0 && (total?.count ?? 0) >= this.#largestOtherCount;
     if (total !== undefined && isLargest && isReport && !force) throw this.#refusal(total);
@@ -74,8 +75,10 @@ export class TotalRows {
     }
     const [labeled] = this.#labeled;
     if (labeled !== undefined && !isExport) suspects.set(labeled, 'is labeled like a total');
-    if (this.#largest !== undefined && this.#rowsAboveZero > 2 && 2 * this.#largest.count === this.#sum) {
-      suspects.set(this.#largest, 'equals the sum of all other rows');
+    const largest = this.#largest;
+    const isSumOfOthers = this.#rowsAboveZero > 2 && 2 * (largest?.count ?? 0) === this.#sum;
+    if (largest !== undefined && isSumOfOthers && !hasHistory(largest.name)) {
+      suspects.set(largest, 'equals the sum of all other rows');
     }
     return [...suspects].map(
       ([{ name, line }, reason]) =>

@@ -295,6 +295,12 @@ describe('rows with the same key', () => {
     expect(remarksOnRows(header, rows)).toBe('');
   });
 
+  test('get no warning if one day of a history happens to equal the sum of all other rows', () => {
+    const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n2026-03-02,fog,3\n';
+    expect(remarksOn(history)).toBe('');
+    expect(remarksOn(`${history}2026-03-02,all,14\n`)).toContain('"all" in line 5 equals the sum');
+  });
+
   test.each([
     ['a word in place of a date', 'month', ['Jan', 'Feb', 'All']],
     ['dates of different lengths', 'date', ['2026-01-01', '2026-01', '2026']],
