@@ -1,17 +1,18 @@
-/** Real servers that form a cluster on this machine, and what they say of each other. */
+/** Starts real servers that form a cluster on this machine, reserves their ports, and asks them about each other. */
 import { createSocket } from 'node:dgram';
-import { createServer } from 'node:net';
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:net';
 import { eventually } from '../eventually.ts';
 import { listFrom, numberFrom, objectFrom, textFrom } from '../json.ts';
 import { type ServerProcess, type Settings, jsonOf, startServer } from './server-process.ts';
 
-/** Starts a server, with more arguments than those that all of its network have. */
+/** Starts a server. `args` are added to the arguments that all servers of its network have. */
 export type Start = (nodeId: string, ...args: string[]) => Promise<ServerProcess>;
 
-/** Servers join others only when they are told to. */
+/** Servers only look for each other if they have a cluster name. */
 export const CLUSTER: readonly string[] = ['--cluster', 'test'];
 
-/** How a server is started that hears those on the same UDP port, and comes back to the port it has had. */
+/** Returns the settings of a server that discovers others on `discoveryPort`, and keeps its port when it restarts. */
 export async function memberSettings(
   discoveryPort: number,
   nodeId: string,
@@ -33,7 +34,7 @@ export async function memberSettings(
   };
 }
 
-/** A way to start servers that hear each other, and nobody else. */
+/** Returns a function that starts servers which discover each other, but no servers of other tests. */
 export async function network(): Promise<Start> {
   const discoveryPort = await freeUdpPort();
   return async (nodeId, ...args) => startServer(await memberSettings(discoveryPort, nodeId, args));
@@ -47,13 +48,13 @@ export async function trio(): Promise<[ServerProcess, ServerProcess, ServerProce
   return servers;
 }
 
-/** A way to start servers by themselves. */
+/** Starts a server that does not use discovery. */
 export const deaf: Start = async (nodeId, ...args) =>
   startServer({ args: ['--node-id', nodeId, '--port', String(await freePort()), ...args] });
 
 export const addressOf = ({ port }: ServerProcess): string => `127.0.0.1:${port}`;
 
-/** The addresses of all servers but one, as it should tell them. */
+/** Returns the addresses that `server` should list as its peers: those of all other servers, sorted. */
 export const othersOf = (servers: readonly ServerProcess[], server: ServerProcess): string[] =>
   servers
     .filter((other) => other !== server)
@@ -67,7 +68,7 @@ export async function countOf(server: ServerProcess): Promise<number> {
 export const countsOf = (servers: readonly ServerProcess[]): Promise<number[]> =>
   Promise.all(servers.map(countOf));
 
-/** Resolves when all servers tell the same count. */
+/** Resolves when the default counter has the value `count` on all servers. */
 export const agree = (servers: readonly ServerProcess[], count: number): Promise<void> =>
   eventually(async () => {
     const counts = await countsOf(servers);
@@ -75,7 +76,7 @@ export const agree = (servers: readonly ServerProcess[], count: number): Promise
       throw new Error(`the counts are ${counts.join()}, not ${count}`);
   });
 
-/** Adds to the shared counter and answers what it then is. */
+/** Increments the default counter, and resolves with its new value. */
 export async function add(server: ServerProcess, amount?: number): Promise<number> {
   const answer = await server.post('/increment', amount === undefined ? undefined : { amount });
   return numberFrom(objectFrom(jsonOf(answer))['count']);
@@ -84,21 +85,22 @@ export async function add(server: ServerProcess, amount?: number): Promise<numbe
 export const peersOf = async (server: ServerProcess): Promise<string[]> =>
   listFrom(jsonOf(await server.get('/peers'))).map(textFrom);
 
-/** Who each server says its peers are. */
+/** Resolves with the list of peers of each server. */
 export const allPeersOf = (servers: readonly ServerProcess[]): Promise<string[][]> =>
   Promise.all(servers.map(peersOf));
 
-/** Resolves when each server has all the others for peers, and nobody else. */
+/** Resolves when the peers of each server are exactly the other servers. */
 export const together = (servers: readonly ServerProcess[]): Promise<void> =>
   eventually(async () => {
     const known = await allPeersOf(servers);
     for (const [index, server] of servers.entries()) {
-      const [told, wanted] = [known[index]?.toSorted().join(), othersOf(servers, server).join()];
-      if (told !== wanted) throw new Error(`the peers of ${addressOf(server)} are ${told}, not ${wanted}`);
+      const [listed, wanted] = [known[index]?.toSorted().join(), othersOf(servers, server).join()];
+      if (listed !== wanted)
+        throw new Error(`the peers of ${addressOf(server)} are ${listed}, not ${wanted}`);
     }
   });
 
-/** The number of the last beacon that a server has heard from another; -1 where it has heard none. */
+/** Resolves with the number of the latest beacon that `by` has received from `from`, or with -1 if there is none. */
 export async function beaconHeard(by: ServerProcess, from: ServerProcess): Promise<number> {
   const { heard } = objectFrom(jsonOf(await by.get('/discovery')));
   const entry = listFrom(heard)
@@ -107,41 +109,62 @@ export async function beaconHeard(by: ServerProcess, from: ServerProcess): Promi
   return entry === undefined ? -1 : numberFrom(entry['beacon']);
 }
 
-/** Below the ports that the system gives to whoever asks for any: nobody takes one while its server is down. */
+/**
+ * Tests use ports below the range from which the system assigns ports, so that no other socket gets the port of a server
+ * that is down. Tests in other processes could still choose the same port, and their server would then acknowledge
+ * increments that were meant for ours. So a process reserves each port until it exits, by listening on a second port that
+ * is `PORTS` higher. The system releases these reservations even if the process is killed.
+ */
 const LOWEST_PORT = 15_000;
-const PORTS = 17_000;
+const PORTS = 8500;
 
-/** Whether a port of this machine is free. It is bound, not connected to: somebody else's server may be there. */
-export const isFree = (port: number): Promise<boolean> =>
+/** Listens on a port of this machine. Resolves with undefined if the port is in use. */
+const listenOn = (port: number): Promise<Server | undefined> =>
   new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+    const server = createServer((socket) => socket.destroy()).unref();
+    server.once('error', () => resolve(undefined));
+    server.listen(port, '127.0.0.1', () => resolve(server));
   });
 
-/** The first of so many consecutive free ports. */
+/** Whether a port is free. This binds the port instead of connecting to it, because an unrelated server may be there. */
+export async function isFree(port: number): Promise<boolean> {
+  const server = await listenOn(port);
+  if (server !== undefined) await once(server.close(), 'close');
+  return server !== undefined;
+}
+
+/** Reserves a port for this process. Resolves with false if any process has reserved it already, or if it is in use. */
+export const reserve = async (port: number): Promise<boolean> =>
+  (await listenOn(port + PORTS)) !== undefined && (await isFree(port));
+
+/** Reserves `count` consecutive ports, and resolves with the first. */
 export async function freeBasePort(count: number): Promise<number> {
   for (;;) {
-    const port = LOWEST_PORT + Math.floor(Math.random() * PORTS);
-    const are = await Promise.all(Array.from({ length: count }, (_, n) => isFree(port + n)));
-    if (!are.includes(false)) return port;
+    const port = LOWEST_PORT + Math.floor(Math.random() * (PORTS - count));
+    const areReserved = await Promise.all(Array.from({ length: count }, (_, n) => reserve(port + n)));
+    if (!areReserved.includes(false)) return port;
   }
 }
 
 export const freePort = (): Promise<number> => freeBasePort(1);
 
-/** A UDP port on which nobody else calls out. */
+/** Reserves a UDP port, so that the servers of no other test send or receive beacons on it. */
 export async function freeUdpPort(): Promise<number> {
-  const socket = createSocket('udp4');
-  await new Promise<void>((resolve) => void socket.bind(0, resolve));
-  const { port } = socket.address();
-  await new Promise<void>((resolve) => void socket.close(resolve));
-  return port;
+  for (;;) {
+    const port = await freePort();
+    const socket = createSocket('udp4').bind(port);
+    const isBound = await once(socket, 'listening').then(
+      () => true,
+      () => false,
+    );
+    await once(socket.close(), 'close');
+    if (isBound) return port;
+  }
 }
 
 let silent: Promise<string> | undefined;
 
-/** The address of a socket of ours that ends each connection without an answer. */
+/** Resolves with the address of a socket in this process that closes each connection without a response. */
 export const nobody = (): Promise<string> =>
   (silent ??= new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy()).unref();
