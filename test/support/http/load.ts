@@ -130,6 +130,9 @@ export class Load {
   /** What has been acknowledged. */
   acknowledged = (key: string): number => this.#of(key).acknowledged;
 
+  /** Returns the sum of a counter's increments that have been sent, apart from those that were definitely refused. */
+  sent = (key: string): number => this.#of(key).asked;
+
   /** Resolves after so many more acknowledgements. */
   async more(acknowledgements: number): Promise<void> {
     const enough = this.acknowledgements + acknowledgements;

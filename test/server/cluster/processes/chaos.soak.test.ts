@@ -1,4 +1,4 @@
-/** Five servers whose clients never stop, while servers crash, links break and one disk is lost. */
+/** Runs five real servers under constant load, while servers crash, links break and one disk is lost. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
@@ -15,14 +15,14 @@ import { freePort } from '../../../support/process/servers.ts';
 let servers: readonly RestartingServer[] = [];
 
 const SEED = 20_260_101;
-/** More would keep servers on a busy machine from answering each other in time. */
+/** With more clients, servers on a busy machine would not answer each other in time. */
 const CLIENTS = 40;
-/** Each with a server that crashes. */
+/** The number of rounds of faults. In each round, one server crashes. */
 const STRIKES = 10;
 const INCREMENTS = 1000;
 const KEYS = Array.from({ length: 20 }, (_, n) => `key-${n}`);
 
-/** A server that crashes and runs again. Its peers reach it through a link, its clients directly. */
+/** A server that can crash and restart. Its peers reach it through a proxy, and its clients directly. */
 class RestartingServer {
   readonly id: string;
   readonly port: number;
@@ -48,13 +48,13 @@ class RestartingServer {
     return all;
   }
 
-  /** The server that runs here, as soon as it serves. */
+  /** Resolves with the current process of this server, as soon as the process serves. */
   get server(): Promise<ServerProcess> {
     if (this.#server === undefined) throw new Error('nothing runs here');
     return this.#server;
   }
 
-  /** Kills the server, and starts it again after what is to happen in between. */
+  /** Kills the server, awaits `between`, and starts the server again. */
   async crash(between: () => Promise<void> = async () => {}): Promise<void> {
     const before = this.server;
     const comeBack = async (): Promise<ServerProcess> => {
@@ -67,7 +67,7 @@ class RestartingServer {
     await this.#server;
   }
 
-  /** Crashes, and loses its disk. */
+  /** Kills the server, and starts it again with an empty data directory. */
   loseDisk(): Promise<void> {
     return this.crash(async () => rmSync(this.#dataDir, { recursive: true }));
   }
@@ -79,7 +79,7 @@ class RestartingServer {
     return new Map(counters.map(({ key, value }) => [key, value]));
   }
 
-  /** What this server holds of the totals under any name of a node, by counter and name. */
+  /** Resolves with the totals that this server holds for the node `id`, by counter and replica id. */
   async totalsOf(id: string, keys: readonly string[]): Promise<ReadonlyMap<string, number>> {
     const server = await this.server;
     const counters = await Promise.all(keys.map((key) => server.read(key)));
@@ -99,10 +99,10 @@ class RestartingServer {
   }
 }
 
-/** What happens to the servers and their links, one after the other. */
+/** Injects faults into the servers and their links, one fault at a time. */
 class Nemesis {
   readonly #load: Load;
-  /** Where clients may go. */
+  /** The servers to which clients may send requests. */
   readonly #open: Set<RestartingServer>;
   readonly #random: Random;
 
@@ -112,12 +112,12 @@ class Nemesis {
     this.#random = random;
   }
 
-  /** A server crashes, while links are broken or not. */
+  /** Crashes one server, and breaks up to three links at the same time. */
   async strike(): Promise<void> {
     const links = shuffled(this.#random, servers).slice(0, below(this.#random, 4));
     const state = pick(this.#random, ['cut', 'mute'] as const);
     const victim = pick(this.#random, servers);
-    // At random, to come before or after the failure detector has noticed.
+    // The durations are random, so that a fault can end before or after the failure detector notices it.
     const [downMs, brokenMs] = [below(this.#random, 1000), 500 + below(this.#random, 2500)];
     await Promise.all([
       this.#breakUntil(links, state, () => after(brokenMs)),
@@ -125,24 +125,25 @@ class Nemesis {
     ]);
   }
 
-  /** Nobody reaches anybody, until that shows: each server then tells other values than all the rest. */
+  /** Breaks all links until each server shows different values than all the others. */
   async isolateAll(): Promise<void> {
     await this.#breakUntil(servers, 'mute', () =>
       eventually(async () => {
         const values = await Promise.all(servers.map((server) => server.values(KEYS)));
-        if (new Set(values.map(textOf)).size < servers.length) throw new Error('some tell the same');
+        if (new Set(values.map(textOf)).size < servers.length)
+          throw new Error('some servers still show the same values');
       }),
     );
   }
 
-  /** A server loses its disk when another has all that it had counted. */
+  /** Deletes the disk of a server, once another server has all of its counts. */
   async loseDisk(victim: RestartingServer): Promise<void> {
     const others = servers.filter((server) => server !== victim);
     const witness = pick(this.#random, others);
     this.#open.delete(victim);
     await this.#load.leave(victim);
     await eventually(async () => {
-      // What nobody waits for any more may still be counted.
+      // A request that has timed out may still be counted, so compare until the two servers agree.
       const held = await Promise.all([victim, witness].map((server) => server.totalsOf(victim.id, KEYS)));
       const [own, copied] = held.map(textOf);
       if (copied !== own) throw new Error(`it would be lost: ${own}, not ${copied}`);
@@ -164,7 +165,20 @@ class Nemesis {
 
 const textOf = (values: ReadonlyMap<string, number>): string => JSON.stringify([...values]);
 
-test('after all has healed, five servers have counted exactly what their clients were told', async () => {
+/**
+ * Returns the value that a counter will have once all servers have exchanged their totals. An acknowledged increment is
+ * on the disk of the server that took it, so this value must include the increment however slow replication is.
+ */
+async function mergedValue(key: string): Promise<number> {
+  const largest = new Map<string, number>();
+  for (const { server } of servers) {
+    const { nodes } = await (await server).read(key);
+    for (const [id, total] of nodes) largest.set(id, Math.max(total, largest.get(id) ?? 0));
+  }
+  return [...largest.values()].reduce((sum, total) => sum + total, 0);
+}
+
+test('five servers count each acknowledged increment once, despite crashes, broken links and a lost disk', async () => {
   const random = streams(SEED);
   servers = await RestartingServer.openAll(['a', 'b', 'c', 'd', 'e']);
   const open = new Set(servers);
@@ -177,6 +191,16 @@ test('after all has healed, five servers have counted exactly what their clients
   for (let strike = 0; strike < STRIKES || load.acknowledgements < INCREMENTS; strike++)
     await nemesis.strike();
   await load.end();
-  await eventually(() => Promise.all(servers.map((server) => load.check(server))));
   expect(load.acknowledgements).toBeGreaterThanOrEqual(INCREMENTS);
+
+  for (const key of KEYS) {
+    const merged = await mergedValue(key);
+    expect(merged, `increments of ${key} are lost: no server has them`).toBeGreaterThanOrEqual(
+      load.acknowledged(key),
+    );
+    expect(merged, `increments of ${key} were counted twice`).toBeLessThanOrEqual(load.sent(key));
+  }
+  await eventually(() => Promise.all(servers.map((server) => load.check(server)))).catch((error: unknown) => {
+    throw new Error('no increment is lost, but some have not reached every server in time', { cause: error });
+  });
 });
