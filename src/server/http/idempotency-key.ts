@@ -90,5 +90,9 @@ export function idempotencyOf(
   return idempotency;
 }
 
-/** Matches a key with `;at=DISK`. Only the server with that disk may count the request, since only it would know a retry. */
+/**
+ * Matches an idempotency key that contains `;at=DISK`, with which a client ties a request to one server's data directory.
+ * Servers on disks do not share their idempotency records. If a load balancer sends a retry to another server, that server
+ * would not recognize the retry and would count it again, so it refuses the request instead.
+ */
 const NAMED_DISK = /;at=([\w-]{12});n=\d+;done=\d+$/;

@@ -1,8 +1,8 @@
 /**
  * Decodes the parameters of a query.
  *
- * A parameter that would change a count is either honoured or refused, but never ignored. Other parameters are ignored,
- * because callers add their own to bypass caches or to label their logs.
+ * Unknown parameters are ignored, because callers add their own to bypass caches or to label their logs. So
+ * `?howmany=5` adds 1. Only likely mistakes are refused: a typo of a declared name, or a name in `alsoCalled`.
  */
 import { isIPv4 } from 'node:net';
 import { didYouMean } from '../../common/runtime/near-miss.ts';

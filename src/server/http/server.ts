@@ -2,8 +2,8 @@
  * Serves HTTP: checks every request and passes it to its route.
  *
  * The server listens before there is a store, and until then responds that it is starting. Every request passes the
- * same checks in the same order: syntax, path, method, origin, token and local address. Every error response has the
- * same format. When the server stops, it first finishes the pending requests.
+ * same checks in the same order: syntax, `Host` header, path, method, origin, token and local address. Every error
+ * response has the same format. When the server stops, it first finishes the pending requests.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https';
