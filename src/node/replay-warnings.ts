@@ -4,12 +4,12 @@
  * These are only warnings. They never change which lines the node accepts, what it writes to stdout, or its exit
  * status. Under Maelstrom, every line is a message and the store answers, so nothing is printed.
  */
-import { printable } from '../common/cli/arguments.ts';
 import { type Body, isMessageId, type Message } from '../common/message.ts';
 import { asError } from '../common/runtime/error.ts';
 import { parseJson } from '../common/runtime/json.ts';
 import { MAX_LINE_CHARS } from '../common/runtime/lines.ts';
 import type { Log } from '../common/runtime/log.ts';
+import { printable } from '../common/runtime/quoting.ts';
 
 /** The number of ignored lines that get a warning of their own. Further lines are only counted. */
 const MAX_WARNINGS = 5;

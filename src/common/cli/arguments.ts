@@ -10,6 +10,7 @@ import { DecodeError } from '../runtime/decode.ts';
 import { asError } from '../runtime/error.ts';
 import { typedText } from '../runtime/utf8.ts';
 import { didYouMean } from '../runtime/near-miss.ts';
+import { printable } from '../runtime/quoting.ts';
 
 /** The command line is wrong. The message is one line that says how to correct it. */
 export class UsageError extends Error {}
@@ -27,12 +28,6 @@ export function reportsUsage(program: string, error: unknown): boolean {
 
 export const notOf = (kind: string, text: string, name: string): UsageError =>
   new UsageError(`${name} takes ${kind}, not '${printable(text)}'`);
-
-/**
- * Escapes control characters such as newlines, so that text from a user can be printed within one line of a message.
- */
-export const printable = (text: string): string =>
-  text.replace(/(?!\t)\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1));
 
 export interface NumberRange {
   readonly min: number;

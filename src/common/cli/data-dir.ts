@@ -8,7 +8,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, resolve } from 'node:path';
-import { printable, UsageError } from './arguments.ts';
+import { printable, shellWord } from '../runtime/quoting.ts';
+import { UsageError } from './arguments.ts';
 
 const QUOTED = /^(["'])(.*)\1$/s;
 const COMMENT = /\s+#\s.*$/s;
@@ -71,15 +72,13 @@ const meantBy = (path: string): string =>
 
 const moveCommand = (from: string, to: string): string =>
   existsSync(to)
-    ? `mv ${shellWord(from)}/* ${shellWord(to)}`
-    : `mkdir -p ${shellWord(dirname(to))} && mv ${shellWord(from)} ${shellWord(to)}`;
+    ? `mv ${quotedPath(from)}/* ${quotedPath(to)}`
+    : `mkdir -p ${quotedPath(dirname(to))} && mv ${quotedPath(from)} ${quotedPath(to)}`;
 
 /**
  * Quotes a path for a shell command that appears in the log. The log is JSON, which would escape quotes, backslashes
  * and control characters and so break a copied command. Those characters are therefore replaced by glob patterns that
  * match them.
  */
-const shellWord = (path: string): string =>
-  /^[\w/.:@%+,-]+$/.test(path)
-    ? path
-    : `'${path.replace(/["'\\]/g, "'[[:punct:]]'").replace(/\p{Cc}/gu, "'[[:cntrl:]]'")}'`;
+const quotedPath = (path: string): string =>
+  shellWord(path, (text) => text.replace(/["'\\]/g, "'[[:punct:]]'").replace(/\p{Cc}/gu, "'[[:cntrl:]]'"));

@@ -3,6 +3,7 @@
  *
  * The badge has its own background, so it is readable on light and dark pages, and a `<title>` for screen readers.
  */
+import { replaceControls } from '../../common/runtime/quoting.ts';
 
 const HEIGHT_PX = 20;
 const FONT_PX = 12;
@@ -22,7 +23,7 @@ const VALUE_COLOUR = '#0b5a9e';
 export function badgeSvg(label: string, value: number): string {
   // Replace the characters that XML forbids. Collapse runs of white space, because SVG displays them as one space, and
   // the measured width must match.
-  const clean = label.replaceAll(/[\p{Cc}\p{Cs}\ufffe\uffff]/gu, '\ufffd').replaceAll(/\s+/g, ' ');
+  const clean = replaceControls(label).replaceAll(/\s+/g, ' ');
   const left = fitted(clean.trim(), MAX_LABEL_WIDTH);
   const right = fitted(value.toLocaleString('en'), MAX_VALUE_WIDTH);
   const [leftPx, rightPx] = [left, right].map(({ width }) => Math.ceil(width * FONT_PX) + 2 * PADDING_PX);

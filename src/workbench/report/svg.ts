@@ -5,6 +5,7 @@
  * picture.css.
  */
 import { wrap } from '../../common/runtime/fold.ts';
+import { replaceControls } from '../../common/runtime/quoting.ts';
 import template from './picture.svg';
 
 type Attributes = Readonly<Record<string, string | number | undefined>>;
@@ -19,9 +20,7 @@ const entities: Readonly<Record<string, string>> = {
 
 /** Escapes text for use in element content and attribute values. Characters that XML does not allow become U+FFFD. */
 export const escape = (text: string): string =>
-  text
-    .replaceAll(/[&<>"']/g, (character) => entities[character] ?? character)
-    .replaceAll(/(?![\t\n\r])\p{Cc}|\p{Cs}|[\uFFFE\uFFFF]/gu, '\uFFFD');
+  replaceControls(text, '\t\n\r').replaceAll(/[&<>"']/g, (character) => entities[character] ?? character);
 
 /** Replaces each `{{name}}` in a template with `parts[name]`. The parts must already be escaped. */
 export const fillIn = (document: string, parts: Readonly<Record<string, string>>): string =>

@@ -1,5 +1,6 @@
 /** Formats numbers, times, values and lists for messages and reports. */
 
+import { replaceControls, shellWord } from '../../common/runtime/quoting.ts';
 import { toJson } from '../hosts/node-lines.ts';
 
 /** Formats a number. From five digits on, narrow spaces separate groups of three digits, as in 50 000. */
@@ -46,7 +47,7 @@ export function shownUpTo(length: number, value: unknown): string {
   const half = Math.floor((length - 1) / 2);
   const shortened = text.length <= length ? text : `${text.slice(0, half)}…${text.slice(-half)}`;
   // A terminal would interpret control characters.
-  return shortened.replaceAll(/(?![\t\n])\p{Cc}/gu, '\uFFFD');
+  return replaceControls(shortened, '\t\n');
 }
 
 /** Formats a value that a message mentions in passing. A value of more than `VALUE_LENGTH` characters is shortened. */
@@ -57,6 +58,4 @@ export const shownInFull = (value: unknown): string => shownUpTo(FULL_LENGTH, va
 
 /** Formats a program and its arguments as a shell command, with quotes where they are needed. */
 export const commandLine = (program: readonly string[]): string =>
-  program
-    .map((word) => (/^[\w./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`))
-    .join(' ');
+  program.map((word) => shellWord(word)).join(' ');

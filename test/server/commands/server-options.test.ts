@@ -156,7 +156,7 @@ describe('what makes no sense is refused', () => {
     ['CLUSTER_KEY', 'sixteen characters\nshort', 'must hold keys of 16 characters or more'],
     ['PEER_RANGES', ',', "takes a value, not ','"],
     ['DATA_DIR', ' ', "takes a value, not ' '"],
-    ['TOKEN_FILE', '\t', "takes a value, not '\t'"],
+    ['TOKEN_FILE', '\t', "takes a value, not '\\t'"],
     ['TOKEN', ' ', 'must hold a token of printable ASCII characters without spaces'],
     ['MAX_WATCHERS', ' ', "takes a whole number from 1 to 1000000, not ' '"],
     ['ALLOW_ORIGIN', 'a', "takes origins such as https://example.org, not 'a'"],

@@ -1,4 +1,5 @@
 /** Defines the table that CSV and JSON files are read into, and helpers for the messages that refuse a file. */
+import { printable, shellWord } from '../../../../common/runtime/quoting.ts';
 
 export interface Table {
   /** A description of the file's format for the user, such as "CSV with semicolons and no header". */
@@ -82,13 +83,6 @@ export const lineBreaksIn = (text: string): number => text.match(/\r\n?|\n/g)?.l
 
 const MAX_SHOWN = 40;
 
-/** Replaces control characters, and characters that change the direction of text, with `\uXXXX` escapes. */
-const escaped = (text: string): string =>
-  text.replaceAll(
-    /[\p{Cc}\p{Bidi_Control}]/gu,
-    (each) => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-
 /**
  * Quotes text from a file for use in a message. Long text is shortened in the middle, and control characters are
  * escaped so that they cannot affect the terminal.
@@ -96,7 +90,7 @@ const escaped = (text: string): string =>
 export function shown(cell: Cell): string {
   const text = String(cell);
   const half = MAX_SHOWN / 2;
-  return `"${escaped(text.length > MAX_SHOWN ? `${text.slice(0, half)}…${text.slice(-half)}` : text)}"`;
+  return `"${printable(text.length > MAX_SHOWN ? `${text.slice(0, half)}…${text.slice(-half)}` : text)}"`;
 }
 
 /** The maximum number of tables, JSON parts, columns or rows that a refusal lists. */
@@ -113,5 +107,4 @@ export function someOf(cells: readonly Cell[], most = 3): string {
 }
 
 /** Quotes a name, if necessary, so that it is safe to paste into a shell as one argument. */
-export const asArgument = (name: string): string =>
-  /^\w[\w./-]*$/.test(name) ? name : `'${escaped(name).replaceAll("'", String.raw`'\''`)}'`;
+export const asArgument = (name: string): string => shellWord(printable(name));

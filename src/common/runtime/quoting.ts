@@ -1,0 +1,26 @@
+/** Makes text from users safe to show in a terminal, to put into XML, or to paste into a shell. */
+
+/**
+ * Escapes control characters such as newlines, and characters that change the direction of text, so that the text fits
+ * into one line of a message and cannot affect the terminal.
+ */
+export const printable = (text: string): string =>
+  text.replaceAll(/[\p{Cc}\p{Bidi_Control}]/gu, (character) =>
+    character < ' '
+      ? JSON.stringify(character).slice(1, -1)
+      : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+
+/** Replaces control characters, and all other characters that XML forbids, with U+FFFD. Those in `kept` stay. */
+export const replaceControls = (text: string, kept = ''): string =>
+  text.replaceAll(/[\p{Cc}\p{Cs}\ufffe\uffff]/gu, (character) =>
+    kept.includes(character) ? character : '\ufffd',
+  );
+
+/**
+ * Quotes a word, if necessary, so that a shell takes it as one argument. `escape` prepares the word for single quotes.
+ */
+export const shellWord = (
+  word: string,
+  escape = (text: string): string => text.replaceAll("'", String.raw`'\''`),
+): string => (/^(?!=)[\w./:=,@%+-]+$/.test(word) ? word : `'${escape(word)}'`);
