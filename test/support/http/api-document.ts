@@ -1,6 +1,6 @@
 /**
- * Holds responses against the OpenAPI document. It is stricter than the document: a member or a header that the document
- * does not know is wrong here, while clients have to live with those of later versions.
+ * Checks responses against the OpenAPI document. The check is stricter than the document: a JSON field or a header that
+ * the document does not list is an error here, whereas clients must tolerate the fields and headers of later versions.
  */
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
 import { PEER_PATH } from '../../../src/server/cluster/net/http-transport.ts';
@@ -12,15 +12,15 @@ import { listFrom, objectFrom, textFrom } from '../json.ts';
 import type { HttpResponse } from '../process/server-process.ts';
 
 type Json = Readonly<Record<string, unknown>>;
-/** Throws unless a value is valid. */
+/** Throws if the value is invalid. */
 type Validate = (value: unknown) => void;
 
 export const apiDocument: Json = objectFrom(parseJson(JSON.stringify(openApiDocument('0.0.0'))));
 
 export interface DocumentedOperation {
-  /** In upper case. */
+  /** The HTTP method, in upper case. */
   readonly method: string;
-  /** With `{key}` where there is a key. */
+  /** The path, with `{key}` in place of a counter's key. */
   readonly path: string;
   readonly pattern: RegExp;
   readonly operation: Json;
@@ -28,10 +28,10 @@ export interface DocumentedOperation {
 }
 
 interface DocumentedResponse {
-  /** The checks of its content, by content type; none if it has no content. */
+  /** The validators of the body, by content type. The map is empty if the response has no body. */
   readonly contents: ReadonlyMap<string, Validate>;
   readonly headers: ReadonlyMap<string, { readonly isRequired: boolean; readonly validate: Validate }>;
-  /** The error codes that it may have; undefined if it is no error. */
+  /** The error codes that the response may have, or undefined if the response is not an error. */
   readonly codes: readonly ErrorCode[] | undefined;
 }
 
@@ -39,7 +39,7 @@ const ajv = new Ajv2020({ strict: true, strictTypes: false });
 ajv.addVocabulary(['components']);
 const components = strict(apiDocument['components']);
 
-/** A schema with all that is below it, whose objects have no members that it does not name. */
+/** Returns a copy of a schema in which no object, at any depth, may have properties that the schema does not list. */
 function strict(json: unknown): unknown {
   if (Array.isArray(json)) return json.map(strict);
   if (!isObject(json)) return json;
@@ -48,7 +48,7 @@ function strict(json: unknown): unknown {
   return isOpen ? { ...members, additionalProperties: false } : members;
 }
 
-/** The check by a schema of the document. It is compiled when it is used for the first time. */
+/** Returns a validator for a schema from the document. The schema is compiled on first use. */
 export function validateBy(schema: unknown): Validate {
   let compiled: ValidateFunction | undefined;
   return (value) => {
@@ -57,7 +57,7 @@ export function validateBy(schema: unknown): Validate {
   };
 }
 
-/** The check by the schema that has this name in the document. */
+/** Returns a validator for the schema with this name in the document. */
 export const validateAs = (name: string): Validate => validateBy({ $ref: `#/components/schemas/${name}` });
 
 const validateError = validateAs('Error');
@@ -65,7 +65,7 @@ const errorCodes = listFrom(objectFrom(at('#/components/schemas/ErrorCode'))['en
 const isErrorCode = (code: unknown): code is ErrorCode => errorCodes.includes(code);
 const statusOf = (code: ErrorCode): number => errorStatusOf(new ApiError(code, '')).status;
 
-/** What is at a place in the document. */
+/** Returns the part of the document that a JSON pointer refers to. */
 function at(pointer: string): unknown {
   return pointer
     .split('/')
@@ -99,7 +99,7 @@ function documentedResponse(json: unknown): DocumentedResponse {
   };
 }
 
-/** The error codes to which a schema narrows the error. */
+/** Returns the error codes that a schema permits, or undefined if the schema is not for an error response. */
 function codesIn({ allOf }: Json): readonly ErrorCode[] | undefined {
   const narrowed = listFrom(allOf ?? [])[1];
   if (narrowed === undefined) return undefined;
@@ -108,7 +108,7 @@ function codesIn({ allOf }: Json): readonly ErrorCode[] | undefined {
   return listFrom(objectFrom(code)['enum']).filter(isErrorCode);
 }
 
-/** A key is one segment, and may be empty where it is refused. */
+/** Returns the pattern for a documented path. A key is one segment, and is empty in some invalid requests. */
 const patternOf = (path: string): RegExp =>
   new RegExp(`^${path.replaceAll('.', String.raw`\.`).replace('{key}', '[^/]*')}$`);
 
@@ -128,7 +128,7 @@ export const documentedOperations: readonly DocumentedOperation[] = Object.entri
   }),
 );
 
-/** Each response of the document, as `documentedAs` names them. */
+/** The names of all responses in the document, in the format that `documentedAs` returns. */
 export const documentedResponses: readonly string[] = [
   ...documentedOperations.flatMap(({ method, path, responses }) =>
     [...responses].flatMap(([status, { codes, contents }]) => {
@@ -145,9 +145,11 @@ export const documentedResponses: readonly string[] = [
 ];
 
 /**
- * The name of the response of the document that a response to a request is: its operation, status and error code, such as
- * `GET /counter/{key} 400 invalid_key`, or its content type if that is not the usual one; `any 421 unknown_host` where it may come to any request, and `other 404 not_found`
- * where the request is for no operation. Throws if the document has no such response.
+ * Finds a response in the document and returns its name, or throws if the document has no such response. The name
+ * consists of the operation, the status and the error code, as in `GET /counter/{key} 400 invalid_key`. A successful
+ * response has its content type in place of the code, unless that is the operation's usual type. An error that any
+ * request can get has a name like `any 421 unknown_host`. An error for a request that matches no operation has a name
+ * like `other 404 not_found`.
  */
 export function documentedAs(method: string, target: string, response: HttpResponse): string {
   try {
@@ -160,7 +162,7 @@ export function documentedAs(method: string, target: string, response: HttpRespo
 }
 
 function nameOf(method: string, path: string, response: HttpResponse): string {
-  // What servers say to each other is not in the document.
+  // The document does not describe the messages between peers.
   if (path === PEER_PATH) return `${method} ${path}`;
   const { status, body } = response;
   const effective = method === 'HEAD' ? 'GET' : method;
@@ -187,7 +189,7 @@ function nameOf(method: string, path: string, response: HttpResponse): string {
   return listed === undefined ? `any ${status} ${code}` : `${name} ${code}`;
 }
 
-/** Of the response to a request for which there is no operation. */
+/** Returns the name of the response to a request that matches no operation. */
 function otherName(method: string, { status, headers, body }: HttpResponse): string {
   if (method === 'OPTIONS' && status === 204) return 'preflight';
   check(headers['content-type'] === 'application/json', 'no JSON');
@@ -202,7 +204,7 @@ function otherName(method: string, { status, headers, body }: HttpResponse): str
   return `${otherErrors.includes(code) ? 'other' : 'any'} ${status} ${code}`;
 }
 
-/** The code of an error. Throws unless it goes with the status. */
+/** Returns the code of an error response. Throws if the code does not belong to the status. */
 function errorCodeOf(json: unknown, status: number): ErrorCode {
   const { code } = objectFrom(objectFrom(json)['error']);
   check(isErrorCode(code), 'no error code');
@@ -210,7 +212,7 @@ function errorCodeOf(json: unknown, status: number): ErrorCode {
   return code;
 }
 
-/** Headers that HTTP, browsers and proxies know, and of which the document says nothing. */
+/** Standard headers for HTTP, browsers and proxies, which the document does not list. */
 const ORDINARY =
   /^(?:allow|cache-control|connection|content-length|content-security-policy|content-type|cross-origin-resource-policy|date|keep-alive|referrer-policy|transfer-encoding|vary|x-accel-buffering|access-control-.*)$/;
 

@@ -2,7 +2,7 @@ import { parseJson } from '../../../src/common/runtime/json.ts';
 import { objectFrom, textFrom } from '../json.ts';
 import type { HttpResponse } from '../process/server-process.ts';
 
-/** The status and code of an error response. Throws unless it has the one form that all of them have. */
+/** Returns the status and code of an error response. Throws if the response is not in the API's error format. */
 export function errorOf({ status, headers, body }: HttpResponse): string {
   const { error, ...rest } = objectFrom(parseJson(body));
   const { code, message, ...others } = objectFrom(error);
@@ -14,7 +14,7 @@ export function errorOf({ status, headers, body }: HttpResponse): string {
   return `${status} ${textFrom(code)}`;
 }
 
-/** The last response in what a connection has received. */
+/** Parses the last response in the text that a connection has received. */
 export function lastResponse(text: string): HttpResponse {
   const start = text.lastIndexOf('HTTP/1.1 ');
   const [head = '', ...body] = text.slice(Math.max(start, 0)).split('\r\n\r\n');
@@ -22,8 +22,8 @@ export function lastResponse(text: string): HttpResponse {
 }
 
 /**
- * The first response in what a connection has received, in latin1; undefined if it is not there as a whole. `isHead` says
- * whether it answers HEAD.
+ * Parses the first response in the latin1 text that a connection has received. Returns undefined if the response is
+ * incomplete. `isHead` says whether the request was a HEAD request, whose response has no body.
  */
 export function firstResponse(text: string, isHead: boolean): HttpResponse | undefined {
   const start = /^(?:HTTP\/1\.1 1\d\d .*?\r\n\r\n)*/s.exec(text)?.[0].length ?? 0;
@@ -38,7 +38,7 @@ export function firstResponse(text: string, isHead: boolean): HttpResponse | und
   return { status, headers, body: Buffer.from(latin1, 'latin1').toString() };
 }
 
-/** What chunks have in them; undefined if the last one is not there. */
+/** Decodes a chunked body. Returns undefined if the last chunk is missing. */
 function unchunked(chunks: string): string | undefined {
   const [head = '', digits = ''] = /^([\da-f]+)\r\n/i.exec(chunks) ?? [];
   const size = Number.parseInt(digits, 16);

@@ -1,4 +1,7 @@
-/** Headless Chromium, and an origin of its own for the pages it shows. Tests of it are skipped where it is not installed. */
+/**
+ * Starts headless Chromium, and serves test pages from a separate origin. Tests that need Chromium are skipped if it is
+ * not installed.
+ */
 import { spawnSync } from 'node:child_process';
 import { createServer } from 'node:http';
 import { extname } from 'node:path';
@@ -10,15 +13,15 @@ const executablePath = spawnSync('sh', ['-c', 'command -v chromium'], { encoding
 
 export const hasChromium = executablePath !== '';
 
-/** What to add to the name of a test that needs it. */
+/** The suffix for the name of a test that needs Chromium. */
 export const chromiumSuffix = hasChromium ? '' : ' (skipped: chromium is not installed)';
 
-/** Starts it until the test file ends, with more arguments on its command line. */
+/** Starts Chromium with additional command-line arguments. Chromium runs until the test file ends. */
 export async function launchChromium(...args: readonly string[]): Promise<Browser> {
   const browser = await chromium.launch({
     executablePath,
     args: [...args],
-    // As users have it: a page that is left may be kept, and come back as it was.
+    // Keep the back/forward cache enabled, as it is for users, so that a page can be restored in its previous state.
     ignoreDefaultArgs: ['--disable-back-forward-cache'],
   });
   atEnd(() => browser.close());
@@ -49,7 +52,10 @@ export function openUnattended(url: string): Program {
 
 const TYPES: Readonly<Record<string, string>> = { '.css': 'text/css', '.js': 'text/javascript' };
 
-/** Serves documents by path: HTML, unless the path says something else. Resolves with the origin, which no counters have. */
+/**
+ * Serves documents by path, as HTML unless the path ends in `.css` or `.js`. Resolves with the origin of the pages,
+ * which differs from the origin of every counter server.
+ */
 export async function servePages(documents: Readonly<Record<string, string>>): Promise<string> {
   const server = createServer(({ url = '' }, response) => {
     const document = documents[url];

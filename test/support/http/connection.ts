@@ -2,7 +2,7 @@ import { type Socket, connect } from 'node:net';
 import { documentedAs } from './api-document.ts';
 import { firstResponse } from './api-error.ts';
 
-/** A request as it goes over the wire. */
+/** Returns the text of an HTTP/1.1 request. */
 export function requestText(
   method: string,
   path: string,
@@ -21,8 +21,8 @@ export function requestText(
 }
 
 /**
- * The same as `exchangeBytes`, with a server of counters: if the bytes begin with a request for a path, the first response
- * has to be one of the OpenAPI document.
+ * Sends bytes to a counter server, and resolves with all received text once the server closes the connection. If the
+ * bytes begin with a request for a path, this rejects unless the first response matches the OpenAPI document.
  */
 export async function exchange(port: number, ...pieces: readonly (string | Buffer)[]): Promise<string> {
   const answer = await exchangeBytes({ port }, ...pieces);
@@ -33,7 +33,7 @@ export async function exchange(port: number, ...pieces: readonly (string | Buffe
   return answer;
 }
 
-/** Sends bytes and resolves with all that comes back, when the server has closed the connection. */
+/** Sends bytes, and resolves with all received text once the server closes the connection. */
 export function exchangeBytes(
   to: { readonly port: number; readonly host?: string },
   ...pieces: readonly (string | Buffer)[]
@@ -42,7 +42,7 @@ export function exchangeBytes(
     const socket = connect({ host: '127.0.0.1', ...to, noDelay: true });
     let answer = '';
     socket.on('data', (chunk) => (answer += chunk.toString('latin1')));
-    // A server that has said all it wants to say may reset the connection while more is on its way.
+    // After its last response, a server may reset the connection while the client is still sending.
     socket.on('error', () => {});
     socket.on('close', () => resolve(answer));
     for (const piece of pieces) socket.write(piece);
@@ -60,8 +60,8 @@ interface HeadAndBody {
 }
 
 /**
- * A connection that is kept for one request after another. It is much faster than node:http, and reads only answers
- * with a content-length.
+ * A keep-alive connection that sends one request at a time. It is much faster than node:http, but can only read
+ * responses that have a Content-Length header.
  */
 export class Connection {
   readonly #socket: Socket;
@@ -86,13 +86,16 @@ export class Connection {
     });
   }
 
-  /** Sends a request. Rejects with ConnectionClosed where no answer will come. One at a time. */
+  /**
+   * Sends a request. Rejects with ConnectionClosed if the connection closes without a response. Wait for the response
+   * before sending the next request.
+   */
   async ask(text: string): Promise<Reply> {
     const { head, body } = await this.#send(text);
     return { status: Number(head.slice(9, 12)), body };
   }
 
-  /** The same, for the head of the answer. */
+  /** Sends a request like `ask`, but resolves with the status line and headers of the response. */
   async askForHead(text: string): Promise<string> {
     return (await this.#send(text)).head;
   }

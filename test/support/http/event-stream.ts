@@ -7,13 +7,13 @@ const validateCounter = validateAs('Counter');
 
 /** A server-sent event. */
 export interface Event {
-  /** `message` where it has no other. */
+  /** The type of the event, which is `message` by default. */
   readonly type: string;
   readonly id: string;
   readonly data: string;
 }
 
-/** A client that watches, as a browser's EventSource would but for the reconnecting. */
+/** A client of `/counters/watch`. It works like a browser's EventSource, but does not reconnect. */
 export class EventStream {
   readonly headers: IncomingHttpHeaders;
   readonly #request: ClientRequest;
@@ -39,7 +39,7 @@ export class EventStream {
     });
   }
 
-  /** Resolves when the server has begun to answer. */
+  /** Opens a stream. Resolves when the headers of the response have arrived. */
   static open(port: number, query = '', lastEventId?: string): Promise<EventStream> {
     const headers = lastEventId === undefined ? {} : { 'last-event-id': lastEventId };
     return new Promise((resolve, reject) => {
@@ -51,7 +51,7 @@ export class EventStream {
     });
   }
 
-  /** The next event; undefined where the stream has ended. */
+  /** Resolves with the next event, or with undefined if the stream has ended. */
   async next(): Promise<Event | undefined> {
     for (;;) {
       const event = this.#events.shift();
@@ -60,7 +60,7 @@ export class EventStream {
     }
   }
 
-  /** The next event, which has to be that of a counter. */
+  /** Resolves with the counter in the next event. Rejects if that event is of another type, or the stream has ended. */
   async nextCounter(): Promise<Counter> {
     const event = await this.next();
     if (event?.type !== 'message') throw new Error(`not of a counter: ${JSON.stringify(event)}`);
@@ -82,7 +82,7 @@ export class EventStream {
         }),
       );
       const data = fields.get('data');
-      // What has no data, such as a comment, is no event.
+      // A block without data, such as a comment, is not an event.
       if (data === undefined) continue;
       if (!fields.has('event')) validateCounter(parseJson(data));
       this.#events.push({ type: fields.get('event') ?? 'message', id: fields.get('id') ?? '', data });

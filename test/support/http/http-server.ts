@@ -39,7 +39,7 @@ export const openStore = async (limits: Partial<StoreLimits> = {}, files?: Files
 export interface HttpServerFixture {
   readonly server: HttpServer;
   readonly port: number;
-  /** What should not have happened. */
+  /** The unexpected errors that the server has reported. */
   readonly errors: readonly unknown[];
 }
 
@@ -51,7 +51,7 @@ const PATIENT: Timeouts = {
   stopMs: 20_000,
 };
 
-/** The HTTP server in this process, with other timeouts than the program has, and without a store. */
+/** Starts an HTTP server in this process, with the given timeouts. The server has no store until `serve` is called. */
 export async function openHttpServer(
   timeouts: Partial<Timeouts> = {},
   options: Partial<ServerOptions> = {},
@@ -84,15 +84,15 @@ export async function openHttpServer(
   const port = await server.listen(host, 0);
   ports.add(port);
   const close = server.close.bind(server);
-  // Another server may get the port then.
+  // Once this server is closed, another server may get its port.
   server.close = () => close().finally(() => ports.delete(port));
   return { server, port, errors };
 }
 
-/** Of these servers. */
+/** The ports of the open servers that `openHttpServer` has started. */
 const ports = new Set<number>();
 
-// Every response of these servers has to be in the OpenAPI document, however it was asked for.
+// Check every response of these servers against the OpenAPI document, whichever client has sent the request.
 subscribe('http.server.request.start', (message) => {
   const response = isObject(message) ? message['response'] : undefined;
   if (!(response instanceof ServerResponse) || !ports.has(response.req.socket.localPort ?? 0)) return;
@@ -101,7 +101,7 @@ subscribe('http.server.request.start', (message) => {
     const { method = '', url = '' } = response.req;
     const [status, headers] = writeHead.mock.calls[0] ?? [];
     const lines = Object.entries(objectFrom(headers)).map(([name, value]) => [name, String(value)]);
-    // Node sends no body to HEAD, whatever it is given.
+    // Node sends no body in response to HEAD, even if `end` is called with a body.
     const body = method === 'HEAD' ? '' : String(end.mock.calls[0]?.[0] ?? '');
     documentedAs(method, url, { status: status ?? 0, headers: Object.fromEntries(lines), body });
   });

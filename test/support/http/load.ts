@@ -1,4 +1,4 @@
-/** Clients that count whatever fails, and know what each counter may then show. */
+/** Generates load: clients that keep counting through failures, and check every value that a server returns. */
 import { setTimeout as pass } from 'node:timers/promises';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import type { Random } from '../../../src/common/runtime/random.ts';
@@ -8,12 +8,15 @@ import { until } from '../eventually.ts';
 import { listFrom, numberFrom, objectFrom } from '../json.ts';
 import { atEnd } from '../process/program.ts';
 
-/** A server of this machine. It keeps its port while it is down: see freePort(). */
+/** A server on this machine. It keeps the same port across restarts: see `freePort`. */
 export interface Target {
   readonly port: number;
 }
 
-/** Counters whose increments have no idempotency key and are sent once. Others are repeated until there is an answer. */
+/**
+ * The prefix of the counters whose increments have no idempotency key, and are therefore sent only once. Increments of
+ * the other counters are retried until they succeed.
+ */
 const PLAIN = 'plain-';
 const KEYS: readonly string[] = [
   ...Array.from({ length: 20 }, (_, n) => `counter-${n}`),
@@ -21,9 +24,12 @@ const KEYS: readonly string[] = [
 ];
 const MAX_BATCH = 20;
 const MAX_REST_MS = 50;
-/** Before a server is asked again, or the next one. */
+/** The longest pause after a failed request, before the client tries the same server or another one. */
 const MAX_PAUSE_MS = 200;
-/** Most clients have little patience where another server can answer; a few wait longer than a server lets them. */
+/**
+ * The timeouts to choose from if there are several servers. Most are short, because another server can answer. The last
+ * is longer than the time for which a server lets a request wait.
+ */
 const TIMEOUTS_MS = [2000, 2000, 2000, 2000, 12_000];
 const PATIENCE_MS = 120_000;
 
@@ -32,17 +38,17 @@ export interface Question {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** The only server that knows the idempotency key; undefined if all do. */
+  /** The only server that knows the idempotency key, or undefined if all servers know it. */
   readonly target?: Target | undefined;
 }
 
-/** The status is 0 if there is no answer, and the body says why. */
+/** A response. If there was no response, the status is 0 and the body has the reason. */
 export interface Answer {
   readonly status: number;
   readonly body: string;
 }
 
-/** Asks a server that may be gone, stand still, or refuse for the time being. Never rejects. */
+/** Sends a request to a server that may be down, paused or temporarily unavailable. Never rejects. */
 export async function ask(
   { port }: Target,
   { method, path, headers = {}, body }: Question,
@@ -64,24 +70,27 @@ interface Increment {
   readonly amount: number;
 }
 
-/** A promise of the server that it has not kept. */
+/** The server has broken one of its guarantees. */
 export class Violation extends Error {}
 
 interface Tally {
   asked: number;
   acknowledged: number;
-  /** The largest value that anybody was shown. */
+  /** The largest value that any client has seen. */
   shown: number;
 }
 
 export interface LoadOptions {
   readonly clients: number;
-  /** Begins the idempotency keys, which must differ from those of another load on the same servers. */
+  /** The prefix of the idempotency keys, which must differ from the keys of any other load on the same servers. */
   readonly name?: string;
-  /** Where they may go at the moment. */
+  /** Returns the servers that the clients may currently use. */
   readonly targets: () => readonly Target[];
   readonly keys?: readonly string[];
-  /** Peers know only their own idempotency keys, and show later what others have counted. */
+  /**
+   * Whether the servers are peers. A peer knows only its own idempotency keys, and sees the increments of other peers
+   * after a delay.
+   */
   readonly arePeers?: boolean;
   readonly random?: (client: string) => Random;
   readonly figures?: {
@@ -92,16 +101,17 @@ export interface LoadOptions {
 }
 
 /**
- * Clients, with a ledger of what each counter may show: at least what was acknowledged, or shown to anybody, before the read
- * began, and at most what was asked for until it ends.
+ * Runs the clients, and tracks the range of valid values for each counter. A read must return at least the sum that was
+ * acknowledged, and the largest value that any client had seen, before the read began. It must return at most the sum
+ * that was requested before the read ended.
  */
 export class Load {
-  /** Rejects with a Violation as soon as there is one. */
+  /** Rejects with a Violation as soon as a client finds one. */
   readonly work: Promise<unknown>;
-  /** How many requests for increments have been acknowledged. */
+  /** The number of increment requests that have been acknowledged. */
   acknowledgements = 0;
   isOver = false;
-  /** Whether nobody may be asked any more: another program may get the port of a server. */
+  /** Whether the clients must stop sending requests, because another program may now get the port of a server. */
   isAbandoned = false;
   readonly options: LoadOptions;
   readonly #tallies: ReadonlyMap<string, Tally>;
@@ -124,33 +134,33 @@ export class Load {
     return [...this.#tallies.keys()];
   }
 
-  /** What has been asked for. */
+  /** Returns the sum of the increments that have been requested for a counter. */
   asked = (key: string): number => this.#of(key).asked;
 
-  /** What has been acknowledged. */
+  /** Returns the sum of the increments that have been acknowledged for a counter. */
   acknowledged = (key: string): number => this.#of(key).acknowledged;
 
-  /** Returns the sum of a counter's increments that have been sent, apart from those that were definitely refused. */
-  sent = (key: string): number => this.#of(key).asked;
-
-  /** Resolves after so many more acknowledgements. */
+  /** Resolves after this many further acknowledgements. */
   async more(acknowledgements: number): Promise<void> {
     const enough = this.acknowledgements + acknowledgements;
     await Promise.race([until(() => this.acknowledgements >= enough), this.work]);
   }
 
-  /** Resolves when all clients have their last answers. */
+  /** Stops the load. Resolves when every client has received its last response. */
   async end(): Promise<void> {
     this.isOver = true;
     await this.work;
   }
 
-  /** Waits until no client needs a server that has left the targets. It may then forget its answers. */
+  /**
+   * Waits until no client needs a server that was removed from the targets. After that, the server may lose its
+   * idempotency records.
+   */
   async leave(target: Target): Promise<void> {
     await until(() => this.#clients.every((client) => client.leaves(target)));
   }
 
-  /** Rejects unless each counter is exact. An increment whose outcome nobody knows may count or not. */
+  /** Rejects unless every counter has the right value. An increment with an unknown outcome may or may not count. */
   async check(server: Target): Promise<void> {
     for (const [key, { acknowledged, asked }] of this.#tallies) {
       const { status, body } = await ask(server, { method: 'GET', path: `/counter/${key}` }, PATIENCE_MS);
@@ -164,13 +174,13 @@ export class Load {
     }
   }
 
-  /** The least that a value may be which is asked for now. */
+  /** Returns the lowest value that a read which begins now may return. */
   least(key: string): number {
     const { acknowledged, shown } = this.#of(key);
     return this.options.arePeers === true ? 0 : Math.max(acknowledged, shown);
   }
 
-  /** Notes increments before they are sent. Returns the least that the value after each of them may be. */
+  /** Records increments before they are sent. Returns the lowest valid new value for each increment. */
   begin(increments: readonly Increment[]): number[] {
     const own = new Map<string, number>();
     const least = increments.map(({ key, amount }) => {
@@ -181,12 +191,12 @@ export class Load {
     return least;
   }
 
-  /** Notes that an increment definitely does not count. */
+  /** Records that an increment has definitely not been counted. */
   withdraw({ key, amount }: Increment): void {
     this.#of(key).asked -= amount;
   }
 
-  /** Notes that increments were acknowledged with these values. Throws a Violation if they cannot be. */
+  /** Records that increments were acknowledged with these values. Throws a Violation if a value is impossible. */
   acknowledge(increments: readonly Increment[], least: readonly number[], values: readonly number[]): void {
     this.acknowledgements++;
     for (const [index, { key, amount }] of increments.entries()) {
@@ -195,7 +205,7 @@ export class Load {
     }
   }
 
-  /** Notes that a value was shown. Throws a Violation if it cannot be. */
+  /** Records a value that a server has returned. Throws a Violation if the value is impossible. */
   show(key: string, least: number, value: number): void {
     const tally = this.#of(key);
     if (value < least) throw new Violation(`${key} is ${value}, and must be at least ${least}`);
@@ -215,7 +225,10 @@ interface Answered {
   readonly body: string;
 }
 
-/** Does one thing after the other; some increments are sent twice at the same moment, or again when they have been answered. */
+/**
+ * A client that performs one operation at a time. It sends some increments twice concurrently, and repeats some after
+ * their response.
+ */
 class Client {
   readonly #name: string;
   readonly #load: Load;
@@ -243,7 +256,7 @@ class Client {
     await this.#askAgain();
   }
 
-  /** Forgets what a server has answered. Returns whether it waits for nothing else from there. */
+  /** Forgets the last response if it came from `target`. Returns true if no request to `target` is pending. */
   leaves(target: Target): boolean {
     if (this.#answered?.question.target === target) this.#answered = undefined;
     return this.#open?.target !== target;
@@ -253,7 +266,7 @@ class Client {
     const startMs = performance.now();
     const question: Question = { method: 'GET', path: `/counter/${key}` };
     while (!this.#load.isOver) {
-      // Each attempt is a read of its own.
+      // Each attempt is a separate read, with its own lowest valid value.
       const least = this.#load.least(key);
       const { status, body } = await this.#attempt(question);
       if (status !== 200) continue;
@@ -264,7 +277,7 @@ class Client {
     }
   }
 
-  /** Without a size, it is no batch. */
+  /** Sends a batch of `size` increments, or a single increment if `size` is undefined. */
   async #increment(key: string, size?: number): Promise<void> {
     const keys = this.#load.keys.filter((each) => !each.startsWith(PLAIN));
     const increments = Array.from({ length: size ?? 1 }, (_, n): Increment => {
@@ -289,7 +302,7 @@ class Client {
     this.#answered = { question, body: first ?? '' };
   }
 
-  /** It is sent once, and if nothing tells whether it counts, either will do. */
+  /** Sends an increment once, without an idempotency key. If its outcome is unknown, it may or may not count. */
   async #incrementPlainly(key: string): Promise<void> {
     const increment = { key, amount: 1 + below(this.#random, 9) };
     const { headers: _, ...question } = this.#questionOf([increment], false);
@@ -337,7 +350,7 @@ class Client {
       throw new Violation(`${textOf(question)} was answered\n${body}\nbefore, and now\n${again}`);
   }
 
-  /** Adds to a Violation what was asked and answered. */
+  /** Runs a check. If the check fails, throws a Violation that includes the request and the response. */
   #judge(question: Question, body: string, check: () => void): void {
     try {
       check();
@@ -354,7 +367,7 @@ class Client {
     }
   }
 
-  /** The answer of a server. Pauses if it gives none for the time being. */
+  /** Sends a request once and returns the response. After a temporary failure, pauses before returning. */
   async #attempt(question: Question): Promise<Answer> {
     if (this.#load.isAbandoned) throw new Error('the test is over');
     const targets = question.target === undefined ? this.#load.options.targets() : [question.target];
@@ -362,7 +375,7 @@ class Client {
     const answer = await ask(pick(this.#random, targets), question, timeoutMs);
     const { status, body } = answer;
     if (status === 200) return answer;
-    // A server that was paused may say that a request took too long to arrive.
+    // A server that was paused may respond with 408, because the request seems to have taken too long to arrive.
     if (![0, 408, 429, 503].includes(status))
       throw new Violation(`${textOf(question)} was answered with status ${status}: ${body}`);
     this.#count(`not answered: ${codeOf(answer)}`);
@@ -377,7 +390,7 @@ class Client {
 
 const codeOf = ({ body }: Answer): string => /"(?:code|status)":"([\w-]+)"/.exec(body)?.[1] ?? body;
 
-/** Whether what was asked for definitely has no effect. */
+/** Whether a failed request has definitely had no effect. */
 const doesNotCount = (answer: Answer): boolean =>
   answer.status === 0 ? answer.body === 'ECONNREFUSED' : codeOf(answer) !== 'unknown_outcome';
 

@@ -1,9 +1,9 @@
-/** The types of the package, as far as tests use them. Values are texts, as in the format. */
+/** The types of the package, as far as the tests use them. Values are strings, as in Prometheus's text format. */
 declare module 'parse-prometheus-text-format' {
   export interface Sample {
     readonly value?: string;
     readonly labels?: Readonly<Record<string, string>>;
-    /** Of a histogram: counts by upper bound. */
+    /** For a histogram, the count of each bucket by its upper bound. */
     readonly buckets?: Readonly<Record<string, string>>;
     readonly count?: string;
   }

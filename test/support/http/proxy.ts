@@ -1,11 +1,11 @@
-/** Ways to a server that fail: a proxy loses requests, a link loses connections. */
+/** Unreliable connections to a server: a `Proxy` loses HTTP requests, and a `Link` breaks TCP connections. */
 import { type IncomingMessage, type ServerResponse, createServer, request } from 'node:http';
 import { type Server, type Socket, connect, createServer as createTcpServer } from 'node:net';
 import { atEnd } from '../process/program.ts';
 
 const HOST = '127.0.0.1';
 
-/** Has a server listen until the test file ends. Resolves with its address. */
+/** Makes a server listen until the test file ends. Resolves with its address. */
 export async function listen(server: Server): Promise<string> {
   await new Promise<void>((resolve) => void server.listen(0, HOST, resolve));
   atEnd(() => server.close());
@@ -20,21 +20,22 @@ export interface Asked {
 }
 
 /**
- * What becomes of a request: it is done and answered, it never arrives, its answer is lost, or it arrives twice and is answered
- * once. Or the proxy answers in place of the server, with a status and a body.
+ * What the proxy does with a request. `whole` forwards the request and its response. `no request` drops the request,
+ * and `no answer` drops the response. `twice` forwards the request twice and returns one response. With a status and a
+ * body, the proxy responds in place of the server.
  */
 export type Fate = 'whole' | 'no request' | 'no answer' | 'twice' | readonly [status: number, body: string];
 
-/** For clients that speak plain HTTP. */
+/** A proxy for clients that use HTTP without TLS. */
 export class Proxy {
-  /** Of clients: host and port. */
+  /** The host and port to which clients connect. */
   address = '';
-  /** The port of the server; undefined for none. */
+  /** The port of the server, or undefined if there is no server. */
   target: number | undefined;
   readonly #server = createServer((asked, response) => void this.#take(asked, response));
   readonly #fate: (asked: Asked) => Fate;
 
-  /** `fate` decides about each request. */
+  /** Starts a proxy, which calls `fate` to decide what happens to each request. */
   static async open(target: number | undefined, fate: (asked: Asked) => Fate): Promise<Proxy> {
     const proxy = new Proxy(target, fate);
     proxy.address = await listen(proxy.#server);
@@ -71,7 +72,7 @@ export class Proxy {
       (answer) => {
         if (fate === 'no answer') return end();
         response.writeHead(answer.statusCode ?? 0, answer.headers);
-        // At once, since an event stream may have no events for long.
+        // Send the headers at once, because an event stream may have no events for a long time.
         response.flushHeaders();
         answer.pipe(response);
         answer.on('error', end).on('close', () => answer.complete || end());
@@ -94,19 +95,22 @@ export class Proxy {
 }
 
 /**
- * What a link does. Whoever uses one that is cut is told so at once; one that is mute takes what it is sent and keeps
- * it, as a network does that has come apart in the middle; and one that is late does so until it is whole, and then passes
- * on what it has kept.
+ * The state of a link. A `whole` link forwards everything. A `cut` link closes connections at once. A `mute` link
+ * accepts connections but never forwards their data, like a network partition. A `late` link holds data back too, but
+ * delivers the data when the link becomes `whole` again.
  */
 export type LinkState = 'whole' | 'cut' | 'mute' | 'late';
 
-/** Passes bytes, whatever they mean: it can stand still in the middle of a message, and works for TLS. */
+/** A TCP proxy. It does not parse the bytes, so it can stall in the middle of a message, and it works with TLS. */
 export class Link {
-  /** Stays the same when the server comes and goes. */
+  /** The host and port to which clients connect. The address stays the same when the server restarts. */
   address = '';
-  /** The port of the server; undefined for none. */
+  /** The port of the server, or undefined if there is no server. */
   target: number | undefined;
-  /** What is open, each with its other end, which whoever came while nothing passed does not have yet. */
+  /**
+   * Maps each open socket to the socket on the other side of the link. A client that connected while the link was
+   * `mute` or `late` has no other side yet.
+   */
   readonly #sockets = new Map<Socket, Socket | undefined>();
   #state: LinkState = 'whole';
 
@@ -150,7 +154,7 @@ export class Link {
 
   #keep(socket: Socket): void {
     this.#sockets.set(socket, undefined);
-    // A connection that ends in the middle is what this is about.
+    // Ignore errors, because breaking connections is the purpose of a link.
     socket.on('error', () => {});
     socket.on('close', () => this.#sockets.delete(socket));
   }

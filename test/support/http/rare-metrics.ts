@@ -1,4 +1,4 @@
-/** The metrics that a server has only on etcd or with certificates, as a scraper reads them. */
+/** The metrics that a server only has on etcd or with certificates, in the text format that a scraper reads. */
 import { readFileSync } from 'node:fs';
 import { etcdFigures } from '../../../src/server/commands/etcd-engine.ts';
 import { certificateFigures } from '../../../src/server/commands/tls-files.ts';
