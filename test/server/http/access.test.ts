@@ -1,4 +1,4 @@
-/** Who may write: those with the token, and no page of somebody else. */
+/** Tests access control: writes require the token, and web pages of other origins are refused unless allowed. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -19,7 +19,7 @@ const writes: readonly (readonly [
 
 const token = 'a-token/with+every=thing~7';
 
-describe('with a token', () => {
+describe('a server with a token', () => {
   let server: ServerProcess;
   beforeAll(async () => {
     const file = join(temporaryDirectory(), 'token');
@@ -32,7 +32,7 @@ describe('with a token', () => {
     ['a sync', (to: ServerProcess, headers: Headers) => to.get('/counter/sync/k', headers)] as const,
   ];
 
-  test.each(guarded)('%s without it is refused', async (_, ask) => {
+  test.each(guarded)('refuses %s without the token with 401', async (_, ask) => {
     const answer = await ask(server, {});
     expect(errorOf(answer)).toBe('401 unauthorized');
     expect(answer.headers['www-authenticate']).toBe('Bearer');
@@ -46,20 +46,20 @@ describe('with a token', () => {
     ]
       .flat()
       .flatMap((header) => guarded.map(([name, ask]) => [header, name, ask] as const)),
-  )('the authorization %j is not enough for %s', async (authorization, _, ask) => {
+  )('responds with 401 to the incorrect Authorization header %j on %s', async (authorization, _, ask) => {
     expect(errorOf(await ask(server, { authorization }))).toBe('401 unauthorized');
     expect((await server.read('k')).value).toBe(0);
   });
 
   test.each(['/counter/k', '/counters', '/health', '/metrics', '/'])(
-    '%s is open without it',
+    'serves GET %s without the token',
     async (path) => {
       expect((await server.get(path)).status).toBe(200);
     },
   );
 
   test.each(['Bearer', 'bearer', 'BEARER '])(
-    'the scheme %j with the token gives access to everything',
+    'accepts increments, batches, merges and syncs with the token after the authorization scheme %j',
     async (scheme) => {
       const open = await startServer({ env: { TOKEN: token } });
       for (const [, ask] of guarded) {
@@ -70,7 +70,7 @@ describe('with a token', () => {
     },
   );
 
-  test('the token is checked before the body', async () => {
+  test('checks the token first, so a request without it gets 401 even if its key and body are invalid', async () => {
     expect(errorOf(await server.post('/counter/incr/', '{'))).toBe('401 unauthorized');
   });
 });
@@ -84,7 +84,7 @@ test('the token in the file takes precedence over the one in the environment', a
   expect(errorOf(await server.post('/counter/incr/k', {}, other))).toBe('401 unauthorized');
 });
 
-describe('a page', () => {
+describe('a web page (a request with an Origin header)', () => {
   const friend = 'https://friend.example';
   const foreign = [
     'https://other.example',
@@ -106,27 +106,30 @@ describe('a page', () => {
 
   test.each(
     [...foreign, friend].flatMap((origin) => writes.map(([name, ask]) => [origin, name, ask] as const)),
-  )('of %s may not send %s where nobody is allowed', async (origin, _, ask) => {
+  )('from %s gets 403 for %s if the server has no --allow-origin', async (origin, _, ask) => {
     expect(errorOf(await ask(alone, { origin }))).toBe('403 foreign_origin');
     expect((await alone.read('k')).value).toBe(0);
   });
 
-  test('of the server itself may write', async () => {
+  test("from the server's own origin may increment without --allow-origin", async () => {
     for (const name of ['127.0.0.1', 'localhost']) {
       const host = `${name}:${alone.port}`;
       expect(await alone.increment(`own ${name}`, 1, { host, origin: `http://${host}` })).toBe(1);
     }
   });
 
-  test.each(foreign)('of %s may not write where another is allowed', async (origin) => {
-    const answer = await open.post('/counter/incr/foreign', {}, { origin });
-    expect(errorOf(answer)).toBe('403 foreign_origin');
-    expect(answer.headers['access-control-allow-origin']).toBeUndefined();
-    expect((await open.read('foreign')).value).toBe(0);
-  });
+  test.each(foreign)(
+    'from %s gets 403 for an increment if --allow-origin lists only other origins',
+    async (origin) => {
+      const answer = await open.post('/counter/incr/foreign', {}, { origin });
+      expect(errorOf(answer)).toBe('403 foreign_origin');
+      expect(answer.headers['access-control-allow-origin']).toBeUndefined();
+      expect((await open.read('foreign')).value).toBe(0);
+    },
+  );
 
   test.each(['/counter/k', '/counters', '/health', '/nothing'])(
-    'reads %s only if its origin is allowed',
+    'gets Access-Control-Allow-Origin for GET %s only if its origin is allowed',
     async (path) => {
       const allowed = async (server: ServerProcess, origin: string): Promise<unknown> =>
         (await server.get(path, { origin })).headers['access-control-allow-origin'];
@@ -137,7 +140,7 @@ describe('a page', () => {
     },
   );
 
-  test('of an allowed origin writes, and reads responses and errors', async () => {
+  test('from an allowed origin may write, and gets CORS headers on both successes and errors', async () => {
     for (const [server, origin] of [
       [open, friend],
       [wide, 'https://other.example'],
@@ -157,7 +160,7 @@ describe('a page', () => {
     }
   });
 
-  test('of an allowed origin may send a preflight request without a token', async () => {
+  test('from an allowed origin may send a CORS preflight request without a token', async () => {
     const guarded = await startServer({ args: ['--allow-origin', friend], env: { TOKEN: token } });
     const preflight = {
       origin: friend,
@@ -174,13 +177,13 @@ describe('a page', () => {
     expect(headers['access-control-allow-credentials']).toBeUndefined();
   });
 
-  test('of another origin is refused in the preflight request', async () => {
+  test('from an origin that is not allowed has its CORS preflight request refused', async () => {
     const preflight = { origin: 'https://other.example', 'access-control-request-method': 'POST' };
     expect(errorOf(await open.ask('OPTIONS', '/counter/incr/k', preflight))).toBe('403 foreign_origin');
     expect(errorOf(await alone.ask('OPTIONS', '/counter/incr/k', preflight))).toBe('405 method_not_allowed');
   });
 
-  test('gets no content-length with a 204, as HTTP demands', async () => {
+  test('gets no Content-Length header in the 204 response to a preflight request, as RFC 9110 requires', async () => {
     // RFC 9110, 8.6: "A server MUST NOT send a Content-Length header field in any response with a status code of 204."
     const { headers } = await open.ask('OPTIONS', '/counter/incr/k', { origin: friend });
     expect(headers['content-length']).toBeUndefined();

@@ -1,4 +1,4 @@
-/** Any valid key passes through every door: event stream, client, badge, page and backup. */
+/** Tests that every valid key, however unusual, works in event streams, the client, badges, the page and backups. */
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import { EventStream } from '../../support/http/event-stream.ts';
 import { Program, temporaryDirectory } from '../../support/process/program.ts';
 import { startServer } from '../../support/process/server-process.ts';
 
-/** Pieces that mean something to JSON, XML, URLs, event streams, regular expressions or text decoders. */
+/** Strings that have a special meaning in JSON, XML, URLs, event streams, regular expressions or text decoders. */
 const PIECES = [
   ['\u2028', '\u2029', '\ufeff', '\uffff', '\u202e', '\u00a0', '\u0301', '😀', '\u{10ffff}', '\ufffd'],
   ['"', "'", '\\', '\\u0041', '<b>', '&amp;', ']]>', '%', '%2F', '+', '#', '?', '&', '=', ' ', '/', '//'],
@@ -38,7 +38,7 @@ async function valuesOf(counters: AsyncIterable<{ key: string; value: number }>)
   return values;
 }
 
-test('the client increments, watches, reads and lists any key', async () => {
+test('the client increments, watches, reads and lists counters whose keys have special characters', async () => {
   const [stream, old] = [await EventStream.open(server.port), await fetch(`${url}/counters/watch`)];
   const watched = valuesOf(client.watch());
   await Promise.all([...expected].map(([key, amount]) => client.increment(key, amount)));
@@ -50,7 +50,7 @@ test('the client increments, watches, reads and lists any key', async () => {
     streamed.set(key, value);
   }
   expect(streamed).toEqual(expected);
-  // Earlier clients end a line at these.
+  // Older clients treat U+2028 and U+2029 as line breaks, so the stream must escape them.
   let text = '';
   for await (const piece of old.body?.pipeThrough(new TextDecoderStream()) ?? []) {
     if ((text += piece).split('\ndata: {"key"').length > keys.length) break;
@@ -66,12 +66,12 @@ test('the client increments, watches, reads and lists any key', async () => {
 
 const badgeOf = (key: string): string => `/badge/${encodeURIComponent(key)}.svg`;
 
-test('a badge shows the value of any key', async () => {
+test('a badge shows the value of a counter whose key has special characters', async () => {
   for (const [key, value] of expected)
     expect((await server.get(badgeOf(key))).body).toContain(`>${value}</text>`);
 });
 
-test('a backup has any key', async () => {
+test('a restored backup has all counters whose keys have special characters', async () => {
   const dataDir = join(temporaryDirectory(), 'restored');
   const restore = new Program('bin/g-counter-server', ['restore', dataDir], { stdin: 'pipe' });
   restore.child.stdin?.end(Buffer.from(await (await fetch(`${url}/backup`)).arrayBuffer()));
@@ -83,7 +83,7 @@ test('a backup has any key', async () => {
 });
 
 test.skipIf(!hasChromium)(
-  `a browser draws the badge of any key, and the page counts on it${chromiumSuffix}`,
+  `for keys with special characters, a browser can decode the badges, and the buttons of the server's page add 1${chromiumSuffix}`,
   async () => {
     const page = await (await launchChromium()).newPage();
     await page.goto(`${url}/openapi.json`);

@@ -1,4 +1,4 @@
-/** The HTTP interface, as it is documented, spoken with the real server. */
+/** Tests the documented HTTP API against a real server process. */
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { errorOf } from '../../support/http/api-error.ts';
@@ -10,15 +10,15 @@ const server = await startServer();
 await server.increment('own');
 const own = await server.replicaId('own');
 
-describe('increment', () => {
-  test('is answered with the key, the node and the new value', async () => {
+describe('an increment', () => {
+  test('returns the key, the node id and the new value', async () => {
     const answer = await server.post('/counter/incr/mykey', { amount: 5 });
     expect(answer.headers['content-type']).toBe('application/json');
     expect(jsonOf(answer)).toEqual({ key: 'mykey', node_id: 'node-1', new_value: 5 });
     expect(jsonOf(await server.post('/counter/incr/mykey', { amount: 3 }))).toMatchObject({ new_value: 8 });
   });
 
-  test('adds 1 if it names no amount', async () => {
+  test('adds 1 if the request has no amount', async () => {
     await server.post('/counter/incr/default');
     await server.post('/counter/incr/default', {});
     await server.post('/counter/incr/default', '');
@@ -43,7 +43,7 @@ describe('increment', () => {
   describe.each([
     ['/counter/incr/query', '/counter/query'],
     ['/increment', '/counter/default'],
-  ])('at %s takes its amount from the query', (path, counter) => {
+  ])('at %s with an amount in the query', (path, counter) => {
     const json = { 'content-type': 'application/json' };
     const form = { 'content-type': 'application/x-www-form-urlencoded' };
     const valueNow = async (): Promise<number> => counterFrom(jsonOf(await server.get(counter))).value;
@@ -54,7 +54,7 @@ describe('increment', () => {
       ['amount=5', json, '{"amount":5}'],
       ['amount=5', form, ''],
       ['amount=5', form, 'amount=5'],
-    ])('%s, with %j and the body %j', async (query, headers, body) => {
+    ])('adds 5 for the query %s, the headers %j and the body %j', async (query, headers, body) => {
       const before = await valueNow();
       expect((await server.ask('POST', `${path}?${query}`, headers, body)).status).toBe(200);
       expect((await valueNow()) - before).toBe(5);
@@ -74,14 +74,19 @@ describe('increment', () => {
       ['amount=5', json, '{"amount":6}'],
       ['amount=5', json, '{"amount":null}'],
       ['amount=5', form, 'amount=6'],
-    ])('and refuses %s, with %j and the body %j', async (query, headers, body) => {
-      const before = await valueNow();
-      expect(errorOf(await server.ask('POST', `${path}?${query}`, headers, body))).toBe('400 invalid_amount');
-      expect(await valueNow()).toBe(before);
-    });
+    ])(
+      'is refused with invalid_amount for the query %s, the headers %j and the body %j',
+      async (query, headers, body) => {
+        const before = await valueNow();
+        expect(errorOf(await server.ask('POST', `${path}?${query}`, headers, body))).toBe(
+          '400 invalid_amount',
+        );
+        expect(await valueNow()).toBe(before);
+      },
+    );
   });
 
-  test('accepts a body in chunks', async () => {
+  test('accepts a body with chunked transfer encoding', async () => {
     const body = '5\r\n{"amo\r\n8\r\nunt":42}\r\n0\r\n\r\n';
     const head = requestText('POST', '/counter/incr/chunks', {
       'content-type': 'application/json',
@@ -94,8 +99,8 @@ describe('increment', () => {
   });
 });
 
-describe('read', () => {
-  test('is answered with the value and the totals of the nodes', async () => {
+describe('reading a counter', () => {
+  test('returns the value and the total of each node', async () => {
     await server.increment('read', 5);
     await server.merge('read', new Map([['node-2', 7]]));
     const answer = await server.get('/counter/read');
@@ -103,25 +108,25 @@ describe('read', () => {
     expect(jsonOf(answer)).toEqual({ key: 'read', value: 12, nodes: { [own]: 5, 'node-2': 7 } });
   });
 
-  test('of a counter that was never incremented is 0 and creates none', async () => {
+  test('returns 0 for a counter that was never incremented, and does not create the counter', async () => {
     expect(jsonOf(await server.get('/counter/nobody'))).toEqual({ key: 'nobody', value: 0, nodes: {} });
     expect(jsonOf(await server.get('/counter/sync/nobody'))).toEqual({ key: 'nobody', nodes: {} });
     expect(jsonOf(await server.get('/counters?prefix=nobody'))).toEqual({ counters: [], next_cursor: null });
   });
 
-  test('by HEAD has the length of the response and no body', async () => {
+  test('with HEAD returns the Content-Length of the GET response, and no body', async () => {
     const { body } = await server.get('/counter/nobody');
     const head = await server.ask('HEAD', '/counter/nobody');
     expect(head).toMatchObject({ status: 200, body: '', headers: { 'content-length': `${body.length}` } });
   });
 
-  test('ignores a query', async () => {
+  test('ignores an unknown query parameter', async () => {
     expect(jsonOf(await server.get('/counter/nobody?x=/y'))).toMatchObject({ key: 'nobody' });
   });
 });
 
 describe('sync and merge', () => {
-  test('a merge accepts what a sync returns', async () => {
+  test('a sync returns the totals by node, and merging those with other totals twice gives the same result as once', async () => {
     await server.increment('shown', 5);
     const answer = await server.get('/counter/sync/shown');
     expect(jsonOf(answer)).toEqual({ key: 'shown', nodes: { [own]: 5 } });
@@ -133,19 +138,19 @@ describe('sync and merge', () => {
     expect(jsonOf(await server.get('/counter/shown'))).toEqual(merged);
   });
 
-  test('a smaller total changes nothing', async () => {
+  test('merging a total that is smaller than the stored total changes nothing', async () => {
     await server.merge('older', new Map([['node-2', 9]]));
     const nodes = new Map([['node-2', 8]]);
     expect(await server.merge('older', nodes)).toMatchObject({ value: 9 });
   });
 
-  test('merging nothing creates no counter', async () => {
+  test('merging only a total of 0 does not create the counter', async () => {
     expect(await server.merge('still nobody', new Map([['node-2', 0]]))).toMatchObject({ value: 0 });
     expect(jsonOf(await server.get('/counters?prefix=still'))).toMatchObject({ counters: [] });
   });
 
   test.each(['__proto__', 'constructor', 'toString', '🧮', 'a b', '"', '7'])(
-    '%j is an ordinary replica id',
+    'the unusual replica id %j can be merged, synced and read like any other',
     async (name) => {
       const key = `node ${name}`;
       const { nodes } = await server.merge(key, new Map([[name, 3]]));
@@ -164,22 +169,25 @@ const keys = [
   ['k'.repeat(256), '🧮'.repeat(64)],
 ].flat();
 
-test.each(keys)('%j is an ordinary key', async (key) => {
-  const encoded = encodeURIComponent(key);
-  const incremented = jsonOf(await server.post(`/counter/incr/${encoded}`, { amount: 2 }));
-  expect(incremented).toEqual({ key, node_id: 'node-1', new_value: 2 });
-  const batch = jsonOf(await server.post('/counters/incr', { increments: [{ key, amount: 3 }] }));
-  expect(batch).toEqual({ results: [{ key, node_id: 'node-1', new_value: 5 }] });
-  const counter = { key, value: 11, nodes: new Map(Object.entries({ [own]: 5, other: 6 })) };
-  expect(await server.merge(key, new Map([['other', 6]]))).toEqual(counter);
-  expect(await server.read(key)).toEqual(counter);
-  expect(await server.sync(key)).toEqual(counter.nodes);
-  const { counters } = objectFrom(jsonOf(await server.get(`/counters?prefix=${encoded}&limit=1`)));
-  expect(listFrom(counters).map(counterFrom)).toEqual([counter]);
-});
+test.each(keys)(
+  'the unusual key %j works in increments, batches, merges, reads, syncs and lists',
+  async (key) => {
+    const encoded = encodeURIComponent(key);
+    const incremented = jsonOf(await server.post(`/counter/incr/${encoded}`, { amount: 2 }));
+    expect(incremented).toEqual({ key, node_id: 'node-1', new_value: 2 });
+    const batch = jsonOf(await server.post('/counters/incr', { increments: [{ key, amount: 3 }] }));
+    expect(batch).toEqual({ results: [{ key, node_id: 'node-1', new_value: 5 }] });
+    const counter = { key, value: 11, nodes: new Map(Object.entries({ [own]: 5, other: 6 })) };
+    expect(await server.merge(key, new Map([['other', 6]]))).toEqual(counter);
+    expect(await server.read(key)).toEqual(counter);
+    expect(await server.sync(key)).toEqual(counter.nodes);
+    const { counters } = objectFrom(jsonOf(await server.get(`/counters?prefix=${encoded}&limit=1`)));
+    expect(listFrom(counters).map(counterFrom)).toEqual([counter]);
+  },
+);
 
 describe('concurrent increments', () => {
-  test('by 2, 100, 3, 7 and 8 make 120', async () => {
+  test('of 2, 100, 3, 7 and 8 add up to 120, and each returns a different new value', async () => {
     const values = await Promise.all(
       [2, 100, 3, 7, 8].map((amount) => server.increment('concurrent', amount)),
     );
@@ -188,7 +196,7 @@ describe('concurrent increments', () => {
     expect((await server.read('concurrent')).value).toBe(120);
   });
 
-  test('of 200 clients, 25 each, make exactly their sum, each with a value of its own', async () => {
+  test('from 200 clients, 25 each, add up exactly, and each returns a different new value', async () => {
     const [clients, increments] = [200, 25];
     const values = new Set<number>();
     const request = requestText('POST', '/counter/incr/crowd', {}, '{"amount":3}');
@@ -208,10 +216,10 @@ describe('concurrent increments', () => {
   });
 });
 
-describe('besides counters', () => {
+describe('other features of the API', () => {
   const nameOfDisk: unknown = isOnEtcd ? undefined : expect.stringMatching(/^[\w-]{12}$/);
 
-  test('health says that increments are accepted', async () => {
+  test('/health reports the status ok, the node id, and the settings for idempotency keys and visitors', async () => {
     const health = objectFrom(jsonOf(await server.get('/health')));
     expect(health).toEqual({
       status: 'ok',
@@ -228,19 +236,22 @@ describe('besides counters', () => {
   test.each([
     ['/counter/incr/scope', {}],
     ['/counters/incr', { increments: [{ key: 'scope' }] }],
-  ])('%s says which servers know its idempotency key', async (path, body) => {
-    const { headers } = await server.post(path, body);
-    expect(headers['idempotency-scope']).toBe(isOnEtcd ? 'store' : 'server');
-  });
+  ])(
+    'the response of %s says in the header Idempotency-Scope which servers would recognize a retry',
+    async (path, body) => {
+      const { headers } = await server.post(path, body);
+      expect(headers['idempotency-scope']).toBe(isOnEtcd ? 'store' : 'server');
+    },
+  );
 
   test.each([String.raw`{"amount":1}`, String.raw`{"\u0061mount":1}`])(
-    'a body may begin with a byte-order mark: %s',
+    'accepts a byte order mark before the JSON body %s',
     async (body) => {
       expect((await server.post('/counter/incr/marked', `\ufeff${body}`)).status).toBe(200);
     },
   );
 
-  test('the page may load nothing from elsewhere', async () => {
+  test("/ serves an HTML page with the Content-Security-Policy default-src 'none'", async () => {
     const { status, headers } = await server.get('/');
     expect(status).toBe(200);
     expect(headers['content-type']).toBe('text/html; charset=utf-8');

@@ -1,4 +1,4 @@
-/** Badges: pictures of a counter for pages of any origin. */
+/** Tests badges: SVG images of a counter's value, which pages of any origin can embed. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { badgeSvg, fitted } from '../../../src/server/http/badge-svg.ts';
@@ -9,7 +9,7 @@ const server = await startServer({ args: ['--count-views', 'readme/'] });
 
 const MOST = Number.MAX_SAFE_INTEGER;
 
-/** The tags of a badge, without their attributes, in order; and its texts, decoded. Throws if it is not well formed. */
+/** Returns a badge's tag names in order, and its decoded texts. Throws if the SVG is not well formed. */
 function parsed(svg: string): { tags: string[]; texts: string[] } {
   const [tags, texts, open]: [string[], string[], string[]] = [[], [], []];
   let rest = svg;
@@ -34,14 +34,14 @@ function parsed(svg: string): { tags: string[]; texts: string[] } {
 const decoded = (text: string): string =>
   text.replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&quot;', '"').replaceAll('&amp;', '&');
 
-test('a badge says its label and its value, to those who see no pictures too', () => {
+test('a badge has its label and its formatted value as text, and a title and role for screen readers', () => {
   const { tags, texts } = parsed(badgeSvg('likes', 1_234_567));
   expect(tags).toEqual(['svg', 'title', 'rect', 'path', 'g', 'text', 'text']);
   expect(texts).toEqual(['likes: 1,234,567', 'likes', '1,234,567']);
   expect(badgeSvg('likes', 0)).toContain('role="img"');
 });
 
-test('whatever the label is, the badge has the same elements, and only characters that XML has', () => {
+test('no label can add elements to a badge, or characters that XML forbids', () => {
   const { tags } = parsed(badgeSvg('likes', 1));
   const nasty = fc.constantFrom(
     '<',
@@ -74,7 +74,7 @@ test('whatever the label is, the badge has the same elements, and only character
 });
 
 test.each(['x'.repeat(10_000), 'W'.repeat(256), '漢'.repeat(85), '👩‍👩‍👧‍👦'.repeat(50), 'é'.repeat(300)])(
-  'a long label is cut between characters, and the badge stays small (%#)',
+  'a long label is truncated with an ellipsis at a grapheme boundary, so that the badge stays narrow (%#)',
   (label) => {
     const svg = badgeSvg(label, MOST);
     expect(Number(/width="(\d+)"/.exec(svg)?.[1])).toBeLessThan(420);
@@ -86,7 +86,7 @@ test.each(['x'.repeat(10_000), 'W'.repeat(256), '漢'.repeat(85), '👩‍👩�
   },
 );
 
-test('a text that fits is left as it is, and none is wider than it may be', () => {
+test('fitted() leaves a short text unchanged, and never returns a text wider than the limit', () => {
   expect(fitted('likes', 20).text).toBe('likes');
   expect(fitted('', 20)).toEqual({ text: '', width: 0 });
   fc.assert(
@@ -97,7 +97,7 @@ test('a text that fits is left as it is, and none is wider than it may be', () =
   );
 });
 
-test('any key has its badge, with a slash in it or a name that ends in .svg', async () => {
+test('serves badges for keys with a slash, markup or the ending .svg, and a badge with 0 and a custom label for an unknown key', async () => {
   for (const [key, path] of [
     ['a/b', '/badge/a%2Fb.svg'],
     ['a.svg', '/badge/a.svg.svg'],
@@ -115,7 +115,7 @@ test('any key has its badge, with a slash in it or a name that ends in .svg', as
   ]);
 });
 
-test('a badge is kept, and asked for again each time: unchanged, nothing is sent', async () => {
+test('a badge is revalidated by its ETag: the server responds with 304 until the counter changes', async () => {
   await server.increment('cached');
   const { headers, body } = await server.get('/badge/cached.svg');
   const { etag = '' } = headers;
@@ -133,7 +133,7 @@ test('a badge is kept, and asked for again each time: unchanged, nothing is sent
   expect([head.status, head.body, head.headers.etag]).toEqual([200, '', changed.headers.etag]);
 });
 
-test('a page of any origin may show it, and not read it', async () => {
+test('a page of any origin may embed a badge, but gets no CORS header that would let it read the badge', async () => {
   const { status, headers } = await server.get('/badge/k.svg', {
     origin: 'https://other.example',
     'sec-fetch-site': 'cross-site',
@@ -149,11 +149,11 @@ test.each([
   ['/badge/k.svg?label=%00', '400 invalid_label'],
   [`/badge/k.svg?label=${'x'.repeat(257)}`, '400 invalid_label'],
   ['/badge/k', '404 not_found'],
-])('%s is refused: %s', async (path, error) => {
+])('the invalid badge URL %s is refused with %s', async (path, error) => {
   expect(errorOf(await server.get(path))).toBe(error);
 });
 
-test('a badge can show the difference of two counters', async () => {
+test('a badge with ?minus= shows the difference of two counters, and an empty ?minus= is refused', async () => {
   await server.increment('up', 3);
   await server.increment('up/undone', 5);
   const { body } = await server.get('/badge/up.svg?minus=up%2Fundone&label=likes');
@@ -161,7 +161,7 @@ test('a badge can show the difference of two counters', async () => {
   expect(errorOf(await server.get('/badge/up.svg?minus='))).toBe('400 invalid_key');
 });
 
-test('the badge of a view counts each time, and nothing on the way may keep it', async () => {
+test('each request for a /views/ badge adds 1, and the response forbids caching', async () => {
   const { headers, body } = await server.get('/views/readme%2Fa.svg?label=views');
   expect(parsed(body).texts).toEqual(['views: 1', 'views', '1']);
   expect(headers['cache-control']).toBe('no-store, no-cache, max-age=0');
@@ -177,19 +177,22 @@ test.each([
   ['GET', { purpose: 'prefetch' }],
   ['GET', { 'x-moz': 'prefetch' }],
   ['GET', { 'x-purpose': 'preview' }],
-])('%s with %j is no view', async (method, headers) => {
-  expect((await server.ask(method, '/views/readme%2Fb.svg', headers)).status).toBe(200);
-  expect((await server.read('readme/b')).value).toBe(0);
-});
+])(
+  'a %s request for a /views/ badge with the headers %j does not count as a view',
+  async (method, headers) => {
+    expect((await server.ask(method, '/views/readme%2Fb.svg', headers)).status).toBe(200);
+    expect((await server.read('readme/b')).value).toBe(0);
+  },
+);
 
-test('views are counted only below the prefix that the operator allows', async () => {
+test('a /views/ badge is refused with 403 unless its key has a prefix from --count-views', async () => {
   expect(errorOf(await server.get('/views/other.svg'))).toBe('403 forbidden');
   expect((await server.read('other')).value).toBe(0);
   const careful = await startServer();
   expect(errorOf(await careful.get('/views/readme%2Fa.svg'))).toBe('403 forbidden');
 });
 
-test('made-up views leave room for other counters, and known views go on', async () => {
+test('views stop creating counters at half of --max-counters, while increments and views of existing counters still work', async () => {
   const small = await startServer({ args: ['--count-views', 'v/', '--max-counters', '6'] });
   const view = async (key: string): Promise<string | number> => {
     const answer = await small.get(`/views/${encodeURIComponent(`v/${key}`)}.svg`);
@@ -202,7 +205,7 @@ test('made-up views leave room for other counters, and known views go on', async
   expect([await view('0'), await view('new')]).toEqual([200, '409 too_many_counters']);
 });
 
-test('crawlers are asked not to count views, also by a private server', async () => {
+test('/robots.txt disallows /views/, and needs no token even on a private server', async () => {
   const guarded = await startServer({ args: ['--private'], env: { TOKEN: 'secret' } });
   expect(await guarded.get('/robots.txt')).toMatchObject({
     status: 200,

@@ -1,4 +1,4 @@
-/** POST /counters/incr: several increments that count together or not at all. */
+/** Tests POST /counters/incr, which counts a batch of increments atomically. */
 import { expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { errorOf } from '../../support/http/api-error.ts';
@@ -22,7 +22,7 @@ const valuesOf = (answer: HttpResponse): number[] =>
 
 const MAX = Number.MAX_SAFE_INTEGER;
 
-test('increments are answered in their order', async () => {
+test('the results of a batch are in the order of its increments', async () => {
   const answer = await add({ key: 'z', amount: 5 }, { key: 'a', amount: 7 }, { key: 'm' });
   expect(jsonOf(answer)).toEqual({
     results: [
@@ -33,13 +33,13 @@ test('increments are answered in their order', async () => {
   });
 });
 
-test('a key that occurs twice is incremented twice, in order', async () => {
+test('a key that occurs twice in a batch is incremented twice, in order', async () => {
   const twice = { key: 'twice', amount: 5 };
   expect(valuesOf(await add(twice, { key: 'between' }, { key: 'twice', amount: 2 }))).toEqual([5, 1, 7]);
   expect((await server.read('twice')).value).toBe(7);
 });
 
-test('if one would pass 2^53 - 1, none is counted', async () => {
+test('if one increment of a batch would take its counter above 2^53 - 1, nothing in the batch is counted', async () => {
   await server.increment('full', MAX - 1);
   const answer = await add({ key: 'before' }, { key: 'full', amount: 2 }, { key: 'after' });
   expect(answer.status).toBe(409);
@@ -49,14 +49,14 @@ test('if one would pass 2^53 - 1, none is counted', async () => {
   expect((await server.get('/counters?prefix=before')).body).toContain('"counters":[]');
 });
 
-test('if only all of them together would pass 2^53 - 1, none is counted', async () => {
+test('if the increments of one key in a batch together exceed 2^53 - 1, nothing in the batch is counted', async () => {
   const half = { key: 'halves', amount: 2 ** 52 };
   expect((await add(half, { key: 'halves', amount: 2 ** 52 - 1 }, { key: 'halves' })).status).toBe(409);
   expect((await server.read('halves')).value).toBe(0);
   expect(valuesOf(await add(half, { key: 'halves', amount: 2 ** 52 - 1 }))).toEqual([2 ** 52, MAX]);
 });
 
-test('an amount in the query is refused: it does not say which counter it is for', async () => {
+test('a batch with an amount in the query is refused, because the amount could be for any of its counters', async () => {
   const answer = await server.post('/counters/incr?amount=5', { increments: [{ key: 'query' }] });
   expect(errorOf(answer)).toBe('400 invalid_amount');
   expect((await server.read('query')).value).toBe(0);
@@ -70,19 +70,22 @@ test.each([
   ['last'],
   [null],
   [[]],
-])('if the last is %j, none is counted', async (last) => {
-  const answer = await server.post('/counters/incr', { increments: [{ key: 'first' }, last] });
-  expect(answer.status).toBe(400);
-  expect((await server.read('first')).value).toBe(0);
-});
+])(
+  'if the last element of a batch is the invalid increment %j, nothing in the batch is counted',
+  async (last) => {
+    const answer = await server.post('/counters/incr', { increments: [{ key: 'first' }, last] });
+    expect(answer.status).toBe(400);
+    expect((await server.read('first')).value).toBe(0);
+  },
+);
 
-test('as many as fit into a body are counted', async () => {
+test('a batch of 5000 increments is counted completely', async () => {
   const increments = Array.from({ length: 5000 }, () => ({ key: 'k' }));
   const values = valuesOf(await server.post('/counters/incr', { increments }));
   expect(values).toEqual(Array.from({ length: 5000 }, (_, n) => n + 1));
 });
 
-test('concurrent batches on the same keys lose nothing', async () => {
+test('concurrent batches and single increments on the same keys are all counted', async () => {
   const key = (n: number): Increment => ({ key: `busy ${n % 3}`, amount: n });
   await Promise.all(
     Array.from({ length: 300 }, (_, n) =>

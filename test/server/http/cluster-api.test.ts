@@ -1,4 +1,4 @@
-/** An operator's decisions about a cluster, and the disk that must keep them. */
+/** Tests that the server saves an operator's changes to the cluster on disk before it acknowledges them. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Connection, type Reply, requestText } from '../../support/http/connection.ts';
 import { type HttpServerFixture, openHttpServer, openStore } from '../../support/http/http-server.ts';
@@ -26,39 +26,42 @@ async function ask(method: string, path: string, body?: object): Promise<Reply> 
   return reply;
 }
 
-/** Lets time pass in the cluster until some work settles. */
+/** Advances the cluster's virtual time until `work` settles. */
 async function inTime<T>(work: Promise<T>): Promise<T> {
   const state = { isPending: true };
   work.finally(() => (state.isPending = false)).catch(() => {});
-  // Requests need real time.
+  // HTTP requests need real time, so each step also waits for a real request.
   while (state.isPending) await sim.pass(10).then(() => ask('GET', '/peers'));
   return work;
 }
 
-test.each(['/remove-peer', '/register'])('%s is answered when the disk has it', async (path) => {
-  const events: string[] = [];
-  let release = (): void => {};
-  const released = new Promise<void>((resolve) => (release = resolve));
-  const isSaving = new Promise<void>((resolve) => {
-    a.beforeSaving = () => {
-      resolve();
-      return released;
-    };
-  });
-  const answered = ask('POST', path, { id: b.address }).then(({ status }) => {
-    events.push('answered');
-    return status;
-  });
-  await inTime(isSaving);
-  // An answer that did not wait would be here before this one.
-  expect((await ask('GET', '/peers')).status).toBe(200);
-  events.push('saved');
-  release();
-  expect(await inTime(answered)).toBe(200);
-  expect(events).toEqual(['saved', 'answered']);
-});
+test.each(['/remove-peer', '/register'])(
+  'POST %s responds only after the change has been saved on disk',
+  async (path) => {
+    const events: string[] = [];
+    let release = (): void => {};
+    const released = new Promise<void>((resolve) => (release = resolve));
+    const isSaving = new Promise<void>((resolve) => {
+      a.beforeSaving = () => {
+        resolve();
+        return released;
+      };
+    });
+    const answered = ask('POST', path, { id: b.address }).then(({ status }) => {
+      events.push('answered');
+      return status;
+    });
+    await inTime(isSaving);
+    // If the server did not wait for the disk, its response would arrive before the response to this request.
+    expect((await ask('GET', '/peers')).status).toBe(200);
+    events.push('saved');
+    release();
+    expect(await inTime(answered)).toBe(200);
+    expect(events).toEqual(['saved', 'answered']);
+  },
+);
 
-test('a removal that the disk does not take is in effect, but its outcome is unknown until it is repeated', async () => {
+test('if saving the removal of a peer fails, the removal takes effect but returns 503 unknown_outcome, and a retry saves it', async () => {
   a.beforeSaving = () => Promise.reject(new Error('EIO'));
   const { status, body } = await inTime(ask('POST', '/remove-peer', { id: b.address }));
   expect(status).toBe(503);

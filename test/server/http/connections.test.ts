@@ -1,4 +1,4 @@
-/** Clients that speak no proper HTTP, or too slowly, or not at all. */
+/** Tests how the server handles clients that send invalid HTTP, are slow, disconnect, or pipeline requests. */
 import { type Socket, connect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Connection, exchange, requestText } from '../../support/http/connection.ts';
@@ -13,7 +13,7 @@ afterEach(async () => {
   for (const close of closing.splice(0)) await close();
 });
 
-/** An HTTP server in front of a store. */
+/** Starts an HTTP server with a store, in this process. */
 async function startServer(...options: Parameters<typeof openHttpServer>): Promise<HttpServerFixture> {
   const [opened, store] = await Promise.all([openHttpServer(...options), openStore()]);
   opened.server.serve({ store, cluster: undefined, state: 'serving' });
@@ -31,7 +31,7 @@ const increment = requestText('POST', '/counter/incr/k');
 const read = requestText('GET', '/counter/k', { connection: 'close' });
 const valueAt = async (port: number): Promise<string> => lastResponse(await exchange(port, read)).body;
 
-/** A client that never closes its side. */
+/** Connects and sends a text, as a client that never closes its side of the connection. */
 function holdOpen(port: number, text: string): Socket {
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
   socket.on('error', () => {});
@@ -41,7 +41,7 @@ function holdOpen(port: number, text: string): Socket {
   return socket;
 }
 
-test('a client that sends and ends its side at once gets its answers', async () => {
+test('a client that sends three requests and half-closes its connection at once still gets all responses', async () => {
   const { port } = await startServer();
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
   sockets.push(socket);
@@ -52,33 +52,33 @@ test('a client that sends and ends its side at once gets its answers', async () 
   expect([...answer.matchAll(/"new_value":(\d)/g)].map(([, value]) => value)).toEqual(['1', '2', '3']);
 });
 
-describe('what is not HTTP', () => {
+describe('malformed or unusual HTTP', () => {
   test.each([
-    ['a word', 'hello\r\n\r\n'],
+    ['a single word', 'hello\r\n\r\n'],
     ['a TLS handshake', Buffer.from('16030100a5010000a10303', 'hex')],
-    ['a method in small letters', 'get / HTTP/1.1\r\nhost: x\r\n\r\n'],
+    ['a method in lower case', 'get / HTTP/1.1\r\nhost: x\r\n\r\n'],
     ['a header without a colon', 'GET / HTTP/1.1\r\nhost\r\n\r\n'],
     ['a header with a zero byte', 'GET / HTTP/1.1\r\nhost: x\0\r\n\r\n'],
     [
-      'two lengths',
+      'a request with two Content-Length headers',
       'POST /counter/incr/k HTTP/1.1\r\nhost: x\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\n12',
     ],
     [
-      'a length and chunks',
+      'a request with both Content-Length and chunked encoding',
       'POST /counter/incr/k HTTP/1.1\r\nhost: x\r\ncontent-length: 5\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n',
     ],
     [
-      'a chunk without a length',
+      'a chunk with an invalid length',
       `${requestText('POST', '/counter/incr/k', { 'content-type': 'application/json', 'transfer-encoding': 'chunked' })}zz\r\n`,
     ],
-    ['bytes beyond ASCII in the path', Buffer.from('GET /counter/\u00e9 HTTP/1.1\r\nhost: x\r\n\r\n')],
-  ])('%s is refused, and the connection is closed', async (_, bytes) => {
+    ['a path with non-ASCII bytes', Buffer.from('GET /counter/\u00e9 HTTP/1.1\r\nhost: x\r\n\r\n')],
+  ])('%s is refused with 400, and the connection is closed', async (_, bytes) => {
     const { port } = await startServer();
     expect(await asked(port, bytes)).toBe('400 bad_request');
     expect(await valueAt(port)).toContain('"value":0');
   });
 
-  test('a head longer than 16 KiB is refused', async () => {
+  test('a URL or headers longer than 16 KiB are refused with 431', async () => {
     const { port } = await startServer();
     const long = (bytes: number): string =>
       requestText('GET', '/health', { x: 'x'.repeat(bytes), connection: 'close' });
@@ -87,17 +87,17 @@ describe('what is not HTTP', () => {
     expect(lastResponse(await exchange(port, long(15_000))).status).toBe(200);
   });
 
-  test('a request without a host is refused like any other', async () => {
+  test('an HTTP/1.1 request without a Host header gets 400 with the usual JSON error', async () => {
     const { port } = await startServer();
     expect(await asked(port, 'GET /health HTTP/1.1\r\nconnection: close\r\n\r\n')).toMatch(/^400 /);
   });
 
-  test('a request of HTTP/1.0 needs no host', async () => {
+  test('an HTTP/1.0 request needs no Host header', async () => {
     const { port } = await startServer();
     expect(lastResponse(await exchange(port, 'GET /health HTTP/1.0\r\n\r\n')).status).toBe(200);
   });
 
-  test('an expectation that cannot be met is refused', async () => {
+  test('an increment with an unknown Expect header gets 417 and is not counted', async () => {
     const { port } = await startServer();
     const request = requestText('POST', '/counter/incr/k', { expect: 'the moon', connection: 'close' });
     expect(await asked(port, request)).toMatch(/^417 /);
@@ -106,19 +106,22 @@ describe('what is not HTTP', () => {
 
   test.each([
     ['an increment', ''],
-    ['an increment and a read, which could be answered before it', requestText('GET', '/counter/k')],
-  ])('after %s is refused when they have been answered', async (_, others) => {
-    const { port } = await startServer();
-    const statuses = (await exchange(port, `${increment}${others}no HTTP\r\n\r\n`)).matchAll(
-      /HTTP\/1\.1 (\d+)/g,
-    );
-    const before = others === '' ? ['200'] : ['200', '200'];
-    expect([...statuses].map(([, status]) => status)).toEqual([...before, '400']);
-    expect(await valueAt(port)).toContain('"value":1');
-  });
+    ['an increment and a read, which could finish before the increment', requestText('GET', '/counter/k')],
+  ])(
+    'garbage that is pipelined after %s gets its 400 only after the valid requests have been answered',
+    async (_, others) => {
+      const { port } = await startServer();
+      const statuses = (await exchange(port, `${increment}${others}no HTTP\r\n\r\n`)).matchAll(
+        /HTTP\/1\.1 (\d+)/g,
+      );
+      const before = others === '' ? ['200'] : ['200', '200'];
+      expect([...statuses].map(([, status]) => status)).toEqual([...before, '400']);
+      expect(await valueAt(port)).toContain('"value":1');
+    },
+  );
 });
 
-test('requests that arrive together are answered in their order', async () => {
+test('pipelined requests are answered in the order in which they were sent', async () => {
   const { port } = await startServer();
   const requests = Array.from({ length: 50 }, (_, n) => requestText('POST', `/counter/incr/k${n}`)).join('');
   const answers = await exchange(port, requests + read);
@@ -126,7 +129,7 @@ test('requests that arrive together are answered in their order', async () => {
   expect(keys).toEqual([...Array.from({ length: 50 }, (_, n) => `k${n}`), 'k']);
 });
 
-test('a request that arrives byte by byte is a request', async () => {
+test('an increment that is sent one byte at a time is counted', async () => {
   const { port } = await startServer();
   const request = requestText('POST', '/counter/incr/k', { connection: 'close' }, '{"amount":7}');
   const answer = await exchange(port, ...Array.from(request, (byte) => Buffer.from(byte)));
@@ -134,7 +137,7 @@ test('a request that arrives byte by byte is a request', async () => {
   expect(await valueAt(port)).toContain('"value":7');
 });
 
-test('a request to upgrade is answered as an ordinary one', async () => {
+test('a request for a WebSocket upgrade is answered as an ordinary request', async () => {
   const { port } = await startServer();
   const headers = { connection: 'upgrade, close', upgrade: 'websocket' };
   expect(lastResponse(await exchange(port, requestText('GET', '/health', headers))).status).toBe(200);
@@ -144,14 +147,14 @@ describe('a slow client', () => {
   const half = '{"amount":';
 
   test.each([
-    ['says nothing', ''],
-    ['stops in the middle of a head', 'POST /counter/incr/k HTTP/1.1\r\nho'],
-  ])('that %s gets an error', async (_, text) => {
+    ['sends nothing', ''],
+    ['stops in the middle of the headers', 'POST /counter/incr/k HTTP/1.1\r\nho'],
+  ])('that %s gets 408 after the timeout', async (_, text) => {
     const { port } = await startServer({ headMs: 100 });
     expect(await asked(port, text)).toBe('408 timeout');
   });
 
-  test('that stops in the middle of a body gets an error, and nothing is counted', async () => {
+  test('that stops in the middle of a body gets 408, and nothing is counted', async () => {
     const { port, errors } = await startServer({ headMs: 100, requestMs: 200 });
     const request = requestText('POST', '/counter/incr/k', { 'content-length': '100' }, half);
     expect(await asked(port, request)).toBe('408 timeout');
@@ -159,7 +162,7 @@ describe('a slow client', () => {
     expect(errors).toEqual([]);
   });
 
-  test('between two requests is disconnected without a response', async () => {
+  test('that stays idle after a request is disconnected without a further response', async () => {
     const { port } = await startServer({ idleMs: 100 });
     const answer = await exchange(port, requestText('GET', '/health'));
     expect(answer.match(/HTTP\/1\.1/g)).toHaveLength(1);
@@ -167,25 +170,28 @@ describe('a slow client', () => {
   });
 
   test.each([
-    ['says nothing', ''],
-    ['stops in the middle of a head', 'GET / HT'],
+    ['sends nothing', ''],
+    ['stops in the middle of the request line', 'GET / HT'],
     [
       'stops in the middle of a body',
       requestText('POST', '/counter/incr/k', { 'content-length': '9' }, half),
     ],
-    ['has said what is no HTTP', 'hello\r\n\r\n'],
-    ['has had an answer', requestText('GET', '/health')],
-    ['has had its last answer', read],
+    ['has sent something other than HTTP', 'hello\r\n\r\n'],
+    ['has received a response', requestText('GET', '/health')],
+    ['has received a response with Connection: close', read],
     ['has sent a body that is too long', requestText('POST', '/counter/incr/k', {}, ' '.repeat(70_000))],
-  ])('that %s does not keep its connection though it never closes it', async (_, text) => {
-    const short = { headMs: 100, requestMs: 200, idleMs: 100 };
-    const { port } = await startServer(short, { maxConnections: 1 });
-    await new Promise((resolve) => holdOpen(port, text).once('connect', resolve));
-    await eventually(async () => expect(await valueAt(port)).toContain('"value":0'));
-  });
+  ])(
+    'that %s and never closes its socket is disconnected, which frees its place for another client',
+    async (_, text) => {
+      const short = { headMs: 100, requestMs: 200, idleMs: 100 };
+      const { port } = await startServer(short, { maxConnections: 1 });
+      await new Promise((resolve) => holdOpen(port, text).once('connect', resolve));
+      await eventually(async () => expect(await valueAt(port)).toContain('"value":0'));
+    },
+  );
 });
 
-test('a client that never reads its response does not keep its connection', async () => {
+test('a client that never reads its response is disconnected, which frees its place for another client', async () => {
   const page = 'x'.repeat(2 ** 25);
   const { port } = await startServer({ stallMs: 200 }, { maxConnections: 1, page });
   const socket = holdOpen(port, '');
@@ -194,8 +200,8 @@ test('a client that never reads its response does not keep its connection', asyn
   await eventually(async () => expect(await valueAt(port)).toContain('"value":0'));
 });
 
-describe('at the maximum of connections', () => {
-  test('another one is closed, and is accepted when one has ended', async () => {
+describe('at the limit on connections', () => {
+  test('a further connection is closed without a response, and new connections are accepted again once one has closed', async () => {
     const { port } = await startServer({}, { maxConnections: 2 });
     const [first, second] = await Promise.all([Connection.open(port), Connection.open(port)]);
     const health = requestText('GET', '/health');
@@ -222,15 +228,15 @@ describe('clients that disconnect', () => {
   }
 
   test.each([
-    ['at once', ''],
-    ['in the middle of a head', 'GET'],
+    ['before sending anything', ''],
+    ['in the middle of the request line', 'GET'],
     ['in the middle of a body', requestText('POST', '/counter/incr/k', {}, '{}').slice(0, -1)],
-    ['without waiting for an answer', increment],
-    ['without waiting for many answers', increment.repeat(100)],
-    ['while they watch', watch],
-    ['while they watch many times over one connection', watch.repeat(10)],
-    ['while they watch, with more requests than are read', watch.repeat(10_000)],
-  ])('%s leave nothing behind', async (_, text) => {
+    ['without waiting for a response', increment],
+    ['without waiting for 100 pipelined responses', increment.repeat(100)],
+    ['during an event stream', watch],
+    ['after pipelining 10 requests for event streams', watch.repeat(10)],
+    ['after pipelining more requests for event streams than the server reads', watch.repeat(10_000)],
+  ])('%s leave no watcher registered and cause no server error', async (_, text) => {
     const { port, errors } = await startServer();
     await goAway(port, text);
     const noted = async (): Promise<string> => lastResponse(await exchange(port, metrics)).body;
@@ -238,7 +244,7 @@ describe('clients that disconnect', () => {
     expect(errors).toEqual([]);
   });
 
-  test('in good order while they watch, with requests that wait behind that, leave nothing behind', async () => {
+  test('by half-closing during an event stream, with more requests pipelined, leave no watcher registered and cause no server error', async () => {
     const { port, errors } = await startServer();
     holdOpen(port, watch.repeat(10_000)).end();
     const noted = async (): Promise<string> => lastResponse(await exchange(port, metrics)).body;
@@ -247,7 +253,7 @@ describe('clients that disconnect', () => {
     expect(errors).toEqual([]);
   });
 
-  test('in the middle of a body do not count as answered', async () => {
+  test('in the middle of a body are not reported to onRequest as answered', async () => {
     const noted: number[] = [];
     const { port } = await startServer({}, { onRequest: (_method, _path, status) => noted.push(status) });
     await goAway(port, requestText('POST', '/counter/incr/k', {}, '{}').slice(0, -1));
@@ -256,8 +262,8 @@ describe('clients that disconnect', () => {
   });
 });
 
-describe('requests sent before the responses to earlier ones', () => {
-  /** Writes so many requests in one piece, and reads nothing until it is told to. */
+describe('pipelined requests', () => {
+  /** Writes a request `requests` times at once, and reads no response until `readAll` is called. */
   async function pipeline(port: number, request: string, requests: number) {
     const socket = connect({ port, host: '127.0.0.1' });
     socket.on('error', () => {});
@@ -270,7 +276,7 @@ describe('requests sent before the responses to earlier ones', () => {
       socket.on('data', (bytes) => {
         const text = unread + String(bytes);
         count += text.split(START).length - 1;
-        // A start may come in two pieces.
+        // The start of a response may be split between two chunks.
         unread = text.slice(1 - START.length);
       });
       socket.resume();
@@ -278,7 +284,7 @@ describe('requests sent before the responses to earlier ones', () => {
     return { socket, readAll, answers: () => count };
   }
 
-  /** A server whose answers are large, and the paths that it has answered. */
+  /** Starts a server with a large page, and records the paths of the requests that it has answered. */
   async function startLarge() {
     const answered: string[] = [];
     const page = '<!doctype html>'.padEnd(200_000);
@@ -286,19 +292,19 @@ describe('requests sent before the responses to earlier ones', () => {
     return { server, port, answered };
   }
 
-  test('are not begun while a client does not read', async () => {
+  test('are held back while the client reads no responses, and are all answered once it reads', async () => {
     const { port, answered } = await startLarge();
     const { readAll, answers } = await pipeline(port, requestText('GET', '/'), 200);
     await eventually(() => expect(answered.length).toBeGreaterThan(0));
-    // An honest client is answered meanwhile.
+    // Other clients are still served.
     expect(await exchange(port, requestText('GET', '/health', { connection: 'close' }))).toContain(' 200 ');
-    // What the sockets themselves hold is a few answers; without a bound, all would be made.
+    // The sockets' buffers hold a few responses. Without backpressure, the server would produce all 200.
     expect(answered.filter((path) => path === '/').length).toBeLessThan(100);
     readAll();
     await eventually(() => expect(answers()).toBe(200));
   });
 
-  test('are dropped when the client goes away', async () => {
+  test('that are still waiting are dropped when the client disconnects', async () => {
     const { port, answered } = await startLarge();
     const { socket } = await pipeline(port, requestText('GET', '/'), 1000);
     await eventually(() => expect(answered.length).toBeGreaterThan(0));
@@ -308,7 +314,7 @@ describe('requests sent before the responses to earlier ones', () => {
     expect(answered.filter((path) => path === '/').length).toBeLessThan(100);
   });
 
-  test('are answered in order, with their bodies', async () => {
+  test('with bodies are all answered and counted', async () => {
     const { port } = await startServer();
     const text = requestText('POST', '/counter/incr/k', {}, '{"amount":2}');
     const { readAll, answers } = await pipeline(port, text, 500);

@@ -1,4 +1,7 @@
-/** The data directory of a real server: what test/server/store/disk proves is wired. */
+/**
+ * Tests the data directory of a real server process. The tests in test/server/store/disk cover the details, and these
+ * show that the server uses that code.
+ */
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +12,7 @@ import { errorOf } from '../../support/http/api-error.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { ServerProcess, type Settings, startServer } from '../../support/process/server-process.ts';
 
-/** Starts a server that is to end by itself, with one error, and returns what that says. */
+/** Starts a server that must exit with exactly one error, and returns the error's message. */
 async function refused(settings: Settings): Promise<string> {
   const server = new ServerProcess(settings);
   expect(await server.exit).toMatchObject({ status: 1 });
@@ -21,7 +24,7 @@ async function refused(settings: Settings): Promise<string> {
 
 const isLock = (name: string): boolean => name.startsWith('lock-');
 
-/** The contents of all files. Locks come and go. */
+/** Returns the contents of all files except the locks, which change with every start. */
 const contents = (directory: string): ReadonlyMap<string, string> =>
   new Map(
     readdirSync(directory)
@@ -29,14 +32,14 @@ const contents = (directory: string): ReadonlyMap<string, string> =>
       .map((name) => [name, readFileSync(join(directory, name), 'latin1')]),
   );
 
-/** A copy as one makes it with cp, which has no use for sockets. */
+/** Copies a directory without its lock sockets, which a copy does not need. */
 function copyOf(directory: string): string {
   const copy = join(temporaryDirectory(), 'copy');
   cpSync(directory, copy, { recursive: true, filter: (name) => !name.includes('/lock-') });
   return copy;
 }
 
-test('a directory of any name is created, and can be used after a kill -9', async () => {
+test('the server creates a data directory with a long and unusual path, and reuses it after kill -9 despite the stale lock', async () => {
   const name = `a b/ünï🧮/it's "quoted"/-/${'deep/'.repeat(40)}er`;
   const first = await startServer({ dataDir: join(temporaryDirectory(), name) });
   expect(await first.increment('k')).toBe(1);
@@ -48,24 +51,24 @@ test('a directory of any name is created, and can be used after a kill -9', asyn
   expect(second.files().filter(isLock)).toEqual([]);
 });
 
-test('a directory in use cannot be used by another process, and the server does not notice the attempt', async () => {
+test('a second server refuses a data directory that is in use, and the first server keeps working', async () => {
   const first = await startServer();
   await first.increment('k', 5);
   expect(await refused({ dataDir: first.dataDir })).toContain(`is in use by process ${first.pid}`);
   expect(await first.increment('k', 5)).toBe(10);
 });
 
-test('of many servers that start together on one directory, at most one gets it', async () => {
+test('if several servers start on one data directory at the same time, at most one of them serves', async () => {
   const dataDir = join(temporaryDirectory(), 'data');
   const servers = Array.from({ length: 4 }, () => new ServerProcess({ dataDir }));
   const served = await Promise.allSettled(servers.map((server) => server.serving()));
-  // Two that find each other may both give way.
+  // Two servers that see each other's locks may both exit.
   expect(served.filter(({ status }) => status === 'fulfilled').length).toBeLessThanOrEqual(1);
   for (const server of servers) await server.kill('SIGTERM');
   expect(await (await startServer({ dataDir })).increment('k')).toBe(1);
 });
 
-test('a directory stays that of the node id of its first start', async () => {
+test('the server refuses a data directory that was created with another --node-id, and leaves it unchanged', async () => {
   const first = await startServer({ args: ['--node-id', 'anna'] });
   await first.kill('SIGTERM');
   const { dataDir } = first;
@@ -74,7 +77,7 @@ test('a directory stays that of the node id of its first start', async () => {
   expect(contents(dataDir)).toEqual(before);
 });
 
-test('a pipe by the name of a file of ours is named, and left alone', async () => {
+test('if a named pipe has the name of a log file, the server exits with an error that names the pipe, and does not delete it', async () => {
   const dataDir = temporaryDirectory();
   const pipe = join(dataDir, 'counters-000001.log');
   execFileSync('mkfifo', [pipe]);
@@ -82,7 +85,7 @@ test('a pipe by the name of a file of ours is named, and left alone', async () =
   expect(readdirSync(dataDir)).toContain('counters-000001.log');
 });
 
-test('corruption is detected, and nothing is changed; an append that a crash interrupted is cut off', async () => {
+test('the server refuses a corrupt log without changing it, but truncates an incomplete last record and starts', async () => {
   const server = await startServer();
   await server.increment('b', 5);
   await server.kill('SIGKILL');
@@ -99,7 +102,7 @@ test('corruption is detected, and nothing is changed; an append that a crash int
   expect((await again.read('b')).value).toBe(5);
 });
 
-test('a full disk makes the server read-only; what it acknowledged is there after a restart with more space', async () => {
+test('a full disk makes the server read-only, and all acknowledged increments survive a restart with more space', async () => {
   const full = await startServer({ maxFileBlocks: 40 });
   let acknowledged = 0;
   let answer = await full.post('/counter/incr/k');
@@ -130,7 +133,7 @@ const show = async (from: ServerProcess, to: ServerProcess): Promise<number> =>
 
 const RANDOM = /^a~[a-z][0-9a-z]{5}$/;
 
-test('a copy of a directory in use continues under another replica id, and merging counts everything once', async () => {
+test("a server on a copy of a running server's directory counts under a new replica id, so merging counts each increment once", async () => {
   const original = await startServer({ args: ['--node-id', 'a'] });
   await original.increment('k', 5);
   const copy = await startServer({ dataDir: copyOf(original.dataDir) });
@@ -144,7 +147,7 @@ test('a copy of a directory in use continues under another replica id, and mergi
   expect([await show(copy, original), await show(original, copy)]).toEqual([115, 115]);
 });
 
-test('a server that has lost its disk continues under another replica id when it is shown its old total', async () => {
+test('a server that has lost its disk switches to a new replica id when its old total is merged back, and loses no increment', async () => {
   const a = await startServer({ args: ['--node-id', 'a'] });
   const b = await startServer({ args: ['--node-id', 'b'] });
   await a.increment('k', 10);

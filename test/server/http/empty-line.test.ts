@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { EmptyLine } from '../../../src/server/http/intake.ts';
 
-/** Where the empty lines of some pieces end, counted from the first byte of the first piece. */
+/** Returns the position after each empty line in a series of chunks, counted from the start of the first chunk. */
 function endsIn(pieces: readonly Uint8Array[]): number[] {
   const emptyLine = new EmptyLine();
   const ends: number[] = [];
@@ -20,7 +20,7 @@ function endsIn(pieces: readonly Uint8Array[]): number[] {
 
 const text = fc.array(fc.constantFrom('\n', '\r', '\r\n', '\r\n\r\n', 'x'), { maxLength: 40 });
 
-test('the empty lines of a text are found however it is cut', () => {
+test('EmptyLine finds every empty line of a text, however the text is split into chunks', () => {
   fc.assert(
     fc.property(text, fc.array(fc.nat(40)), (parts, cuts) => {
       const bytes = Buffer.from(parts.join(''));

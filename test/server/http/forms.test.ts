@@ -1,11 +1,11 @@
-/** Forms and beacons: increments that a page sends without a script, or on its way out. */
+/** Tests increments from HTML forms, which need no script, and from beacons, which a page sends as it is left. */
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
 import { type HttpResponse, startServer } from '../../support/process/server-process.ts';
 
 const FRIEND = 'https://friend.example';
 const FORM = 'application/x-www-form-urlencoded';
-/** As a browser accepts that will show the response. */
+/** The Accept header that a browser sends when it will display the response. */
 const SHOWN = { accept: 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8' };
 
 const server = await startServer({ args: ['--allow-origin', FRIEND] });
@@ -22,7 +22,7 @@ test.each([
   ['amount=%35', 5],
   ['amount=05', 5],
   ['amount=9007199254740991', Number.MAX_SAFE_INTEGER],
-])('the form %j adds %i', async (body, value) => {
+])('an increment with the form-encoded body %j adds %i', async (body, value) => {
   const key = encodeURIComponent(`form ${body}`);
   const { status, body: answer } = await send(`/counter/incr/${key}`, body, {
     'content-type': `${FORM};charset=UTF-8`,
@@ -42,21 +42,24 @@ test.each([
   ['amount=5&key=k', '400 invalid_body'],
   ['amount=5&amount=6', '400 invalid_body'],
   ['{"amount":5}', '400 invalid_body'],
-])('the form %j is refused: %s', async (body, error) => {
+])('an increment with the form-encoded body %j is refused with %s', async (body, error) => {
   expect(errorOf(await send('/counter/incr/refused', body))).toBe(error);
   expect((await server.read('refused')).value).toBe(0);
 });
 
-test.each(['/counters/incr', '/counter/merge/k', '/sync'])('%s takes no form', async (path) => {
-  expect(errorOf(await send(path, 'amount=5'))).toBe('415 not_json');
-});
+test.each(['/counters/incr', '/counter/merge/k', '/sync'])(
+  '%s refuses a form-encoded body with 415',
+  async (path) => {
+    expect(errorOf(await send(path, 'amount=5'))).toBe('415 not_json');
+  },
+);
 
-test('the shared counter takes a form', async () => {
+test('/increment accepts a form-encoded amount', async () => {
   expect((await send('/increment', 'amount=3')).body).toContain('"count":3');
 });
 
 test.each(['multipart/form-data; boundary=x', 'text/plain;charset=UTF-8'])(
-  'a body of the type %s is refused with what to send instead, and none at all is taken',
+  'an increment with the Content-Type %s is refused with a hint at URLSearchParams, but accepted if it has no body',
   async (type) => {
     const headers = { 'content-type': type, origin: FRIEND };
     const refused = await server.ask('POST', '/counter/incr/typed', headers, 'x');
@@ -67,15 +70,15 @@ test.each(['multipart/form-data; boundary=x', 'text/plain;charset=UTF-8'])(
   },
 );
 
-describe('a form or a beacon of a page', () => {
+describe('a form or a beacon from a web page', () => {
   const cases: [who: string, headers: Record<string, string>, isTaken: boolean][] = [
     ['of an allowed origin', { origin: FRIEND, 'sec-fetch-site': 'cross-site' }, true],
     ['of the server itself', { origin: 'null', 'sec-fetch-site': 'same-origin' }, true],
     ['of another origin', { origin: 'https://other.example', 'sec-fetch-site': 'cross-site' }, false],
-    ['that does not say which', { origin: 'null', 'sec-fetch-site': 'cross-site' }, false],
+    ['of a hidden origin', { origin: 'null', 'sec-fetch-site': 'cross-site' }, false],
     ['of another origin, over plain HTTP', { origin: 'http://other.example' }, false],
   ];
-  test.each(cases)('%s: %j is taken: %s', async (who, headers, isTaken) => {
+  test.each(cases)('%s, with the headers %j, is counted: %s', async (who, headers, isTaken) => {
     const path = `/counter/incr/${encodeURIComponent(who)}`;
     for (const body of ['', 'amount=2']) {
       const answer = await send(path, body, headers);
@@ -84,7 +87,7 @@ describe('a form or a beacon of a page', () => {
     expect((await server.read(who)).value).toBe(isTaken ? 3 : 0);
   });
 
-  test('cannot bring a token, and so is refused where one is needed', async () => {
+  test('gets 401 from a server with a token, even if the token is a field of the form', async () => {
     const guarded = await startServer({ args: ['--allow-origin', FRIEND], env: { TOKEN: 'secret' } });
     const answer = await guarded.ask(
       'POST',
@@ -96,7 +99,7 @@ describe('a form or a beacon of a page', () => {
   });
 });
 
-test('a browser that shows the response is led to the badge of the counter, and nowhere else', async () => {
+test("a browser that submits a form is redirected with 303 to the counter's badge on the same server", async () => {
   for (const [path, badge] of [
     ['/counter/incr/a%2Fb.svg', '/badge/a%2Fb.svg.svg'],
     ['/increment', '/badge/default.svg'],
@@ -111,14 +114,14 @@ test('a browser that shows the response is led to the badge of the counter, and 
   }
 });
 
-describe('a form that names the page to return to', () => {
+describe('a form with a return_to field', () => {
   const formOf = (page: string): string => new URLSearchParams({ return_to: page }).toString();
   const shown = { ...SHOWN, origin: FRIEND };
 
   test.each([
     [`${FRIEND}/post/1?a=b#c`, `${FRIEND}/post/1?a=b#c`],
     ['/thanks', '/thanks'],
-  ])('%s counts, and leads there', async (page, location) => {
+  ])('of %s is counted, and redirects to that page', async (page, location) => {
     for (const path of ['/counter/incr/returned', '/increment']) {
       const { status, headers } = await send(path, formOf(page), shown);
       expect([status, headers.location]).toEqual([303, location]);
@@ -132,12 +135,12 @@ describe('a form that names the page to return to', () => {
     ['javascript:alert(1)', '403 foreign_origin'],
     ['', '400 invalid_body'],
     ['http://[', '400 invalid_body'],
-  ])('%j counts nothing: %s', async (page, error) => {
+  ])('of %j, which is not an allowed page, counts nothing and is refused with %s', async (page, error) => {
     expect(errorOf(await send('/counter/incr/astray', formOf(page), shown))).toBe(error);
     expect((await server.read('astray')).value).toBe(0);
   });
 
-  test('is led to no other origin, even if pages of all may count', async () => {
+  test('of another origin is refused with 403, even with --allow-origin *', async () => {
     const open = await startServer({ args: ['--allow-origin', '*'] });
     const answer = await open.ask('POST', '/increment', { 'content-type': FORM, ...shown }, formOf(FRIEND));
     expect(errorOf(answer)).toBe('403 foreign_origin');
@@ -149,16 +152,19 @@ const JAVA = 'text/html, image/gif, image/jpeg, */*; q=0.2';
 
 test.each<[who: string, headers: Record<string, string>, status: number]>([
   ['a browser that submits a form', { ...FROM_PAGE, 'sec-fetch-mode': 'navigate' }, 303],
-  ['the same, over plain HTTP', FROM_PAGE, 303],
-  ['a script of a page', { ...FROM_PAGE, 'sec-fetch-mode': 'cors' }, 200],
-  ['a script of a page, over plain HTTP', { origin: FRIEND, accept: 'text/html, */*; q=0.01' }, 200],
-  ['a program that accepts what browsers do', SHOWN, 200],
+  ['a browser that submits a form over plain HTTP', FROM_PAGE, 303],
+  ['a script in a page', { ...FROM_PAGE, 'sec-fetch-mode': 'cors' }, 200],
+  ['a script in a page over plain HTTP', { origin: FRIEND, accept: 'text/html, */*; q=0.01' }, 200],
+  ["a program with a browser's Accept header", SHOWN, 200],
   ['a program that wants HTML', { accept: 'text/html' }, 200],
   ['Java', { accept: JAVA }, 200],
   ['an older Java', { accept: 'text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2' }, 200],
-  ['Java that names an origin', { accept: JAVA, origin: FRIEND }, 200],
-])('%s, which sends %j, gets the status %i', async (_, headers, status) => {
-  for (const path of ['/counter/incr/shown', '/increment']) {
-    for (const body of ['', 'amount=2']) expect((await send(path, body, headers)).status).toBe(status);
-  }
-});
+  ['Java with an Origin header', { accept: JAVA, origin: FRIEND }, 200],
+])(
+  'an increment from %s, with the headers %j, gets the status %i (only submitted forms are redirected)',
+  async (_, headers, status) => {
+    for (const path of ['/counter/incr/shown', '/increment']) {
+      for (const body of ['', 'amount=2']) expect((await send(path, body, headers)).status).toBe(status);
+    }
+  },
+);

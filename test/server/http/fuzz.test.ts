@@ -1,4 +1,7 @@
-/** Requests as nobody should send them, and among them some that are as they should be: a hundred thousand in the soak tests. */
+/**
+ * Fuzzes a real server with random and malformed requests, mixed with valid increments of one counter, `MODEL`. The
+ * soak suite sends ten times as many requests.
+ */
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { expect, test } from 'vitest';
@@ -10,20 +13,20 @@ import { bySuite } from '../../support/suite.ts';
 
 const REQUESTS = bySuite({ test: 2000, soak: 20_000 });
 const SESSIONS_AT_ONCE = 8;
-/** Less than the server waits for whatever it may wait for, so that its own time-outs hide nothing. */
+/** This is shorter than all of the server's timeouts, so that they cannot hide a connection that is stuck. */
 const SILENCE_MS = 8000;
 const MAX_RSS_MB = 300;
 
-/** What becomes of all of it. */
+/** A random series of requests on one connection. */
 class Session {
   readonly #random: Random;
-  /** The requests of this session: whether each is an increment of the model, and its text. */
+  /** The text of each request. */
   readonly texts: string[] = [];
-  /** Of the model. */
+  /** The number of requests that are valid increments of `MODEL`. */
   increments = 0;
-  /** Nothing has happened on its connection for a long time, in which others were answered. */
+  /** Whether the connection has received nothing for a long time, during which the server answered other clients. */
   isStuck = false;
-  /** All requests get an answer; otherwise the client leaves before. */
+  /** Whether every request must get a response. If false, the client disconnects early. */
   readonly isOrderly: boolean;
 
   constructor(random: Random) {
@@ -45,7 +48,10 @@ class Session {
     return kind < 7 || this.isOrderly ? orderlyRequest(this.#random) : unrulyRequest(this.#random);
   }
 
-  /** Sends the requests in random pieces and resolves with the answers. `isAnswered` is somebody else's request. */
+  /**
+   * Sends the requests in random pieces, and resolves with the responses. `isAnswered` sends a request on another
+   * connection, to distinguish a stuck connection from a slow server.
+   */
   run(port: number, isAnswered: () => Promise<unknown>): Promise<string> {
     const random = this.#random;
     return new Promise((resolve) => {
@@ -72,7 +78,7 @@ class Session {
           if (isWritten) setImmediate(next, piece + 1);
           else socket.once('drain', () => next(piece + 1));
         } else if (!this.isOrderly) {
-          // Who watches need not stop to listen when it stops to speak.
+          // A half-close need not end an event stream, so a session that may have one destroys its socket instead.
           if (below(random, 2) === 0 && !this.texts.some(isWatching)) socket.end();
           else socket.write('', () => socket.destroy());
         }
@@ -84,7 +90,7 @@ class Session {
 
 const isWatching = (text: string): boolean => text.startsWith('GET /counters/watch');
 
-/** What has been sent and answered of the increments of the model, and everything that is wrong. */
+/** Counts the increments of `MODEL` that were sent and acknowledged, and collects the faults of all sessions. */
 class Outcome {
   requests = 0;
   sent = 0;
@@ -112,7 +118,7 @@ const rssMb = ({ pid }: ServerProcess): number =>
     ? Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024
     : 0;
 
-test('whatever it is sent, the server goes on, answers, and counts what it should and nothing else', async () => {
+test('under random and malformed requests, the server never crashes, hangs or responds with 500, and counts valid increments correctly', async () => {
   const seed = Number(process.env['FUZZ_SEED'] ?? 1);
   const random = streams(seed)('fuzz');
   const server = await startServer();

@@ -1,4 +1,7 @@
-/** What changes a count is honoured or refused, never ignored. What changes nothing is never refused. */
+/**
+ * Tests that a parameter which looks as if it should change a count is either honoured or refused, and that unrelated
+ * parameters are ignored.
+ */
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
 import { textOf } from '../../support/docs/documents.ts';
@@ -31,7 +34,7 @@ test.each([
   'step=checkout',
   'n=0.731',
   'from=feed',
-])('an increment with ?%s counts 1', async (query) => {
+])('an increment ignores the unrelated parameter ?%s, and adds 1', async (query) => {
   const before = await value('plain');
   expect((await server.post(`/counter/incr/plain?${query}`)).status).toBe(200);
   expect(await value('plain')).toBe(before + 1);
@@ -54,9 +57,12 @@ test.each([
   'by=+5',
   'n=.5',
   'quantity=1e+3',
-])('an increment with ?%s is refused', async (query) => {
-  expect((await server.post(`/counter/incr/typo?${query}`)).status).toBe(400);
-});
+])(
+  'an increment with ?%s is refused, because that looks like a misnamed amount or once parameter',
+  async (query) => {
+    expect((await server.post(`/counter/incr/typo?${query}`)).status).toBe(400);
+  },
+);
 
 test.each([
   ['idempotency keys', (text: string) => server.post(`/counter/incr/latin?idempotency_key=${text}`)],
@@ -71,36 +77,39 @@ test.each([
         `once=f${text}`,
       ),
   ],
-])('%s with different bytes are different, even if the bytes are not UTF-8', async (_, send) => {
-  const texts = ['M%FCller', 'M%F6ller', 'M%C3%BCller', 'M%25FCller', 'M%EF%BF%BDller'];
-  const before = await value('latin');
-  for (const text of [...texts, ...texts, 'M%fcller']) expect((await send(text)).status).toBe(200);
-  expect(await value('latin')).toBe(before + texts.length);
-});
+])(
+  '%s that differ only in bytes that are not valid UTF-8 are treated as different, and each counts once',
+  async (_, send) => {
+    const texts = ['M%FCller', 'M%F6ller', 'M%C3%BCller', 'M%25FCller', 'M%EF%BF%BDller'];
+    const before = await value('latin');
+    for (const text of [...texts, ...texts, 'M%fcller']) expect((await send(text)).status).toBe(200);
+    expect(await value('latin')).toBe(before + texts.length);
+  },
+);
 
-test('an invalid byte leaves the rest of a text in UTF-8 as it is', async () => {
+test('a parameter that ends in a truncated UTF-8 character is accepted, and its other characters are decoded correctly', async () => {
   const cutOff = `${encodeURIComponent('я'.repeat(100))}%D1`;
   expect((await server.post(`/counter/incr/cut?once=${cutOff}`)).status).toBe(200);
   expect((await server.get(`/badge/cut.svg?label=${cutOff}`)).body).toContain('яяя');
 });
 
-test('a very long value is not taken for an amount', async () => {
+test('an increment ignores ?by= with a number of thousands of digits, instead of refusing it as a misnamed amount', async () => {
   expect((await server.post(`/counter/incr/long?by=1${',000'.repeat(3000)}`)).status).toBe(200);
 });
 
-describe('a view', () => {
+describe('a request for a /views/ badge', () => {
   test.each([
-    ['once', '?once=v1', {}],
+    ['the same ?once= visitor', '?once=v1', {}],
     ['an idempotency key in the query', '?idempotency_key=k', {}],
     ['an idempotency key in a header', '', { 'idempotency-key': 'k' }],
-  ])('with %s counts once', async (name, query, headers) => {
+  ])('with %s counts only once if it is repeated', async (name, query, headers) => {
     const path = `/views/${encodeURIComponent(`views/${name}`)}.svg${query}`;
     for (let n = 0; n < 3; n++) expect((await server.get(path, headers)).status).toBe(200);
     expect(await value(`views/${name}`)).toBe(1);
   });
 
   test.each(['amount=5', 'once=', `once=${'x'.repeat(300)}`, 'onec=a', 'once=a&once=b', 'idempotency_key='])(
-    'with ?%s is a picture, and adds 1',
+    'with the unusable query ?%s still succeeds, and adds 1',
     async (query) => {
       const before = await value('views/odd');
       expect((await server.get(`/views/views%2Fodd.svg?${query}`)).status).toBe(200);
@@ -123,15 +132,18 @@ describe('an idempotency key', () => {
     ),
   ];
 
-  test.each(spellings)('in %s is the same as in Idempotency-Key', async (name, query, headers, id) => {
-    const path = `/counter/incr/${encodeURIComponent(name)}`;
-    for (let n = 0; n < 2; n++)
-      expect((await server.post(path + query, undefined, headers)).status).toBe(200);
-    await server.post(path, undefined, { 'idempotency-key': id });
-    expect(await value(name)).toBe(1);
-  });
+  test.each(spellings)(
+    'in %s is recognized as the same key as in the header Idempotency-Key',
+    async (name, query, headers, id) => {
+      const path = `/counter/incr/${encodeURIComponent(name)}`;
+      for (let n = 0; n < 2; n++)
+        expect((await server.post(path + query, undefined, headers)).status).toBe(200);
+      await server.post(path, undefined, { 'idempotency-key': id });
+      expect(await value(name)).toBe(1);
+    },
+  );
 
-  test('in the standard header wins over those that a gateway adds', async () => {
+  test('in the header Idempotency-Key takes precedence over keys in X-Idempotency-Key and in the query', async () => {
     for (const other of ['a', 'b']) {
       const headers = { 'x-idempotency-key': other, 'idempotency-key': 'wins' };
       expect((await server.post(`/counter/incr/wins?idempotency_key=${other}`, {}, headers)).status).toBe(
@@ -142,18 +154,21 @@ describe('an idempotency key', () => {
   });
 });
 
-describe('a flag that is repeated', () => {
-  test.each(['a.example', 'b.example'])('allows the host and the origin %s', async (host) => {
-    const { status } = await server.post('/increment', {}, { host, origin: `https://${host}` });
-    const { headers } = await server.get('/count', { origin: `https://${host}` });
-    expect([status, headers['access-control-allow-origin']]).toEqual([200, `https://${host}`]);
-  });
+describe('repeated command-line flags', () => {
+  test.each(['a.example', 'b.example'])(
+    '--allow-host and --allow-origin apply all their values, including %s',
+    async (host) => {
+      const { status } = await server.post('/increment', {}, { host, origin: `https://${host}` });
+      const { headers } = await server.get('/count', { origin: `https://${host}` });
+      expect([status, headers['access-control-allow-origin']]).toEqual([200, `https://${host}`]);
+    },
+  );
 
-  test.each(['views', 'readme'])('counts the views below %s/', async (prefix) => {
+  test.each(['views', 'readme'])('--count-views applies all its values, including %s/', async (prefix) => {
     expect((await server.get(`/views/${prefix}%2Fa.svg`)).status).toBe(200);
   });
 
-  test('is named in the log if only its last value counts, as is a prefix with a star', () => {
+  test('the server warns that only the last --max-nodes applies, and warns about a --count-views prefix with a star', () => {
     const warnings = server.notes.filter(({ level }) => level === 'warning').map(({ message }) => message);
     expect(warnings).toEqual([expect.stringContaining('--max-nodes'), expect.stringContaining('pages/*')]);
   });
@@ -175,12 +190,15 @@ test.each([
   ['GET', '/counters?since=2026-01-01', 'Count by day or week'],
   ['GET', '/count?from=2026-01-01&to=2026-02-01', 'Count by day or week'],
   ['GET', '/counters/values?key=x&range=7d', 'Count by day or week'],
-])('%s %s is refused with the recipe "%s"', async (method, path, recipe) => {
-  const { status, body } = await server.ask(method, path);
-  expect([400, 404, 405]).toContain(status);
-  expect(body).toContain(recipe);
-  expect(textOf('docs/recipes.md').match(/(?<=^## ).*/gm)).toContain(recipe);
-});
+])(
+  'the unsupported request %s %s is refused with a pointer to the recipe "%s" in the manual',
+  async (method, path, recipe) => {
+    const { status, body } = await server.ask(method, path);
+    expect([400, 404, 405]).toContain(status);
+    expect(body).toContain(recipe);
+    expect(textOf('docs/recipes.md').match(/(?<=^## ).*/gm)).toContain(recipe);
+  },
+);
 
 test.each([
   '/counter/reset',
@@ -189,11 +207,11 @@ test.each([
   '/counter/x?from=daily',
   '/counters?start=0&end=20',
   '/counter/x?since=1798230000000',
-])('GET %s reads a counter', async (path) => {
+])('GET %s succeeds, although it resembles an unsupported request for a reset or a period', async (path) => {
   expect((await server.get(path)).status).toBe(200);
 });
 
-test('a batch names the increment that is wrong', async () => {
+test('the error for an invalid batch names the index of the invalid increment', async () => {
   const increments = [{ key: 'a' }, { key: 'b' }, { key: 'c', amount: 0 }];
   const answer = await server.post('/counters/incr', { increments });
   expect(errorOf(answer)).toBe('400 invalid_amount');

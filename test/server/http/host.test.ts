@@ -1,4 +1,4 @@
-/** By which names a server may be asked, and which pages are its own: DNS rebinding, and proxies that end TLS. */
+/** Tests the checks of the Host and Origin headers, including DNS rebinding and proxies that terminate TLS. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -13,7 +13,7 @@ const [alone, named] = await Promise.all([
   startServer({ args: ['--allow-host', 'count.example, Other.Example.'] }),
 ]);
 
-describe('on a loopback host', () => {
+describe('a server that listens on a loopback address', () => {
   const rebound = [
     [
       'evil.example:8080',
@@ -25,28 +25,31 @@ describe('on a loopback host', () => {
     ['evil.example%2f.localhost', '2130706433', '0x7f.0.0.1'],
   ].flat();
 
-  test.each(rebound)('a page that lets %j lead here can neither read nor write', async (host) => {
-    const headers = { host, origin: `http://${host}`, 'sec-fetch-site': 'same-origin' };
-    const gets = ['/', '/health', '/count', '/counters', '/counters/watch', '/discovery', '/nothing'];
-    for (const path of gets) expect(errorOf(await alone.get(path, headers))).toBe('421 unknown_host');
-    expect(errorOf(await alone.post('/counter/incr/k', {}, headers))).toBe('421 unknown_host');
-    expect(errorOf(await alone.post('/register', { id: `127.0.0.1:${alone.port}` }, headers))).toBe(
-      '421 unknown_host',
-    );
-    expect(errorOf(await alone.post('/remove-peer', { id: `127.0.0.1:${alone.port}` }, headers))).toBe(
-      '421 unknown_host',
-    );
-    expect(errorOf(await alone.post('/peer', {}, headers))).toBe('421 unknown_host');
-    expect((await alone.read('k')).value).toBe(0);
-  });
+  test.each(rebound)(
+    'refuses reads and writes with 421 for the unknown Host %j, which prevents DNS rebinding',
+    async (host) => {
+      const headers = { host, origin: `http://${host}`, 'sec-fetch-site': 'same-origin' };
+      const gets = ['/', '/health', '/count', '/counters', '/counters/watch', '/discovery', '/nothing'];
+      for (const path of gets) expect(errorOf(await alone.get(path, headers))).toBe('421 unknown_host');
+      expect(errorOf(await alone.post('/counter/incr/k', {}, headers))).toBe('421 unknown_host');
+      expect(errorOf(await alone.post('/register', { id: `127.0.0.1:${alone.port}` }, headers))).toBe(
+        '421 unknown_host',
+      );
+      expect(errorOf(await alone.post('/remove-peer', { id: `127.0.0.1:${alone.port}` }, headers))).toBe(
+        '421 unknown_host',
+      );
+      expect(errorOf(await alone.post('/peer', {}, headers))).toBe('421 unknown_host');
+      expect((await alone.read('k')).value).toBe(0);
+    },
+  );
 
-  test('a whole URL for another name is refused, whatever the header Host says', async () => {
+  test('refuses a request whose target is an absolute URL with an unknown host, even if the Host header is localhost', async () => {
     const url = `http://evil.example:${alone.port}/count`;
     expect(errorOf(await alone.get(url, { host: 'localhost' }))).toBe('421 unknown_host');
   });
 
   test.each(['HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE'])(
-    '%s for another name is refused',
+    'refuses a %s request with an unknown Host with 421',
     async (method) => {
       for (const path of ['/', '/count', '/counter/incr/k', '/nothing']) {
         expect((await alone.ask(method, path, { host: 'evil.example' })).status).toBe(421);
@@ -66,12 +69,12 @@ describe('on a loopback host', () => {
     '[fe80::1%25eth0]:80',
     '127.0.0.1.',
     '10.1.2.3:99',
-  ])('%s is known', async (host) => {
+  ])('accepts the Host %s, which is a localhost name or an IP address', async (host) => {
     expect((await alone.get('/health', { host })).status).toBe(200);
   });
 
   test.each(['count.example', 'COUNT.example.:443', 'other.example:8080', 'localhost'])(
-    '%s is known to a server that was told its names',
+    'accepts the Host %s if --allow-host is set, but still refuses names that are not listed',
     async (host) => {
       expect((await named.get('/health', { host })).status).toBe(200);
       expect(errorOf(await named.get('/health', { host: `x.${host.replace(/^l.*/, 'y')}` }))).toBe(
@@ -81,7 +84,7 @@ describe('on a loopback host', () => {
   );
 });
 
-test('the name that it was told to listen on is its own', async () => {
+test('a server accepts the name from its --host option in the Host header, and refuses other names', async () => {
   const { server, port } = await openHttpServer(
     {},
     {
@@ -102,15 +105,15 @@ test('the name that it was told to listen on is its own', async () => {
   await server.close();
 });
 
-describe('on a host that other machines reach', () => {
+describe('a server that listens on 0.0.0.0', () => {
   const args = ['--host', '0.0.0.0', '--insecure'];
 
-  test('every name is known', async () => {
+  test('accepts any Host header by default', async () => {
     const server = await startServer({ args });
     expect((await server.get('/health', { host: 'any.example' })).status).toBe(200);
   });
 
-  test('without a token, what only this machine may do takes a name of this machine', async () => {
+  test('refuses /register and /remove-peer with 421 for a Host that is not local, if it has no token', async () => {
     const key = join(temporaryDirectory(), 'key');
     writeFileSync(key, 'sixteen characters or more');
     const server = await startServer({ args: ['--host', '0.0.0.0', '--cluster-key-file', key] });
@@ -122,7 +125,7 @@ describe('on a host that other machines reach', () => {
     }
   });
 
-  test('only its names are known if it was told any', async () => {
+  test('accepts only the listed names and IP addresses as the Host if ALLOW_HOST is set', async () => {
     const server = await startServer({ args, env: { ALLOW_HOST: 'count.example' } });
     expect((await server.get('/health', { host: 'count.example' })).status).toBe(200);
     expect((await server.get('/health', { host: '127.0.0.1' })).status).toBe(200);
@@ -130,7 +133,7 @@ describe('on a host that other machines reach', () => {
   });
 });
 
-describe('behind a proxy that ends TLS', () => {
+describe('behind a proxy that terminates TLS', () => {
   test.each([
     { host: 'count.example:443', origin: 'https://count.example' },
     { host: 'count.example', origin: 'https://count.example' },
@@ -142,7 +145,7 @@ describe('behind a proxy that ends TLS', () => {
     { host: 'other.example.:80', origin: 'http://other.example', 'x-forwarded-proto': 'https' },
     { host: '[::1]:443', origin: 'https://[::1]' },
     { host: '[0:0:0::1]:8080', origin: 'http://[::1]:8080' },
-  ])('the page of the server itself may write: %j', async (headers) => {
+  ])("an increment from the server's own page is accepted, with the headers %j", async (headers) => {
     expect((await named.post('/counter/incr/own', {}, headers)).status).toBe(200);
   });
 
@@ -162,12 +165,15 @@ describe('behind a proxy that ends TLS', () => {
     { host: 'count.example', origin: 'https://evil.example', 'sec-fetch-site': 'same-origin, cross-site' },
     { host: '[::1]:8080', origin: 'http://[::2]:8080' },
     { host: 'localhost:8080', origin: 'http://127.0.0.1:8080' },
-  ])('another page may not: %j', async (headers) => {
-    expect(errorOf(await named.post('/counter/incr/k', {}, headers))).toBe('403 foreign_origin');
-    expect((await named.read('k')).value).toBe(0);
-  });
+  ])(
+    'an increment from a page of another origin is refused with 403, with the headers %j',
+    async (headers) => {
+      expect(errorOf(await named.post('/counter/incr/k', {}, headers))).toBe('403 foreign_origin');
+      expect((await named.read('k')).value).toBe(0);
+    },
+  );
 
-  test('a page of an allowed origin may, whatever its browser says of the site', async () => {
+  test('an increment from an origin in --allow-origin is accepted, even with Sec-Fetch-Site: cross-site', async () => {
     const friend = 'https://friend.example';
     const server = await startServer({ args: ['--allow-origin', friend] });
     const headers = { origin: friend, 'sec-fetch-site': 'cross-site' };

@@ -1,4 +1,4 @@
-/** Increments that are sent again, since their answer was lost. */
+/** Tests idempotency keys, with which a client can safely repeat an increment whose response was lost. */
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { objectFrom } from '../../support/json.ts';
@@ -22,7 +22,7 @@ describe.each([
 ] as const)('%s', (kind, send, sum) => {
   const key = `${kind}-key`.replaceAll(' ', '-');
 
-  test('that is sent again gets the same answer and adds nothing', async () => {
+  test('that is repeated with the same idempotency key gets the original response and adds nothing', async () => {
     const first = await send(key, `${kind} 1`);
     await server.increment(key, 100);
     const again = await send(key, `${kind} 1`);
@@ -30,7 +30,7 @@ describe.each([
     expect((await server.read(key)).value).toBe(sum + 100);
   });
 
-  test('under the idempotency key of another request is refused', async () => {
+  test('that reuses the idempotency key of a different request is refused with 422', async () => {
     await send(`${key}-first`, `${kind} 3`);
     const answer = await send(`${key}-other`, `${kind} 3`);
     expect([answer.status, codeOf(answer)]).toEqual([422, 'idempotency_key_reused']);
@@ -38,7 +38,7 @@ describe.each([
   });
 });
 
-test('another amount, and a batch of the same, are other requests', async () => {
+test('reusing an idempotency key with another amount, or for the same increment as a batch, is refused with 422', async () => {
   expect((await one('content', 'content')).status).toBe(200);
   expect((await one('content', 'content', server, 6)).status).toBe(422);
   const batch = { increments: [{ key: 'content', amount: 5 }] };
@@ -46,7 +46,7 @@ test('another amount, and a batch of the same, are other requests', async () => 
   expect((await server.read('content')).value).toBe(5);
 });
 
-test('the same increment written another way is the same request', async () => {
+test('a retry is recognized even if its path or amount is encoded differently', async () => {
   await one('way', 'way', server, 1);
   await server.post('/counter/incr/way', undefined, headers('way'));
   await server.post('/counter/incr/%77ay', '{ "amount": 1e0 }', headers('way'));
@@ -55,15 +55,18 @@ test('the same increment written another way is the same request', async () => {
   expect((await server.read('way')).value).toBe(1);
 });
 
-test.each(['a', ' x y ', '__proto__', '"\\"', '~'.repeat(255)])('%j is an idempotency key', async (id) => {
-  const key = encodeURIComponent(`with ${id}`.slice(0, 100));
-  const first = await one(key, id);
-  expect((await one(key, id)).body).toBe(first.body);
-  expect(first.status).toBe(200);
-});
+test.each(['a', ' x y ', '__proto__', '"\\"', '~'.repeat(255)])(
+  '%j is a valid idempotency key',
+  async (id) => {
+    const key = encodeURIComponent(`with ${id}`.slice(0, 100));
+    const first = await one(key, id);
+    expect((await one(key, id)).body).toBe(first.body);
+    expect(first.status).toBe(200);
+  },
+);
 
 test.each(['', 'x'.repeat(256), 'é', 'a\tb'])(
-  '%j is not an idempotency key, and nothing is counted',
+  'an increment with the invalid idempotency key %j is refused with 400, and nothing is counted',
   async (id) => {
     const answer = await one('bad', id);
     expect([answer.status, codeOf(answer)]).toEqual([400, 'invalid_idempotency_key']);
@@ -71,7 +74,7 @@ test.each(['', 'x'.repeat(256), 'é', 'a\tb'])(
   },
 );
 
-test('idempotency keys past the limit are refused, and nothing else is', async () => {
+test('at --max-idempotency-keys, a new key gets 429, while retries and increments without a key still work', async () => {
   const small = await startServer({ args: ['--max-idempotency-keys', '2'] });
   expect((await one('k', '1', small)).status).toBe(200);
   expect((await one('k', '2', small)).status).toBe(200);

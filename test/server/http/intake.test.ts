@@ -1,4 +1,4 @@
-/** One request at a time: what the HTTP parser is given of what a client has sent, and when. */
+/** Tests that the HTTP parser gets the input of a connection one request at a time. */
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from 'node:http';
 import { Duplex } from 'node:stream';
 import * as fc from 'fast-check';
@@ -7,7 +7,7 @@ import { Connections } from '../../../src/server/http/connections.ts';
 import { afterThisTurn } from '../../../src/common/runtime/system.ts';
 import { requestText } from '../../support/http/connection.ts';
 
-/** A connection of which the test decides what arrives, and when the client reads what was sent. */
+/** A fake connection. The test controls which bytes arrive, and when the client reads the server's output. */
 class Wire extends Duplex {
   sent = '';
   readonly #unread: (() => void)[] = [];
@@ -26,7 +26,7 @@ class Wire extends Duplex {
     else this.#unread.push(done);
   }
 
-  /** Reads all that was sent and will be. */
+  /** Makes the client read all pending and future output. */
   readAll(): void {
     this.#isReading = true;
     for (const done of this.#unread.splice(0)) done();
@@ -44,7 +44,7 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.closeAllConnections();
 });
 
-/** A connection to an HTTP server that answers each request as `answer` does, and the requests that have begun. */
+/** Opens a connection to an HTTP server that handles requests with `answer`. `begun` lists the started requests. */
 function open(answer: (exchange: Exchange) => void): {
   wire: Wire;
   begun: Exchange[];
@@ -67,7 +67,7 @@ function open(answer: (exchange: Exchange) => void): {
   return { wire, begun, connections };
 }
 
-/** Resolves when all that can happen without the test has happened. */
+/** Resolves when the server has done everything that it can do without further input from the test. */
 async function settle(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await new Promise<void>(afterThisTurn);
 }
@@ -96,9 +96,9 @@ test.each([
   ['requests without bodies', requestText('GET', '/').repeat(3)],
   ['requests with bodies', requestText('POST', '/', {}, 'body').repeat(3)],
   ['chunked requests', `${requestText('POST', '/', chunked)}1\r\na\r\n0\r\n\r\n`.repeat(3)],
-  ['another kind each time', requestText('POST', '/', {}, 'body') + requestText('GET', '/').repeat(2)],
+  ['requests of mixed kinds', requestText('POST', '/', {}, 'body') + requestText('GET', '/').repeat(2)],
 ])(
-  'of %s that arrive together, the second has not begun while the first response is unread',
+  'with pipelined %s, the second request does not start until the client has read the first response',
   async (_, text) => {
     const { wire, begun } = open(answerAtOnce);
     wire.push(text);
@@ -112,7 +112,7 @@ test.each([
   },
 );
 
-test('a request has not begun while the one before it is being handled', async () => {
+test('a pipelined request does not start until the previous request has been answered', async () => {
   const { wire, begun } = open(() => {});
   wire.readAll();
   wire.push(requestText('GET', '/1') + requestText('GET', '/2'));
@@ -127,7 +127,7 @@ test('a request has not begun while the one before it is being handled', async (
   expect(begun).toHaveLength(3);
 });
 
-test('requests come one at a time, in order and with their bodies, however what is sent is cut', async () => {
+test('pipelined requests start one at a time, in order and with the right bodies, however the bytes are split', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.constantFrom(...kinds), { minLength: 1, maxLength: 6 }),
@@ -156,7 +156,7 @@ test('requests come one at a time, in order and with their bodies, however what 
   );
 });
 
-test('what had not begun when the connection closed never begins', async () => {
+test('pipelined requests that are still waiting when the connection closes never start', async () => {
   const { wire, begun } = open(answerAtOnce);
   wire.push(requestText('GET', '/').repeat(100));
   await settle();
@@ -166,18 +166,18 @@ test('what had not begun when the connection closed never begins', async () => {
   expect(begun).toHaveLength(1);
 });
 
-test('what waits unread is no more than a buffer', async () => {
+test('the server pauses a connection whose client reads no responses, so the buffered input is bounded', async () => {
   const { wire } = open(answerAtOnce);
   const request = requestText('GET', '/');
   let taken = 0;
-  // A stream that wants no more says so.
+  // `push` returns false when the stream's buffer is full.
   while (wire.push(request)) taken += request.length;
   await settle();
   expect(taken).toBeLessThan(2 * wire.readableHighWaterMark);
   expect(wire.isPaused()).toBe(true);
 });
 
-test('a client that has ended its side gets all the responses to what it sent before, and then the end', async () => {
+test('a client that half-closes its connection gets the responses to all its requests before the server closes too', async () => {
   const { wire, begun } = open(({ response }) => void setImmediate(() => response.end('answer')));
   wire.readAll();
   wire.push(requestText('GET', '/').repeat(3));
@@ -187,7 +187,7 @@ test('a client that has ended its side gets all the responses to what it sent be
   expect(wire.sent.match(/answer/g)).toHaveLength(3);
 });
 
-test('behind a response that never ends, what arrives is dropped, and the end of the client is seen', async () => {
+test("after ignoreRest() during an endless response, later requests are dropped, and the client's disconnection is still noticed", async () => {
   const { wire, begun, connections } = open(({ response }) => void response.write('stream'));
   wire.readAll();
   wire.push(requestText('GET', '/').repeat(3));

@@ -1,4 +1,7 @@
-/** The HTTP clients that come with people's languages, with no header set but the type of a body: they read JSON and count once. */
+/**
+ * Tests the standard HTTP clients of many languages, with no header set except Content-Type. Each client must get JSON
+ * responses, and each increment must count once.
+ */
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,9 +11,12 @@ import { parseJson } from '../../../src/common/runtime/json.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { startServer } from '../../support/process/server-process.ts';
 
-/** A program that gets the URL of the server, increments `k` by 2, then without a body, reads it, and prints each response. */
+/**
+ * A program that takes the server's URL as its argument. It increments `k` by 2, increments `k` without a body, reads
+ * `k`, and prints each response.
+ */
 interface Client {
-  /** A command that fails where the client is not installed. */
+  /** A command that fails if the client is not installed. */
   readonly needs: readonly string[];
   readonly file: string;
   readonly program: string;
@@ -203,18 +209,21 @@ const isInstalled = ({ needs: [command = '', ...args] }: Client): boolean =>
 
 for (const [name, client] of Object.entries(clients)) {
   const canRun = isInstalled(client);
-  test.skipIf(!canRun)(`${name}${canRun ? '' : ' (skipped: not installed)'}`, async () => {
-    const directory = join(temporaryDirectory(), 'program');
-    mkdirSync(directory);
-    writeFileSync(join(directory, client.file), client.program.trimStart());
-    const [command = '', ...args] = client.run;
-    const url = `http://127.0.0.1:${server.port}`;
-    const { value } = await server.read('k');
-    const { stdout } = await promisify(execFile)(command, [...args, client.file, url], { cwd: directory });
-    expect(stdout.trim().split('\n').map(parseJson)).toEqual([
-      { key: 'k', node_id: 'node-1', new_value: value + 2 },
-      { key: 'k', node_id: 'node-1', new_value: value + 3 },
-      { key: 'k', value: value + 3, nodes: { 'node-1': value + 3 } },
-    ]);
-  });
+  test.skipIf(!canRun)(
+    `${name} can increment and read a counter, and gets JSON with its default headers${canRun ? '' : ' (skipped: not installed)'}`,
+    async () => {
+      const directory = join(temporaryDirectory(), 'program');
+      mkdirSync(directory);
+      writeFileSync(join(directory, client.file), client.program.trimStart());
+      const [command = '', ...args] = client.run;
+      const url = `http://127.0.0.1:${server.port}`;
+      const { value } = await server.read('k');
+      const { stdout } = await promisify(execFile)(command, [...args, client.file, url], { cwd: directory });
+      expect(stdout.trim().split('\n').map(parseJson)).toEqual([
+        { key: 'k', node_id: 'node-1', new_value: value + 2 },
+        { key: 'k', node_id: 'node-1', new_value: value + 3 },
+        { key: 'k', value: value + 3, nodes: { 'node-1': value + 3 } },
+      ]);
+    },
+  );
 }

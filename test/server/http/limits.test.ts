@@ -1,4 +1,4 @@
-/** As many counters, nodes and increments as there can be, and one more. */
+/** Tests the limits on the value of a counter, on the nodes in a counter, and on the number of counters. */
 import { expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
 import { startServer } from '../../support/process/server-process.ts';
@@ -8,7 +8,7 @@ for (const key of ['a', 'b', 'c', 'd']) await server.increment(key);
 
 const MAX = Number.MAX_SAFE_INTEGER;
 
-test('a value of 2^53 - 1 can be reached and not passed', async () => {
+test('a counter can reach 2^53 - 1, and increments and merges beyond that are refused with 409 overflow', async () => {
   expect(await server.increment('a', MAX - 2)).toBe(MAX - 1);
   expect(errorOf(await server.post('/counter/incr/a', { amount: 2 }))).toBe('409 overflow');
   expect(await server.increment('a')).toBe(MAX);
@@ -21,7 +21,7 @@ test('a value of 2^53 - 1 can be reached and not passed', async () => {
   });
 });
 
-test('of many increments at once that do not all fit, exactly the acknowledged ones are counted', async () => {
+test('if concurrent increments would together exceed 2^53 - 1, exactly those that fit are acknowledged and counted', async () => {
   await server.increment('b', MAX - 11);
   const answers = await Promise.all(Array.from({ length: 30 }, () => server.post('/counter/incr/b')));
   expect(answers.filter(({ status }) => status === 200)).toHaveLength(10);
@@ -29,7 +29,7 @@ test('of many increments at once that do not all fit, exactly the acknowledged o
   expect((await server.read('b')).value).toBe(MAX);
 });
 
-test('a counter with as many nodes as the limit allows goes on counting', async () => {
+test('a counter at --max-nodes refuses merges that add a node, but accepts increments and merges of known nodes', async () => {
   await server.merge('c', new Map(Object.entries({ x: 1, y: 2 })));
   expect(errorOf(await server.post('/counter/merge/c', { nodes: { z: 1 } }))).toBe('409 too_many_nodes');
   expect(errorOf(await server.post('/counter/merge/d', { nodes: { x: 1, y: 1, z: 1 } }))).toBe(
@@ -39,8 +39,8 @@ test('a counter with as many nodes as the limit allows goes on counting', async 
   expect(await server.increment('c')).toBe(9);
 });
 
-test('a counter that others have filled with nodes can still be incremented here, and merged', async () => {
-  // Otherwise others could keep this server from counting, or from hearing what they count.
+test('a counter that merges have filled up to --max-nodes can still be incremented locally, and still merges known nodes', async () => {
+  // Otherwise, other servers could stop this server from counting, or from receiving their totals.
   const nodes = new Map(Object.entries({ x: 1, y: 1, z: 1 }));
   const full = await startServer({ args: ['--max-nodes', '3'] });
   await full.merge('k', nodes);
@@ -48,7 +48,7 @@ test('a counter that others have filled with nodes can still be incremented here
   expect(await full.merge('k', new Map([['x', 2]]))).toMatchObject({ value: 5 });
 });
 
-test('concurrent requests do not pass the limit on counters', async () => {
+test('concurrent increments, merges and batches cannot create more counters than --max-counters', async () => {
   const keys = ['e', 'f', 'g', 'h'];
   const answers = await Promise.all(keys.map((key) => server.post(`/counter/incr/${key}`)));
   const taken = answers.filter(({ status }) => status === 200);
@@ -63,7 +63,7 @@ test('concurrent requests do not pass the limit on counters', async () => {
   expect(await server.increment('d')).toBe(2);
 });
 
-test('a counter with more nodes than the limit still merges their totals', async () => {
+test('after --max-nodes is lowered, a counter with more nodes still merges the totals of its known nodes', async () => {
   const before = await startServer();
   await before.merge('k', new Map(Object.entries({ x: 1, y: 1, z: 1 })));
   await before.kill('SIGTERM');
@@ -71,7 +71,7 @@ test('a counter with more nodes than the limit still merges their totals', async
   expect(await after.merge('k', new Map([['x', 5]]))).toMatchObject({ value: 7 });
 });
 
-test('a server with more counters than the limit still starts and counts', async () => {
+test('after --max-counters is lowered below the number of counters, the server increments existing counters and refuses new ones', async () => {
   const before = await startServer();
   for (const key of ['a', 'b', 'c']) await before.increment(key);
   await before.kill('SIGTERM');

@@ -1,4 +1,4 @@
-/** Servers that merge each other's counters, at random: test/common/crdt proves the laws of merging. */
+/** Tests random increments and merges on real servers. The tests in test/common/crdt cover the laws of merging. */
 import { deepEqual, equal, ok } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -32,12 +32,12 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-/** What becomes of one counter on the three servers. */
+/** Runs steps on one counter on the three servers, and checks each response. */
 class Run {
   readonly key = freshKey();
   sum = 0;
   readonly #latest = [0, 0, 0];
-  /** What servers have shown. It may be old when it is taken in. */
+  /** The results of earlier syncs. A result may be out of date by the time it is merged. */
   readonly #shown: Nodes[] = [];
 
   async take(one: Step): Promise<void> {
@@ -77,7 +77,7 @@ class Run {
   }
 }
 
-test('three servers that merge what the others have agree on exactly the sum', async () => {
+test('after random increments and merges, three servers that exchange their totals agree on the exact sum', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 40 }), async (steps) => {
       const run = new Run();
@@ -111,7 +111,10 @@ const change = fc.oneof(
 );
 type Change = typeof change extends fc.Arbitrary<infer T> ? T : never;
 
-/** What becomes of one counter on one server to which anything is shown, also under its own names. */
+/**
+ * Runs changes on one counter on one server. The merged totals are arbitrary, and include totals under the server's own
+ * replica ids.
+ */
 class Lonely {
   server: ServerProcess;
   readonly key = freshKey();
@@ -150,7 +153,7 @@ class Lonely {
   }
 }
 
-test('whatever is merged into a server, it loses none of its own increments and counts none twice', async () => {
+test('through restarts and merges of arbitrary totals, even under its own replica ids, a server counts each of its increments exactly once', async () => {
   let server = await startServer({ args: ['--node-id', 'a'] });
   await fc.assert(
     fc.asyncProperty(fc.array(change, { minLength: 2, maxLength: 20 }), async (changes) => {
@@ -162,7 +165,7 @@ test('whatever is merged into a server, it loses none of its own increments and 
       expect(lonely.value).toBeGreaterThanOrEqual(lonely.own);
       expect(lonely.value).toBeLessThanOrEqual(lonely.own + sumOf(largest(...lonely.shown)));
     }),
-    // Each restart claims a slot of etcd anew.
+    // Use fewer runs on etcd, where each restart has to claim a slot again.
     { numRuns: isOnEtcd ? 2 : 4 },
   );
 });

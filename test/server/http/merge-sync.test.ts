@@ -1,4 +1,4 @@
-/** What a server says of a counter, it takes: the answer to a sync is a body to merge, as it stands. */
+/** Tests that the response of /counter/sync/KEY is always a valid body for /counter/merge/KEY. */
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
 import { type ServerProcess, jsonOf, startServer } from '../../support/process/server-process.ts';
@@ -8,13 +8,13 @@ const [server, other] = await Promise.all([startServer(), startServer({ args: ['
 const json = { 'content-type': 'application/json' };
 
 interface Merged {
-  /** The counter as it was read before. */
+  /** The body of a read of the counter before the merges. */
   readonly before: string;
-  /** The statuses of the merges here and elsewhere, and what they and reads after them say. */
+  /** For this server and the other server: the status and body of the merge, and the body of a read after it. */
   readonly after: readonly (readonly [status: number, answer: string, read: string])[];
 }
 
-/** Merges the answer to a sync into the same counter, here and elsewhere. */
+/** Syncs a counter, and merges the response into the same counter on this server and on the other server. */
 async function mergedBack(key: string): Promise<Merged> {
   const segment = encodeURIComponent(key);
   const { body: before } = await server.get(`/counter/${segment}`);
@@ -31,11 +31,11 @@ const unchanged = ({ before }: Merged): Merged['after'] => [
   [200, before, before],
 ];
 
-describe('what a sync gives is merged', () => {
+describe('the response of a sync can be merged unchanged into the same server or another server', () => {
   test.each([
-    ['of 256 bytes that are all escaped', (n: number) => `${n}`.padEnd(256, '\\"')],
-    ['of 256 bytes beyond ASCII', (n: number) => `${1000 + n}${'🧮'.repeat(63)}`],
-  ])('of as many nodes as there can be, with names %s', async (kind, nameOf) => {
+    ['of 256 bytes that need escaping in JSON', (n: number) => `${n}`.padEnd(256, '\\"')],
+    ['of 256 non-ASCII bytes', (n: number) => `${1000 + n}${'🧮'.repeat(63)}`],
+  ])('for a counter with the maximum of 1000 nodes, with replica ids %s', async (kind, nameOf) => {
     const names = Array.from({ length: 1000 }, (_, n) => nameOf(n));
     await server.merge(kind, new Map(names.map((name) => [name, 2 ** 43])));
     expect((await server.sync(kind)).size).toBe(1000);
@@ -43,7 +43,7 @@ describe('what a sync gives is merged', () => {
     expect(merged.after).toEqual(unchanged(merged));
   });
 
-  test('where a client has escaped all it can', async () => {
+  test('for 1000 long replica ids, even if a client has escaped every non-ASCII character in the JSON', async () => {
     const names = Array.from({ length: 1000 }, (_, n) => `${1000 + n}${'é'.repeat(126)}`);
     const members = names.map((name) => `"${name}": ${2 ** 43}`.replaceAll('é', '\\u00e9'));
     const body = `{"nodes": {${members.join(', ')}}}`;
@@ -51,7 +51,7 @@ describe('what a sync gives is merged', () => {
   });
 
   test.each(['a/b', '"\\', '🧮'.repeat(64), '\\'.repeat(256), ' ', '%41', '__proto__'])(
-    'of the key %j',
+    'for the key %j',
     async (key) => {
       await server.increment(key, 3);
       const merged = await mergedBack(key);
@@ -59,14 +59,14 @@ describe('what a sync gives is merged', () => {
     },
   );
 
-  test('of a counter with a lower bound', async () => {
+  test('for a counter with a lower bound', async () => {
     await server.increment('default', 3);
     await server.post('/sync', { count: 10 });
     const merged = await mergedBack('default');
     expect(merged.after).toEqual(unchanged(merged));
   });
 
-  test('of a counter that nobody has incremented', async () => {
+  test('for a counter that was never incremented', async () => {
     const merged = await mergedBack('nothing');
     expect(merged.after).toEqual(unchanged(merged));
   });
@@ -79,18 +79,21 @@ describe('what a sync gives is merged', () => {
     'node-1~k3f9qz',
     'node-1~zzzzzz',
     'node-1~',
-  ])('of a server that has been shown a total of %s, a name of its own', async (name) => {
-    const key = `shown ${name}`;
-    expect(
-      (await server.post(`/counter/merge/${encodeURIComponent(key)}`, { nodes: { [name]: 7 } })).status,
-    ).toBe(200);
-    expect(await server.increment(key, 2)).toBe(9);
-    const merged = await mergedBack(key);
-    expect(merged.after).toEqual(unchanged(merged));
-  });
+  ])(
+    'after the server has merged a total under %s, which looks like one of its own replica ids',
+    async (name) => {
+      const key = `shown ${name}`;
+      expect(
+        (await server.post(`/counter/merge/${encodeURIComponent(key)}`, { nodes: { [name]: 7 } })).status,
+      ).toBe(200);
+      expect(await server.increment(key, 2)).toBe(9);
+      const merged = await mergedBack(key);
+      expect(merged.after).toEqual(unchanged(merged));
+    },
+  );
 
   test.each([['__proto__'], ['constructor', '7', '-1', ''.padEnd(256, '~')], ['node-1', 'other']])(
-    'of nodes named %s',
+    'for a counter with unusual replica ids such as %s',
     async (...names) => {
       const key = `of ${names[0]}`;
       await server.merge(key, new Map(names.map((name) => [name, 5])));
@@ -101,7 +104,7 @@ describe('what a sync gives is merged', () => {
   );
 });
 
-test('more nodes make room for more bytes', async () => {
+test('a higher --max-nodes raises the size limit for the body of a merge', async () => {
   const wide = await startServer({ args: ['--max-nodes', '3000'] });
   const members = Array.from({ length: 3000 }, (_, n) => `"${`${n}`.padEnd(256, 'n')}":1`);
   const body = `{"nodes":{${members.join(',')}}}`;
@@ -111,12 +114,15 @@ test('more nodes make room for more bytes', async () => {
   );
 });
 
-describe('a key in the body', () => {
-  test.each(['"other"', '"K"', '""', 'null', '5', '["k"]'])('of %s is not that of the path', async (key) => {
-    const body = `{"key":${key},"nodes":{"n":1}}`;
-    expect(errorOf(await server.post('/counter/merge/k', body))).toBe('400 invalid_key');
-    expect(jsonOf(await server.get('/counter/k'))).toMatchObject({ value: 0 });
-  });
+describe('a merge with a key in its body', () => {
+  test.each(['"other"', '"K"', '""', 'null', '5', '["k"]'])(
+    'is refused with invalid_key if that key is %s, which differs from the key in the path',
+    async (key) => {
+      const body = `{"key":${key},"nodes":{"n":1}}`;
+      expect(errorOf(await server.post('/counter/merge/k', body))).toBe('400 invalid_key');
+      expect(jsonOf(await server.get('/counter/k'))).toMatchObject({ value: 0 });
+    },
+  );
 });
 
 test('a batch of merges takes the larger totals, and merges nothing if an element is invalid', async () => {

@@ -1,4 +1,4 @@
-/** The metrics, as a scraper reads them. */
+/** Tests /metrics, by parsing its output as a Prometheus scraper would. */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
@@ -33,7 +33,7 @@ const valueOf = (families: ReadonlyMap<string, Family>, name: string): number =>
 const valuesIn = (families: ReadonlyMap<string, Family>): [string | undefined, string | undefined][] =>
   (families.get('g_counter_value_total')?.metrics ?? []).map(({ labels, value }) => [labels?.['key'], value]);
 
-test('a scraper finds every family, with a type and a sample', async () => {
+test('every metric has a type, at least one sample, and a name that begins with g_counter_ or process_', async () => {
   await server.increment('measured');
   await scrape();
   const families = await scrape('?counters=measured');
@@ -45,14 +45,14 @@ test('a scraper finds every family, with a type and a sample', async () => {
   expect(ofOthers).toEqual([]);
 });
 
-test('what only grows is a counter and named so, and nothing else is', async () => {
+test('a metric has the type counter if and only if its name ends in _total', async () => {
   const families = [...(await scrape('?counters=')).values()];
   const named = families.filter(({ name }) => name.endsWith('_total')).map(({ name }) => name);
   expect(families.filter(({ type }) => type === 'COUNTER').map(({ name }) => name)).toEqual(named);
   expect(named).toContain('g_counter_snapshots_written_total');
 });
 
-test('the program and its process are described', async () => {
+test('the metrics include the versions of the program and of Node, and the CPU time, memory and start time of the process', async () => {
   const families = await scrape();
   expect(families.get('g_counter_build_info')?.metrics).toEqual([
     {
@@ -66,20 +66,20 @@ test('the program and its process are described', async () => {
 });
 
 test.runIf(process.platform === 'linux')(
-  'open file descriptors are counted, and what limits them',
+  'the metrics include the number of open file descriptors, which grows with connections, and their limit',
   async () => {
     const before = valueOf(await scrape(), 'process_open_fds');
     const watch = () => fetch(`http://127.0.0.1:${server.port}/counters/watch`);
     const watching = await Promise.all(Array.from({ length: 10 }, watch));
     const families = await scrape();
-    // Connections of earlier requests come and go meanwhile.
+    // Leave a margin, because the connections of earlier requests open and close in the meantime.
     expect(valueOf(families, 'process_open_fds')).toBeGreaterThan(before + 5);
     expect(valueOf(families, 'process_max_fds')).toBeGreaterThan(before);
     await Promise.all(watching.map(async ({ body }) => body?.cancel()));
   },
 );
 
-test('the used share of each limit is told, with the flag that sets it', async () => {
+test('the metrics report the used fraction of each limit, labelled with the flag that sets the limit', async () => {
   const args = ['--max-counters', '10', '--max-nodes', '4', '--max-visitors', '5', '--max-connections', '2'];
   const limited = await startServer({
     args: [...args, '--max-idempotency-keys', '8', '--max-watchers', '1'],
@@ -99,7 +99,7 @@ test('the used share of each limit is told, with the flag that sets it', async (
   });
 });
 
-test('the first end in a chain of certificates is told, and the last among CAs', () => {
+test('the expiry metric has the earliest expiry of a certificate chain, and the latest expiry of a list of CAs', () => {
   const [first, expired] = ['first.pem', 'expired.pem'].map((name) => readFileSync(tlsFixture(name), 'utf8'));
   const both = `${first}${expired}`;
   const endsOf = (pem = ''): number => Date.parse(new X509Certificate(pem).validTo) / 1000;
@@ -112,7 +112,7 @@ test('the first end in a chain of certificates is told, and the last among CAs',
   expect(certificateFigures({ tls: undefined, etcd: { cert: undefined, ca: undefined } })).toEqual([]);
 });
 
-test('a timer that is late is lag of the event loop', async () => {
+test('the delay of a late timer is recorded in the histogram of event loop lag', async () => {
   const clock = new VirtualClock();
   const metrics = new Metrics();
   let blockedMs = 0;
@@ -131,8 +131,8 @@ test('a timer that is late is lag of the event loop', async () => {
   expect(lag?.buckets).toMatchObject({ '0.0005': '1', '0.25': '1', '0.5': '2', '+Inf': '2' });
 });
 
-describe('values of counters', () => {
-  test('are there only if they are asked for', async () => {
+describe('counter values in /metrics', () => {
+  test('appear only with ?counters=PREFIX, and only for the keys with that prefix', async () => {
     await server.increment('asked/a', 2);
     await server.increment('asked/b', 3);
     await server.increment('not', 1);
@@ -148,7 +148,7 @@ describe('values of counters', () => {
   });
 
   test.each(['a"b', 'a\\', '\\"', '\\n', '} 1', ' # HELP', 'a="b",c', '🧮 é', 'e\u0301', '\u2028', '{'])(
-    'under the key %j, a scraper reads that key',
+    'have the key %j escaped so that a Prometheus parser reads it back unchanged',
     async (key) => {
       await server.increment(`escaped ${key}`, 7);
       const families = await scrape(`?counters=${encodeURIComponent(`escaped ${key}`)}`);
@@ -156,7 +156,7 @@ describe('values of counters', () => {
     },
   );
 
-  test('of any keys are read as they are', () => {
+  test('have random keys escaped so that a Prometheus parser reads them back unchanged', () => {
     const key = fc
       .string({ unit: 'binary', minLength: 1, maxLength: 20 })
       .filter((it) => nameFault(it) === undefined);
@@ -174,7 +174,7 @@ describe('values of counters', () => {
     expect(valuesIn(await scrape('?counters=largest'))).toEqual([['largest', '9007199254740991']]);
   });
 
-  test('are 1000 at most, and it is said that there are more', async () => {
+  test('are limited to 1000, and g_counter_values_left_off shows that some were omitted', async () => {
     const increments = Array.from({ length: 1001 }, (_, n) => ({
       key: `many/${String(n).padStart(4, '0')}`,
     }));
@@ -187,14 +187,14 @@ describe('values of counters', () => {
   });
 
   test.each(['%00', 'a%0Ab', 'k'.repeat(257)])(
-    'the prefix %s, which no key can have, is refused',
+    'are refused with invalid_prefix for the prefix %s, which no key can have',
     async (prefix) => {
       expect(errorOf(await server.get(`/metrics?counters=${prefix}`))).toBe('400 invalid_prefix');
     },
   );
 });
 
-test('a stopped server that is known by two addresses counts once', () => {
+test('the metric of peers by state counts an unreachable server once, even if it is known under two addresses', () => {
   const member = (address: string, state: MemberState, id?: string): Member => ({
     address,
     source: 'configured',

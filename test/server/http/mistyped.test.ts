@@ -1,4 +1,7 @@
-/** Requests as people type them: one that is nearly right counts nothing, and says what to send. */
+/**
+ * Tests typical mistakes in requests. A request that is almost right must count nothing, and its error must say what to
+ * send instead.
+ */
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
 import { exchangeBytes } from '../../support/http/connection.ts';
@@ -21,18 +24,24 @@ const ofAmount = [
   'inc=5',
 ];
 
-describe.each(['/counter/incr/q', '/increment', '/counters/incr'])('%s?', (path) => {
-  test.each(ofAmount)('%s is refused, and named with what was meant', async (query) => {
-    const answer = await ask('POST', `${path}?${query}`, { 'content-type': 'application/json' }, '{}');
-    expect(errorOf(answer)).toBe('400 invalid_amount');
-    expect(answer.body).toContain('amount');
-    expect(answer.body).toContain(query.replace('=5', ''));
-  });
+describe.each(['/counter/incr/q', '/increment', '/counters/incr'])(
+  'POST %s with a misnamed amount in the query',
+  (path) => {
+    test.each(ofAmount)(
+      'is refused for ?%s, with an error that names both that parameter and amount',
+      async (query) => {
+        const answer = await ask('POST', `${path}?${query}`, { 'content-type': 'application/json' }, '{}');
+        expect(errorOf(answer)).toBe('400 invalid_amount');
+        expect(answer.body).toContain('amount');
+        expect(answer.body).toContain(query.replace('=5', ''));
+      },
+    );
 
-  test('counted nothing', async () => {
-    expect([(await server.read('q')).value, (await server.read('default')).value]).toEqual([0, 0]);
-  });
-});
+    test('has not changed any counter', async () => {
+      expect([(await server.read('q')).value, (await server.read('default')).value]).toEqual([0, 0]);
+    });
+  },
+);
 
 test.each([
   ['prefx=likes', 'invalid_prefix', 'prefix'],
@@ -41,25 +50,28 @@ test.each([
   ['ordr=value', 'invalid_order', 'order'],
   ['cursr=x', 'invalid_cursor', 'cursor'],
   ['limits=2', 'invalid_limit', 'limit'],
-])('a list with ?%s is refused: %s', async (query, code, meant) => {
-  const answer = await ask('GET', `/counters?${query}`);
-  expect(errorOf(answer)).toBe(`400 ${code}`);
-  expect(answer.body).toContain(meant);
-});
+])(
+  'a list with the misspelled or repeated parameter ?%s is refused with %s, and the error names the intended parameter',
+  async (query, code, meant) => {
+    const answer = await ask('GET', `/counters?${query}`);
+    expect(errorOf(answer)).toBe(`400 ${code}`);
+    expect(answer.body).toContain(meant);
+  },
+);
 
 test.each([
   ['GET', '/counters?_=1700000000&utm_source=x&t=5&v=2&cb=1'],
-  // Consoles add these to every list.
+  // Admin consoles add these parameters to every request for a list.
   ['GET', '/counters?page=2&per_page=20&sort=name&offset=0&size=5'],
   ['GET', '/metrics?target=localhost:8080&module=http'],
   ['GET', '/counter/some?nocache=1'],
   ['POST', '/counter/incr/some?_=17&ts=5&fbclid=x'],
-])('what is no parameter of ours means nothing: %s %s', async (method, path) => {
+])('unrelated query parameters are ignored in %s %s', async (method, path) => {
   expect((await ask(method, path)).status).toBe(200);
 });
 
 test.each(['{"amount": 5}', ' {"amount":5}', '[1]'])(
-  'JSON that is labelled as a form, as by curl -d, is named: %j',
+  'the JSON body %j with the Content-Type of a form, as curl -d sends it, gets an error that names the right Content-Type',
   async (body) => {
     const headers = { 'content-type': 'application/x-www-form-urlencoded' };
     const answer = await ask('POST', '/increment', headers, body);
@@ -69,7 +81,7 @@ test.each(['{"amount": 5}', ' {"amount":5}', '[1]'])(
 );
 
 test.each(['/counter/likes/', '/counter//likes', '/counter/https://x', '/badge/a//b.svg'])(
-  '%s: a slash in a key has to be encoded, which the error says',
+  'GET %s gets 404, with a hint that a slash in a key must be percent-encoded',
   async (path) => {
     const answer = await ask('GET', path);
     expect(errorOf(answer)).toBe('404 not_found');
@@ -77,7 +89,7 @@ test.each(['/counter/likes/', '/counter//likes', '/counter/https://x', '/badge/a
   },
 );
 
-test('a wrong token is told from a missing one', async () => {
+test('a wrong token gets a different error message than a missing or malformed Authorization header', async () => {
   const messages = await Promise.all(
     [
       {},
@@ -102,13 +114,16 @@ test.each([
   'GET /counters?prefix=é HTTP/1.1',
   'GET /badge/w.svg?label=é HTTP/1.1',
   'GET /counter/é HTTP/1.1',
-])('letters beyond ASCII are taken, or refused with what to do: %s', async (line) => {
-  const answer = await raw(line);
-  expect(answer).toMatch(/^HTTP\/1\.1 200 |percent-encode/);
-});
+])(
+  'a URL with unencoded non-ASCII characters is either accepted, or refused with advice to percent-encode them: %s',
+  async (line) => {
+    const answer = await raw(line);
+    expect(answer).toMatch(/^HTTP\/1\.1 200 |percent-encode/);
+  },
+);
 
 test.each(['nonsense', 'GET / HTTP/3.0', `GET / HTTP/1.1\r\nlong: ${'x'.repeat(20_000)}`])(
-  'what the parser gives up on is answered with a date',
+  'the error response to a request that the HTTP parser rejects has a Date header (%#)',
   async (text) => {
     expect(await raw(text)).toMatch(
       /^HTTP\/1\.1 [45]\d\d [^]*\r\ndate: \w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT\r\n/i,
@@ -116,6 +131,6 @@ test.each(['nonsense', 'GET / HTTP/3.0', `GET / HTTP/1.1\r\nlong: ${'x'.repeat(2
   },
 );
 
-test('the shared counter says who knows an idempotency key, as every counter does', async () => {
+test('the response of /increment has the header Idempotency-Scope, like the responses of other increments', async () => {
   expect((await ask('POST', '/increment')).headers['idempotency-scope']).toBeDefined();
 });

@@ -1,4 +1,4 @@
-/** Which type of response a client gets: JSON, unless it prefers another. */
+/** Tests content negotiation: a response is JSON unless the client prefers another type. */
 import { expect, test } from 'vitest';
 import { preferred } from '../../../src/server/http/negotiation.ts';
 import { startServer } from '../../support/process/server-process.ts';
@@ -32,17 +32,17 @@ test.each([
   ['text/plain;q=2', 'json'],
   ['application/json;q=0.5;x="a,text/plain;q=1"', 'json'],
   [',,;q=1,', 'json'],
-])('who accepts %j gets %s', (accept, expected) => {
+])('the Accept header %j selects %s', (accept, expected) => {
   expect(preferred(accept, ['application/json', 'text/plain'])).toMatch(expected);
 });
 
-test('what is in quotes separates nothing, whether they close or not', () => {
+test('commas after an unclosed quote in the Accept header do not separate media types', () => {
   expect(preferred(`text/plain;x="${',text/plain'.repeat(1000)}`, ['application/json', 'text/plain'])).toBe(
     'application/json',
   );
 });
 
-test('the value is a bare number for those who prefer plain text, whose caches tell it from JSON', async () => {
+test('a read returns a bare number if the client prefers text/plain, and has Vary: accept for caches', async () => {
   for (const path of ['/counter/likes', '/counter/never', '/count']) {
     const text = await server.get(path, { accept: 'text/plain', origin: ORIGIN });
     expect([text.body, text.headers['content-type']]).toEqual([
@@ -57,7 +57,7 @@ test('the value is a bare number for those who prefer plain text, whose caches t
   expect([head.headers['content-length'], head.body]).toEqual(['5', '']);
 });
 
-test('an increment is answered with the bare new value for those who prefer it', async () => {
+test('an increment returns the new value as a bare number if the client prefers text/plain', async () => {
   for (const [path, value] of [
     ['/counter/incr/text', '5\n'],
     ['/increment', '5\n'],
@@ -67,7 +67,7 @@ test('an increment is answered with the bare new value for those who prefer it',
   }
 });
 
-test('errors are JSON for everybody', async () => {
+test('an error is JSON even if the client prefers text/plain', async () => {
   const { status, headers } = await server.get('/counter/%00', { accept: 'text/plain' });
   expect([status, headers['content-type']]).toEqual([400, 'application/json']);
 });

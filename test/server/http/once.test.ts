@@ -1,4 +1,4 @@
-/** Increments that count once for each visitor, wherever a request says who it is. */
+/** Tests the parameter `once`, which names a visitor. Only the first increment of each visitor counts. */
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
 import { hasReleases, launcherOf, releasesSuffix } from '../../support/process/releases.ts';
@@ -14,27 +14,30 @@ const ways: Readonly<Record<string, (path: string, once: string) => Promise<Http
     server.ask('POST', `${path}?amount=1&once=${encodeURIComponent(once)}`),
   'the body': (path, once) => server.ask('POST', path, JSON_TYPE, JSON.stringify({ once })),
   'a form': (path, once) => server.ask('POST', path, FORM, new URLSearchParams({ once }).toString()),
-  both: (path, once) =>
+  'both the query and the body': (path, once) =>
     server.ask('POST', `${path}?once=${encodeURIComponent(once)}`, JSON_TYPE, JSON.stringify({ once })),
 };
 
-describe.each(['ann', '17', '007', 'ä b&c', 'true'])('the visitor %j', (visitor) => {
-  test.each(Object.entries(ways))('counts once, named by %s, and the answer says so', async (way, ask) => {
-    const path = `/counter/incr/${encodeURIComponent(`${visitor} ${way}`)}`;
-    expect((await ask(path, visitor)).body).toContain('"new_value":1,"counted":true}');
-    expect((await ask(path, visitor)).body).toContain('"new_value":1,"counted":false}');
-    expect((await ask(path, `${visitor}!`)).body).toContain('"new_value":2,"counted":true}');
-  });
+describe.each(['ann', '17', '007', 'ä b&c', 'true'])('increments with once=%j', (visitor) => {
+  test.each(Object.entries(ways))(
+    'in %s count only the first time, and the response says whether they counted',
+    async (way, ask) => {
+      const path = `/counter/incr/${encodeURIComponent(`${visitor} ${way}`)}`;
+      expect((await ask(path, visitor)).body).toContain('"new_value":1,"counted":true}');
+      expect((await ask(path, visitor)).body).toContain('"new_value":1,"counted":false}');
+      expect((await ask(path, `${visitor}!`)).body).toContain('"new_value":2,"counted":true}');
+    },
+  );
 });
 
-test('the same visitor is one, whichever way it is named', async () => {
+test('a visitor counts only once, whether once is in the query, a JSON body or a form', async () => {
   for (const ask of Object.values(ways)) await ask('/increment', 'ann');
   expect((await server.ask('POST', '/increment?once=ann')).body).toBe(
     '{"count":1,"node_id":"node-1","counted":false}',
   );
 });
 
-test('a retry says again what the first request did', async () => {
+test('a retry with the same idempotency key and visitor gets the original response, with counted: true', async () => {
   const ask = (): Promise<HttpResponse> =>
     server.ask('POST', '/counter/incr/again?once=ann', { 'idempotency-key': 'one' });
   const first = await ask();
@@ -42,7 +45,7 @@ test('a retry says again what the first request did', async () => {
   expect((await ask()).body).toBe(first.body);
 });
 
-test('without a visitor, an answer is as short as ever', async () => {
+test('the response to an increment without once has no counted field', async () => {
   expect((await server.ask('POST', '/counter/incr/plain')).body).toBe(
     '{"key":"plain","node_id":"node-1","new_value":1}',
   );
@@ -54,12 +57,15 @@ test.each([
   ['/counter/incr/no?once=a&once=b', '{}', 'invalid_body'],
   ['/counter/incr/no?Once=ann', '{}', 'invalid_body'],
   ['/counters/incr?once=ann', '{"increments":[{"key":"no"}]}', 'invalid_body'],
-])('%s with %s is refused, and counts nothing', async (path, body, code) => {
-  expect(errorOf(await server.ask('POST', path, JSON_TYPE, body))).toBe(`400 ${code}`);
-  expect((await server.read('no')).value).toBe(0);
-});
+])(
+  'an invalid use of once, in %s with the body %s, is refused and counts nothing',
+  async (path, body, code) => {
+    expect(errorOf(await server.ask('POST', path, JSON_TYPE, body))).toBe(`400 ${code}`);
+    expect((await server.read('no')).value).toBe(0);
+  },
+);
 
-test('the views below --count-views are forgotten first', async () => {
+test('at --max-visitors, the server forgets the visitors of --count-views counters before the visitors of other counters', async () => {
   const full = await startServer({ args: ['--count-views', 'views/', '--max-visitors', '5'] });
   const like = async (): Promise<void> => {
     for (const once of ['ann', 'bob', 'cat']) await full.post('/counter/incr/likes', { once });
@@ -70,17 +76,20 @@ test('the views below --count-views are forgotten first', async () => {
   expect((await full.read('likes')).value).toBe(3);
 });
 
-test.skipIf(!hasReleases)(`the visitors of an earlier release are remembered${releasesSuffix}`, async () => {
-  const like = (to: ServerProcess, once: string): Promise<HttpResponse> =>
-    to.post('/counter/incr/likes', { once });
-  const earlier = await startServer({ launcher: launcherOf('d001218') });
-  for (const once of ['ann', 'bob']) await like(earlier, once);
-  await earlier.kill('SIGTERM');
-  const { dataDir } = earlier;
-  let today = await startServer({ dataDir });
-  expect((await like(today, 'ann')).body).toContain('"new_value":2');
-  await today.kill('SIGTERM');
-  today = await startServer({ dataDir });
-  expect((await like(today, 'bob')).body).toContain('"new_value":2');
-  expect((await like(today, 'cat')).body).toContain('"new_value":3');
-});
+test.skipIf(!hasReleases)(
+  `visitors in a data directory from an earlier release do not count again after an upgrade${releasesSuffix}`,
+  async () => {
+    const like = (to: ServerProcess, once: string): Promise<HttpResponse> =>
+      to.post('/counter/incr/likes', { once });
+    const earlier = await startServer({ launcher: launcherOf('d001218') });
+    for (const once of ['ann', 'bob']) await like(earlier, once);
+    await earlier.kill('SIGTERM');
+    const { dataDir } = earlier;
+    let today = await startServer({ dataDir });
+    expect((await like(today, 'ann')).body).toContain('"new_value":2');
+    await today.kill('SIGTERM');
+    today = await startServer({ dataDir });
+    expect((await like(today, 'bob')).body).toContain('"new_value":2');
+    expect((await like(today, 'cat')).body).toContain('"new_value":3');
+  },
+);

@@ -1,4 +1,4 @@
-/** GET /counters, page after page. */
+/** Tests the pagination, prefixes and orders of GET /counters. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Counter, counterFrom, listFrom, objectFrom } from '../../support/json.ts';
@@ -6,7 +6,7 @@ import { jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 
-/** In batches that every store takes. */
+/** Increments each key, in batches that are small enough for every kind of store. */
 async function addAll(keys: readonly string[]): Promise<void> {
   for (let from = 0; from < keys.length; from += 60) {
     const increments = keys.slice(from, from + 60).map((key) => ({ key }));
@@ -14,7 +14,7 @@ async function addAll(keys: readonly string[]): Promise<void> {
   }
 }
 
-/** All pages, one after the other; `between` is awaited after each. */
+/** Fetches all pages in order, and awaits `between` after each page. */
 async function pages(
   prefix: string,
   limit: number,
@@ -38,7 +38,7 @@ const keysOf = (all: readonly (readonly Counter[])[]): string[] => all.flat().ma
 const numbered = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, n) => `${prefix}${n}`);
 
-test('the pages have each counter exactly once, in the order of the keys', async () => {
+test('the pages of a list have each counter exactly once, sorted by key', async () => {
   const keys = numbered('all-', 300);
   await addAll(keys.toReversed());
   const all = await pages('all-', 7);
@@ -46,26 +46,26 @@ test('the pages have each counter exactly once, in the order of the keys', async
   expect(all.slice(0, -1).every((page) => page.length === 7)).toBe(true);
 });
 
-test('a page has 100 counters by default, and at most 1000', async () => {
+test('a page has 100 counters by default, and 1000 with limit=1000', async () => {
   await addAll(numbered('many-', 1200));
   const page = objectFrom(jsonOf(await server.get('/counters?prefix=many-')));
   expect(listFrom(page['counters'])).toHaveLength(100);
   expect((await pages('many-', 1000)).map(({ length }) => length)).toEqual([1000, 200]);
 });
 
-test('a page that ends with the last counter has no cursor', async () => {
+test('a full page that ends with the last counter has no next cursor', async () => {
   await addAll(numbered('even-', 6));
   expect((await pages('even-', 3)).map(({ length }) => length)).toEqual([3, 3]);
   expect((await pages('even-', 6)).map(({ length }) => length)).toEqual([6]);
 });
 
-test('a page has whole counters', async () => {
+test('a listed counter has the same value and per-node totals as a read of that counter', async () => {
   await server.increment('whole', 5);
   await server.merge('whole', new Map([['other', 2]]));
   expect((await pages('whole', 10)).flat()).toEqual([await server.read('whole')]);
 });
 
-test('while counters are added, those that were there are listed exactly once', async () => {
+test('if counters are added between pages, every counter that existed before is still listed exactly once', async () => {
   const before = numbered('old-', 250).map((key) => `busy-${key}`);
   await addAll(before);
   let added = 0;
@@ -80,7 +80,7 @@ test('while counters are added, those that were there are listed exactly once', 
   expect(before.filter((key) => !all.includes(key))).toEqual([]);
 });
 
-test('a counter of many nodes makes a page shorter, and nothing is left out', async () => {
+test('counters with many nodes make pages shorter than the limit, and no counter is omitted', async () => {
   const nodes = new Map(numbered('long'.repeat(62), 200).map((name) => [name, 1]));
   const keys = numbered('wide-', 40).toSorted();
   for (const key of keys) await server.merge(key, nodes);
@@ -89,7 +89,7 @@ test('a counter of many nodes makes a page shorter, and nothing is left out', as
   expect(keysOf(all)).toEqual(keys);
 });
 
-test('a prefix selects the counters that begin with it, whatever their keys are', async () => {
+test('a prefix selects exactly the counters whose keys begin with it, for random keys with special characters', async () => {
   const char = fc.constantFrom('a', 'b', '~', '\u{1f9ee}', '\uffff', '\u00e9', '%', '/');
   const text = fc.array(char, { maxLength: 3 }).map((chars) => chars.join(''));
   let runs = 0;
@@ -110,7 +110,7 @@ test('a prefix selects the counters that begin with it, whatever their keys are'
   );
 });
 
-test('the order of values has the largest counters on one page, which begin with the prefix', async () => {
+test('order=value returns a single page with the largest counters that have the prefix, and order=key is the default', async () => {
   const amounts = [3, 9, 1, 9, 500].map((amount, n) => ({ key: `top-${n}`, amount }));
   expect((await server.post('/counters/incr', { increments: amounts })).status).toBe(200);
   await server.increment('to', 1000);
@@ -127,7 +127,7 @@ test('the order of values has the largest counters on one page, which begin with
   expect(await byKey('order=key&limit=2')).toEqual(await byKey('limit=2'));
 });
 
-describe('the order of balances', () => {
+describe('a list with order=balance (the value of KEY minus the value of KEY/undone)', () => {
   const listed = async (query: string): Promise<unknown> => {
     const page = objectFrom(jsonOf(await server.get(`/counters?order=balance&${query}`)));
     return listFrom(page['counters'])
@@ -135,7 +135,7 @@ describe('the order of balances', () => {
       .map(({ key, balance }) => [key, balance]);
   };
 
-  test('has the liked posts first, and what was taken back not at all', async () => {
+  test('has the highest balance first, and omits the /undone counters', async () => {
     const amounts = { 'posts/a': 90, 'posts/a/undone': 88, 'posts/b': 5, 'posts/c': 7, 'posts/c/undone': 2 };
     await server.post('/counters/incr', {
       increments: Object.entries(amounts).map(([key, amount]) => ({ key, amount })),
@@ -150,7 +150,7 @@ describe('the order of balances', () => {
     expect(await listed('prefix=posts/&limit=1')).toEqual(all.slice(0, 1));
   });
 
-  test('is right whatever the counters are', async () => {
+  test('is sorted by balance and then by key, for random counters and limits', async () => {
     let runs = 0;
     const count = fc.nat({ max: 4 });
     await fc.assert(

@@ -1,4 +1,4 @@
-/** The page works below a prefix, behind a proxy that strips it: all that it asks for arrives. */
+/** Tests that the page and the client work behind a reverse proxy that serves the server under a path prefix. */
 import { type IncomingMessage, createServer, request } from 'node:http';
 import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { CounterClient } from '../../../src/client/client.ts';
@@ -7,7 +7,7 @@ import { startServer } from '../../support/process/server-process.ts';
 
 const PREFIX = '/gc';
 
-/** What came below the prefix, and what came beside it. */
+/** The requests that the proxy has received under the prefix (`below`) and outside the prefix (`beside`). */
 const asked = { below: [] as string[], beside: [] as string[] };
 
 const server = await startServer();
@@ -15,7 +15,7 @@ const proxy = createServer((incoming, outgoing) => {
   const { url = '', method, headers } = incoming;
   const isBelow = url === PREFIX || url.startsWith(`${PREFIX}/`);
   asked[isBelow ? 'below' : 'beside'].push(`${method} ${url.split('?')[0]}`);
-  // As Nginx does, it decodes slashes and merges them.
+  // Like Nginx, this proxy decodes `%2F` and merges consecutive slashes.
   const [asItWas = '', query] = (url.slice(isBelow ? PREFIX.length : 0) || '/').split('?');
   const decoded = asItWas.replaceAll(/%2f/gi, '/').replaceAll(/\/{2,}/g, '/');
   const path = query === undefined ? decoded : `${decoded}?${query}`;
@@ -46,12 +46,12 @@ beforeEach(() => {
   asked.beside.length = 0;
 });
 
-/** Stands for any element of the page. */
+/** A stub for every element of the page. */
 class AnyElement {
   readonly hidden = true;
 }
 
-/** What the page's modules offer that is used here; they are compiled for browsers. */
+/** The exports of the page's modules that this file uses. The modules themselves are compiled for browsers. */
 interface PageApi {
   listCounters(
     prefix: string,
@@ -68,7 +68,7 @@ interface PageWatch {
   readonly CounterWatch: new (events: object) => { open(prefix: string): void; close(): void };
 }
 
-/** Loads a module of the page as a browser would that has found the page at a path. */
+/** Loads a module of the page, as if a browser had opened the page at `pathname`. */
 async function load<Module>(name: string, pathname: string): Promise<Module> {
   vi.resetModules();
   vi.stubGlobal('location', { origin, pathname });
@@ -81,13 +81,13 @@ async function load<Module>(name: string, pathname: string): Promise<Module> {
   return module;
 }
 
-describe.each([`${PREFIX}/`, PREFIX])('found at %s', (pathname) => {
-  test('the page comes from the server', async () => {
+describe.each([`${PREFIX}/`, PREFIX])('behind a reverse proxy at the path prefix %s', (pathname) => {
+  test("the server's HTML page is served", async () => {
     const response = await fetch(origin + pathname);
     expect([response.status, (await response.text()).slice(0, 15)]).toEqual([200, '<!doctype html>']);
   });
 
-  test('it adds, lists, and asks for health and peers', async () => {
+  test('the page sends its requests for increments, lists, health and peers under the prefix', async () => {
     const page = await load<PageApi>('api', pathname);
     const key = `of ${pathname}`;
     expect(await page.increment(key, 3)).toBe(3);
@@ -100,7 +100,7 @@ describe.each([`${PREFIX}/`, PREFIX])('found at %s', (pathname) => {
     expect(asked.below.length).toBe(4);
   });
 
-  test.each(['a/b', '.', '..', '%2F', '\\'])('it adds to the key %j', async (key) => {
+  test.each(['a/b', '.', '..', '%2F', '\\'])('the page increments and lists the key %j', async (key) => {
     const page = await load<PageApi>('api', pathname);
     await page.increment(key, 1);
     const { counters } = await page.listCounters(key, 'key', 1, null, AbortSignal.timeout(60_000));
@@ -108,7 +108,7 @@ describe.each([`${PREFIX}/`, PREFIX])('found at %s', (pathname) => {
   });
 
   test.each(['a/b', 'likes/2026/12', 'incr/a', 'a/incr/b', 'ä/%2F', 'https://x.org/', '/'])(
-    'the client counts and reads %j, though the proxy decodes slashes and merges them',
+    'the client increments and reads the key %j, although the proxy decodes and merges slashes',
     async (key) => {
       const client = new CounterClient({ endpoints: origin + pathname });
       const before = await client.read(key);
@@ -120,7 +120,7 @@ describe.each([`${PREFIX}/`, PREFIX])('found at %s', (pathname) => {
   );
 
   test.each(['a/b', 'likes/2026/12', 'incr/a', 'a/incr/b', 'ä/%', 'a/b.svg'])(
-    'a program counts and reads %j by its path',
+    'the key %j can be percent-encoded in the paths of an increment and a badge',
     async (key) => {
       const below = `${origin}${pathname.replace(/\/$/, '')}/`;
       const segment = encodeURIComponent(key);
@@ -131,7 +131,7 @@ describe.each([`${PREFIX}/`, PREFIX])('found at %s', (pathname) => {
     },
   );
 
-  test('it watches', async () => {
+  test('the page opens its event stream under the prefix', async () => {
     const { CounterWatch } = await load<PageWatch>('watch', pathname);
     await new Promise<void>((resolve) => {
       const watch = new CounterWatch({
@@ -148,7 +148,7 @@ describe.each([`${PREFIX}/`, PREFIX])('found at %s', (pathname) => {
   });
 });
 
-test('without a prefix it finds the server as before', async () => {
+test('a page that was opened at / sends its requests without a path prefix', async () => {
   const page = await load<PageApi>('api', '/');
   expect(await page.checkHealth()).toMatchObject({ status: 'ok' });
   expect(asked).toEqual({ below: [], beside: ['GET /health'] });

@@ -1,4 +1,4 @@
-/** Private counters: whoever has no token for them learns neither their names nor their values. */
+/** Tests --private: a client without a token for a counter can learn neither its key nor its value. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -27,7 +27,7 @@ const server = await startServer({
   env: { TOKEN: FULL },
 });
 
-/** No other number or name in a response looks like these. */
+/** `SECRET` matches the private keys and this value, which nothing else in a response resembles. */
 const SIGNUPS = 7_654_321;
 const SECRET = /signups|orders|7654321|7,654,321|7\.7M/;
 
@@ -39,11 +39,11 @@ beforeAll(async () => {
   await server.increment('readme/a', 2, bearing(FULL));
 });
 
-/** Everything that the server answers, without what was asked. */
+/** Returns the headers and body of a response, without the text `asked`, which the request itself contained. */
 const said = ({ headers, body }: HttpResponse, asked = ''): string =>
   `${JSON.stringify(headers)} ${body}`.replaceAll(asked, '');
 
-describe('without a token', () => {
+describe('on a private server, without a token', () => {
   const queries = [
     '',
     '?counters=',
@@ -60,10 +60,13 @@ describe('without a token', () => {
         : [],
     ),
   );
-  test.each(requests)('%s %s tells nothing', async (method, path) => {
-    if (path.startsWith('/openapi.json')) return;
-    expect(said(await server.ask(method, path), 'signups')).not.toMatch(SECRET);
-  });
+  test.each(requests)(
+    'the response to %s %s reveals no key or value of a private counter',
+    async (method, path) => {
+      if (path.startsWith('/openapi.json')) return;
+      expect(said(await server.ask(method, path), 'signups')).not.toMatch(SECRET);
+    },
+  );
 
   test.each([
     '/counter/signups',
@@ -75,7 +78,7 @@ describe('without a token', () => {
     '/counters?prefix=signups',
     '/counters/watch',
     '/metrics',
-  ])('%s is refused, whether there is such a counter or not', async (path) => {
+  ])('GET %s gets the same 401, whether or not the counter exists', async (path) => {
     const answer = await server.get(path);
     expect(errorOf(answer)).toBe('401 unauthorized');
     const other = await server.get(path.replace('signups', 'nothing'));
@@ -85,13 +88,13 @@ describe('without a token', () => {
     );
   });
 
-  test('what views open stays open', async () => {
+  test('counters with a --count-views prefix can still be viewed and read', async () => {
     expect((await server.get('/views/readme%2Fa.svg')).body).toContain('3<');
     expect((await server.get('/badge/readme%2Fa.svg')).status).toBe(200);
     expect((await server.get('/counter/readme%2Fa')).status).toBe(200);
   });
 
-  test('health and the page are there', async () => {
+  test('/health and the HTML page are still served', async () => {
     expect([(await server.get('/health')).status, (await server.get('/')).status]).toEqual([200, 200]);
   });
 });
@@ -115,25 +118,25 @@ test.each([
   ['counts', '/counter/signups', 403],
   ['wrong', '/counter/likes%2Fa', 401],
   [FULL, '/counters', 200],
-])('the token %s may read %s: %i', async (token, path, status) => {
+])('on a private server, a read with the token %s of %s gets the status %i', async (token, path, status) => {
   expect((await server.get(path, bearing(token))).status).toBe(status);
-  // The token of the server does not belong into logs.
+  // The main token is refused in a query, because URLs end up in logs.
   const inQuery = `${path}${path.includes('?') ? '&' : '?'}token=${token}`;
   expect((await server.get(inQuery)).status).toBe(token === FULL ? 401 : status);
 });
 
-test('a token that only reads counts nothing', async () => {
+test('a token that may only read gets 403 for an increment', async () => {
   expect(errorOf(await server.post('/counter/incr/signups', {}, bearing('one')))).toBe('403 forbidden');
   expect(errorOf(await server.post('/counter/incr/signups', {}, bearing('scraper')))).toBe('403 forbidden');
 });
 
-test('the answer to an increment has its value', async () => {
+test('a token that may increment but not read still gets the new value in the response to its increment', async () => {
   expect((await server.post('/counter/incr/signups', {}, bearing('counts'))).body).toContain(
     `${SIGNUPS + 1}`,
   );
 });
 
-describe('a browser that submits a form', () => {
+describe('a browser that submits a form to a private server', () => {
   const shown = { accept: 'text/html', 'sec-fetch-mode': 'navigate', 'sec-fetch-site': 'same-origin' };
   const submit = (path: string): Promise<HttpResponse> => server.ask('POST', path, shown);
 
@@ -141,20 +144,20 @@ describe('a browser that submits a form', () => {
     '/counter/incr/likes%2Fform?token=page',
     `/counter/incr/likes%2Fform?once=v1&token=page`,
     '/counter/incr/readme%2Fa?token=everywhere',
-  ])('%s is led to a badge that it may see', async (path) => {
+  ])('at %s is redirected to a badge URL that it may read', async (path) => {
     const { status, headers } = await submit(path);
     expect(status).toBe(303);
     const badge = new URL(headers.location ?? '', `http://server.example${path}`);
     expect((await server.get(badge.pathname + badge.search)).body).toContain('</svg>');
   });
 
-  test('stays on its page if it may see none', async () => {
+  test('gets 204 instead of a redirect if its token may not read the badge', async () => {
     const { status, headers, body } = await submit('/counter/incr/signups?token=counts');
     expect([status, headers.location, body]).toEqual([204, undefined, '']);
   });
 });
 
-test('a server without a token cannot be private', async () => {
+test('--private without a token is a usage error', async () => {
   expect(await unserved(['--private'])).toMatchObject({
     status: 2,
     stderr: expect.stringContaining('--private requires --token-file'),

@@ -2,7 +2,7 @@ import type { Random } from '../../../src/common/runtime/random.ts';
 import { below, pick } from '../../../src/common/sim/random.ts';
 import { requestText } from '../../support/http/connection.ts';
 
-/** The counter that only proper increments by 1 are meant for. */
+/** The key of the counter that only gets valid increments of 1, so that its value can be checked. */
 export const MODEL = 'model';
 
 const KEYS = [
@@ -66,7 +66,7 @@ const HEADERS: readonly Readonly<Record<string, string>>[] = [
   { 'content-type': 'text/plain' },
   { cookie: 'c'.repeat(3000) },
 ];
-/** After these the connection is not what it was, or not as many answers come as requests went. */
+/** Headers that can close or desynchronize the connection, or change the number of responses. */
 const UPSETTING: readonly Readonly<Record<string, string>>[] = [
   { 'content-length': '5' },
   { 'content-length': '-1' },
@@ -81,17 +81,17 @@ const UPSETTING: readonly Readonly<Record<string, string>>[] = [
   { upgrade: 'h2c', connection: 'upgrade' },
 ];
 
-/** Now and then one that is too long. */
+/** Returns a random body, which is occasionally too long. */
 const randomBody = (random: Random): string =>
   below(random, 500) === 0 ? 'x'.repeat(70_000) : pick(random, BODIES);
 
-/** A request as it is meant to be, to be counted where it is answered with 200. */
+/** Returns a valid increment of `MODEL`, which must be counted if it gets the status 200. */
 export function modelRequest(random: Random, headers: Readonly<Record<string, string>> = {}): string {
   const body = pick(random, ['', '{"amount":1}', '{}', ' {"amount" : 1.0} ']);
   return requestText('POST', `/counter/incr/${MODEL}`, headers, body === '' ? undefined : body);
 }
 
-/** A request that is HTTP, whatever else it is, and gets exactly one answer. */
+/** Returns a request that is well-formed HTTP and gets exactly one response, although the API may refuse it. */
 export function orderlyRequest(random: Random): string {
   const key = pick(random, KEYS);
   const path = pick(random, [
@@ -104,7 +104,7 @@ export function orderlyRequest(random: Random): string {
   return requestText(method, path + pick(random, QUERIES), headers, body);
 }
 
-/** A request that may be anything. */
+/** Returns a request that may be malformed, or may disrupt its connection. */
 export function unrulyRequest(random: Random): string {
   const kind = below(random, 6);
   if (kind === 0)
@@ -133,7 +133,7 @@ function chunkedRequest(random: Random): string {
 const noise = (random: Random, length: number): string =>
   Array.from({ length }, () => String.fromCharCode(below(random, 256))).join('');
 
-/** The same with a few bytes lost, added or changed. */
+/** Returns the request with a few bytes removed, added or changed. */
 function distorted(random: Random, request: string): string {
   let text = request;
   for (let times = 1 + below(random, 3); times > 0; times--) {

@@ -1,4 +1,4 @@
-/** Servers that are killed, and what they know when they are there again. */
+/** Tests that a server which is killed keeps its acknowledged increments. */
 import { expect, test } from 'vitest';
 import { Load } from '../../support/http/load.ts';
 import { ServerProcess, startServer } from '../../support/process/server-process.ts';
@@ -10,7 +10,7 @@ const KILLS_AT_START = bySuite({ test: 1, soak: 10 });
 
 const below = (limit: number): number => Math.floor(Math.random() * limit);
 
-test(`through ${KILLS} kill -9 under load nothing acknowledged is lost and nothing is counted twice`, async () => {
+test(`after ${KILLS} restarts by kill -9 under load, no acknowledged increment is lost and none is counted twice`, async () => {
   let server = await startServer({ args: ['--port', `${await freePort()}`] });
   const load = new Load({ clients: 32, targets: () => [server] });
   for (let kill = 1; kill <= KILLS; kill++) {
@@ -24,10 +24,10 @@ test(`through ${KILLS} kill -9 under load nothing acknowledged is lost and nothi
   expect(server.files().filter((name) => name.startsWith('lock-'))).toHaveLength(1);
 });
 
-test('a server that is killed at any moment of its start starts the next time', async () => {
+test('a server that is killed at a random moment during startup starts again with its counts intact', async () => {
   const startedMs = performance.now();
   let server = await startServer();
-  // The moments are spread over a start as long as it takes here. What is to be true holds at each of them.
+  // Spread the kills over the time that a start takes on this machine. The test must pass for any such moment.
   const startMs = performance.now() - startedMs;
   let sum = 0;
   for (let kill = 0; kill < KILLS_AT_START; kill++) {

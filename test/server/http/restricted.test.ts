@@ -1,4 +1,7 @@
-/** What a restricted token cannot do to others: pass its limit, touch their idempotency keys, or outlive its revocation. */
+/**
+ * Tests that a restricted token cannot exceed its limit, interfere with the idempotency keys of other tokens, or be
+ * used after it is revoked.
+ */
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -27,7 +30,7 @@ async function serverWith(lines: readonly string[], ...args: string[]) {
 
 const { server } = await serverWith(LINES);
 
-test('no batch of a limited token raises a counter by more than its limit', async () => {
+test('no batch from a token with a maximum amount raises a counter by more than that amount', async () => {
   const keys = ['likes/a', 'likes/b'];
   const values = () => Promise.all(keys.map(async (key) => (await server.read(key)).value));
   const increment = fc.record(
@@ -58,21 +61,21 @@ describe('the idempotency keys of a restricted token', () => {
   const add = (token: string, key: string, id: string, at: ServerProcess = server) =>
     at.increment(key, 1, { ...bearing(token), 'idempotency-key': id });
 
-  test('neither show nor take those of other tokens', async () => {
+  test('do not collide with the same idempotency keys of another token', async () => {
     expect(await add('shop', 'orders/all', 'order-17')).toBe(1);
     expect(await add('page', 'likes/keys', 'order-17')).toBe(1);
     expect(await add('page', 'likes/keys', 'order-18')).toBe(2);
     expect(await add('shop', 'orders/all', 'order-18')).toBe(2);
   });
 
-  test('count the same request once for each token, unless the main token has sent it first', async () => {
+  test('let each token count an identical request once, unless the main token has sent that request first', async () => {
     const values = [];
     for (const token of ['page', 'other', 'main']) values.push(await add(token, 'likes/same', 'same'));
     for (const token of ['main', 'page']) values.push(await add(token, 'likes/same', 'again'));
     expect(values).toEqual([1, 2, 3, 4, 4]);
   });
 
-  test('stay apart from other requests of a removed token', async () => {
+  test('do not collide with the keys of different requests from a token that has since been removed', async () => {
     const { server: own, replace } = await serverWith(LINES);
     await add('shop', 'orders/x', 'shop;n=1;done=0', own);
     for (const id of ['order-17', 'shop;n=99;done=98']) await add('page', 'likes/x', id, own);
@@ -81,12 +84,12 @@ describe('the idempotency keys of a restricted token', () => {
     expect(await add('shop', 'orders/x', 'shop;n=2;done=1', own)).toBe(3);
   });
 
-  test('do not free the numbered keys of another token', async () => {
+  test('cannot mark the numbered keys of another token as done', async () => {
     await add('page', 'likes/numbered', 'shop;n=99;done=98');
     expect(await add('shop', 'orders/numbered', 'shop;n=1;done=0')).toBe(1);
   });
 
-  test('count once, also after a restart with other permissions', async () => {
+  test("are still remembered after the token's permissions change and the server restarts", async () => {
     const { server: first, replace } = await serverWith(LINES);
     expect([await add('page', 'likes/x', 'k', first), await add('page', 'likes/x', 'k', first)]).toEqual([
       1, 1,
@@ -105,7 +108,7 @@ describe('the idempotency keys of a restricted token', () => {
 });
 
 describe('a revoked token', () => {
-  test('loses its event streams, as does one that may read less, and others keep theirs', async () => {
+  test('has its event streams closed, as does a token that may now read less, while other tokens keep their streams', async () => {
     const lines = ['gone read orders/', 'narrowed read orders/', 'kept read orders/'];
     const { server: own, replace } = await serverWith(lines, '--private');
     const open = async (token: string) => {
@@ -120,7 +123,7 @@ describe('a revoked token', () => {
     expect(await kept.nextCounter()).toMatchObject({ key: 'orders/new' });
   });
 
-  test('does not count with a request whose body arrives afterwards', async () => {
+  test('gets 401 for a request whose headers arrived before the revocation and whose body arrives after it', async () => {
     const { server: own, replace } = await serverWith(LINES);
     const socket = connect(own.port, '127.0.0.1');
     socket.write(

@@ -20,7 +20,7 @@ interface Request {
   readonly amount: number;
 }
 
-/** The rule as the manual states it. */
+/** The rule for retries, as the manual states it. */
 class Model {
   /** The restricted token of each caller. Caller 0 has the main token. */
   readonly tokens = [SERVER_TOKEN, 'token-1', 'token-2', 'token-3'];
@@ -44,7 +44,7 @@ class Model {
     return 200;
   }
 
-  /** The values that a retry may get: several removed tokens can each have counted the same request. */
+  /** Returns the values that a retry may get. Several removed tokens can each have counted the same request. */
   valuesOf({ key, counter, amount }: Request): number[] {
     return this.#counted
       .filter((other) => other.key === key && other.counter === counter && other.amount === amount)
@@ -78,50 +78,53 @@ test.each(
   fc
     .sample(steps, { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: 4 })
     .map((all, n) => [n, all] as const),
-)('callers whose idempotency keys collide are counted as the rule says (sequence %i)', async (_, all) => {
-  const model = new Model();
-  const file = join(temporaryDirectory(), 'tokens');
-  const writeTokens = (): void =>
-    writeFileSync(
-      file,
-      model.tokens
-        .slice(1)
-        .map((token) => `${token} increment orders/\n`)
-        .join(''),
-    );
-  writeTokens();
-  let server = await startServer({ args: ['--tokens-file', file], env: { TOKEN: SERVER_TOKEN } });
-  const stopAndStart = async (): Promise<void> => {
-    await server.kill('SIGTERM');
-    server = await server.restart();
-  };
-  const reload = async (): Promise<void> => {
-    const lines = server.lines.length;
-    server.signal('SIGHUP');
-    await server.until(() => server.lines.slice(lines).some((line) => line.includes('tokens and keys')));
-  };
+)(
+  'when several tokens use the same idempotency keys, through token changes and restarts, the server matches a model of the retry rule (sequence %i)',
+  async (_, all) => {
+    const model = new Model();
+    const file = join(temporaryDirectory(), 'tokens');
+    const writeTokens = (): void =>
+      writeFileSync(
+        file,
+        model.tokens
+          .slice(1)
+          .map((token) => `${token} increment orders/\n`)
+          .join(''),
+      );
+    writeTokens();
+    let server = await startServer({ args: ['--tokens-file', file], env: { TOKEN: SERVER_TOKEN } });
+    const stopAndStart = async (): Promise<void> => {
+      await server.kill('SIGTERM');
+      server = await server.restart();
+    };
+    const reload = async (): Promise<void> => {
+      const lines = server.lines.length;
+      server.signal('SIGHUP');
+      await server.until(() => server.lines.slice(lines).some((line) => line.includes('tokens and keys')));
+    };
 
-  for (const [index, step] of all.entries()) {
-    if (step.kind === 'replace') {
-      model.tokens[step.caller] = `token-${step.caller}-${index}`;
-      writeTokens();
+    for (const [index, step] of all.entries()) {
+      if (step.kind === 'replace') {
+        model.tokens[step.caller] = `token-${step.caller}-${index}`;
+        writeTokens();
+      }
+      if (step.kind !== 'send') {
+        await (step.kind === 'replace' && step.signal === 'SIGHUP' ? reload() : stopAndStart());
+        continue;
+      }
+      const token = String(model.tokens[step.caller]);
+      const { status, body } = await server.post(
+        `/counter/incr/${encodeURIComponent(step.counter)}`,
+        { amount: step.amount },
+        { authorization: `Bearer ${token}`, 'idempotency-key': step.key },
+      );
+      const { value } = await server.read(step.counter);
+      const expected = { status: model.send(token, step), value: model.values.get(step.counter) };
+      expect({ index, step, status, value }).toEqual({ index, step, ...expected });
+      expect(status === 200 ? model.valuesOf(step) : [undefined]).toContain(
+        objectFrom(parseJson(body))['new_value'],
+      );
     }
-    if (step.kind !== 'send') {
-      await (step.kind === 'replace' && step.signal === 'SIGHUP' ? reload() : stopAndStart());
-      continue;
-    }
-    const token = String(model.tokens[step.caller]);
-    const { status, body } = await server.post(
-      `/counter/incr/${encodeURIComponent(step.counter)}`,
-      { amount: step.amount },
-      { authorization: `Bearer ${token}`, 'idempotency-key': step.key },
-    );
-    const { value } = await server.read(step.counter);
-    const expected = { status: model.send(token, step), value: model.values.get(step.counter) };
-    expect({ index, step, status, value }).toEqual({ index, step, ...expected });
-    expect(status === 200 ? model.valuesOf(step) : [undefined]).toContain(
-      objectFrom(parseJson(body))['new_value'],
-    );
-  }
-  await server.kill('SIGKILL');
-});
+    await server.kill('SIGKILL');
+  },
+);

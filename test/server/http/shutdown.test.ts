@@ -1,4 +1,4 @@
-/** Servers that are asked to stop. */
+/** Tests how a server shuts down after a signal. */
 import { type Socket, connect } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
@@ -12,7 +12,7 @@ afterEach(() => {
   for (const socket of sockets.splice(0)) socket.destroy();
 });
 
-/** A connection on which a text has been sent, and what comes back. */
+/** Opens a connection and sends a text. `heard` returns everything that has been received so far. */
 async function say(port: number, text: string): Promise<{ socket: Socket; heard: () => string }> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true });
   sockets.push(socket);
@@ -30,11 +30,11 @@ const refuses = async (server: ServerProcess): Promise<boolean> =>
     (error: unknown) => error instanceof ConnectionClosed,
   );
 
-test('at a SIGTERM or SIGINT under load all requests under way are answered, and counters.json has exactly what was acknowledged', async () => {
+test('on SIGTERM or SIGINT under load, the server exits cleanly, and counters.json has exactly the acknowledged increments', async () => {
   const counters = new Map<string, ReadonlyMap<string, number>>();
   let server = await startServer({ args: ['--port', `${await freePort()}`] });
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-    // Without idempotency keys, so that none is sent again.
+    // The increments of these keys have no idempotency keys, so the clients never retry them.
     const keys = ['a', 'b', 'c'].map((key) => `plain-${key}-${signal}`);
     const load = new Load({ clients: 64, targets: () => [server], keys });
     await load.more(100 + Math.floor(Math.random() * 400));
@@ -48,14 +48,14 @@ test('at a SIGTERM or SIGINT under load all requests under way are answered, and
   }
 });
 
-test('at a SIGTERM the server waits for a request that is still arriving, and accepts no other', async () => {
+test('on SIGTERM, the server refuses new connections, but finishes a request whose body is still arriving', async () => {
   const server = await startServer();
   const body = '{"amount":5}';
   const request = requestText('POST', '/counter/incr/k', {}, body);
   const kept = await Connection.open(server.port);
   expect((await kept.ask(requestText('GET', '/health'))).status).toBe(200);
   const { socket, heard } = await say(server.port, request.slice(0, -body.length));
-  // It has taken in the first of the two when it answers the second.
+  // Once the server has answered this request, it has also read the headers of the increment.
   expect((await kept.ask(requestText('GET', '/health'))).status).toBe(200);
   const exit = server.kill('SIGTERM');
   await eventually(async () => expect(await refuses(server)).toBe(true));
@@ -65,7 +65,7 @@ test('at a SIGTERM the server waits for a request that is still arriving, and ac
   expect(server.snapshot().get('k')).toEqual(new Map([['node-1', 5]]));
 });
 
-test('at a SIGTERM idle connections and watchers are closed while another request is still arriving', async () => {
+test('on SIGTERM, the server closes idle connections and event streams without waiting for a request that is still arriving', async () => {
   const server = await startServer();
   const texts = ['', requestText('GET', '/health'), requestText('GET', '/counters/watch')];
   const closed = texts.map(async (text) => {
@@ -86,7 +86,7 @@ test('at a SIGTERM idle connections and watchers are closed while another reques
   expect(waited.heard()).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
 });
 
-test('at a second SIGTERM the server ends at once, and nothing acknowledged is lost', async () => {
+test('on a second SIGTERM, the server exits with status 1 without waiting for a pending request, and keeps acknowledged increments', async () => {
   const server = await startServer();
   await server.increment('k', 5);
   await say(server.port, requestText('POST', '/counter/incr/k', {}, '{}').slice(0, -1));

@@ -1,4 +1,4 @@
-/** The server before it has read its data directory. */
+/** Tests the responses of a server that is listening, but has not read its data directory yet. */
 import { afterEach, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { Tokens } from '../../../src/server/http/tokens.ts';
@@ -33,7 +33,7 @@ test.each([
   ['GET', '/counters'],
   ['GET', '/counters/watch'],
   ['GET', '/metrics'],
-])('%s %s must be retried later', async (method, path) => {
+])('while the server starts, %s %s gets 503 with Retry-After', async (method, path) => {
   fixture = await openHttpServer();
   expect(await ask(method, path)).toEqual(starting);
   const connection = await Connection.open(fixture.port);
@@ -41,7 +41,7 @@ test.each([
   connection.close();
 });
 
-test('an EventSource is told to come back, which by its standard it does not do after a 503', async () => {
+test('while the server starts, an EventSource gets 200 and a retry delay, because it would not reconnect after a 503', async () => {
   fixture = await openHttpServer();
   const accept = { accept: 'text/event-stream', connection: 'close' };
   const answer = await exchange(fixture.port, requestText('GET', '/counters/watch', accept));
@@ -52,7 +52,7 @@ test('an EventSource is told to come back, which by its standard it does not do 
   });
 });
 
-test('other errors are the same as later', async () => {
+test('while the server starts, a wrong path, a wrong method and a missing token still get 404, 405 and 401', async () => {
   fixture = await openHttpServer(
     {},
     {
@@ -73,7 +73,7 @@ test('other errors are the same as later', async () => {
   expect(statuses).toEqual([404, 405, 401]);
 });
 
-test('the OpenAPI document is there, to GET and to HEAD', async () => {
+test('while the server starts, it already serves the OpenAPI document for GET and HEAD', async () => {
   fixture = await openHttpServer();
   const { status, body: latin1 } = await ask('GET', '/openapi.json');
   const body = Buffer.from(latin1, 'latin1');
@@ -86,7 +86,7 @@ test('the OpenAPI document is there, to GET and to HEAD', async () => {
   });
 });
 
-test('the page works, and health says that the server is starting', async () => {
+test('while the server starts, it serves the HTML page, and /health reports starting until the store is open', async () => {
   fixture = await openHttpServer();
   expect((await ask('GET', '/')).status).toBe(200);
   expect(await ask('GET', '/health')).toEqual({ status: 503, body: '{"status":"starting"}' });

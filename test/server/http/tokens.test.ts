@@ -1,4 +1,4 @@
-/** Restricted tokens: they permit to increment some counters by some amount, and nothing else. */
+/** Tests restricted tokens, which only permit incrementing certain counters, optionally up to a maximum amount. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -42,13 +42,13 @@ const batch = (...keys: string[]): object => ({ increments: keys.map((key) => ({
 const value = async (key: string): Promise<number> => (await server.read(key)).value;
 
 describe('a restricted token', () => {
-  test('increments a counter below its prefix', async () => {
+  test("increments a counter whose key has the token's prefix", async () => {
     expect(await server.increment('likes/one', 2, bearing(ofLikes))).toBe(2);
     expect(await value('likes/one')).toBe(2);
   });
 
   test.each(['likes', 'Likes/x', 'other/likes/x', 'l', 'default', ' likes/x', 'likes%2Fx'])(
-    'does not increment %j, which is not below it',
+    "gets 403 for the key %j, which does not have the token's prefix",
     async (key) => {
       const answer = await server.post(`/counter/incr/${encodeURIComponent(key)}`, {}, bearing(ofLikes));
       expect(errorOf(answer)).toBe('403 forbidden');
@@ -56,7 +56,7 @@ describe('a restricted token', () => {
     },
   );
 
-  test('increments a batch of counters below its prefix', async () => {
+  test("increments a batch in which all keys have the token's prefix", async () => {
     const answer = await server.post(
       '/counters/incr',
       batch('likes/a', 'likes/b', 'likes/a'),
@@ -69,13 +69,16 @@ describe('a restricted token', () => {
   test.each([
     ['first', batch('other', 'likes/none', 'likes/none')],
     ['last', batch('likes/none', 'likes/none', 'other')],
-  ])('increments nothing of a batch whose %s counter is not below it', async (_, body) => {
-    const headers = { ...bearing(ofLikes), 'idempotency-key': 'same' };
-    expect(errorOf(await server.post('/counters/incr', body, headers))).toBe('403 forbidden');
-    expect([await value('likes/none'), await value('other')]).toEqual([0, 0]);
-  });
+  ])(
+    "gets 403 and counts nothing for a batch whose %s key does not have the token's prefix",
+    async (_, body) => {
+      const headers = { ...bearing(ofLikes), 'idempotency-key': 'same' };
+      expect(errorOf(await server.post('/counters/incr', body, headers))).toBe('403 forbidden');
+      expect([await value('likes/none'), await value('other')]).toEqual([0, 0]);
+    },
+  );
 
-  test('that was refused leaves its idempotency key to others', async () => {
+  test('does not use up an idempotency key with a refused request, and is still refused after the main token has used that key', async () => {
     const headers = { 'idempotency-key': 'once' };
     const refused = await server.post('/counter/incr/mine', {}, { ...headers, ...bearing(ofLikes) });
     expect(errorOf(refused)).toBe('403 forbidden');
@@ -85,7 +88,7 @@ describe('a restricted token', () => {
     expect(await value('mine')).toBe(1);
   });
 
-  test('with two prefixes permits both, which may have blanks in them and be of any script', async () => {
+  test('with two prefixes may increment under both, and the prefixes may have spaces and non-ASCII letters', async () => {
     expect(await server.increment('views of /x', 1, bearing(ofTwo))).toBe(1);
     expect(await server.increment('größe/x', 1, bearing(ofTwo))).toBe(1);
     const both = await server.post('/counters/incr', batch('views of /x', 'größe/x'), bearing(ofTwo));
@@ -93,7 +96,7 @@ describe('a restricted token', () => {
     expect(errorOf(await server.post('/counter/incr/views', {}, bearing(ofTwo)))).toBe('403 forbidden');
   });
 
-  test('permits the shared counter if that is below its prefix', async () => {
+  test('may use /increment only if its prefix covers the key default', async () => {
     expect((await server.post('/increment', { amount: 3 }, bearing(ofDefault))).status).toBe(200);
     expect(errorOf(await server.post('/increment', {}, bearing(ofLikes)))).toBe('403 forbidden');
     expect(await value('default')).toBe(3);
@@ -104,7 +107,7 @@ describe('a restricted token', () => {
     ['hearts/b', 1],
     ['claps', 5],
     ['stars', Number.MAX_SAFE_INTEGER],
-  ])('with limits increments %s by %i', async (key, amount) => {
+  ])('with limits on keys and amounts may increment %s by %i', async (key, amount) => {
     expect(await server.increment(key, amount, bearing(ofPage))).toBe(amount);
   });
 
@@ -114,7 +117,7 @@ describe('a restricted token', () => {
     ['claps', 6],
     ['claps/x', 1],
     ['stars!', 1],
-  ])('with limits does not increment %s by %i', async (key, amount) => {
+  ])('with limits on keys and amounts gets 403 for incrementing %s by %i', async (key, amount) => {
     const before = await value(key);
     const one = await server.post(`/counter/incr/${encodeURIComponent(key)}`, { amount }, bearing(ofPage));
     const inQuery = `/counter/incr/${encodeURIComponent(key)}?amount=${amount}`;
@@ -123,7 +126,7 @@ describe('a restricted token', () => {
     expect(await value(key)).toBe(before);
   });
 
-  test('with limits counts a batch by the sum for each counter', async () => {
+  test('with a maximum amount has that limit applied to the sum for each counter in a batch', async () => {
     const before = await value('hearts/c');
     const answer = await server.post('/counters/incr', batch('hearts/c', 'hearts/c'), bearing(ofPage));
     expect(errorOf(answer)).toBe('403 forbidden');
@@ -133,7 +136,7 @@ describe('a restricted token', () => {
     expect(await value('hearts/c')).toBe(before + 1);
   });
 
-  test('with limits lets each visitor count once', async () => {
+  test('with a maximum amount can use once, so that each visitor counts one time', async () => {
     const like = async (once: string): Promise<unknown> =>
       (await server.post('/counter/incr/hearts%2Fe', { once }, bearing(ofPage))).status;
     expect([await like('ann'), await like('ann'), await like('bob')]).toEqual([200, 200, 200]);
@@ -141,36 +144,50 @@ describe('a restricted token', () => {
   });
 
   test.each([
-    ['twice by one visitor', [{ once: 'ann' }, { once: 'ann' }], 200],
-    ['twice by one visitor, and by another', [{ once: 'ann' }, { once: 'ann' }, { once: 'bob' }], 403],
-    ['by a visitor and by nobody', [{ once: 'ann' }, {}], 403],
-    ['by a visitor who asks for more the second time', [{ once: 'ann' }, { once: 'ann', amount: 9 }], 200],
-    ['by a visitor who asks for more the first time', [{ once: 'ann', amount: 9 }, { once: 'ann' }], 403],
-  ])('with a limit of 1 is asked to count a like %s', async (name, visits, status) => {
-    const key = `hearts/${name}`;
-    const increments = visits.map((visit) => ({ key, ...visit }));
-    const answer = await server.post('/counters/incr', { increments }, bearing(ofPage));
-    expect(answer.status).toBe(status);
-    expect(await value(key)).toBe(status === 200 ? 1 : 0);
-  });
+    ['two likes by the same visitor', [{ once: 'ann' }, { once: 'ann' }], 200],
+    ['two likes by one visitor and one by another', [{ once: 'ann' }, { once: 'ann' }, { once: 'bob' }], 403],
+    ['one like by a visitor and one without a visitor', [{ once: 'ann' }, {}], 403],
+    [
+      'a like and then an amount of 9 by the same visitor',
+      [{ once: 'ann' }, { once: 'ann', amount: 9 }],
+      200,
+    ],
+    [
+      'an amount of 9 and then a like by the same visitor',
+      [{ once: 'ann', amount: 9 }, { once: 'ann' }],
+      403,
+    ],
+  ])(
+    'with a maximum amount of 1 is accepted only if its batch would really add at most 1: %s',
+    async (name, visits, status) => {
+      const key = `hearts/${name}`;
+      const increments = visits.map((visit) => ({ key, ...visit }));
+      const answer = await server.post('/counters/incr', { increments }, bearing(ofPage));
+      expect(answer.status).toBe(status);
+      expect(await value(key)).toBe(status === 200 ? 1 : 0);
+    },
+  );
 
   test.each([
-    ['with limits', ofPage, 1],
-    ['without one', ofLikes, Number.MAX_SAFE_INTEGER],
-    ['that permits everything', FULL, Number.MAX_SAFE_INTEGER],
-    ['that is wrong', 'wrong', undefined],
-  ])('%s is told by /health how much it may add at a time', async (_, token, maxAmount) => {
-    expect(
-      objectFrom(parseJson((await server.ask('GET', '/health', bearing(token))).body))['max_amount'],
-    ).toBe(maxAmount);
-  });
+    ['a token with maximum amounts', ofPage, 1],
+    ['a token without a maximum amount', ofLikes, Number.MAX_SAFE_INTEGER],
+    ['the main token', FULL, Number.MAX_SAFE_INTEGER],
+    ['an unknown token', 'wrong', undefined],
+  ])(
+    'can read its maximum amount from /health, which reports max_amount only for valid tokens: %s',
+    async (_, token, maxAmount) => {
+      expect(
+        objectFrom(parseJson((await server.ask('GET', '/health', bearing(token))).body))['max_amount'],
+      ).toBe(maxAmount);
+    },
+  );
 
   const guarded = rowsOf(textOf('docs/http-api.md'))
     .filter(({ cells }) => cells.get('token') === 'yes')
     .map(({ first }) => first.slice(1, -1).replace('KEY', 'likes%2Fother'));
 
   test.each(guarded.filter((request) => !/\/incr(?:ement)?\b/.test(request)))(
-    'does not permit %s, the token of the server does',
+    'gets 403 for %s, which the main token may use',
     async (request) => {
       const [method = '', path = ''] = request.split(' ');
       expect(errorOf(await server.ask(method, path, bearing(ofLikes)))).toBe('403 forbidden');
@@ -179,11 +196,11 @@ describe('a restricted token', () => {
     },
   );
 
-  test.each(['/backup', '/counter/sync/likes%2Fx'])('does not permit HEAD %s either', async (path) => {
+  test.each(['/backup', '/counter/sync/likes%2Fx'])('gets 403 for HEAD %s', async (path) => {
     expect((await server.ask('HEAD', path, bearing(ofLikes))).status).toBe(403);
   });
 
-  test('is refused before the body is read, where it permits nothing', async () => {
+  test('gets 403 for a merge before its body is parsed, but a JSON error for a permitted increment with the same body', async () => {
     expect(errorOf(await server.post('/counter/merge/likes%2Fx', '{', bearing(ofLikes)))).toBe(
       '403 forbidden',
     );
@@ -202,16 +219,16 @@ test.each([
   'increment',
   `${ofLikes} increment likes/`,
   `${ofLikes} ${ofTwo}`,
-])('%j is no token', async (token) => {
+])('the bearer token %j, which only resembles an entry of the tokens file, gets 401', async (token) => {
   expect(errorOf(await server.post('/counter/incr/likes%2Fx', {}, bearing(token)))).toBe('401 unauthorized');
 });
 
-test('the token of the server permits every increment', async () => {
+test('the main token may increment any counter', async () => {
   expect(await server.increment('anything', 1, bearing(FULL))).toBe(1);
   expect((await server.post('/counters/incr', batch('likes/z', 'anything'), bearing(FULL))).status).toBe(200);
 });
 
-describe('a page of an allowed origin', () => {
+describe('a web page of an allowed origin', () => {
   test.each([
     ['POST', '/counter/incr/likes%2Fx'],
     ['POST', '/counters/incr'],
@@ -221,32 +238,35 @@ describe('a page of an allowed origin', () => {
     ['GET', '/counters/watch'],
     ['GET', '/count'],
     ['GET', '/health'],
-  ])('may send %s %s with its token, and what the client sends besides', async (method, path) => {
-    const names = ['authorization', 'content-type', 'idempotency-key', 'last-event-id'];
-    const { status, headers } = await server.ask('OPTIONS', path, {
-      origin,
-      'access-control-request-method': method,
-      'access-control-request-headers': names.join(','),
-    });
-    expect(status).toBe(204);
-    expect(headers['access-control-allow-origin']).toBe(origin);
-    expect(headers['access-control-allow-methods']).toBe(method);
-    expect(String(headers['access-control-allow-headers']).split(', ')).toEqual(
-      expect.arrayContaining(names),
-    );
-  });
+  ])(
+    'passes the CORS preflight for %s %s with Authorization and the other headers that the client sends',
+    async (method, path) => {
+      const names = ['authorization', 'content-type', 'idempotency-key', 'last-event-id'];
+      const { status, headers } = await server.ask('OPTIONS', path, {
+        origin,
+        'access-control-request-method': method,
+        'access-control-request-headers': names.join(','),
+      });
+      expect(status).toBe(204);
+      expect(headers['access-control-allow-origin']).toBe(origin);
+      expect(headers['access-control-allow-methods']).toBe(method);
+      expect(String(headers['access-control-allow-headers']).split(', ')).toEqual(
+        expect.arrayContaining(names),
+      );
+    },
+  );
 
   test.each([
     ['401 unauthorized', 'likes%2Fx', 'wrong'],
     ['403 forbidden', 'other', ofLikes],
-  ])('can read the error %s', async (error, segment, token) => {
+  ])('gets the CORS header that lets it read the error %s', async (error, segment, token) => {
     const answer = await server.post(`/counter/incr/${segment}`, {}, { origin, ...bearing(token) });
     expect(errorOf(answer)).toBe(error);
     expect(answer.headers['access-control-allow-origin']).toBe(origin);
   });
 });
 
-test('no token is in the log, the metrics or what a refused request is answered with', async () => {
+test('no token appears in the log, the metrics or error responses', async () => {
   const bodies = [];
   for (const token of [ofLikes, ofTwo, FULL, `${FULL}x`]) {
     for (const path of ['/counter/incr/other', '/counter/merge/other', '/nothing']) {

@@ -1,4 +1,4 @@
-/** Requests that take long, and those that come while they wait. */
+/** Tests how `Turns` shares the event loop between costly requests, new connections and established connections. */
 import { connect } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { systemClock } from '../../../src/common/runtime/system.ts';
@@ -13,7 +13,7 @@ afterEach(async () => {
   for (const close of closing.splice(0)) await close();
 });
 
-test('one has each turn, in the order in which they asked', async () => {
+test('one costly request runs in each turn of the event loop, in the order of arrival', async () => {
   const turns: (() => void)[] = [];
   const granted: number[] = [];
   const shared = new Turns(new VirtualClock(), (task) => turns.push(task));
@@ -33,13 +33,19 @@ test('one has each turn, in the order in which they asked', async () => {
   await shared.next();
 });
 
-/** Clients that send their next request as soon as they have a response, at a server whose clock only advances by work. */
+/**
+ * Simulates clients that send their next request as soon as they have a response. The server's clock only advances
+ * while it works on a request.
+ */
 class Load {
   nowMs = 0;
   readonly #tasks: (() => void)[] = [];
   readonly #turns = new Turns({ ...systemClock, nowMs: () => this.nowMs }, (task) => this.#tasks.push(task));
 
-  /** `onServed` is called for each request, and returns whether the next one is again the first of a connection. */
+  /**
+   * Starts a client. `onServed` is called for each request, and returns whether the client's next request uses a new
+   * connection.
+   */
   client(isFirst: boolean, durationMs: number, onServed: (wasFirst: boolean) => boolean): void {
     const served = this.#turns.run(isFirst, () => {
       this.nowMs += durationMs;
@@ -59,7 +65,7 @@ class Load {
   }
 }
 
-test('beside hundreds of clients without keep-alive, established connections get most of the time', async () => {
+test("established connections get most of the server's time, even while hundreds of clients without keep-alive compete", async () => {
   const load = new Load();
   const served = { views: 0, batches: 0 };
   const count = (kind: keyof typeof served) => () => {
@@ -73,7 +79,7 @@ test('beside hundreds of clients without keep-alive, established connections get
   expect(served.views).toBeGreaterThan(500);
 });
 
-test('a few clients without keep-alive are not held back for long by the long turns of batches', async () => {
+test('clients without keep-alive are still served regularly while established connections send slow batches', async () => {
   const load = new Load();
   let views = 0;
   const view = (): boolean => {
@@ -98,7 +104,7 @@ test('when thousands of clients reconnect, each gets its first response within a
   expect(answered).toBe(2000);
 });
 
-test('a server with nothing else to do serves one new connection in each turn, without a delay', async () => {
+test('an idle server runs the first request of one new connection in each turn of the event loop, without a timer', async () => {
   const tasks: (() => void)[] = [];
   const turns = new Turns(new VirtualClock(), (task) => tasks.push(task));
   const served: number[] = [];
@@ -111,11 +117,11 @@ test('a server with nothing else to do serves one new connection in each turn, w
 });
 
 test.each([
-  ['pages', '/counters'],
+  ['lists', '/counters'],
   ['metrics', '/metrics'],
-  ['streams of changes', '/counters/watch'],
+  ['event streams', '/counters/watch'],
 ])(
-  'while %s wait for their turn, increments are answered, and a client that goes gets nothing made',
+  'while costly requests for %s wait for their turn, increments are answered, and the request of a client that disconnects is skipped',
   async (_, path) => {
     const turns: (() => void)[] = [];
     const answered: string[] = [];
@@ -124,7 +130,7 @@ test.each([
         {},
         {
           maxConnections: 6,
-          // Work takes no time, so no slice ends.
+          // The clock stands still, so requests never use up a time slice.
           clock: { ...systemClock, nowMs: () => 0 },
           afterThisTurn: (task) => turns.push(task),
           onRequest: (_method, asked) => answered.push(asked),
@@ -157,7 +163,7 @@ test.each([
     }
     expect(made()).toBe(1);
     gone.resetAndDestroy();
-    // Another one is accepted when the server has seen that.
+    // The server is at its connection limit, so it accepts a new connection only after it has noticed the reset.
     const health = requestText('GET', '/health');
     await eventually(async () => expect((await (await open()).ask(health)).status).toBe(200));
     while (turns.length > 0) {
@@ -168,12 +174,12 @@ test.each([
   },
 );
 
-test('writes beyond the bound get 429 and count nothing, while reads and liveness are answered', async () => {
+test('when too many writes are waiting, further writes get 429 and are not counted, while reads and health checks are answered', async () => {
   const [{ server, port }, store] = await Promise.all([
     openHttpServer({}, { maxConnections: 300 }),
     openStore(),
   ]);
-  // A disk that takes as long as the test wants.
+  // Simulate a slow disk: increments wait until the test calls `release`.
   let release = (): void => {};
   const released = new Promise<void>((resolve) => (release = resolve));
   const increment = store.increment.bind(store);

@@ -1,4 +1,4 @@
-/** GET /counters/watch: who watches is told of every change, also of those that it missed. */
+/** Tests GET /counters/watch, which sends every change to a client, including changes that it missed while away. */
 import { connect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
@@ -22,14 +22,14 @@ async function watch(prefix = '', lastEventId?: string, port = server.port): Pro
   return stream;
 }
 
-/** The id of the reset that a new watcher gets. */
+/** Reads the `reset` event that a new watcher gets, and returns the event's id. */
 async function idAfterReset(stream: EventStream): Promise<string> {
   const event = await stream.next();
   expect(event).toMatchObject({ type: 'reset', data: '{}' });
   return event?.id ?? '';
 }
 
-test('a new watcher gets a reset, and then each change as a whole counter', async () => {
+test('a new watcher gets a reset event, and then the full state of a counter after each change', async () => {
   await server.increment('whole', 5);
   const stream = await watch('whole');
   expect(stream.headers).toMatchObject({ 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
@@ -41,7 +41,7 @@ test('a new watcher gets a reset, and then each change as a whole counter', asyn
   expect(await stream.nextCounter()).toEqual(await server.read('whole'));
 });
 
-test('a watcher gets only counters that begin with its prefix', async () => {
+test('a watcher gets events only for the keys that begin with its prefix', async () => {
   const stream = await watch('mine/');
   await idAfterReset(stream);
   for (const key of ['yours/1', 'mine', 'mine/1', 'MINE/2', 'x mine/', 'mine/2']) await server.increment(key);
@@ -49,7 +49,7 @@ test('a watcher gets only counters that begin with its prefix', async () => {
   expect((await stream.nextCounter()).key).toBe('mine/2');
 });
 
-test('the latest state of a counter that changes all the time arrives', async () => {
+test('rapid changes of a counter are combined into fewer events, in order, and the final value arrives', async () => {
   const stream = await watch('busy');
   await idAfterReset(stream);
   const client = async (): Promise<void> => {
@@ -62,7 +62,7 @@ test('the latest state of a counter that changes all the time arrives', async ()
   expect(values.length).toBeLessThan(500);
 });
 
-test('a merge that changes nothing is no event', async () => {
+test('a merge that changes nothing sends no event', async () => {
   const nodes = new Map([['other', 2]]);
   await server.merge('same 1', nodes);
   const stream = await watch('same');
@@ -72,8 +72,8 @@ test('a merge that changes nothing is no event', async () => {
   expect((await stream.nextCounter()).key).toBe('same 2');
 });
 
-describe('a watcher that was away', () => {
-  test('gets what it missed, each counter once, and nothing else', async () => {
+describe('a watcher that reconnects with Last-Event-ID', () => {
+  test('gets one event for each counter that changed while it was away, and no others', async () => {
     const before = await watch('away');
     await idAfterReset(before);
     await server.increment('away 0');
@@ -93,7 +93,7 @@ describe('a watcher that was away', () => {
     expect((await after.nextCounter()).key).toBe('away 4');
   });
 
-  test('and missed nothing gets what comes next', async () => {
+  test('and has missed nothing gets the next change, without a reset event', async () => {
     const before = await watch('next');
     const id = await idAfterReset(before);
     before.close();
@@ -102,11 +102,10 @@ describe('a watcher that was away', () => {
     expect((await after.nextCounter()).key).toBe('next');
   });
 
-  // On etcd that many changes would take minutes.
-  test('too long gets a reset', async () => {
+  test('gets a reset event if it has missed more changes than the server remembers', async () => {
     const before = await watch('long');
     const id = await idAfterReset(before);
-    // More changes than are remembered.
+    // Make more changes than the server remembers.
     const increments = Array.from({ length: 3300 }, (_, n) => ({ key: `${n}` }));
     for (let batch = 0; batch < 20; batch++) {
       expect((await server.post('/counters/incr', { increments })).status).toBe(200);
@@ -115,16 +114,16 @@ describe('a watcher that was away', () => {
   });
 
   test.each([
-    ['nothing', ''],
-    ['a number', '1'],
-    ['another life', 'x-1'],
-    ['no position', 'LIFE-'],
+    ['an empty string', ''],
+    ['a bare number', '1'],
+    ['an id from another run of the server', 'x-1'],
+    ['an id without a position', 'LIFE-'],
     ['a negative position', 'LIFE--1'],
-    ['a fraction', 'LIFE-1.5'],
-    ['a position that is still to come', 'LIFE-9007199254740991'],
-    ['more digits than there are', `LIFE-${'9'.repeat(400)}`],
-    ['too much', 'LIFE-1-1-1'],
-  ])('with %s as its last event id is reset or continues, and nothing breaks', async (_, lastEventId) => {
+    ['a fractional position', 'LIFE-1.5'],
+    ['a position in the future', 'LIFE-9007199254740991'],
+    ['a position of 400 digits', `LIFE-${'9'.repeat(400)}`],
+    ['an id with too many parts', 'LIFE-1-1-1'],
+  ])('set to %s still gets later changes, possibly after a reset event', async (_, lastEventId) => {
     const [life = ''] = (await idAfterReset(await watch())).split('-');
     const stream = await watch('odd', lastEventId.replace('LIFE', life));
     await server.increment('odd');
@@ -133,17 +132,20 @@ describe('a watcher that was away', () => {
     expect(counterFrom(parseJson(event?.data ?? '')).key).toBe('odd');
   });
 
-  test.each(['SIGKILL', 'SIGTERM'] as const)('over a %s has to begin anew', async (signal) => {
-    const first = await startServer();
-    await first.increment('k', 5);
-    const id = await idAfterReset(await watch('', undefined, first.port));
-    await first.kill(signal);
-    const second = await first.restart();
-    await second.increment('l');
-    expect(await idAfterReset(await watch('', id, second.port))).not.toBe(id);
-  });
+  test.each(['SIGKILL', 'SIGTERM'] as const)(
+    'gets a reset event if the server was restarted after a %s',
+    async (signal) => {
+      const first = await startServer();
+      await first.increment('k', 5);
+      const id = await idAfterReset(await watch('', undefined, first.port));
+      await first.kill(signal);
+      const second = await first.restart();
+      await second.increment('l');
+      expect(await idAfterReset(await watch('', id, second.port))).not.toBe(id);
+    },
+  );
 
-  test('again and again ends with the counters as they are', async () => {
+  test('many times during concurrent increments ends up with the current values, and needs only the initial reset', async () => {
     const known = new Map<string, number>();
     const list = async (): Promise<void> => {
       const { counters } = objectFrom(jsonOf(await server.get('/counters?prefix=follow&limit=1000')));
@@ -151,7 +153,7 @@ describe('a watcher that was away', () => {
         known.set(key, Math.max(value, known.get(key) ?? 0));
       }
     };
-    // They write for as long as is followed, so that there is always something to be told.
+    // The writers keep going for as long as the watcher reconnects, so that there is always another event.
     const following = { isDone: false };
     const written = Promise.all(
       Array.from({ length: 10 }, async (_, client) => {
@@ -187,12 +189,12 @@ describe('a watcher that was away', () => {
 });
 
 describe('watchers', () => {
-  test('are not created by HEAD, which gets the headers alone', async () => {
+  test('are not created by a HEAD request, which only gets the headers of the stream', async () => {
     const { status, headers, body } = await server.ask('HEAD', '/counters/watch');
     expect([status, headers['content-type'], body]).toEqual([200, 'text/event-stream', '']);
   });
 
-  test('are refused at the limit until one leaves', async () => {
+  test('are refused with 503 at --max-watchers, until another watcher disconnects', async () => {
     const small = await startServer({ args: ['--max-watchers', '2'] });
     const first = await watch('', undefined, small.port);
     await watch('', undefined, small.port);
@@ -211,7 +213,7 @@ describe('watchers', () => {
     expect(await stream.next()).toBeUndefined();
   });
 
-  test('that share one connection do no harm', async () => {
+  test('that are pipelined on one connection do not disturb the event stream of another client', async () => {
     const own = await startServer();
     const socket = connect({ port: own.port, host: '127.0.0.1' });
     socket.on('error', () => {});

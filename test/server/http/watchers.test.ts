@@ -1,4 +1,4 @@
-/** Watchers that do not read what they are told. */
+/** Tests the limits on memory and work in `Watchers`, in virtual time, including clients that do not read. */
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { beforeEach, expect, test } from 'vitest';
@@ -11,11 +11,11 @@ import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 let clock: VirtualClock;
 let counters: Counters;
 let watchers: Watchers;
-/** How often it was asked what has changed. */
+/** The number of times that `Watchers` has asked the store for changes. */
 let made: number;
-/** How long that takes each time, in ms. */
+/** How long each of those calls takes, in milliseconds. */
 let makingMs: number;
-/** How often the watchers have let others have their turn. */
+/** The number of timers that `Watchers` has set, each of which lets other work run. */
 let pauses: number;
 beforeEach(() => {
   clock = new VirtualClock();
@@ -32,13 +32,13 @@ beforeEach(() => {
   work = () => void (workedMs += makingMs);
   watchers = new Watchers({ clock: workingClock, maxWatchers: 100, bootId: 'b00t' });
 });
-/** Lets time pass for the watchers. */
+/** Advances the clock of `Watchers` by `makingMs`. */
 let work: () => void;
 
 const pass = (ms: number): Promise<void> =>
   clock.run(new Promise((resolve) => void clock.after(ms, resolve)));
 
-/** A response that is on no connection, so that all that is written stays in it. */
+/** Adds a watcher. Its response has no connection, so everything that is written stays in the response's buffer. */
 async function watch(prefix = ''): Promise<ServerResponse> {
   const response = new ServerResponse(new IncomingMessage(new Socket()));
   const store = {
@@ -55,7 +55,7 @@ async function watch(prefix = ''): Promise<ServerResponse> {
 const change = (key: string, value: number): void =>
   counters.set(key, { own: value, suffix: 1, others: new Map(), lowerBound: 0, value });
 
-test('what waits for a watcher that does not read is bounded', async () => {
+test('the output that is buffered for a watcher that does not read is bounded', async () => {
   const slow = await watch();
   for (let round = 1; round <= 200; round++) {
     for (let key = 0; key < 1000; key++) change(`a key of some length ${key}`, round);
@@ -74,7 +74,7 @@ test('a watcher that reads nothing for a minute is disconnected', async () => {
   expect(slow.destroyed).toBe(true);
 });
 
-test('a watcher gets a heartbeat when nothing changes', async () => {
+test('a watcher gets a heartbeat after about 15 seconds without changes', async () => {
   const idle = await watch('nothing');
   const before = idle.writableLength;
   await pass(14_000);
@@ -103,7 +103,7 @@ class Reader extends Socket {
   }
 }
 
-/** Reads all that has been written to a response. */
+/** Reads everything that has been written to a response. */
 function drain(response: ServerResponse): string {
   const reader = new Reader();
   response.assignSocket(reader);
@@ -111,7 +111,7 @@ function drain(response: ServerResponse): string {
   return reader.text;
 }
 
-test('watchers that know as much share what is made for them', async () => {
+test('watchers with the same position and prefix share one query for changes', async () => {
   await Promise.all(Array.from({ length: 50 }, () => watch()));
   made = 0;
   change('k', 1);
@@ -119,7 +119,7 @@ test('watchers that know as much share what is made for them', async () => {
   expect(made).toBe(1);
 });
 
-test('a tick makes texts within a budget, however many watchers know different things, and reaches all in turn', async () => {
+test('one tick encodes a limited amount of events for watchers at different positions, and later ticks serve the other watchers', async () => {
   for (let key = 0; key < 5000; key++) change(`a key of some length ${key}`, 1);
   const all = [];
   for (let i = 0; i < 40; i++) {
@@ -130,13 +130,13 @@ test('a tick makes texts within a budget, however many watchers know different t
   for (let key = 0; key < 5000; key++) change(`a key of some length ${key}`, 100);
   made = 0;
   await pass(100);
-  // A text is about a quarter of a megabyte, and a tick makes one megabyte.
+  // The events for one watcher are about a quarter of a megabyte, and a tick encodes about one megabyte.
   expect(made).toBeLessThan(10);
   await pass(3000);
   for (const response of all) expect(drain(response)).toContain('"value":100');
 });
 
-test('looking for what watchers want takes a bounded part of a tick, with pauses, though they want nothing there is', async () => {
+test('one tick spends limited time, with pauses, on watchers whose prefixes match nothing, and later ticks reach the last watcher', async () => {
   const all: ServerResponse[] = [];
   for (let i = 0; i < 90; i++) all.push(await watch(`nothing ${i}`));
   await pass(150);
@@ -145,14 +145,14 @@ test('looking for what watchers want takes a bounded part of a tick, with pauses
   await pass(100);
   expect(made).toBeGreaterThan(20);
   expect(made).toBeLessThan(40);
-  // A pause after every third, and the next tick.
+  // There is a pause after every third query, and a timer for the next tick.
   expect(pauses).toBeGreaterThanOrEqual(Math.floor(made / 3));
   change('nothing 89', 1);
   await pass(1000);
   expect(drain(all.at(-1) ?? (await watch()))).toContain('"key":"nothing 89"');
 });
 
-test('a change is put into words once, whoever it is for', async () => {
+test('a change is encoded only once, even for watchers with different prefixes', async () => {
   let encoded = 0;
   class Totals extends Map<string, number> {
     override [Symbol.iterator](): MapIterator<[string, number]> {
@@ -161,7 +161,7 @@ test('a change is put into words once, whoever it is for', async () => {
     }
   }
   const all = await Promise.all(['', 'k', 'ke'].map((prefix) => watch(prefix)));
-  // A counter with a lower bound keeps its Map.
+  // A counter with a lower bound keeps the Map that it was given, so `Totals` can count the iterations.
   counters.set('key', { own: 1, suffix: 1, others: new Totals([['other', 1]]), lowerBound: 1, value: 2 });
   encoded = 0;
   await pass(150);
@@ -169,7 +169,7 @@ test('a change is put into words once, whoever it is for', async () => {
   expect(encoded).toBe(1);
 });
 
-test('a watcher that has got nothing for five seconds has to list the counters', async () => {
+test('a watcher that was too slow to be served for five seconds gets a reset event instead of the changes that it missed', async () => {
   const slow = await watch();
   for (let round = 1; round <= 80; round++) {
     for (let key = 0; key < 1000; key++) change(`a key of some length ${key}`, round);

@@ -1,4 +1,7 @@
-/** The OpenAPI document is one, its examples are examples, and what it says of requests is what the server checks. */
+/**
+ * Tests that the OpenAPI document and its examples are valid, and that its schemas for requests agree with the server's
+ * validation.
+ */
 import { Validator } from '@seriousme/openapi-schema-validator';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -9,18 +12,18 @@ import { ApiError } from '../../../../src/server/store/api-error.ts';
 import { apiDocument, documentedOperations, validateBy } from '../../../support/http/api-document.ts';
 import { objectFrom } from '../../../support/json.ts';
 
-test('the document is valid by the schema of OpenAPI 3.1', async () => {
+test('the document is valid according to the schema of OpenAPI 3.1', async () => {
   const validator = new Validator();
   expect(await validator.validate(structuredClone(apiDocument))).toEqual({ valid: true });
   expect(validator.version).toBe('3.1');
 });
 
-test('each operation has another name', () => {
+test('every operation has a unique operationId', () => {
   const ids = documentedOperations.map(({ operation }) => operation['operationId']);
   expect(new Set(ids).size).toBe(ids.length);
 });
 
-/** What has a schema and an example, by where it is in the document. */
+/** Returns every example in a part of the document, with its path and its schema. */
 function examplesIn(json: unknown, path = ''): [path: string, schema: unknown, example: unknown][] {
   if (typeof json !== 'object' || json === null) return [];
   const members = Object.entries(json);
@@ -29,14 +32,14 @@ function examplesIn(json: unknown, path = ''): [path: string, schema: unknown, e
   return [...here, ...members.flatMap(([name, value]) => examplesIn(value, `${path}/${name}`))];
 }
 
-test('each example is one of its schema', () => {
+test('every example in the document is valid according to its schema', () => {
   const examples = examplesIn(apiDocument['paths']);
   expect(examples.length).toBeGreaterThan(40);
   const wrong = examples.filter(([, schema, example]) => !passes(() => validateBy(schema)(example)));
   expect(wrong).toEqual([]);
 });
 
-/** Whether a check throws nothing. What it throws else has to be an error of this class. */
+/** Returns true if `check` does not throw, and false if it throws an error of the class `kind`. Rethrows others. */
 function passes(check: () => unknown, kind: new (...args: never[]) => Error = Error): boolean {
   try {
     check();
@@ -47,7 +50,7 @@ function passes(check: () => unknown, kind: new (...args: never[]) => Error = Er
   }
 }
 
-describe('what the server takes is what the schema permits:', () => {
+describe("the server's decoder and the OpenAPI schema agree on which random values are valid", () => {
   const texts = [
     '',
     'k',
@@ -77,7 +80,7 @@ describe('what the server takes is what the schema permits:', () => {
       fc.array(tie('any'), { maxLength: 3 }),
     ),
   })).any;
-  /** Bodies like an example, but for one member, and others. */
+  /** Generates arbitrary JSON, and copies of the example in which the field `name` has a random value. */
   const bodyWith = (name: string, example: object): fc.Arbitrary<unknown> =>
     fc.oneof(
       json,
@@ -108,10 +111,10 @@ describe('what the server takes is what the schema permits:', () => {
           { shape: body.shape, values: bodyWith(name, objectFrom(body.example)) },
         ])),
   ]);
-  /** The schema cannot say all that makes an address or a cursor. */
+  /** A schema cannot express all rules for an address or a cursor, so the server may be stricter for these inputs. */
   const loose = new Set(['/register {"id"}', '/remove-peer {"id"}', '/counters?cursor=']);
 
-  test.each([['a key', { shape: keyShape, values: edge }], ...cases])('%s', (name, { values, shape }) => {
+  test.each([['a key', { shape: keyShape, values: edge }], ...cases])('for %s', (name, { values, shape }) => {
     const validate = validateBy(shape.schema);
     const judged = fc.sample(values, { seed: 1, numRuns: 1000 }).map((value) => ({
       value,

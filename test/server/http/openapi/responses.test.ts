@@ -1,4 +1,4 @@
-/** Every response of the OpenAPI document is given by the server, and it gives no other. */
+/** Tests that the server can produce every response in the OpenAPI document, and that other responses are detected. */
 import { describe, expect, test } from 'vitest';
 import { firstResponse } from '../../../support/http/api-error.ts';
 import {
@@ -22,7 +22,7 @@ import {
   situations,
 } from './situations.ts';
 
-/** The request that the examples of an operation make. */
+/** Builds a request from the examples of an operation. */
 function exampleOf({ method, path, operation }: DocumentedOperation): Request {
   const parameters = listFrom(operation['parameters'] ?? []).map(objectFrom);
   const examples = (place: string): [name: string, example: string][] =>
@@ -44,7 +44,7 @@ function exampleOf({ method, path, operation }: DocumentedOperation): Request {
 const textOf = ({ method, path, headers, body }: Request): string =>
   requestText(method, path, { connection: 'close', ...headers }, body);
 
-/** Lets virtual time pass, in which the server asks its peers, until it has answered. */
+/** Advances virtual time until the response has arrived, so that the server can contact its simulated peers. */
 async function passUntil(answered: Promise<unknown>, sim: SimCluster): Promise<void> {
   const isAnswered = answered.then(() => true);
   const passed = (): Promise<boolean> =>
@@ -52,7 +52,7 @@ async function passUntil(answered: Promise<unknown>, sim: SimCluster): Promise<v
   while (!(await Promise.race([isAnswered, passed()])));
 }
 
-/** Asks a server in a situation, and names the response. */
+/** Sends a request to a server in the given situation, and returns the name of the response in the document. */
 async function responseIn(situation: Situation, example: Request, isOfCluster: boolean): Promise<string> {
   const { timeouts, options, host, store, earlier, change = (request) => request } = situation;
   const cluster = isOfCluster ? await situation.cluster?.() : undefined;
@@ -71,14 +71,17 @@ async function responseIn(situation: Situation, example: Request, isOfCluster: b
   return documentedAs(method, path, answer);
 }
 
-/** What any request can get is shown with this one, unless it has responses of its own with that status. */
+/**
+ * The request with which to provoke the errors that any request can get. An error needs another request if this
+ * operation lists its own responses for that status.
+ */
 const ANY = 'GET /count';
 
 const codeSituations = new Map(Object.entries(situations));
 
 const isStream = (name: string): boolean => name === 'GET /counters/watch 200';
 
-describe('the server gives each response of the document', () => {
+describe('the server can produce every response that the OpenAPI document lists', () => {
   const names = documentedResponses.filter((name) => !isStream(name));
   test.each(names)('%s', async (name) => {
     const { request, code } = /^(?:any|other) /.test(name)
@@ -104,7 +107,7 @@ describe('the server gives each response of the document', () => {
   });
 });
 
-test('a response that the document does not have is found', () => {
+test('the test helper documentedAs() throws for a status, header or body that the OpenAPI document does not list', () => {
   const json = { 'content-type': 'application/json' };
   const error = (code: string): string => JSON.stringify({ error: { code, message: 'a sentence' } });
   const offenders: [method: string, path: string, status: number, body: string, headers?: object][] = [

@@ -1,4 +1,4 @@
-/** In which situation the server gives each response of the OpenAPI document: for each error code, one. */
+/** The situations in which the server produces each response of the OpenAPI document, one for each error code. */
 import { networkInterfaces } from 'node:os';
 import { storeErrors } from '../../../../src/server/http/errors.ts';
 import type { ServerOptions, Timeouts } from '../../../../src/server/http/server.ts';
@@ -16,35 +16,35 @@ export interface Request {
   readonly body: string | undefined;
 }
 
-/** A server in a cluster in virtual time. */
+/** A simulated cluster in virtual time, and the server in it that gets the request. */
 export interface TestedCluster {
   readonly sim: SimCluster;
   readonly one: SimServer;
 }
 
-/** A server, and what it is asked. */
+/** The configuration of a server, and the request to send to it. */
 export interface Situation {
   readonly host?: string;
   readonly timeouts?: Partial<Timeouts>;
   readonly options?: Partial<ServerOptions>;
   /** Undefined while the server is starting. */
   readonly store?: Promise<Store> | undefined;
-  /** Makes the cluster, for requests about it; undefined for a server that has no peers. */
+  /** Creates the cluster, for requests about the cluster. Undefined for a server that has no peers. */
   readonly cluster?: () => Promise<TestedCluster>;
-  /** What was asked before. */
+  /** A request to send first. */
   readonly earlier?: Request;
-  /** What is asked, made of a request that is in order; or the bytes. */
+  /** Turns a valid request into the request to send, or into the raw text to send. */
   readonly change?: (request: Request) => Request | string;
 }
 
-/** The disk engine in memory, with slots as on etcd, and with some methods replaced. */
+/** Opens a disk store on in-memory files, adds slots as on etcd, and replaces the given methods. */
 const usualStore = async (limits: Partial<StoreLimits> = {}, methods: object = {}): Promise<Store> =>
   Object.assign(await openStore(limits, new MemoryFiles()), {
     slots: async () => [{ slot: 'node-1', heldBy: '192.0.2.1:8080', isRetired: false }],
     ...methods,
   });
 
-/** A store whose methods reject with a code, those of them that may. */
+/** Opens a store in which every method that can fail with `code` does so. */
 function refusingStore(code: ErrorCode): Promise<Store> {
   const refuse = (): Promise<never> => Promise.reject(new ApiError(code, `this is refused: ${code}`));
   const refusing: Partial<Pick<Store, keyof typeof storeErrors>> = Object.fromEntries(
@@ -58,7 +58,7 @@ function refusingStore(code: ErrorCode): Promise<Store> {
 /** The address in the examples of the document. */
 const PEER = { host: '192.0.2.2', port: 8080 };
 
-/** A server with one peer. */
+/** Starts a cluster in which the server has one peer. */
 async function clusterOfTwo(): Promise<TestedCluster> {
   const { sim, one } = await clusterOfOne();
   one.cluster.addConfiguredPeer(sim.start(PEER).address);
@@ -112,24 +112,24 @@ const withQuery =
   (query: string): Change =>
   (request) => ({ ...request, path: `${request.path.replace(/\?.*/, '')}?${query}` });
 
-/** The situation in which the server accepts what is asked, and what is asked instead. */
+/** Returns a situation with a healthy server, and a request that is modified by `change`. */
 const usual = (change: Change): Situation => ({ ...accepting(), change });
 
 export const accepting = (): Situation => ({ store: usualStore(), cluster: clusterOfTwo });
 
-/** The same, where the value alone is asked for. */
+/** A healthy server, and a request for the value as plain text. */
 export const acceptingText = (): Situation => usual(withHeaders({ accept: 'text/plain' }));
 
 const asForm = withHeaders({ accept: 'text/html', 'sec-fetch-mode': 'navigate' });
 const submittingForm = (): Situation => usual(asForm);
-/** Of a page that cannot read. */
+/** A browser submits a form to a private server, and may not read the counter. */
 const submittingBlindly = (): Situation => ({
   ...accepting(),
   options: { access: { ...access, isPrivate: true } },
   change: asForm,
 });
 
-/** Those of responses that are no errors, where not every server gives them. */
+/** The situations for the responses that have no error code, but need a special server or request. */
 export const acceptingIn: ReadonlyMap<string, () => Situation> = new Map([
   ['POST /counter/incr/{key} 303', submittingForm],
   ['POST /increment 303', submittingForm],
@@ -149,7 +149,7 @@ const earlierIncrement: Request = {
   body: undefined,
 };
 
-/** Undefined for the errors of `/peer` alone, which the document does not have. */
+/** The situation for each error code. It is undefined for errors that only the undocumented `/peer` route returns. */
 export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefined>> = {
   bad_request: () => usual(withHeaders({ host: 'a b' })),
   body_too_large: () => ({
@@ -204,7 +204,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   method_not_allowed: () => usual((request) => ({ ...request, method: 'DELETE' })),
   no_peer: undefined,
   no_space: refusing('no_space'),
-  // Its own address.
+  // This is the server's own address.
   not_a_peer: () => usual(withBody('{"id":"10.0.0.1:7000"}')),
   not_found: () => usual((request) => ({ ...request, path: '/nothing' })),
   not_json: () => usual(withHeaders({ 'content-type': 'application/xml' })),
@@ -237,14 +237,14 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
     store: usualStore(),
     cluster: async () => {
       const { sim, one } = await clusterOfOne();
-      // Addresses that an operator has named are kept, so that the table of members becomes full.
+      // The server never drops addresses that an operator has configured, so the table of members fills up.
       for (let n = 1; n < 100; n++) one.cluster.addConfiguredPeer(`10.1.1.${n}:7000`);
       return { sim, one };
     },
   }),
   too_many_requests: () => ({
     store: refusingStore('too_many_requests'),
-    // Of lists, those in the order of values are bounded.
+    // Among lists, only those that are ordered by value can be refused for overload.
     change: (request) =>
       request.path.startsWith('/counters?') ? { ...request, path: '/counters?order=value' } : request,
   }),
@@ -271,5 +271,5 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
     usual(({ method, path }) => `${method} ${path} HTTP/2.0\r\nHost: localhost\r\n\r\n`),
 };
 
-/** Whether another machine could ask: this one has an address that is no loopback address. */
+/** Whether this machine has an address other than loopback, which is needed to provoke `not_local`. */
 export const isReachable = elsewhere !== undefined;
