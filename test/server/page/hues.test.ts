@@ -1,4 +1,4 @@
-/** How the page finds the node of a replica id, so that all its replica ids get the node's colour. */
+/** Tests how the page finds the node of a replica id, so that all replica ids of a node get that node's colour. */
 import { expect, test } from 'vitest';
 import { splitReplicaId } from '../../../src/server/page/hues.ts';
 
@@ -10,6 +10,6 @@ test.each([
   ['node~x', 'node~x', ''],
   ['node~3f9qzk', 'node~3f9qzk', ''],
   ['~2', '~2', ''],
-])('the replica id %s is of the node %s, with the suffix %j', (replicaId, nodeId, suffix) => {
+])('splits the replica id %s into the node id %s and the suffix %j', (replicaId, nodeId, suffix) => {
   expect(splitReplicaId(replicaId)).toEqual([nodeId, suffix]);
 });

@@ -1,4 +1,4 @@
-/** The list of counters on the server's page: its order, and long keys. */
+/** Tests the list of counters on the server's page in Chromium: its order, and its layout with long texts. */
 import type { Browser, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
@@ -16,7 +16,7 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
       expect((await page.locator('.key').allTextContents()).slice(0, keys.length)).toEqual(keys),
     );
 
-  test('can have the largest first, follows their changes, and keeps the focus', async () => {
+  test('can be sorted by value, reorders itself as values change, and keeps the keyboard focus', async () => {
     const server = await startServer();
     const increments = Array.from({ length: 150 }, (_, n) => ({ key: `k${100 + n}`, amount: n + 1 }));
     await server.post('/counters/incr', { increments });
@@ -27,7 +27,7 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await expectFirst(page, 'k249', 'k248');
     await page.getByLabel('Amount to add to k240').focus();
     await server.increment('k240', 1000);
-    // From beyond the list, and with what JavaScript takes for the end of a line.
+    // Change a counter that is not in the list yet, and one whose key has U+2028, a line terminator in JavaScript.
     await server.increment('k100', 500);
     await server.increment('a\u2028b', 400);
     await expectFirst(page, 'k240', 'k100', 'a\u2028b', 'k249');
@@ -39,7 +39,7 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await page.close();
   });
 
-  test('shows all of a long error on a phone, without becoming wider than the screen', async () => {
+  test('wraps a long error message so that it fits the screen of a phone', async () => {
     const server = await startServer();
     const page = await browser.newPage({ viewport: { width: 320, height: 600 } });
     await page.goto(`http://127.0.0.1:${server.port}`);
@@ -60,19 +60,22 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     [390, 'part-17'],
     [390, 'WWWWWWMMMMMM'],
     [1280, 'WWWWWWMMMMMM'],
-  ])('at a width of %d, shortens a long key once, and shows its end %s', async (width, end) => {
-    const server = await startServer();
-    const key = `${'views/blog/a-long-way-down/'.repeat(8)}${end}`;
-    await server.increment(key);
-    const page = await browser.newPage({ viewport: { width, height: 800 } });
-    await page.goto(`http://127.0.0.1:${server.port}`);
-    await expectFirst(page, key);
-    const [cell, text] = [
-      await page.locator('.key').boundingBox(),
-      await page.locator('.key bdi').boundingBox(),
-    ];
-    expect(text?.width).toBeLessThanOrEqual(cell?.width ?? 0);
-    expect(await page.locator('.key').innerText()).toBe(key);
-    await page.close();
-  });
+  ])(
+    'in a window %d pixels wide, fits a long key that ends in %s into its cell, and keeps the whole key as the text',
+    async (width, end) => {
+      const server = await startServer();
+      const key = `${'views/blog/a-long-way-down/'.repeat(8)}${end}`;
+      await server.increment(key);
+      const page = await browser.newPage({ viewport: { width, height: 800 } });
+      await page.goto(`http://127.0.0.1:${server.port}`);
+      await expectFirst(page, key);
+      const [cell, text] = [
+        await page.locator('.key').boundingBox(),
+        await page.locator('.key bdi').boundingBox(),
+      ];
+      expect(text?.width).toBeLessThanOrEqual(cell?.width ?? 0);
+      expect(await page.locator('.key').innerText()).toBe(key);
+      await page.close();
+    },
+  );
 });

@@ -1,10 +1,10 @@
-/** What the page makes of the server's replies. */
+/** Tests how the page decodes the server's responses. */
 import { expect, test } from 'vitest';
 import { DecodeError } from '../../../src/common/runtime/decode.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { ClusterReply, Counter, CounterPage } from '../../../src/server/page/replies.ts';
 
-test('a counter has its parts and, if there is none, 0 as its lower bound', () => {
+test('decodes a counter with its per-node totals and its lower bound, which defaults to 0', () => {
   const json = parseJson(String.raw`{"key":"k","value":9,"nodes":{"\\":4,"\"":3,"n~2":2}}`);
   const parts = [
     ['\\', 4],
@@ -20,14 +20,14 @@ test('a counter has its parts and, if there is none, 0 as its lower bound', () =
   });
 });
 
-test('a page of the list has a cursor, which is null on the last page', () => {
+test('decodes a page of the list with its cursor, which is null on the last page', () => {
   const counters = [{ key: 'k', value: 0, nodes: {} }];
   expect(CounterPage({ counters, next_cursor: 'c' }).cursor).toBe('c');
   expect(CounterPage({ counters, next_cursor: null }).cursor).toBe(null);
   expect(CounterPage({ counters, next_cursor: null }).counters).toHaveLength(1);
 });
 
-test('members are what the API calls contacts', () => {
+test('decodes a description of the cluster, with its contacts as members and its peers as a count', () => {
   const contact = {
     id: '127.0.0.1:8081',
     node_id: null,
@@ -46,12 +46,12 @@ test('members are what the API calls contacts', () => {
   });
 });
 
-test('members that the page does not know are left alone', () => {
+test('ignores unknown fields of a counter', () => {
   expect(Counter({ key: 'k', value: 9, nodes: {}, colour: 'red' }).value).toBe(9);
 });
 
 test.each([null, 7, [], {}, { key: 'k', value: '9', nodes: {} }, { key: 'k', value: 9, nodes: { n: null } }])(
-  'the counter %j is refused',
+  'throws a DecodeError for the malformed counter %j',
   (json) => {
     expect(() => Counter(json)).toThrow(DecodeError);
   },

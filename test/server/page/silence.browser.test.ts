@@ -1,16 +1,16 @@
-/** The page after its connection has died without a word, as while a laptop sleeps. */
+/** Tests the page after its connection has died silently, as happens while a laptop sleeps. */
 import { expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { startServer } from '../../support/process/server-process.ts';
 
 test.skipIf(!hasChromium)(
-  `connects again when it has heard nothing, and shows what has changed${chromiumSuffix}`,
+  `the page reconnects when its event stream has been silent for too long, and shows the change that it missed${chromiumSuffix}`,
   async () => {
     const server = await startServer();
     await server.increment('likes', 7);
     const page = await (await launchChromium()).newPage();
     await page.clock.install();
-    // The first stream says one word.
+    // Replace the first event stream with a stream that sends one event and then stays silent.
     await page.addInitScript(`
       const send = fetch;
       let streams = 0;
