@@ -1,4 +1,4 @@
-/** Forms and beacons of pages in Chromium, as docs/http-api.md has them, to a server of another origin. */
+/** Tests the form and the beacon from docs/http-api.md in Chromium, with a counter server on another origin. */
 import type { Browser } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium, servePages } from './support/http/chromium.ts';
@@ -9,7 +9,10 @@ import { startServer } from './support/process/server-process.ts';
 
 const example = blocksOf(textOf('docs/http-api.md')).find(({ lines }) => lines.join().includes('<form'));
 
-/** Another name of the server. Over plain HTTP, browsers trust only those of this machine, and send others fewer headers. */
+/**
+ * Another host name for the server. Over plain HTTP, browsers only trust local names, and send fewer headers to other
+ * hosts.
+ */
 const NAME = 'count.example';
 
 describe.skipIf(!hasChromium)(`forms and beacons${chromiumSuffix}`, () => {
@@ -29,7 +32,7 @@ describe.skipIf(!hasChromium)(`forms and beacons${chromiumSuffix}`, () => {
   const valueOf = async (key: string): Promise<string> =>
     (await fetch(`${url}/counter/${key}`, { headers: { accept: 'text/plain' } })).text();
 
-  test('the form of the example adds 1, shows the badge, and the beacon adds what it says as the page is left', async () => {
+  test("in the manual's example, the form adds 1 and leads to the badge, and the beacon adds its amount when the page is left", async () => {
     const page = await browser.newPage();
     await page.goto(origin);
     await page.locator('button').click();
@@ -43,13 +46,13 @@ describe.skipIf(!hasChromium)(`forms and beacons${chromiumSuffix}`, () => {
   });
 
   test.each([
-    ['without data', 'undefined', '1\n'],
+    ['without data adds 1', 'undefined', '1\n'],
     [
-      'of JSON in a Blob, for which browsers ask with credentials',
+      'with JSON in a Blob counts nothing, because the browser sends it with credentials',
       `new Blob(['{}'], { type: 'application/json' })`,
       '0\n',
     ],
-    ['of a FormData', 'new FormData()', '0\n'],
+    ['with a FormData counts nothing', 'new FormData()', '0\n'],
   ])('a beacon %s', async (name, data, value) => {
     const key = encodeURIComponent(name);
     const page = await browser.newPage();
@@ -61,7 +64,7 @@ describe.skipIf(!hasChromium)(`forms and beacons${chromiumSuffix}`, () => {
     await page.close();
   });
 
-  test('the badge is also shown by a server that the browser does not trust, as over plain HTTP', async () => {
+  test('a form also leads to the badge on a plain HTTP host other than localhost, to which the browser sends fewer headers', async () => {
     const page = await browser.newPage();
     await page.goto(origin);
     const named = url.replace('127.0.0.1', NAME);
@@ -72,7 +75,7 @@ describe.skipIf(!hasChromium)(`forms and beacons${chromiumSuffix}`, () => {
     await page.close();
   });
 
-  test('a form of an origin that is not named does not count', async () => {
+  test('a form on an origin that is not in --allow-origin gets the error foreign_origin, and counts nothing', async () => {
     const others = await servePages({ '/': documents['/']?.replaceAll('likes', 'disliked') ?? '' });
     const page = await browser.newPage();
     await page.goto(others);

@@ -1,4 +1,7 @@
-/** The page of docs/ that counts likes, set up as its recipe says, in Chromium, with a server of another origin. */
+/**
+ * Tests the like button of docs/likes.html in Chromium. The page is set up as its recipe says, with a counter server on
+ * another origin.
+ */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -12,10 +15,10 @@ import { blocksOf } from './support/docs/markdown.ts';
 import { run, temporaryDirectory } from './support/process/program.ts';
 import { type ServerProcess, startServer } from './support/process/server-process.ts';
 
-/** Over plain HTTP, where browsers withhold much of what pages of `localhost` have. */
+/** The site uses plain HTTP, where browsers disable many features that pages on `localhost` have. */
 const ORIGIN = 'http://www.example.org';
 const TOKEN = 'the-token-of-the-server';
-/** The posts of the recipe, and as many more. */
+/** The ten posts of the recipe, and ten more. */
 const POSTS =
   'bees bread chess counting fog ink kites moss rain tea ants birds clay dust elms figs glass hay ice jam'.split(
     ' ',
@@ -23,7 +26,7 @@ const POSTS =
 
 const likesPage = readFileSync('docs/likes.html', 'utf8').replaceAll('https:', 'http:');
 const form = /<form[^]*<\/form>/.exec(likesPage)?.[0] ?? '';
-/** A blog whose first page has all posts, each with its likes and views. */
+/** A blog whose front page has all posts, each with a like button and a badge that counts views. */
 const blog = likesPage.replace(
   form,
   POSTS.map(
@@ -36,7 +39,7 @@ const SCRIPT = '<script src="/likes.js"></script>';
 const formOf = (post: string): string => form.replaceAll('counting', post);
 const viewedPage = '<script src="/views.js"></script><g-counter-views></g-counter-views>';
 
-/** Paths of pages, each with the text that a file has for it, and its count there. */
+/** The path of each page, the way in which an imported file names that page, and the page's count in the file. */
 const VIEWED: readonly (readonly [path: string, inFile: string, count: number])[] = [
   ['/', '/', 48_210],
   ['/green/', '/green/', 1312],
@@ -46,12 +49,12 @@ const VIEWED: readonly (readonly [path: string, inFile: string, count: number])[
   ['/caf%E9', '/caf%E9', 6],
 ];
 
-/** Keys that need care in a query, and many more. */
+/** 100 posts, of which the first three need escaping in a query. */
 const MANY = ['a+b', 'a&b=c', '$&', ...Array.from({ length: 97 }, (_, n) => `${'茶'.repeat(10)}${n}`)];
 const buttonOf = (post: string): string =>
   form.replace(/<img[^>]*>/, '').replace('counting', () => encodeURI(post).replaceAll('&', '&amp;'));
 
-/** Sites that we did not write. */
+/** Pages that imitate third-party sites, which use the script in ways that the recipe does not. */
 const foreignPages = {
   '/twice': `${SCRIPT}${formOf('bees')}${SCRIPT}<main></main>`,
   '/own-names': `<script>const forms = 1, memory = 2; function remember() {}</script>
@@ -71,7 +74,7 @@ const foreignPages = {
   ...Object.fromEntries(VIEWED.map(([path]) => [path, viewedPage])),
 };
 
-describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () => {
+describe.skipIf(!hasChromium)(`the example page with a like button${chromiumSuffix}`, () => {
   let server: ServerProcess;
   let browser: Browser;
   let directory: string;
@@ -107,7 +110,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     browser = await launchChromium(`--host-resolver-rules=${rules.join()}`);
   });
 
-  /** A new visitor, whose browser goes on when the page is closed: it still sends what the page has asked for. */
+  /** Opens a page as a new visitor. The browser context outlives the page, so pending requests are still sent. */
   async function visitor(options: BrowserContextOptions = {}): Promise<Page> {
     return (await browser.newContext(options)).newPage();
   }
@@ -118,7 +121,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     return page;
   }
 
-  /** Runs the first import of a page of the manual, on these rows. */
+  /** Runs the first import command from a page of the manual, on a file with these rows. */
   async function importAsIn(page: string, rows: string): Promise<void> {
     const [command = '', file = ''] = /bin\/g-counter-server import --from (\S+).*/.exec(textOf(page)) ?? [];
     writeFileSync(join(directory, file), rows);
@@ -133,7 +136,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
   const shown = (page: Page, text: string): Promise<void> =>
     page.locator('button', { hasText: text }).first().waitFor();
 
-  test('counts a double click once, shows it, and remembers it', async () => {
+  test('counts a double click as one like, shows the new count, and remembers the like after a reload', async () => {
     const before = await likesOf('counting');
     const page = await visit('/counting');
     const sent: string[] = [];
@@ -155,7 +158,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await Promise.all([page.close(), other.close()]);
   });
 
-  test('with cookies blocked, counts and shows as well', async () => {
+  test('counts and shows a like if the browser blocks localStorage', async () => {
     const before = await likesOf('counting');
     const page = await visitor();
     await page.addInitScript(`Object.defineProperty(globalThis, 'localStorage', {
@@ -168,7 +171,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('with storage that is full, and the badge before the button, counts and shows as well', async () => {
+  test('counts and shows a like if localStorage is full and the badge comes before the button', async () => {
     const before = await likesOf('counting');
     const page = await visitor();
     await page.addInitScript(`
@@ -181,7 +184,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('of a private server, whose counters its token may not read, counts and shows as well', async () => {
+  test('counts and shows a like if reads get 403, as on a private server', async () => {
     const before = await likesOf('counting');
     const page = await visitor();
     await page.route(/\/counter(?:s|\/(?!incr))/, (route) =>
@@ -194,7 +197,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('without a token, asks for the same counter', async () => {
+  test("sends a like to the right counter, with a once parameter, if the form's URL has no token", async () => {
     const page = await visit('/without-token');
     const asked = page.waitForRequest((request) => request.method() === 'POST');
     await page.locator('button').click();
@@ -206,7 +209,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
   });
 
   test.each(['/framed', '/framed-without-forms'])(
-    'in a sandboxed frame (%s), counts and shows as well',
+    'counts and shows a like in a sandboxed frame (%s)',
     async (path) => {
       const before = await likesOf('counting');
       const page = await visit(path);
@@ -218,7 +221,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     },
   );
 
-  test('without JavaScript, counts and comes back', async () => {
+  test('counts a like without JavaScript, and returns to the page', async () => {
     const before = await likesOf('counting');
     const page = await visit('/counting', { javaScriptEnabled: false });
     await page.locator('button').click();
@@ -227,7 +230,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('in a blog, every like counts once and every view once, though visitors leave at once', async () => {
+  test('on a blog with 20 posts, counts every like and every view exactly once, even if visitors leave immediately', async () => {
     const before = await Promise.all(POSTS.map(likesOf));
     const ways = [(page: Page) => page.close(), (page: Page) => page.goto('about:blank')];
     for (const leave of ways) {
@@ -245,7 +248,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     );
   });
 
-  test('a like that is lost as its visitor leaves counts at the next visit', async () => {
+  test('resends a like on the next visit if its request failed before the visitor left', async () => {
     const before = await likesOf('counting');
     const page = await visit('/counting');
     await page.route(/\/counter\/incr\//, (route) => route.abort());
@@ -261,25 +264,28 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
   test.each([
     ['after the server has answered', true],
     ['while the like is still unanswered', false],
-  ])('a page from the back/forward cache shows a like given on the next page, %s', async (_, isAnswered) => {
-    const before = await likesOf('tea');
-    const page = await visit('/list');
-    await shown(page, `♥ ${before}`);
-    await page.locator('a').click();
-    await page.waitForURL(`${ORIGIN}/post`);
-    if (!isAnswered) await page.evaluate('void (globalThis.fetch = () => new Promise(() => {}))');
-    await page.locator('button').click();
-    if (isAnswered) await shown(page, `♥ ${before + 1}`);
-    await page.evaluate('history.back()');
-    const state = `[document.title, document.querySelector('button').ariaPressed, document.querySelector('output').value]`;
-    await eventually(async () =>
-      expect(await page.evaluate(state)).toEqual(['restored', 'true', String(before + 1)]),
-    );
-    expect(await likesOf('tea')).toBe(before + 1);
-    await page.close();
-  });
+  ])(
+    'when it is restored from the back/forward cache, shows a like that was given on the next page, %s',
+    async (_, isAnswered) => {
+      const before = await likesOf('tea');
+      const page = await visit('/list');
+      await shown(page, `♥ ${before}`);
+      await page.locator('a').click();
+      await page.waitForURL(`${ORIGIN}/post`);
+      if (!isAnswered) await page.evaluate('void (globalThis.fetch = () => new Promise(() => {}))');
+      await page.locator('button').click();
+      if (isAnswered) await shown(page, `♥ ${before + 1}`);
+      await page.evaluate('history.back()');
+      const state = `[document.title, document.querySelector('button').ariaPressed, document.querySelector('output').value]`;
+      await eventually(async () =>
+        expect(await page.evaluate(state)).toEqual(['restored', 'true', String(before + 1)]),
+      );
+      expect(await likesOf('tea')).toBe(before + 1);
+      await page.close();
+    },
+  );
 
-  test('a second tab shows the like of the first, in its button and its badge, without sending it again', async () => {
+  test('shows a like from another tab in its button and its badge, without sending the like again', async () => {
     const before = await likesOf('counting');
     const { page: second, sent } = await watchedVisit('/counting');
     await shown(second, `♥ ${before}`);
@@ -292,7 +298,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await second.context().close();
   });
 
-  test('a tab that becomes visible again shows the likes of other visitors', async () => {
+  test('shows the likes of other visitors when its tab becomes visible again', async () => {
     const before = await likesOf('counting');
     const page = await visit('/counting');
     await shown(page, `♥ ${before}`);
@@ -305,7 +311,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
   });
 
   test.each([true, false])(
-    'counts under the Content-Security-Policy of the recipe (JavaScript: %s)',
+    'counts a like without violating the Content-Security-Policy of the recipe (JavaScript: %s)',
     async (javaScriptEnabled) => {
       const before = await likesOf('counting');
       const page = await visitor({ javaScriptEnabled });
@@ -321,7 +327,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     },
   );
 
-  /** Visits a page, and notes the likes that it sends and its errors. */
+  /** Visits a page, and records its errors and the likes that it sends. */
   async function watchedVisit(path: string): Promise<{ page: Page; sent: string[]; errors: Error[] }> {
     const [page, sent, errors]: [Page, string[], Error[]] = [await visitor(), [], []];
     page.on('request', (request) => void (request.method() === 'POST' && sent.push(request.url())));
@@ -330,7 +336,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     return { page, sent, errors };
   }
 
-  test('on a foreign site that loads it again and navigates by script, each like counts once', async () => {
+  test('counts each like once on a site that loads likes.js several times and replaces its content by script', async () => {
     const posts = ['bees', 'kites', 'moss', 'rain'];
     const before = await Promise.all(posts.map(likesOf));
     const { page, sent, errors } = await watchedVisit('/twice');
@@ -357,7 +363,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('on a foreign site with the same names, the like counts once and the names stay its own', async () => {
+  test('counts a like once on a site whose globals have the same names as those in likes.js, and leaves those globals alone', async () => {
     const before = await likesOf('bread');
     const { page, sent, errors } = await watchedVisit('/own-names');
     await page.locator('button').dblclick();
@@ -367,7 +373,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('on a foreign site with its own localStorage.visitor, each visitor counts once', async () => {
+  test('counts each visitor once on a site that has its own localStorage.visitor, and leaves that value alone', async () => {
     const before = await likesOf('chess');
     for (const visitors of [1, 2, 3]) {
       const page = await visit('/own-visitor');
@@ -379,7 +385,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     expect(await likesOf('chess')).toBe(before + 3);
   });
 
-  test('on a foreign site with two buttons for a post, both follow and the like counts once', async () => {
+  test('with two buttons for the same post, updates both buttons and counts the like once', async () => {
     const [fog, ink] = [await likesOf('fog'), await likesOf('ink')];
     const { page, sent } = await watchedVisit('/two-buttons');
     await page.locator('button').first().click();
@@ -392,7 +398,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('a visitor whom an earlier version has stored stays known', async () => {
+  test('does not count a visitor again whose id an earlier version of likes.js has stored', async () => {
     const authorization = 'Bearer 8c3f6a0d9b';
     await server.post('/counter/incr/likes%2Fcounting?once=1-22-333-4444', {}, { authorization });
     const before = await likesOf('counting');
@@ -405,7 +411,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('a refusal goes to the console, not into the button', async () => {
+  test('logs a like that the server refuses to the console, and leaves the button unpressed', async () => {
     const page = await visit('/unknown-post');
     await shown(page, '♥ 0');
     const logged = page.waitForEvent('console', (message) => message.text().startsWith('likes.js'));
@@ -415,7 +421,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('pages that count by their path show what was imported for them, plus one', async () => {
+  test("with views.js, shows the imported view count plus one on each page, whatever form the page's URL had in the import", async () => {
     await importAsIn('docs/moving.md', VIEWED.map(([, inFile, count]) => `${inFile},${count}\n`).join(''));
     for (const [path, , count] of VIEWED) {
       const page = await visitor();
@@ -427,7 +433,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     }
   });
 
-  test('100 buttons get their imported counts in a few requests, once the server is back', async () => {
+  test('loads the imported counts of 100 buttons with at most three different requests, and retries those that fail', async () => {
     await importAsIn('docs/recipes.md', MANY.map((post, n) => `${post},${1000 + n}\n`).join(''));
     const page = await visitor();
     const errors: Error[] = [];
@@ -447,7 +453,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('where the token may read some counters, their buttons show them', async () => {
+  test('still shows the counts that it may read if the read of another counter gets 403', async () => {
     const page = await visitor();
     await page.route(/\/counter.*fog/, (route) =>
       route.fulfill({ status: 403, headers: { 'access-control-allow-origin': '*' }, json: {} }),
@@ -458,7 +464,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('has a button that screen readers call by its purpose and count', async () => {
+  test('gives the button an accessible name with the word Like and the count', async () => {
     const page = await visit('/counting');
     const count = await likesOf('counting');
     await shown(page, `♥ ${count}`);
@@ -467,7 +473,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     await page.close();
   });
 
-  test('has a token that permits nothing else', async () => {
+  test('has a token that may only add 1 to the likes of known posts', async () => {
     const post = async (path: string): Promise<number> =>
       (await server.post(path, {}, { authorization: 'Bearer 8c3f6a0d9b' })).status;
     expect(await post('/counter/incr/likes%2Ftea')).toBe(200);
@@ -480,7 +486,7 @@ describe.skipIf(!hasChromium)(`the page that counts likes${chromiumSuffix}`, () 
     }
   });
 
-  test('fits a phone, also with long keys, and names each post in its list', async () => {
+  test('lists the most liked posts with their names and counts, and fits a phone even with a long key', async () => {
     const long = 'notes_from_a_long_winter_of_green_tea_and_rainy_mornings';
     await importAsIn('docs/recipes.md', `${long},1234567\n`);
     await server.post('/counter/incr/likes%2F', { amount: 9000 }, { authorization: `Bearer ${TOKEN}` });

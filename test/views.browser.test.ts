@@ -1,4 +1,4 @@
-/** docs/views.js in Chromium, with a server of another origin: each navigation counts exactly once. */
+/** Tests docs/views.js in Chromium, with a counter server on another origin. Each navigation must count once. */
 import { readFileSync } from 'node:fs';
 import type { Browser, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -30,30 +30,42 @@ const HELPERS = `<script>
   const replace = (address) => history.replaceState(null, '', address);
 </script>`;
 
-/** Each scenario starts on the page `start` of a folder of its own, and lists the views of the pages in that folder. */
+/** Each scenario starts on the page `start` in its own folder, and lists the expected views of each page there. */
 const SCENARIOS: readonly (readonly [what: string, steps: string, views: Record<string, number>])[] = [
-  ['pushState counts', `push('a'); push('b'); push('a')`, { start: 1, a: 2, b: 1 }],
-  ['pushState counts a new query', `push('?page=2'); push('?page=2')`, { start: 2 }],
-  ['replaceState counts a new key', `replace('a')`, { start: 1, a: 1 }],
   [
-    'replaceState does not count the same key',
+    'each pushState to another page counts a view',
+    `push('a'); push('b'); push('a')`,
+    { start: 1, a: 2, b: 1 },
+  ],
+  [
+    'pushState counts a view for a new query, but not for the same URL again',
+    `push('?page=2'); push('?page=2')`,
+    { start: 2 },
+  ],
+  ['replaceState counts a view if the URL has another counter key', `replace('a')`, { start: 1, a: 1 }],
+  [
+    'replaceState counts no view if the URL has the same counter key',
     `replace('?x=1'); replace('start/'); await rerun()`,
     { start: 1 },
   ],
-  ['Back and Forward count', `push('a'); await go(-1); await go(1)`, { start: 2, a: 2 }],
-  ['fragments do not count', `location.hash = 'x'; push('#y'); await go(-1); await go(-1)`, { start: 1 }],
+  ['Back and Forward each count a view', `push('a'); await go(-1); await go(1)`, { start: 2, a: 2 }],
   [
-    'a script that runs again does not count again',
+    "a change of the URL's fragment counts no view",
+    `location.hash = 'x'; push('#y'); await go(-1); await go(-1)`,
+    { start: 1 },
+  ],
+  [
+    'running the script again on the same page counts no further view',
     `await rerun(); push('a'); await rerun(); await rerun(); await go(-1); await rerun()`,
     { start: 2, a: 1 },
   ],
   [
-    'a router that bypasses history.pushState counts',
+    'a navigation by a router that bypasses history.pushState counts a view',
     `History.prototype.pushState.call(history, null, '', 'a'); document.dispatchEvent(new Event('astro:page-load'))`,
     { start: 1, a: 1 },
   ],
   [
-    'a restored copy of the page does not count its badge again',
+    "restoring a cloned copy of the page's body counts no further view",
     `const copy = document.body.cloneNode(true);
      if (copy.querySelector('img')) throw new Error('the copy has the image');
      push('a'); await rerun(); await go(-1); document.body.replaceWith(copy)`,
@@ -133,7 +145,7 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
       const { page, errors, requests } = await visit(`${folder}/start`);
       await page.evaluate(`(async () => { ${steps} })()`);
       expect(await page.getByAltText('views').count()).toBe(1);
-      // Any surplus request is sent before that of this last view.
+      // Any surplus request would be sent before the request for this last view.
       await page.evaluate(`push('${folder}/end')`);
       const expected = { ...views, end: 1 };
       await eventually(async () => {
@@ -168,7 +180,7 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     expect([await viewsOf('/opened'), await viewsOf('/unopened')]).toEqual([1, 0]);
   });
 
-  test("adds no variables, and does not clash with the site's own", async () => {
+  test("adds no global variables, and does not clash with the site's own", async () => {
     const { page, errors } = await visit('/names');
     expect([await page.title(), errors]).toEqual(['[]', []]);
     await eventually(async () => expect(await viewsOf('/names')).toBe(1));
@@ -178,7 +190,7 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
   test.each([
     ['under the Content-Security-Policy of the recipe', '/strict', '/strict'],
     ['in a sandboxed frame', '/framed', '/in-frame'],
-  ])('counts %s', async (_, path, counted) => {
+  ])('counts a view %s', async (_, path, counted) => {
     const { page, errors } = await visit(path);
     await eventually(async () => expect(await viewsOf(counted)).toBe(1));
     expect(errors).toEqual([]);
