@@ -258,7 +258,8 @@ describe('clients that disconnect', () => {
     const { port } = await startServer({}, { onRequest: (_method, _path, status) => noted.push(status) });
     await goAway(port, requestText('POST', '/counter/incr/k', {}, '{}').slice(0, -1));
     await valueAt(port);
-    expect(noted.filter((status) => status === 200)).toHaveLength(1);
+    // Only the read has been answered.
+    expect(noted).toEqual([200]);
   });
 });
 

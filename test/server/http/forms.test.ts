@@ -122,9 +122,14 @@ describe('a form with a return_to field', () => {
     [`${FRIEND}/post/1?a=b#c`, `${FRIEND}/post/1?a=b#c`],
     ['/thanks', '/thanks'],
   ])('of %s is counted, and redirects to that page', async (page, location) => {
-    for (const path of ['/counter/incr/returned', '/increment']) {
+    for (const [path, key] of [
+      ['/counter/incr/returned', 'returned'],
+      ['/increment', 'default'],
+    ] as const) {
+      const before = await server.read(key);
       const { status, headers } = await send(path, formOf(page), shown);
       expect([status, headers.location]).toEqual([303, location]);
+      expect((await server.read(key)).value).toBe(before.value + 1);
     }
   });
 

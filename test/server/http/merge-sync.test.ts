@@ -107,11 +107,10 @@ describe('the response of a sync can be merged unchanged into the same server or
 test('a higher --max-nodes raises the size limit for the body of a merge', async () => {
   const wide = await startServer({ args: ['--max-nodes', '3000'] });
   const members = Array.from({ length: 3000 }, (_, n) => `"${`${n}`.padEnd(256, 'n')}":1`);
-  const body = `{"nodes":{${members.join(',')}}}`;
+  // The padding takes the body beyond the limit of a server with the default of 1000 nodes.
+  const body = `{"nodes":{${members.join(',')}}}${' '.repeat(500_000)}`;
   expect((await wide.ask('POST', '/counter/merge/k', json, body)).status).toBe(200);
-  expect(errorOf(await server.ask('POST', '/counter/merge/k', json, `${body}${' '.repeat(500_000)}`))).toBe(
-    '413 body_too_large',
-  );
+  expect(errorOf(await server.ask('POST', '/counter/merge/k', json, body))).toBe('413 body_too_large');
 });
 
 describe('a merge with a key in its body', () => {

@@ -32,8 +32,7 @@ describe.each(['/counter/incr/q', '/increment', '/counters/incr'])(
       async (query) => {
         const answer = await ask('POST', `${path}?${query}`, { 'content-type': 'application/json' }, '{}');
         expect(errorOf(answer)).toBe('400 invalid_amount');
-        expect(answer.body).toContain('amount');
-        expect(answer.body).toContain(query.replace('=5', ''));
+        expect(answer.body).toContain(`'${query.replace('=5', '')}'; did you mean amount?`);
       },
     );
 
@@ -55,7 +54,7 @@ test.each([
   async (query, code, meant) => {
     const answer = await ask('GET', `/counters?${query}`);
     expect(errorOf(answer)).toBe(`400 ${code}`);
-    expect(answer.body).toContain(meant);
+    expect(answer.body).toMatch(new RegExp(`(?:did you mean|more than one) ${meant}`));
   },
 );
 

@@ -190,8 +190,10 @@ describe('a watcher that reconnects with Last-Event-ID', () => {
 
 describe('watchers', () => {
   test('are not created by a HEAD request, which only gets the headers of the stream', async () => {
-    const { status, headers, body } = await server.ask('HEAD', '/counters/watch');
+    const own = await startServer();
+    const { status, headers, body } = await own.ask('HEAD', '/counters/watch');
     expect([status, headers['content-type'], body]).toEqual([200, 'text/event-stream', '']);
+    expect((await own.get('/metrics')).body).toContain('g_counter_watchers 0');
   });
 
   test('are refused with 503 at --max-watchers, until another watcher disconnects', async () => {
@@ -202,7 +204,10 @@ describe('watchers', () => {
     expect(errorOf(refused)).toBe('503 too_many_watchers');
     expect(refused.headers['retry-after']).toBe('10');
     first.close();
-    await eventually(async () => expect((await small.ask('HEAD', '/counters/watch')).status).toBe(200));
+    await eventually(async () =>
+      expect((await small.get('/metrics')).body).toContain('g_counter_watchers 1'),
+    );
+    await idAfterReset(await watch('', undefined, small.port));
   });
 
   test('are disconnected when the server stops', async () => {
