@@ -198,7 +198,7 @@ test('five servers count each acknowledged increment once, despite crashes, brok
     expect(merged, `increments of ${key} are lost: no server has them`).toBeGreaterThanOrEqual(
       load.acknowledged(key),
     );
-    expect(merged, `increments of ${key} were counted twice`).toBeLessThanOrEqual(load.sent(key));
+    expect(merged, `increments of ${key} were counted twice`).toBeLessThanOrEqual(load.asked(key));
   }
   await eventually(() => Promise.all(servers.map((server) => load.check(server)))).catch((error: unknown) => {
     throw new Error('no increment is lost, but some have not reached every server in time', { cause: error });
