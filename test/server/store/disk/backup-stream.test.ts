@@ -1,4 +1,4 @@
-/** Backups of a store that goes on counting, and what is made of them. */
+/** Tests taking a backup of a store that keeps counting, and restoring it. */
 import { gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -27,7 +27,7 @@ async function whole(sim: SimDiskStore): Promise<Buffer> {
   return Buffer.concat(pieces);
 }
 
-/** All counters with their totals. */
+/** Returns the totals, the lower bound and the value of every counter, by its key. */
 function stateOf(sim: SimDiskStore): Record<string, unknown> {
   const counters = [...sim.store.counters.list('')];
   return Object.fromEntries(
@@ -35,7 +35,7 @@ function stateOf(sim: SimDiskStore): Record<string, unknown> {
   );
 }
 
-/** Some counters, a thousand of them wide apart, so that a copy comes in many pieces. */
+/** Opens a store with many counters that have long keys, so that its backup comes in many pieces. */
 async function filled(counters = 3000): Promise<SimDiskStore> {
   const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: { maxCounters: 100_000 } });
   const increments = Array.from({ length: counters }, (_, n) => ({
@@ -56,7 +56,7 @@ const change = fc.record({
 });
 
 describe('a backup', () => {
-  test('is what there was when it began, whatever changes until it ends', async () => {
+  test('restores the state from the moment when it began, whatever changes while it is being read', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.array(change, { maxLength: 8 }), { minLength: 3, maxLength: 6 }),
@@ -95,7 +95,7 @@ describe('a backup', () => {
     );
   });
 
-  test('counts on under a replica id of its own, and leaves that of the original alone', async () => {
+  test('is restored under a new replica id, so that merging adds up the later increments of the copy and the original', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 5));
     const copy = await restored(await whole(sim));
@@ -107,7 +107,7 @@ describe('a backup', () => {
     expect(sim.value('likes')).toBe(8);
   });
 
-  test('knows which increments were retries of those that it has, and of no others', async () => {
+  test('has the idempotency records from before it began, but not those of later increments', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     expect(await sim.run(sim.add('likes', 5, 'before'))).toBe(5);
     const copying = sim.store.backup();
@@ -127,7 +127,7 @@ describe('a backup', () => {
     expect(await copy.run(copy.add('likes', 7, 'after'))).toBe(12);
   });
 
-  test('that is given up costs nothing from then on', async () => {
+  test('that is abandoned after its first piece ends, and does not disturb later increments or backups', async () => {
     const sim = await filled();
     const copying = sim.store.backup();
     await sim.run(copying.next());
@@ -137,31 +137,31 @@ describe('a backup', () => {
     expect(stateOf(await restored(await whole(sim)))).toEqual(stateOf(sim));
   });
 
-  test('of an empty store is one', async () => {
+  test('of an empty store restores an empty store with the same node id', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { nodeId: 'only' });
     const copy = await restored(await whole(sim));
     expect([copy.store.nodeId, stateOf(copy)]).toEqual(['only', {}]);
   });
 });
 
-describe('what is not a whole backup is refused', async () => {
+describe('restoring a backup', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 5, 'once'));
   await sim.run(sim.merge('likes', { other: 7 }));
   const backup = await whole(sim);
   const attempt = (bytes: Buffer): Promise<unknown> => restoreBackup(inPieces(bytes), new MemoryFiles());
 
-  test('as it stands it is one', async () => {
+  test('accepts an undamaged backup, and returns its node id and number of counters', async () => {
     await expect(attempt(backup)).resolves.toEqual({ nodeId: 'node-1', counters: 1 });
   });
 
-  test('cut off at any byte', async () => {
+  test('refuses a backup that is truncated at any byte', async () => {
     for (let length = 0; length < backup.length; length++) {
       await expect(attempt(backup.subarray(0, length))).rejects.toThrow(RestoreError);
     }
   });
 
-  test('with any bit changed', async () => {
+  test('refuses a backup in which any one bit is flipped', async () => {
     for (let bit = 0; bit < backup.length * 8; bit++) {
       const changed = Buffer.from(backup);
       const at = Math.floor(bit / 8);
@@ -172,23 +172,26 @@ describe('what is not a whole backup is refused', async () => {
 
   const lines = backup.toString().split('\n').slice(0, -1);
   test.each([
-    ['two backups', Buffer.concat([backup, backup])],
-    ['zeros after it', Buffer.concat([backup, Buffer.alloc(64)])],
-    ['a line less', Buffer.from(`${lines.toSpliced(1, 1).join('\n')}\n`)],
-    ['a line twice', Buffer.from(`${lines.toSpliced(1, 0, lines[1] ?? '').join('\n')}\n`)],
-    ['lines exchanged', Buffer.from(`${[lines[0], lines[2], lines[1], ...lines.slice(3)].join('\n')}\n`)],
-    ['nothing', Buffer.alloc(0)],
-    ['JSON', Buffer.from('{"likes":{"node-1":5}}\n')],
-  ])('%s', async (_name, bytes) => {
+    ['two concatenated backups', Buffer.concat([backup, backup])],
+    ['a backup followed by zero bytes', Buffer.concat([backup, Buffer.alloc(64)])],
+    ['a backup with a missing line', Buffer.from(`${lines.toSpliced(1, 1).join('\n')}\n`)],
+    ['a backup with a duplicated line', Buffer.from(`${lines.toSpliced(1, 0, lines[1] ?? '').join('\n')}\n`)],
+    [
+      'a backup with two lines swapped',
+      Buffer.from(`${[lines[0], lines[2], lines[1], ...lines.slice(3)].join('\n')}\n`),
+    ],
+    ['empty input', Buffer.alloc(0)],
+    ['a JSON file of totals', Buffer.from('{"likes":{"node-1":5}}\n')],
+  ])('refuses %s', async (_name, bytes) => {
     await expect(attempt(bytes)).rejects.toThrow(RestoreError);
   });
 
-  test('a segment of a log', async () => {
+  test('refuses a segment of the write-ahead log as not being a backup', async () => {
     const segment = sim.files.bytes('counters-000001.log');
     await expect(attempt(segment)).rejects.toThrow(new RestoreError('this is not a backup'));
   });
 
-  test('one of a newer version, which is named', async () => {
+  test('refuses a backup in a newer format, and says to use a newer version', async () => {
     const head = encodeFrame('{"segment":{"format":3,"number":1,"file":"a backup","snapshots":[]}}');
     await expect(attempt(head)).rejects.toThrow(
       new RestoreError(
@@ -198,7 +201,7 @@ describe('what is not a whole backup is refused', async () => {
   });
 });
 
-describe('what a backup goes through on its way into a file', async () => {
+describe('restoring a file that was saved by another tool', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(
     sim.addAll([
@@ -212,14 +215,14 @@ describe('what a backup goes through on its way into a file', async () => {
   const inUtf16 = (all: string): Buffer => Buffer.from(`\ufeff${all}`, 'utf16le');
 
   test.each([
-    ["a line end at its end, as by curl -w '\\n'", Buffer.from(`${text}\n`)],
-    ['CRLF, as through docker -t', Buffer.from(crlf)],
-    ['a byte-order mark', Buffer.from(`\ufeff${text}`)],
-    ["UTF-16, as by PowerShell's >", inUtf16(crlf)],
-    ['UTF-16 the other way round', inUtf16(text).swap16()],
-    ['gzip', gzipSync(backup)],
-    ['gzip of UTF-16', gzipSync(inUtf16(`${crlf}\r\n`))],
-  ])('%s loses nothing', async (_, bytes) => {
+    ['an extra newline at the end (as from curl -w)', Buffer.from(`${text}\n`)],
+    ['CRLF line endings (as from docker -t)', Buffer.from(crlf)],
+    ['a byte order mark', Buffer.from(`\ufeff${text}`)],
+    ["UTF-16 encoding (as from PowerShell's >)", inUtf16(crlf)],
+    ['big-endian UTF-16 encoding', inUtf16(text).swap16()],
+    ['gzip compression', gzipSync(backup)],
+    ['UTF-16 encoding and gzip compression', gzipSync(inUtf16(`${crlf}\r\n`))],
+  ])('restores all counters from a backup with %s', async (_, bytes) => {
     for (const length of [3, 7, 1000]) {
       const files = new MemoryFiles();
       await restoreBackup(inPieces(bytes, length), files);
@@ -229,16 +232,16 @@ describe('what a backup goes through on its way into a file', async () => {
 
   test.each([
     [
-      'an error of the server',
+      'a JSON error response from the server',
       '{"error":{"code":"unauthorized","message":"the token is wrong"}}',
       'the token is wrong',
     ],
-    ['a page of a proxy', '<html>502</html>', 'a web page'],
-    ['a file of counts', 'key,value\n/,5\n', 'use g-counter-server import'],
-    ['an export', '{\n  "/": {"node-1": 5}\n}\n', 'use g-counter-server import'],
-    ['nothing', '', 'empty'],
-    ['a part of a gzip file', gzipSync(backup).subarray(0, 60), 'cannot be decompressed'],
-  ])('%s is named', async (_, content, message) => {
+    ['an HTML error page from a proxy', '<html>502</html>', 'a web page'],
+    ['a CSV file of counts', 'key,value\n/,5\n', 'use g-counter-server import'],
+    ['a JSON export', '{\n  "/": {"node-1": 5}\n}\n', 'use g-counter-server import'],
+    ['an empty file', '', 'empty'],
+    ['a truncated gzip file', gzipSync(backup).subarray(0, 60), 'cannot be decompressed'],
+  ])('refuses %s with a message that says what is wrong', async (_, content, message) => {
     const restoring = restoreBackup(inPieces(Buffer.from(content)), new MemoryFiles());
     await expect(restoring).rejects.toThrow(RestoreError);
     await expect(restoring).rejects.toThrow(message);

@@ -1,4 +1,7 @@
-/** A server whose disk is put back to earlier states again and again, and another that keeps what it was shown. */
+/**
+ * A property test in which a server is repeatedly restored from backups, while a peer keeps the totals that the server
+ * has sent.
+ */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type GCounter, merge } from '../../../../src/common/crdt/g-counter.ts';
@@ -21,9 +24,12 @@ const step = fc.constantFrom<Step>(
   'restore',
 );
 
-/** A server, and what it has counted, as bits of a sum: each increment adds a power of two of its own. */
+/**
+ * A server under test. Each increment adds a distinct power of two, so the bits of a sum show which increments it
+ * includes.
+ */
 class Server {
-  /** What is on its disk. */
+  /** The increments that are on the server's disk, with one bit for each. */
   bits = 0;
   readonly sim: SimDiskStore;
 
@@ -51,7 +57,7 @@ class Server {
   }
 }
 
-test('increments that another server or the remaining disk has are counted exactly once in the end', async () => {
+test('after random backups, restores and syncs, every increment that survives on the disk or at a peer counts exactly once', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 30, size: 'max' }), async (steps) => {
       let server = await Server.start(new MemoryFiles(), 0);
@@ -77,7 +83,8 @@ test('increments that another server or the remaining disk has are counted exact
         restart: async () => {
           server = await Server.start(server.sim.files.clone(), server.bits);
         },
-        // It learns before it counts: of two servers started from one backup, neither knows of the other.
+        // The restored server merges the peer's totals before it counts, because two servers that start from the same
+        // backup do not know of each other.
         restore: async () => {
           server = await Server.start(backup.copy(), bitsOfBackup);
           await server.learn(peer, bitsOfPeer);

@@ -1,4 +1,7 @@
-/** Files that are not as they were written: the answer is right, or there is none and a person can look. */
+/**
+ * Tests recovery from damaged or missing files. Recovery must either find the correct state, or refuse the directory
+ * and leave it unchanged for an operator to inspect.
+ */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
 import {
@@ -19,7 +22,10 @@ beforeAll(async () => {
   ({ files: full, after } = await fullDirectory());
 });
 
-/** What is wrong with the look at a directory: neither right nor a refusal that leaves everything as it is. */
+/**
+ * Reads a directory and returns a list of problems. The list is empty if recovery finds the correct state, or if it
+ * fails with a message that matches `refusal` and changes no file.
+ */
 async function faults(files: MemoryFiles, refusal: RegExp): Promise<string[]> {
   const contents = JSON.stringify(files.contents());
   const found = await look(files);
@@ -33,7 +39,7 @@ async function faults(files: MemoryFiles, refusal: RegExp): Promise<string[]> {
 }
 
 test.each([OLDER, NEWEST, SNAPSHOT, 'counters.json.tmp', 'counters-000003.log'])(
-  'a flipped bit in %s never leads to a wrong value',
+  'after any bit in %s is flipped, recovery either finds the correct state or reports the file as corrupt',
   async (name) => {
     const whole = full.clone();
     whole.put('counters.json.tmp', Buffer.from('{\n  "likes": {"node-1": 1'));
@@ -49,7 +55,7 @@ test.each([OLDER, NEWEST, SNAPSHOT, 'counters.json.tmp', 'counters-000003.log'])
   },
 );
 
-test('the byte in the error is at the corruption or shortly before it', async () => {
+test('the byte offset in a corruption error is at the damaged byte, or less than one record before it', async () => {
   for (const name of [OLDER, NEWEST]) {
     const longest = Math.max(
       ...full
@@ -69,7 +75,7 @@ test('the byte in the error is at the corruption or shortly before it', async ()
   }
 });
 
-/** The directory of a server that has written a snapshot and removed what came before. */
+/** Returns the directory of a server that has written a snapshot and deleted the older log segment. */
 async function afterRemoval(): Promise<MemoryFiles> {
   const sim = await SimDiskStore.begin(full.clone());
   await sim.pass(1000);
@@ -84,47 +90,47 @@ const missing = (name: string): RegExp =>
 const anyRefusal =
   /^counters.*Nothing has been changed|missing from the data directory\. Nothing has been changed/;
 
-describe('a directory is rejected if a file is missing:', () => {
-  test('the snapshot, when the log does not begin with the first segment', async () => {
+describe('recovery with a missing file', () => {
+  test('refuses a directory without its snapshot if the first log segment has been deleted', async () => {
     const files = await afterRemoval();
     expect(files.names()).toEqual([NEWEST, SNAPSHOT]);
     files.delete(SNAPSHOT);
     expect(await look(files)).toMatchObject({ message: expect.stringMatching(missing(SNAPSHOT)) });
   });
 
-  test('the log', async () => {
+  test('refuses a directory that has a snapshot but no log', async () => {
     const files = await afterRemoval();
     files.delete(NEWEST);
     expect(await look(files)).toMatchObject({ message: expect.stringMatching(missing(SNAPSHOT)) });
   });
 
-  test('a segment between two others', async () => {
+  test('refuses a directory in which a log segment between two others is missing', async () => {
     const files = full.clone();
     files.put('counters-000003.log', files.bytes(NEWEST));
     files.delete(NEWEST);
     expect(await look(files)).toMatchObject({ message: expect.stringMatching(missing(NEWEST)) });
   });
 
-  test('an older segment that the snapshot does not include yet', async () => {
+  test('refuses a directory without an older log segment that the snapshot does not cover yet', async () => {
     const files = full.clone();
     files.delete(OLDER);
     expect(await faults(files, anyRefusal)).toEqual([]);
   });
 
-  test('the newest segment', async () => {
+  test('refuses a directory without its newest log segment', async () => {
     const files = full.clone();
     files.delete(NEWEST);
     expect(await faults(files, anyRefusal)).toEqual([]);
   });
 
-  test('but not if it is a snapshot all of which is in the log', async () => {
+  test('accepts a directory without its snapshot if the log still has every change', async () => {
     const files = full.clone();
     files.delete(SNAPSHOT);
     expect(await look(files)).toEqual({ content: after, warnings: [] });
   });
 });
 
-test('a segment under another number is rejected', async () => {
+test('a log segment that was renamed to another number is reported as corrupt', async () => {
   const files = await afterRemoval();
   files.put(OLDER, files.bytes(NEWEST));
   files.delete(NEWEST);
@@ -132,7 +138,7 @@ test('a segment under another number is rejected', async () => {
   expect(await look(files)).toMatchObject(refusal);
 });
 
-test('files under the names of other files are rejected', async () => {
+test('recovery refuses a directory in which two log segments have swapped names', async () => {
   const files = full.clone();
   const [older, newest] = [files.bytes(OLDER), files.bytes(NEWEST)];
   files.put(OLDER, newest);
@@ -140,7 +146,7 @@ test('files under the names of other files are rejected', async () => {
   expect(await faults(files, anyRefusal)).toEqual([]);
 });
 
-test('a snapshot from another moment is rejected', async () => {
+test('an outdated snapshot that replaces the current one is reported as corrupt', async () => {
   const sim = await SimDiskStore.begin(full.clone());
   const old = sim.files.bytes(SNAPSHOT);
   await sim.pass(1000);
@@ -154,7 +160,7 @@ test('a snapshot from another moment is rejected', async () => {
   });
 });
 
-test('the content of a snapshot can be merged into a new server with another node id', async () => {
+test('the content of a snapshot file can be merged into a new server with a different node id', async () => {
   const files = await afterRemoval();
   const snapshot: unknown = parseJson(files.bytes(SNAPSHOT).toString());
   const sim = await SimDiskStore.begin(new MemoryFiles(), { nodeId: 'node-9' });

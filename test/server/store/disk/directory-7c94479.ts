@@ -1,8 +1,10 @@
 /**
- * The data directories in test/fixtures/data-directory-7c94479, written by the server of commit 7c94479: that of a lone
- * server with all that there can be in one, itself a copy of another; and that of the member of a cluster. Beside each
- * is what that server returned before it was killed: the body of `/counter/sync` for each counter, the answers to
- * requests with an Idempotency-Key, and the time.
+ * Loads the data directories in test/fixtures/data-directory-7c94479, which the server of commit 7c94479 wrote.
+ *
+ * `lone` is from a server without peers. It has every kind of content, and is itself a copy of another directory.
+ * `member` is from a member of a cluster. A JSON file next to each directory has what the server returned before it was
+ * killed: the body of `/counter/sync` for each counter, the responses to requests with an Idempotency-Key, and the
+ * time.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, readdirSync } from 'node:fs';
@@ -67,14 +69,14 @@ export function expectedOf(name: FixtureName): Expected {
   };
 }
 
-/** The directory in other files than it was written to. */
+/** Returns the directory such that recovery sees it as a copy. */
 export function copyOf(name: FixtureName): MemoryFiles {
   const files = new MemoryFiles();
   fill(files, name);
   return files;
 }
 
-/** The directory in the files that it was written to. */
+/** Returns the directory such that recovery sees it as the original. */
 export function originalOf(name: FixtureName): MemoryFiles {
   const files = new OriginalFiles();
   fill(files, name);
@@ -87,7 +89,7 @@ function fill(files: MemoryFiles, name: FixtureName): void {
   }
 }
 
-/** A file has the fingerprint that the head of its segment says, as long as it is not removed. */
+/** Files in which each existing log segment has the fingerprint that its head records, as the original file did. */
 class OriginalFiles extends MemoryFiles {
   override async open(name: string): Promise<AppendFile> {
     const isThere = this.names().includes(name);

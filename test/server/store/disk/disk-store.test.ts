@@ -7,7 +7,7 @@ const LOG = 'counters-000001.log';
 const begin = (options: Parameters<typeof SimDiskStore.begin>[1] = {}): Promise<SimDiskStore> =>
   SimDiskStore.begin(new MemoryFiles(), options);
 
-/** What has come of requests so far, in the order in which it came. */
+/** Collects the results of requests in the order in which they resolve. */
 class Watch {
   readonly answers: unknown[] = [];
 
@@ -23,15 +23,15 @@ class Watch {
 const syncsOf = ({ files }: SimDiskStore): number =>
   files.operations.filter((operation) => operation === `sync ${LOG}`).length;
 
-describe('requests that arrive together', () => {
-  test('share one sync, and wait for no second one', async () => {
+describe('increments that arrive together', () => {
+  test('are committed in one batch with a single disk sync', async () => {
     const sim = await begin();
     const syncs = syncsOf(sim);
     await sim.run(Promise.all(Array.from({ length: 100 }, (_, at) => sim.add(`key-${at % 7}`))));
     expect([syncsOf(sim) - syncs, sim.batches]).toEqual([1, [100]]);
   });
 
-  test('during a sync share the next one', async () => {
+  test('while a disk sync is running share the next sync', async () => {
     const sim = await begin();
     const syncs = syncsOf(sim);
     const release = sim.files.hold(`sync ${LOG}`);
@@ -48,7 +48,7 @@ describe('requests that arrive together', () => {
 });
 
 describe('several increments in one request', () => {
-  test('are in one record, so all survive a crash or none', async () => {
+  test('survive a power loss either all together or not at all', async () => {
     const sim = await begin();
     const release = sim.files.hold(`sync ${LOG}`);
     const { answers } = new Watch(
@@ -70,8 +70,8 @@ describe('several increments in one request', () => {
   });
 });
 
-describe('what would pass a limit is an error and changes nothing:', () => {
-  test('one counter too many, counting those on their way to the disk', async () => {
+describe('the limit on the number of counters', () => {
+  test('includes counters that are not committed yet, and refuses increments and merges that would exceed it', async () => {
     const sim = await begin({ limits: { maxCounters: 3 } });
     await sim.run(sim.add('a'));
     const release = sim.files.hold(`sync ${LOG}`);
@@ -93,7 +93,7 @@ describe('what would pass a limit is an error and changes nothing:', () => {
 });
 
 describe('a merge', () => {
-  test('that brings nothing new writes nothing and creates no counter', async () => {
+  test('that raises no total writes nothing to the disk and creates no counter', async () => {
     const sim = await begin();
     await sim.run(sim.add('likes', 5));
     await sim.run(sim.merge('likes', { 'node-2': 3 }));
@@ -109,7 +109,7 @@ describe('a merge', () => {
   });
 });
 
-test('what comes at once is written in several records where one would be too long, in order', async () => {
+test('concurrent requests that are too large for one log record are split into several records, in order', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: { maxCounters: 100_000 } });
   const requests = Array.from({ length: 60 }, (_, at) =>
     sim.addAll(
@@ -136,7 +136,7 @@ test('what comes at once is written in several records where one would be too lo
   expect(next.value(`${'x'.repeat(400)}-1499`)).toBe(20);
 });
 
-test('batches that wait fail with the one before them', async () => {
+test('when a write fails, its batch fails with unknown_outcome and the batches queued behind it fail with read_only', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: { maxCounters: 100_000 } });
   sim.files.fail('append counters-000001.log', new DiskError('EIO'));
   const requests = Array.from({ length: 60 }, (_, at) =>

@@ -1,4 +1,7 @@
-/** A disk that fails or is full, at any moment: what was acknowledged stays, and nothing else is said to be stored. */
+/**
+ * Tests a disk that fails or fills up at any moment. Acknowledged increments must survive, and the store must not
+ * acknowledge anything that it has not stored.
+ */
 import { describe, expect, test } from 'vitest';
 import { pause } from '../../../../src/common/runtime/clock.ts';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
@@ -9,11 +12,11 @@ import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 const LOG = 'counters-000001.log';
 
-/** How each operation can fail. */
+/** The ways in which writing a batch to the log can fail. */
 const failures: Record<string, [operation: string, error: DiskError]> = {
-  'an append that fails': [`append ${LOG}`, new DiskError('EIO')],
-  'an append that fails after a part': [`append ${LOG}`, new DiskError('EIO', 30)],
-  'a sync that fails': [`sync ${LOG}`, new DiskError('EIO')],
+  'a failed append to the log': [`append ${LOG}`, new DiskError('EIO')],
+  'an append to the log that fails after writing some bytes': [`append ${LOG}`, new DiskError('EIO', 30)],
+  'a failed sync of the log': [`sync ${LOG}`, new DiskError('EIO')],
 };
 
 describe.each(Object.entries(failures))('after %s', (_, [operation, error]) => {
@@ -29,12 +32,12 @@ describe.each(Object.entries(failures))('after %s', (_, [operation, error]) => {
     return { sim, answers: await sim.run(Promise.all([committing, ...open])) };
   };
 
-  test('the outcome of the committing batch is unknown, and the open batch is rejected', async () => {
+  test('the batch that was being written fails with unknown_outcome, and waiting requests fail with read_only', async () => {
     const { answers } = await broken();
     expect(answers).toEqual(['unknown_outcome', 'read_only', 'read_only']);
   });
 
-  test('reads show what is on the disk, and writes are rejected', async () => {
+  test('reads return the committed values, and writes fail with read_only', async () => {
     const { sim } = await broken();
     expect([sim.value('likes'), sim.value('views')]).toEqual([1, 0]);
     const requests = [sim.add('likes'), sim.merge('likes', { 'node-2': 9 }), sim.add('views', 1, 'id')];
@@ -42,14 +45,14 @@ describe.each(Object.entries(failures))('after %s', (_, [operation, error]) => {
     expect(sim.value('likes')).toBe(1);
   });
 
-  test('a retry gets its answer if that is on the disk, and hears again if its outcome is unknown', async () => {
+  test('a retry of a committed request gets its original response, and a retry of the failed request gets unknown_outcome again', async () => {
     const { sim } = await broken();
     expect(await sim.run(sim.add('likes', 1, 'once'))).toBe(1);
     expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe('unknown_outcome');
     expect(await sim.run(sim.merge('views', {}))).toBe(0);
   });
 
-  test('the store says so once, and soon goes on in a new file, without what has failed', async () => {
+  test('the store reports the failure once, and resumes within 3 s in a new file that omits the failed batch', async () => {
     const { sim } = await broken();
     expect(sim.failures).toEqual([error]);
     expect(sim.store.statistics.fault?.message).toContain('the disk has failed');
@@ -63,9 +66,9 @@ describe.each(Object.entries(failures))('after %s', (_, [operation, error]) => {
   });
 
   test.each([
-    ['everything', everything],
-    ['nothing', nothing],
-  ])('a retry after a restart that left %s is counted once', async (__, choose) => {
+    ['all unsynced data', everything],
+    ['no unsynced data', nothing],
+  ])('a retry of the failed request counts once after a power loss that kept %s', async (__, choose) => {
     const { sim } = await broken();
     const next = await SimDiskStore.begin(sim.files.crash(choose));
     expect(await next.run(next.add('likes', 2, 'twice'))).toBe(3);
@@ -74,7 +77,7 @@ describe.each(Object.entries(failures))('after %s', (_, [operation, error]) => {
 });
 
 describe('a disk that is full', () => {
-  /** Refuses whatever needs space, until the answer is called. */
+  /** Makes every operation that needs disk space fail, until the returned function is called. */
   function fill(files: MemoryFiles, error = new DiskError('ENOSPC', 30)): () => void {
     const { before } = files;
     files.before = async (operation) => {
@@ -84,25 +87,28 @@ describe('a disk that is full', () => {
     return () => (files.before = before);
   }
 
-  test.each(['ENOSPC', 'EDQUOT'])('is read-only, and counts again when there is space: %s', async (code) => {
-    const sim = await SimDiskStore.begin(new MemoryFiles());
-    await sim.run(sim.add('likes', 1, 'once'));
-    const empty = fill(sim.files, new DiskError(code));
-    expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe('unknown_outcome');
-    await sim.pass(30_000);
-    expect([await sim.run(sim.add('likes', 4)), sim.value('likes')]).toEqual(['no_space', 1]);
-    expect(sim.failures).toHaveLength(1);
-    empty();
-    await sim.pass(3000);
-    expect(sim.store.failure).toBeUndefined();
-    expect(sim.warnings.at(-1)).toContain('works again');
-    expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe(3);
-    expect(await sim.run(sim.add('likes', 1, 'once'))).toBe(1);
-    await sim.run(sim.store.close());
-    expect((await SimDiskStore.begin(sim.files.crash(nothing))).value('likes')).toBe(3);
-  });
+  test.each(['ENOSPC', 'EDQUOT'])(
+    'makes the store read-only after %s, until there is space again',
+    async (code) => {
+      const sim = await SimDiskStore.begin(new MemoryFiles());
+      await sim.run(sim.add('likes', 1, 'once'));
+      const empty = fill(sim.files, new DiskError(code));
+      expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe('unknown_outcome');
+      await sim.pass(30_000);
+      expect([await sim.run(sim.add('likes', 4)), sim.value('likes')]).toEqual(['no_space', 1]);
+      expect(sim.failures).toHaveLength(1);
+      empty();
+      await sim.pass(3000);
+      expect(sim.store.failure).toBeUndefined();
+      expect(sim.warnings.at(-1)).toContain('works again');
+      expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe(3);
+      expect(await sim.run(sim.add('likes', 1, 'once'))).toBe(1);
+      await sim.run(sim.store.close());
+      expect((await SimDiskStore.begin(sim.files.crash(nothing))).value('likes')).toBe(3);
+    },
+  );
 
-  test('can be left at any time', async () => {
+  test('does not delay closing the store', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     fill(sim.files);
     await sim.run(sim.add('likes'));
@@ -111,7 +117,7 @@ describe('a disk that is full', () => {
     expect(sim.clock.nowMs() - startMs).toBeLessThan(1000);
   });
 
-  test('whenever it is full and for how long, nothing acknowledged is lost and nothing counts twice', async () => {
+  test('at random times never loses an acknowledged increment, and never makes a retry count twice', async () => {
     const random = streams(1)('full disks');
     let recoveries = 0;
     for (let round = 0; round < 60; round++) {
@@ -146,55 +152,61 @@ describe('a disk that is full', () => {
 });
 
 test.each([
-  ['at once', 0],
-  ['also while nothing else can be done for a while', 20],
-])('a repair whose rename reports an error, but takes effect, is recognized %s', async (_, count) => {
-  const sim = await SimDiskStore.begin(new MemoryFiles());
-  const { files } = sim;
-  await sim.run(sim.add('likes', 1, 'once'));
-  files.fail('sync', new DiskError('EIO'));
-  const rename = files.rename.bind(files);
-  const list = files.list.bind(files);
-  files.rename = async (from, to) => {
-    await rename(from, to);
-    Object.assign(files, { rename });
-    let left = count;
-    files.list = () => (left-- > 0 ? Promise.reject(new DiskError('EIO')) : list());
-    throw new DiskError('EIO');
-  };
-  expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe('unknown_outcome');
-  await sim.pass(60_000);
-  expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe(3);
-  expect((await SimDiskStore.begin(files.crash(nothing))).value('likes')).toBe(3);
-});
+  ['when the disk works again at once', 0],
+  ['when listing the directory also fails for a while', 20],
+])(
+  'the store recovers from a repair of the log whose rename takes effect but reports an error, %s',
+  async (_, count) => {
+    const sim = await SimDiskStore.begin(new MemoryFiles());
+    const { files } = sim;
+    await sim.run(sim.add('likes', 1, 'once'));
+    files.fail('sync', new DiskError('EIO'));
+    const rename = files.rename.bind(files);
+    const list = files.list.bind(files);
+    files.rename = async (from, to) => {
+      await rename(from, to);
+      Object.assign(files, { rename });
+      let left = count;
+      files.list = () => (left-- > 0 ? Promise.reject(new DiskError('EIO')) : list());
+      throw new DiskError('EIO');
+    };
+    expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe('unknown_outcome');
+    await sim.pass(60_000);
+    expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe(3);
+    expect((await SimDiskStore.begin(files.crash(nothing))).value('likes')).toBe(3);
+  },
+);
 
 describe('a disk that does not respond', () => {
   test.each([
-    ['is written after all', undefined, 3],
-    ['fails in the end', new DiskError('EIO'), 1],
-  ])('is reported after some seconds, and what it was storing %s', async (_, error, value) => {
-    const sim = await SimDiskStore.begin(new MemoryFiles());
-    await sim.run(sim.add('likes', 1, 'once'));
-    const release = sim.files.hold('sync');
-    if (error !== undefined) sim.files.fail('sync', error);
-    const answers = [sim.add('likes', 2, 'twice'), sim.pass(1).then(() => sim.add('likes', 4))];
-    await sim.pass(4000);
-    expect(sim.store.statistics.isWritable).toBe(true);
-    expect(await sim.run(Promise.all(answers))).toEqual(['unknown_outcome', 'read_only']);
-    expect(sim.store.statistics).toMatchObject({
-      isWritable: false,
-      fault: { code: 'read-only', message: expect.stringContaining('does not respond') },
-    });
-    expect(await sim.run(sim.add('likes', 1, 'once'))).toBe(1);
-    expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe('unknown_outcome');
-    release();
-    await sim.pass(3000);
-    expect([sim.store.statistics.isWritable, sim.value('likes')]).toEqual([true, value]);
-    expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe(3);
-    expect((await SimDiskStore.begin(sim.files.crash(nothing))).value('likes')).toBe(3);
-  });
+    ['succeeds', undefined, 3],
+    ['fails', new DiskError('EIO'), 1],
+  ])(
+    'makes the store read-only after a timeout, and a retry counts once after the stalled write finally %s',
+    async (_, error, value) => {
+      const sim = await SimDiskStore.begin(new MemoryFiles());
+      await sim.run(sim.add('likes', 1, 'once'));
+      const release = sim.files.hold('sync');
+      if (error !== undefined) sim.files.fail('sync', error);
+      const answers = [sim.add('likes', 2, 'twice'), sim.pass(1).then(() => sim.add('likes', 4))];
+      await sim.pass(4000);
+      expect(sim.store.statistics.isWritable).toBe(true);
+      expect(await sim.run(Promise.all(answers))).toEqual(['unknown_outcome', 'read_only']);
+      expect(sim.store.statistics).toMatchObject({
+        isWritable: false,
+        fault: { code: 'read-only', message: expect.stringContaining('does not respond') },
+      });
+      expect(await sim.run(sim.add('likes', 1, 'once'))).toBe(1);
+      expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe('unknown_outcome');
+      release();
+      await sim.pass(3000);
+      expect([sim.store.statistics.isWritable, sim.value('likes')]).toEqual([true, value]);
+      expect(await sim.run(sim.add('likes', 2, 'twice'))).toBe(3);
+      expect((await SimDiskStore.begin(sim.files.crash(nothing))).value('likes')).toBe(3);
+    },
+  );
 
-  test('does not keep the server from stopping', async () => {
+  test('during a write does not prevent the store from closing', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     sim.files.hold('sync');
     void sim.add('likes');
@@ -204,7 +216,7 @@ describe('a disk that does not respond', () => {
   });
 
   test.each(['', 'create', 'sync', 'rename', 'remove'])(
-    'does not keep the server from stopping either if it hangs since the last increment: %j',
+    'during shutdown delays closing by less than 6 s and loses nothing, if operations that start with %j hang',
     async (operation) => {
       const sim = await SimDiskStore.begin(new MemoryFiles());
       await sim.run(sim.add('likes', 1, 'id'));
@@ -219,7 +231,7 @@ describe('a disk that does not respond', () => {
     },
   );
 
-  test('is not one that takes some seconds for the last snapshot of many counters', async () => {
+  test('is not reported if the final snapshot of 100,000 counters merely takes 6 s to sync', async () => {
     const count = 100_000;
     const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: { maxCounters: count } });
     await sim.run(sim.addAll(Array.from({ length: count }, (_, at) => ({ key: `${at}`, amount: 1 }))));
@@ -230,7 +242,7 @@ describe('a disk that does not respond', () => {
   });
 });
 
-test('a replica id that could not be stored is chosen anew when the disk works again', async () => {
+test('a switch to a random replica id is undone if the write fails, and can be repeated when the disk works again', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 3));
   sim.files.fail('sync', new DiskError('EIO'));
@@ -242,7 +254,7 @@ test('a replica id that could not be stored is chosen anew when the disk works a
   expect((await SimDiskStore.begin(sim.files.crash(nothing))).replicaId).toBe(sim.replicaId);
 });
 
-test('after a failed write the outcome is unknown, and then the store is read-only', async () => {
+test('an increment whose sync fails rejects with the ApiError unknown_outcome, and the next write with read_only', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   sim.files.fail('sync', new DiskError('EIO'));
   const errors = [
@@ -278,12 +290,12 @@ describe('a snapshot that fails', () => {
     'append counters.log.tmp',
     'sync counters.log.tmp',
   ];
-  /** A log of this length is cut. */
+  /** The log is truncated when it exceeds this many bytes. */
   const minLogBytes = 2000;
   const ALL = 2 ** 40 - 1;
 
   test.each(stages.flatMap((stage) => causes.map((cause) => [stage, cause.code, cause] as const)))(
-    'at its %s with %s, for as long as it likes, stops no increment, and is written later',
+    'repeatedly at the operation "%s" with %s blocks no increment, and is written once the error stops',
     async (stage, _, cause) => {
       const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes });
       const { before } = sim.files;
@@ -320,7 +332,7 @@ describe('a snapshot that fails', () => {
     },
   );
 
-  test('is attempted rarely when it has failed often', async () => {
+  test('repeatedly is retried with backoff, and causes only one warning', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     let attempts = 0;
     sim.files.before = async (operation) => {
@@ -336,7 +348,7 @@ describe('a snapshot that fails', () => {
     expect(sim.warnings).toHaveLength(1);
   });
 
-  test('when the store is closed is said, and the log has everything', async () => {
+  test('while the store closes causes a warning, and the log still has all increments', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 5));
     sim.files.fail('create counters.json.tmp', new DiskError('ENOSPC'));
@@ -349,7 +361,10 @@ describe('a snapshot that fails', () => {
 describe('a snapshot for which the disk has no room', () => {
   const MEGABYTE = 2 ** 20;
 
-  /** Gives the disk room for so many more bytes. An operation takes a while, and a full disk what it can. */
+  /**
+   * Limits the disk to `room` more bytes. Each operation takes 0.1 ms, and an append that does not fit writes as much
+   * as it can before it fails.
+   */
   function limit({ files, clock }: SimDiskStore, room: number): void {
     const length = (): number => files.names().reduce((sum, name) => sum + files.bytes(name).length, 0);
     const bound = length() + room;
@@ -365,7 +380,7 @@ describe('a snapshot for which the disk has no room', () => {
     };
   }
 
-  /** A store with a snapshot of two megabytes that lacks a change, and a short log. */
+  /** Opens a store that has a 2 MB snapshot, one change that is not in the snapshot, and a short log. */
   async function large(): Promise<SimDiskStore> {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes: MEGABYTE });
     const keys = Array.from({ length: 900 }, (_, at) => `${at}`.padStart(2400, 'k'));
@@ -376,7 +391,7 @@ describe('a snapshot for which the disk has no room', () => {
     return sim;
   }
 
-  test('leaves the room to the log', async () => {
+  test('causes a warning and frees its space again, so that increments can still be logged', async () => {
     const sim = await large();
     limit(sim, 1.5 * MEGABYTE);
     while (sim.warnings.length === 0) await sim.pass(500);
@@ -387,9 +402,9 @@ describe('a snapshot for which the disk has no room', () => {
   });
 
   test.each([
-    ['could not be removed at once', 1.5 * MEGABYTE, 'remove counters.json.tmp'],
-    ['is complete, but not in the log', undefined, 'nothing'],
-  ])('does not keep the log from its repair if it %s', async (_, room, failing) => {
+    ['could not be deleted at the first attempt', 1.5 * MEGABYTE, 'remove counters.json.tmp'],
+    ['is complete, but could not be recorded in the log', undefined, 'nothing'],
+  ])('does not block the repair of the log if its temporary file %s', async (_, room, failing) => {
     const sim = await large();
     limit(sim, room ?? sim.files.bytes('counters.json').length + 10);
     sim.files.fail(failing, new DiskError('EIO'));
@@ -400,7 +415,7 @@ describe('a snapshot for which the disk has no room', () => {
     expect(await sim.run(sim.add('views'))).toBe(1);
   });
 
-  test('stops few increments under load', async () => {
+  test('causes fewer than half of the increments to be refused under steady load', async () => {
     const sim = await large();
     limit(sim, 1.9 * MEGABYTE);
     while (sim.warnings.length === 0) await sim.pass(500);
@@ -413,7 +428,10 @@ describe('a snapshot for which the disk has no room', () => {
   });
 });
 
-/** A directory with which a scripted run goes through everything: older segments to remove, answers to carry on. */
+/**
+ * Returns a directory on which `script` exercises every kind of write, including deleting old segments and copying
+ * idempotency records forward.
+ */
 async function directory(): Promise<MemoryFiles> {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 1, 'first'));
@@ -424,14 +442,14 @@ async function directory(): Promise<MemoryFiles> {
 }
 
 interface Ran {
-  /** What was acknowledged, as bits of the value of `likes`, and what was asked for. */
+  /** The increments that were acknowledged, as bits of the value of `likes`. `asked` has all that were sent. */
   readonly acknowledged: number;
   readonly asked: number;
   readonly refused: readonly string[];
   readonly sim: SimDiskStore | undefined;
 }
 
-/** Opens and uses a store, as far as the disk goes along. */
+/** Opens a store, runs a fixed sequence of requests and closes it. Records which requests the store refused. */
 async function script(files: MemoryFiles): Promise<Ran> {
   let acknowledged = 3;
   let asked = 3;
@@ -465,7 +483,7 @@ const errors = [
   new DiskError('ENOSPC', 90),
 ];
 
-test('whichever operation fails, a restart has everything acknowledged and counts nothing twice', async () => {
+test('whichever single file operation fails, a restart finds every acknowledged increment and counts none twice', async () => {
   const start = await directory();
   const whole = start.clone();
   expect(await script(whole)).toMatchObject({ acknowledged: 255, asked: 255, refused: [] });

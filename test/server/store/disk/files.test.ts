@@ -1,4 +1,7 @@
-/** What storage relies on in files, asked of those of the machine and of those in memory; and what a crash leaves. */
+/**
+ * Tests the file operations that the disk store relies on, on both the real file system and the in-memory simulation.
+ * Also tests what a simulated crash can leave behind.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdir, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,8 +22,8 @@ const temporary = temporaryDirectory();
 let directories = 0;
 
 const kinds: Record<string, () => Promise<Files>> = {
-  'the files of the machine': () => openDirectory(join(temporary, `deep/${++directories}`)),
-  'files in memory': () => Promise.resolve(new MemoryFiles()),
+  'files on the real file system': () => openDirectory(join(temporary, `deep/${++directories}`)),
+  'simulated files in memory': () => Promise.resolve(new MemoryFiles()),
 };
 
 async function append(files: Files, name: string, text: string): Promise<string> {
@@ -34,7 +37,7 @@ async function append(files: Files, name: string, text: string): Promise<string>
 const textOf = async (files: Files, name: string): Promise<string> => (await files.read(name)).toString();
 
 describe.each(Object.entries(kinds))('%s', (_, create) => {
-  test('are none at first', async () => {
+  test('do not exist in a new directory, so reading, removing or renaming one fails with ENOENT', async () => {
     const files = await create();
     expect(await files.list()).toEqual([]);
     await expect(files.read('a')).rejects.toThrow('ENOENT');
@@ -43,7 +46,7 @@ describe.each(Object.entries(kinds))('%s', (_, create) => {
     await files.syncDirectory();
   });
 
-  test('are created when they are opened, and appended to at their end', async () => {
+  test('are created when they are first opened, and appended to when they are opened again', async () => {
     const files = await create();
     await append(files, 'a', '');
     expect(await textOf(files, 'a')).toBe('');
@@ -53,7 +56,7 @@ describe.each(Object.entries(kinds))('%s', (_, create) => {
     expect(await files.list()).toEqual(['a']);
   });
 
-  test('replace others when they are renamed', async () => {
+  test('replace the target when they are renamed, and can be removed', async () => {
     const files = await create();
     await append(files, 'a', 'old');
     await append(files, 'b', 'new');
@@ -64,7 +67,7 @@ describe.each(Object.entries(kinds))('%s', (_, create) => {
     expect(await files.list()).toEqual([]);
   });
 
-  test('differ from their copies in their fingerprints, which last', async () => {
+  test('keep their fingerprint when they are reopened, and a copy has a different fingerprint', async () => {
     const files = await create();
     const fingerprint = await append(files, 'a', 'one');
     expect(await append(files, 'a', 'two')).toBe(fingerprint);
@@ -72,7 +75,7 @@ describe.each(Object.entries(kinds))('%s', (_, create) => {
   });
 });
 
-test('come in pieces that make up what they are', async () => {
+test('a large file is read in several pieces that together equal its content, both on disk and in memory', async () => {
   const bytes = Buffer.from(Array.from({ length: 3_000_000 }, (_, at) => at % 251));
   for (const files of [await openDirectory(join(temporary, 'pieces')), new MemoryFiles()]) {
     const file = await files.open('a');
@@ -86,12 +89,12 @@ test('come in pieces that make up what they are', async () => {
   }
 });
 
-describe('what has the name of a file and is none is refused, and not waited for', () => {
+describe('reading, opening or removing a path fails with "is not a file", without blocking,', () => {
   test.each([
-    ['a folder', (path: string) => mkdir(path)],
-    ['a pipe', (path: string) => Promise.resolve(execFileSync('mkfifo', [path]))],
-    ['a device', (path: string) => symlink('/dev/null', path)],
-    ['a link to a folder', (path: string) => symlink(tmpdir(), path)],
+    ['if the path is a folder', (path: string) => mkdir(path)],
+    ['if the path is a named pipe', (path: string) => Promise.resolve(execFileSync('mkfifo', [path]))],
+    ['if the path is a link to a device', (path: string) => symlink('/dev/null', path)],
+    ['if the path is a link to a folder', (path: string) => symlink(tmpdir(), path)],
   ])('%s', async (what, make) => {
     const files = await openDirectory(join(temporary, what));
     await make(join(temporary, what, 'a'));
@@ -104,24 +107,24 @@ describe('what has the name of a file and is none is refused, and not waited for
   });
 });
 
-describe.runIf(process.platform === 'linux')('a directory that cannot be made is an error, at once:', () => {
+describe.runIf(process.platform === 'linux')('opening a data directory that cannot be created', () => {
   test.each([
     ['/proc/g-counter', 'ENOENT'],
     ['/proc/g-counter/deep/er', 'ENOENT'],
     ['/proc/self/fd/g-counter', 'ENOENT'],
     ['/dev/null/g-counter', 'ENOTDIR'],
     ['/dev/null', 'EEXIST'],
-  ])('%s', async (path, code) => {
+  ])('rejects for %s with %s', async (path, code) => {
     await expect(openDirectory(path)).rejects.toThrow(code);
   });
 
-  test('one whose parent is a link to nowhere', async () => {
+  test('rejects with ENOENT if its parent is a dangling symbolic link', async () => {
     await symlink(join(temporary, 'nowhere/nothing'), join(temporary, 'dangling'));
     await expect(openDirectory(join(temporary, 'dangling/below'))).rejects.toThrow('ENOENT');
   });
 });
 
-/** Everything that may be left, by asking for every combination of choices. */
+/** Returns every state that a crash can leave, by trying all combinations of choices. */
 function outcomes(files: MemoryFiles): Set<string> {
   const found = new Set<string>();
   const explore = (choices: readonly number[]): void => {
@@ -142,21 +145,21 @@ function outcomes(files: MemoryFiles): Set<string> {
 const setOf = (...contents: Record<string, string>[]): Set<string> =>
   new Set(contents.map((content) => JSON.stringify(content)));
 
-describe('a crash', () => {
-  test('preserves what has been synced, contents and names', async () => {
+describe('a simulated crash', () => {
+  test('preserves file contents and names that have been synced', async () => {
     const files = new MemoryFiles();
     await append(files, 'a', 'one');
     await files.syncDirectory();
     expect(outcomes(files)).toEqual(setOf({ a: 'one' }));
   });
 
-  test('may lose a name whose directory was not synced', async () => {
+  test('may lose a new file if its directory was not synced', async () => {
     const files = new MemoryFiles();
     await append(files, 'a', 'one');
     expect(outcomes(files)).toEqual(setOf({}, { a: 'one' }));
   });
 
-  test('may cut unsynced content anywhere, or leave zeros', async () => {
+  test('may truncate unsynced content at any byte, or replace its end with zeros', async () => {
     const files = new MemoryFiles();
     await append(files, 'a', '1');
     await files.syncDirectory();
@@ -167,7 +170,7 @@ describe('a crash', () => {
     );
   });
 
-  test('may undo a rename as a whole, or a removal', async () => {
+  test('may undo an unsynced rename or removal, but never only half of a rename', async () => {
     const files = new MemoryFiles();
     await append(files, 'a', 'old');
     await append(files, 'b', 'new');
@@ -178,7 +181,7 @@ describe('a crash', () => {
     expect(outcomes(files)).toEqual(setOf({ a: 'old', b: 'new' }, { a: 'new' }, { b: 'new' }, {}));
   });
 
-  test('of the process alone loses nothing and makes nothing safe', async () => {
+  test('of only the process loses no data, but a later power loss can still lose what was not synced', async () => {
     const files = new MemoryFiles();
     await append(files, 'a', '1');
     const next = files.clone();
@@ -189,7 +192,7 @@ describe('a crash', () => {
   });
 });
 
-test('a full disk may accept a part of an append', async () => {
+test('a simulated full disk can write part of an append before it fails', async () => {
   const files = new MemoryFiles();
   files.fail('append', new DiskError('ENOSPC', 2), 2);
   await append(files, 'a', 'one');

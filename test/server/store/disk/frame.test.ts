@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CorruptFile, encodeFrame, scanFrames } from '../../../../src/server/store/disk/frame.ts';
 
-/** Any text but with zero bytes, as JSON is. */
+/** Any text without zero bytes, which never occur in JSON. */
 const payload = fc.string({ unit: 'grapheme' }).filter((text) => !text.includes('\0'));
 const payloads = fc.array(payload, { maxLength: 5 });
 
@@ -14,7 +14,7 @@ interface Decoded {
   readonly bytes: number;
 }
 
-/** The frames of a file that comes in pieces of a length. */
+/** Decodes the frames of a file that is read in pieces of `pieceBytes` bytes. */
 async function decode(bytes: Buffer, pieceBytes = 7): Promise<Decoded> {
   const frames: { start: number; payload: string }[] = [];
   const pieces = async function* (): AsyncGenerator<Buffer> {
@@ -30,7 +30,7 @@ async function decode(bytes: Buffer, pieceBytes = 7): Promise<Decoded> {
 
 const pieceBytes = fc.integer({ min: 1, max: 100 });
 
-/** What is read, or where corruption is reported. */
+/** Returns the decoded payloads, or the byte offset at which corruption is reported. */
 async function outcome(bytes: Buffer, length?: number): Promise<readonly string[] | number> {
   try {
     return (await decode(bytes, length)).frames.map((frame) => frame.payload);
@@ -40,7 +40,7 @@ async function outcome(bytes: Buffer, length?: number): Promise<readonly string[
   }
 }
 
-test('a frame is a readable line', () => {
+test('a frame is one line of text with a length, two checksums and the payload', () => {
   expect(encodeFrame('{"totals":{"likes":{"n1":5}}}').toString()).toBe(
     '0000001d cc98026f a1b4d355 {"totals":{"likes":{"n1":5}}}\n',
   );
@@ -60,7 +60,7 @@ test('decoding reverses encoding, and reports where each frame starts', async ()
   );
 });
 
-test('a file cut at any byte has the frames that are complete', async () => {
+test('a file that is truncated inside its last frame, with or without trailing zeros, yields all complete frames', async () => {
   const property = fc.asyncProperty(
     payloads,
     payload,
@@ -80,11 +80,11 @@ test('a file cut at any byte has the frames that are complete', async () => {
   await fc.assert(property);
 });
 
-test('a file of zeros has no frames', async () => {
+test('a file of zero bytes has no frames and is not corrupt', async () => {
   expect(await decode(Buffer.alloc(100))).toEqual({ frames: [], end: 0, bytes: 100 });
 });
 
-test('any flipped bit is found in the frame that it is in', async () => {
+test('any flipped bit is reported as corruption at the start of the frame that contains it', async () => {
   const texts = ['{"a":1}', '', '{"é":"€"}'];
   const bytes = encode(texts);
   const starts = (await decode(bytes)).frames.map(({ start }) => start);
@@ -96,7 +96,7 @@ test('any flipped bit is found in the frame that it is in', async () => {
   }
 });
 
-test('however a file is changed, no frame is read that was not written', async () => {
+test('replacing any range of a file with random bytes never yields a frame that was not written', async () => {
   const texts = ['{"a":1}', '{"b":2}', '{"c":3}'];
   const bytes = encode(texts);
   const garbage = fc.uint8Array({ maxLength: 60 });
@@ -111,12 +111,12 @@ test('however a file is changed, no frame is read that was not written', async (
   );
 });
 
-test('zeros between frames are corruption', async () => {
+test('zero bytes between two frames are reported as corruption', async () => {
   const [first, second] = [encodeFrame('{"a":1}'), encodeFrame('{"b":2}')];
   expect(await outcome(Buffer.concat([first, Buffer.alloc(30), second]))).toBe(first.length);
 });
 
-test('a wrong length is detected, however well the rest fits', async () => {
+test('a frame whose length field points past the end of the file is reported as corruption', async () => {
   const bytes = encodeFrame('{"a":1}');
   bytes.write('000000ff', 0);
   expect(await outcome(bytes)).toBe(0);

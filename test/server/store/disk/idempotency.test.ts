@@ -5,12 +5,12 @@ import { EPOCH_MS, SimDiskStore, WINDOW_MS } from '../../../support/store/sim-di
 
 const LOG = 'counters-000001.log';
 
-/** The same server after its machine has lost its power. */
+/** Restarts the server after a power loss that discards all unsynced data. */
 const restarted = ({ files, clock }: SimDiskStore): Promise<SimDiskStore> =>
   SimDiskStore.begin(files.crash(nothing), { clock });
 
-describe('a retry under the same idempotency key', () => {
-  test('gets the same answer after a restart, with and without a snapshot', async () => {
+describe('a retry with the same idempotency key', () => {
+  test('gets the same response after a restart, with and without a snapshot', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 3, 'once'));
     await sim.run(sim.add('likes', 1));
@@ -24,24 +24,27 @@ describe('a retry under the same idempotency key', () => {
   });
 
   test.each([
-    ['waits', 0],
-    ['is being stored', 1],
-  ])('while the first %s gets its answer together with the first', async (_, elapsedMs) => {
-    const sim = await SimDiskStore.begin(new MemoryFiles());
-    const release = sim.files.hold(`append ${LOG}`);
-    const answers: unknown[] = [];
-    const ask = (): Promise<unknown> => sim.add('likes', 3, 'once').then((answer) => answers.push(answer));
-    const requests = [ask()];
-    if (elapsedMs > 0) await sim.pass(elapsedMs);
-    requests.push(ask(), ask());
-    await sim.pass(5);
-    expect(answers).toEqual([]);
-    release();
-    await sim.run(Promise.all(requests));
-    expect([answers, sim.value('likes'), sim.batches]).toEqual([[3, 3, 3], 3, [1]]);
-  });
+    ['waits to be written', 0],
+    ['is being written', 1],
+  ])(
+    'that arrives while the first attempt %s resolves together with that attempt, and counts once',
+    async (_, elapsedMs) => {
+      const sim = await SimDiskStore.begin(new MemoryFiles());
+      const release = sim.files.hold(`append ${LOG}`);
+      const answers: unknown[] = [];
+      const ask = (): Promise<unknown> => sim.add('likes', 3, 'once').then((answer) => answers.push(answer));
+      const requests = [ask()];
+      if (elapsedMs > 0) await sim.pass(elapsedMs);
+      requests.push(ask(), ask());
+      await sim.pass(5);
+      expect(answers).toEqual([]);
+      release();
+      await sim.run(Promise.all(requests));
+      expect([answers, sim.value('likes'), sim.batches]).toEqual([[3, 3, 3], 3, [1]]);
+    },
+  );
 
-  test('after the window is another increment', async () => {
+  test('counts as a new increment once the idempotency window has passed', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 3, 'once'));
     await sim.pass(WINDOW_MS - 1);
@@ -53,7 +56,7 @@ describe('a retry under the same idempotency key', () => {
     expect(await next.run(next.add('likes', 4, 'once'))).toBe(7);
   });
 
-  test('of a batch gets the value after each increment, also if counters occur several times in it', async () => {
+  test('of a batch that repeats counters gets the same value for each increment, before and after a restart', async () => {
     const increments = ['a', 'b', 'a', 'c', 'b', 'a'].map((key, at) => ({ key, amount: at + 1 }));
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.store.raiseTo('b', 100));
@@ -68,7 +71,7 @@ describe('a retry under the same idempotency key', () => {
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 
-describe('whatever the clock of the machine is set to', () => {
+describe('idempotency keys when the system clock is changed', () => {
   const clocks: Record<string, number> = {
     'eleven minutes ahead': 11 * 60_000,
     'a year ahead': YEAR_MS,
@@ -77,7 +80,7 @@ describe('whatever the clock of the machine is set to', () => {
     'to 1970': -EPOCH_MS,
   };
 
-  /** A server whose machine has a clock that can be set. Each start finds it where `setTo` has left it. */
+  /** A machine with an adjustable system clock. The value given to `set` stays in effect across restarts. */
   class Machine {
     readonly clock = new VirtualClock();
     #offsetMs = EPOCH_MS;
@@ -87,14 +90,14 @@ describe('whatever the clock of the machine is set to', () => {
       return SimDiskStore.begin(files, { clock: this.clock, wallClockMs, limits });
     }
 
-    /** Sets the clock to so much from the right time. */
+    /** Sets the system clock to `byMs` milliseconds after the correct time. */
     set(byMs: number): void {
       this.#offsetMs = EPOCH_MS + byMs;
     }
   }
 
   test.each(Object.entries(clocks))(
-    'during a run (%s), a retry is counted once within the window and again after it',
+    'if the clock is set %s while the server runs, a retry is recognized for exactly one window',
     async (_, byMs) => {
       const machine = new Machine();
       const sim = await machine.begin(new MemoryFiles());
@@ -108,7 +111,7 @@ describe('whatever the clock of the machine is set to', () => {
   );
 
   test.each(Object.entries(clocks))(
-    'while it is down (%s), a retry is counted once, and again after one more window at the latest',
+    'if the clock is set %s while the server is down, a retry is recognized after the restart, and its key expires within a window',
     async (_, byMs) => {
       const machine = new Machine();
       const sim = await machine.begin(new MemoryFiles());
@@ -123,7 +126,7 @@ describe('whatever the clock of the machine is set to', () => {
   );
 
   test.each(Object.entries(clocks))(
-    'and right again while it is down the next time (%s before), the same holds',
+    'if the clock was set %s and is corrected between two runs, retries are still recognized, and their keys expire within a window',
     async (_, byMs) => {
       const machine = new Machine();
       machine.set(byMs);
@@ -142,7 +145,7 @@ describe('whatever the clock of the machine is set to', () => {
     },
   );
 
-  test('keys from the time when it was a year ahead keep no others out for longer than a window', async () => {
+  test('records from a time when the clock was a year ahead expire within one window, and make room for new keys', async () => {
     const machine = new Machine();
     machine.set(YEAR_MS);
     const limits = { maxIdempotencyRecords: 3 };
@@ -155,7 +158,7 @@ describe('whatever the clock of the machine is set to', () => {
     expect(await next.run(next.add('likes', 1, 'd'))).toBe(4);
   });
 
-  test('the time that a server has run before it was stopped counts, and that in which it was down does not', async () => {
+  test('a record ages by the time that the server has run, and not by the time that it was stopped', async () => {
     const machine = new Machine();
     const sim = await machine.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 1, 'once'));
@@ -186,7 +189,7 @@ test('a refused request leaves no idempotency record', async () => {
   expect(await sim.run(sim.add('a', 1, 'id'))).toBe(1);
 });
 
-test('an increment and its idempotency record are on the disk together or not at all', async () => {
+test('an increment and its idempotency record are stored atomically, so a retry counts once after a power loss at any byte', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   const release = sim.files.hold(`sync ${LOG}`);
   const request = sim.add('likes', 3, 'once');
@@ -206,7 +209,7 @@ test('an increment and its idempotency record are on the disk together or not at
 describe('idempotency records', () => {
   const limits = { maxIdempotencyRecords: 2 };
 
-  test('of a client that numbers its requests never fill the store, and late copies do not count after a crash', async () => {
+  test('of a client that numbers its requests never reach the limit, and late copies are still refused after a crash', async () => {
     const files = new MemoryFiles();
     const sim = await SimDiskStore.begin(files, { limits, minLogBytes: 1000 });
     for (let n = 1; n <= 100; n++) {
@@ -222,7 +225,7 @@ describe('idempotency records', () => {
     expect(next.value('likes')).toBe(100);
   });
 
-  test('are never more than the limit, including those on their way to the disk', async () => {
+  test('never exceed the limit, counting those that are not committed yet', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { limits });
     const release = sim.files.hold(`sync ${LOG}`);
     const first = sim.add('likes', 1, 'a');
@@ -235,7 +238,7 @@ describe('idempotency records', () => {
     expect(sim.value('likes')).toBe(3);
   });
 
-  test('make room when their window has passed', async () => {
+  test('make room for new keys when their window has passed', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { limits });
     await sim.run(sim.add('likes', 1, 'a'));
     await sim.pass(10);
@@ -248,7 +251,7 @@ describe('idempotency records', () => {
     expect(sim.store.statistics.idempotencyRecords).toBe(2);
   });
 
-  test('are forgotten oldest first, even after a restart and if a key was used again', async () => {
+  test('expire oldest first, even after a restart and after an expired key was used again', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { limits });
     await sim.run(sim.add('likes', 1, 'a'));
     await sim.pass(10);
@@ -261,7 +264,7 @@ describe('idempotency records', () => {
     expect(await next.run(next.add('likes', 1, 'a'))).toBe(3);
   });
 
-  test('are all there after a restart', async () => {
+  test('all survive a restart, and still count toward the limit', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { limits });
     await sim.run(Promise.all([sim.add('likes', 1, 'a'), sim.add('likes', 1, 'b')]));
     const next = await SimDiskStore.begin(sim.files.crash(nothing), { clock: sim.clock, limits });
@@ -270,8 +273,8 @@ describe('idempotency records', () => {
   });
 });
 
-describe('a request that names the disk is for the disk', () => {
-  test('that had this name before it took a random replica id', async () => {
+describe('a request that is addressed to an earlier name of this disk', () => {
+  test('is accepted if the disk counted under that name before it took a random replica id', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     const name = sim.store.disk;
     await sim.run(sim.add('likes'));
@@ -284,12 +287,9 @@ describe('a request that names the disk is for the disk', () => {
   });
 
   test.each([
-    [
-      'that took a random replica id before it counted anything',
-      (files: MemoryFiles) => files.crash(nothing),
-    ],
-    ['that was copied since, as when a server moves', (files: MemoryFiles) => files.copy()],
-  ])('%s, if it knows the request', async (_, end) => {
+    ['took a random replica id before it counted anything', (files: MemoryFiles) => files.crash(nothing)],
+    ['has been copied, as when a server moves', (files: MemoryFiles) => files.copy()],
+  ])('is accepted only while its idempotency record exists, if the disk %s', async (_, end) => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     const name = sim.store.disk;
     await sim.run(sim.store.useRandomReplicaId());

@@ -1,4 +1,4 @@
-/** A server whose disk was lost or put back to an earlier state, and others that still hold its earlier totals. */
+/** Tests a server whose disk was lost or rolled back, while other servers still hold the totals that it had before. */
 import { describe, expect, test } from 'vitest';
 import { carriedOverAs } from '../../../../src/common/crdt/carried-over.ts';
 import { hasRandomSuffix } from '../../../../src/common/crdt/replica-id.ts';
@@ -13,7 +13,7 @@ const restarted = ({ files }: SimDiskStore): Promise<SimDiskStore> =>
   SimDiskStore.begin(files.crash(nothing));
 
 describe('a server that has lost its disk', () => {
-  test('continues under a random replica id when it is shown what it had counted', async () => {
+  test('switches to a random replica id when a merge brings a larger total for its node id, and keeps both counts', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 3));
     expect(await sim.run(sim.merge('likes', { 'node-1': 10 }))).toBe(13);
@@ -23,7 +23,7 @@ describe('a server that has lost its disk', () => {
     expect(sim.nodes('likes')).toEqual({ 'node-1': 10, [sim.replicaId]: 7 });
   });
 
-  test('does so after a restart too, with and without a snapshot', async () => {
+  test('keeps its new replica id and its counts across restarts, with and without a snapshot', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(Promise.all([sim.add('likes', 3), sim.add('views', 2)]));
     await sim.run(sim.merge('likes', { 'node-1': 10 }));
@@ -39,7 +39,7 @@ describe('a server that has lost its disk', () => {
   });
 
   test.each([0, 1, 2])(
-    'does so while increments are still on their way to the disk (%i of two)',
+    'moves all its increments to the new replica id if only %i of 2 are committed when the merge arrives',
     async (stored) => {
       const sim = await SimDiskStore.begin(new MemoryFiles());
       const increments: Promise<unknown>[] = [];
@@ -59,7 +59,7 @@ describe('a server that has lost its disk', () => {
     },
   );
 
-  test('moves what it counted in other counters when their conflict shows', async () => {
+  test('moves its count in each other counter to the new replica id only when a merge brings a larger total for that counter', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(Promise.all([sim.add('a', 1), sim.add('b', 2), sim.add('c', 4), sim.add('d', 8)]));
     await sim.run(sim.merge('a', { 'node-1': 100 }));
@@ -77,7 +77,7 @@ describe('a server that has lost its disk', () => {
     expect(next.nodes('d')).toEqual({ 'node-1': 8 });
   });
 
-  test('moves it once, however often it is shown more', async () => {
+  test('moves its count to the new replica id only once, however often merges bring larger totals for its node id', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(Promise.all([sim.add('a', 1), sim.add('b', 2)]));
     await sim.run(sim.merge('a', { 'node-1': 100 }));
@@ -88,7 +88,7 @@ describe('a server that has lost its disk', () => {
     expect(next.nodes('b')).toEqual({ 'node-1': 300, [next.replicaId]: 2 });
   });
 
-  test('takes all that others have under its plain node id for theirs if it has counted nothing yet', async () => {
+  test('attributes all merged totals under its plain node id to others if it had counted nothing under that id', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.merge('a', { 'node-2': 1 }));
     await sim.run(sim.store.useRandomReplicaId());
@@ -97,7 +97,7 @@ describe('a server that has lost its disk', () => {
     expect(sim.store.identity.earlier).toEqual(new Map());
   });
 
-  test('carries its counters over to etcd under the same replica id again, whatever it is shown under that', async () => {
+  test('keeps the replica id under which it is imported into etcd, even after a merge under that id makes it switch ids', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('a', 5));
     await sim.run(sim.store.useRandomReplicaId());
@@ -107,7 +107,7 @@ describe('a server that has lost its disk', () => {
     expect(carriedOverAs(sim.store.identity)).toBe(shown);
   });
 
-  test('begins few segments, however much others have under its plain node id', async () => {
+  test('does not start new log segments for later increments after merging 900 counters with totals under its plain node id', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes: 5000 });
     await sim.run(sim.add('own'));
     await sim.run(sim.store.useRandomReplicaId());
@@ -120,7 +120,7 @@ describe('a server that has lost its disk', () => {
     expect(operations.filter((operation) => operation.startsWith('create'))).toEqual([]);
   });
 
-  test('and loses it again leaves the totals of both earlier replica ids alone', async () => {
+  test('twice keeps the totals of both lost disks, and adds its new increments to them', async () => {
     const lost = await SimDiskStore.begin(new MemoryFiles());
     await lost.run(lost.add('a', 7));
     await lost.run(lost.merge('a', { 'node-1': 100 }));
@@ -136,7 +136,7 @@ describe('a server that has lost its disk', () => {
     expect(sim.nodes('b')).toEqual({ 'node-1': 70, [lost.replicaId]: 60, [sim.replicaId]: 2 });
   });
 
-  test('keeps its replica id if the merge that shows its old total is refused', async () => {
+  test('keeps its replica id if the merge that brings its old total is refused', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: { maxNodes: 2, maxCounters: 1 } });
     await sim.run(sim.add('a', 1));
     const requests = [
@@ -150,8 +150,8 @@ describe('a server that has lost its disk', () => {
   });
 });
 
-describe('a server whose disk was restored to an earlier state', () => {
-  test('continues under a random replica id, beside what it had counted since', async () => {
+describe('a server whose disk was restored from a backup', () => {
+  test('counts under a random replica id, so that new increments add to those that it made after the backup', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 3));
     const backup = sim.files.copy();
@@ -164,7 +164,7 @@ describe('a server whose disk was restored to an earlier state', () => {
     expect(hasRandomSuffix(next.store.identity.suffix)).toBe(true);
   });
 
-  test('claims nothing under its earlier replica id, even if it had moved that before', async () => {
+  test('does not count an increment twice if the original moved it to a new replica id after the backup', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(Promise.all([sim.add('a', 3), sim.add('b', 5)]));
     await sim.run(sim.merge('a', { 'node-1': 10 }));
@@ -176,7 +176,7 @@ describe('a server whose disk was restored to an earlier state', () => {
     expect(next.nodes('b')).toEqual({ 'node-1': 20, [sim.replicaId]: 5 });
   });
 
-  test('detects it again after each restart from that copy', async () => {
+  test('keeps its new replica id after a restart, and takes another one if the directory is copied again', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 3));
     const second = await SimDiskStore.begin(sim.files.copy());
@@ -190,8 +190,11 @@ describe('a server whose disk was restored to an earlier state', () => {
   });
 });
 
-describe('a disk of a cluster that was put back, in a way that it cannot notice,', () => {
-  /** A disk with 10 on each of two counters, that disk put back to there, and what peers know: 15 and 17. */
+describe('a cluster member whose disk was rolled back in place, so that it does not look like a copy,', () => {
+  /**
+   * Returns a disk that was rolled back to when two counters were 10, its replica id at that time, and the totals that
+   * its peers hold: 15 and 17.
+   */
   const putBack = async (): Promise<{ sim: SimDiskStore; past: string; shown: Record<string, number>[] }> => {
     const first = await SimDiskStore.begin(new MemoryFiles());
     await first.run(first.store.useRandomReplicaId());
@@ -201,7 +204,7 @@ describe('a disk of a cluster that was put back, in a way that it cannot notice,
     return { sim, past: first.replicaId, shown: [first.nodes('a'), first.nodes('b')] };
   };
 
-  test('counts nothing twice: what its peers have under its random replica id includes its own', async () => {
+  test("does not add its own count to a peer's larger total for its random replica id, and counts further under a new id", async () => {
     const { sim, past, shown } = await putBack();
     expect(sim.replicaId).toBe(past);
     expect(await sim.run(sim.merge('a', shown[0] ?? {}))).toBe(15);
@@ -209,7 +212,7 @@ describe('a disk of a cluster that was put back, in a way that it cannot notice,
     expect(sim.nodes('a')).toEqual({ [past]: 15, [sim.replicaId]: 1 });
   });
 
-  test('nor does it in counters that it hears of later, also after a restart', async () => {
+  test('does not count twice in a counter whose larger total only arrives later, after a restart', async () => {
     const { sim, past, shown } = await putBack();
     await sim.run(sim.merge('a', shown[0] ?? {}));
     expect(await sim.run(sim.add('b', 2))).toBe(12);
@@ -219,7 +222,7 @@ describe('a disk of a cluster that was put back, in a way that it cannot notice,
   });
 });
 
-test('being shown its own total, or a smaller one, changes nothing', async () => {
+test("merging a total for the server's own id that is not larger changes neither the counter nor the replica id", async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 3));
   for (const total of [0, 1, 3]) expect(await sim.run(sim.merge('likes', { 'node-1': total }))).toBe(3);
@@ -233,16 +236,19 @@ test.each([
   { 'node-1~9007199254740991': 1 },
   { 'node-1~k3f9qz': 9 },
   { 'node-10': 1, 'node-1~1': 2, 'node-1~02': 4 },
-])('%j are totals of others: they are taken, and so is what a sync then gives', async (nodes) => {
-  const sim = await SimDiskStore.begin(new MemoryFiles());
-  const sum = Object.values(nodes).reduce((total, each) => total + each, 0);
-  expect(await sim.run(sim.merge('likes', nodes))).toBe(sum);
-  expect(await sim.run(sim.add('likes', 3))).toBe(sum + 3);
-  expect(await sim.run(sim.merge('likes', sim.nodes('likes')))).toBe(sum + 3);
-  expect(sim.nodes('likes')).toEqual({ ...nodes, 'node-1': 3 });
-});
+])(
+  'node-1 treats the merged totals %j as those of other replicas, and keeps counting under its own id',
+  async (nodes) => {
+    const sim = await SimDiskStore.begin(new MemoryFiles());
+    const sum = Object.values(nodes).reduce((total, each) => total + each, 0);
+    expect(await sim.run(sim.merge('likes', nodes))).toBe(sum);
+    expect(await sim.run(sim.add('likes', 3))).toBe(sum + 3);
+    expect(await sim.run(sim.merge('likes', sim.nodes('likes')))).toBe(sum + 3);
+    expect(sim.nodes('likes')).toEqual({ ...nodes, 'node-1': 3 });
+  },
+);
 
-test('a disk that an earlier version gave a number counts on under it, until it is shown more', async () => {
+test('a disk with a numbered replica id from an earlier version keeps that id until a merge brings a larger total for it', async () => {
   const { files } = await SimDiskStore.begin(new MemoryFiles());
   const identity = { nodeId: 'node-1', suffix: 2, earlier: new Map() };
   files.put(LOG, Buffer.concat([files.bytes(LOG), encodeFrame(encodeRecord({ identity }))]));
@@ -255,8 +261,8 @@ test('a disk that an earlier version gave a number counts on under it, until it 
   expect(numbered.nodes('likes')).toMatchObject({ 'node-1~2': 4, [numbered.replicaId]: 3 });
 });
 
-describe('a disk of an earlier version', () => {
-  /** A directory as it left it, of which these records are the log. */
+describe('a data directory in log format 1, from an earlier version,', () => {
+  /** Returns a directory as the earlier version left it, with these records in its log. */
   const left = async (...records: string[]): Promise<MemoryFiles> => {
     const files = new MemoryFiles();
     const { fingerprint } = await files.open(LOG);
@@ -266,7 +272,7 @@ describe('a disk of an earlier version', () => {
     return files.crash(nothing);
   };
 
-  test('still tells what it counted under its plain node id from what others have', async () => {
+  test('still distinguishes its own count under its plain node id from totals that others hold under that id', async () => {
     const files = await left(
       '{"totals":{"a":{"node-1":3},"b":{"node-1":20}}}',
       '{"identity":{"node_id":"node-1","incarnation":2147483647,"counted":{"node-1":{"a":3,"b":5}}}}',
@@ -277,13 +283,13 @@ describe('a disk of an earlier version', () => {
     expect(await sim.run(sim.merge('a', { 'node-1': 11 }))).toBe(14);
   });
 
-  test('starts when it has room, if it is full', async () => {
+  test('still opens if the disk is full at first and then has room', async () => {
     const files = await left('{"totals":{"likes":{"node-1":3}}}');
     files.fail('append', new DiskError('ENOSPC'));
     expect((await SimDiskStore.begin(files)).value('likes')).toBe(3);
   });
 
-  test('continues in a segment of the new format', async () => {
+  test('gets a new segment in format 2 with the next increment, and keeps its counts', async () => {
     const files = await left('{"totals":{"likes":{"node-1":3}}}');
     const sim = await SimDiskStore.begin(files);
     expect(await sim.run(sim.add('likes'))).toBe(4);

@@ -1,4 +1,4 @@
-/** The lock removes what a process of ours has left behind, and nothing else, whatever its name. */
+/** Tests the lock on a data directory. Locking deletes stale lock sockets and nothing else, whatever its name. */
 import {
   lstatSync,
   mkdirSync,
@@ -32,7 +32,10 @@ async function listenAt(path: string): Promise<void> {
   await new Promise<void>((resolve) => server.listen(path, resolve));
 }
 
-/** A socket that nobody listens on: closing the server removes only the name that it was given. */
+/**
+ * Creates a socket file on which no process listens. Closing a server only deletes the path that it was bound to, so
+ * the renamed file stays.
+ */
 async function leaveSocket(name: string): Promise<void> {
   const before = join(directory, 'socket-before');
   await listenAt(before);
@@ -40,7 +43,7 @@ async function leaveSocket(name: string): Promise<void> {
   await new Promise((resolve) => held.pop()?.close(resolve));
 }
 
-/** What is in the directory after a lock was taken and released. */
+/** Takes and releases the lock, and returns the names that are left in the directory. */
 async function leftAfterLocking(): Promise<string[]> {
   const lock = await lockDirectory(directory, 'own');
   expect(readdirSync(directory)).toContain(`lock-${process.pid}-own`);
@@ -49,35 +52,38 @@ async function leftAfterLocking(): Promise<string[]> {
 }
 
 test.each(['lock-1-abc', 'lock-4194304-k3f9qz0', `lock-${process.pid}-other`])(
-  'the stale socket %s is removed',
+  'locking a directory deletes the stale lock socket %s',
   async (name) => {
     await leaveSocket(name);
     expect(await leftAfterLocking()).toEqual([]);
   },
 );
 
-describe.each(['lock-notes.txt', 'lock-1-me', 'lock-dir', 'lock-', 'lock-1-', 'lock-1-abc'])('%s', (name) => {
-  test('is left alone if it is a file', async () => {
-    writeFileSync(join(directory, name), 'text');
-    expect(await leftAfterLocking()).toEqual([name]);
-  });
+describe.each(['lock-notes.txt', 'lock-1-me', 'lock-dir', 'lock-', 'lock-1-', 'lock-1-abc'])(
+  'a directory entry named %s',
+  (name) => {
+    test('is not deleted by locking if it is a regular file', async () => {
+      writeFileSync(join(directory, name), 'text');
+      expect(await leftAfterLocking()).toEqual([name]);
+    });
 
-  test('is left alone if it is a folder', async () => {
-    mkdirSync(join(directory, name));
-    expect(await leftAfterLocking()).toEqual([name]);
-  });
+    test('is not deleted by locking if it is a folder', async () => {
+      mkdirSync(join(directory, name));
+      expect(await leftAfterLocking()).toEqual([name]);
+    });
 
-  test('is left alone if it is a link to a socket, or to nothing', async () => {
-    await leaveSocket('a-socket');
-    symlinkSync('a-socket', join(directory, name));
-    symlinkSync('nowhere', join(directory, 'lock-2-nowhere'));
-    expect(await leftAfterLocking()).toEqual(['a-socket', name, 'lock-2-nowhere'].toSorted());
-    expect(lstatSync(join(directory, name)).isSymbolicLink()).toBe(true);
-  });
-});
+    test('is not deleted by locking if it is a symbolic link to a socket, and neither is a dangling link', async () => {
+      await leaveSocket('a-socket');
+      symlinkSync('a-socket', join(directory, name));
+      symlinkSync('nowhere', join(directory, 'lock-2-nowhere'));
+      expect(await leftAfterLocking()).toEqual(['a-socket', name, 'lock-2-nowhere'].toSorted());
+      expect(lstatSync(join(directory, name)).isSymbolicLink()).toBe(true);
+    });
+  },
+);
 
 test.each(['lock-notes', 'lock-1-Me', 'lock-x-1', 'lock-1-a.b', 'other.sock'])(
-  'a socket of another program, %s, is left alone, whether or not somebody listens on it',
+  'locking does not delete the socket %s of another program, whether or not a process listens on it',
   async (name) => {
     await leaveSocket(name);
     expect(await leftAfterLocking()).toEqual([name]);
@@ -87,7 +93,7 @@ test.each(['lock-notes', 'lock-1-Me', 'lock-x-1', 'lock-1-a.b', 'other.sock'])(
   },
 );
 
-test('outside Linux, a directory with a long path is locked, also after a process has left its socket there', async () => {
+test('on systems other than Linux, a directory whose path is too long for a socket can be locked, and its stale lock is deleted', async () => {
   const { platform } = process;
   Object.defineProperty(process, 'platform', { value: 'darwin' });
   onTestFinished(() => void Object.defineProperty(process, 'platform', { value: platform }));
@@ -101,7 +107,7 @@ test('outside Linux, a directory with a long path is locked, also after a proces
   expect(readdirSync(long)).toEqual([]);
 });
 
-test('a socket of ours that a process listens on is the lock of that process', async () => {
+test("locking fails and names the owner's process id if a process listens on a lock socket in the directory", async () => {
   await listenAt(join(directory, 'lock-17-abc'));
   await expect(lockDirectory(directory, 'own')).rejects.toThrow('in use by process 17:');
   expect(readdirSync(directory)).toEqual(['lock-17-abc']);

@@ -1,4 +1,4 @@
-/** Increments that count once for each visitor, over crashes and for as many visitors as the limit allows. */
+/** Tests increments that count once for each visitor, including across crashes and at the limit on visitors. */
 import { expect, test } from 'vitest';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
@@ -9,7 +9,7 @@ const DAY_MS = 86_400_000;
 const begin = (options: SimDiskStoreOptions = {}): Promise<SimDiskStore> =>
   SimDiskStore.begin(new MemoryFiles(), options);
 
-/** The same server after its machine has lost its power. */
+/** Restarts the server after a power loss that discards all unsynced data. */
 const restarted = (
   { files, clock }: SimDiskStore,
   options: SimDiskStoreOptions = {},
@@ -18,7 +18,7 @@ const restarted = (
 const like = (sim: SimDiskStore, once: string, key = 'likes', amount = 1): Promise<unknown> =>
   sim.run(sim.addAll([{ key, amount, once }]));
 
-test('a visitor counts once on each counter, whatever the amount', async () => {
+test('a visitor counts only once on each counter, even if a later increment has a different amount', async () => {
   const sim = await begin();
   expect(await like(sim, 'ann', 'likes', 5)).toEqual([5]);
   expect(await like(sim, 'ann', 'likes', 3)).toEqual([5]);
@@ -28,7 +28,7 @@ test('a visitor counts once on each counter, whatever the amount', async () => {
   expect(sim.batches).toEqual([1, 1, 1]);
 });
 
-test('a visitor who comes again while the first time is being stored waits for that', async () => {
+test("a visitor's repeated increment is not acknowledged until the first increment is on the disk", async () => {
   const sim = await begin();
   const release = sim.files.hold('sync counters-000001.log');
   const answers: unknown[] = [];
@@ -57,7 +57,7 @@ test('in a batch, each visitor counts once, and a retry gets the same values', a
   expect(await sim.run(sim.addAll(increments, 'id'))).toEqual([1, 3, 3, 5]);
 });
 
-test('visitors outlive crashes and the log in which they were, and are in backups', async () => {
+test('visitors are still remembered after crashes, after their log segment is deleted, and in a restored backup', async () => {
   let sim = await begin({ minLogBytes: 1000 });
   for (let n = 0; n < 200; n++) {
     await like(sim, `visitor ${n}`);
@@ -76,7 +76,7 @@ test('visitors outlive crashes and the log in which they were, and are in backup
   expect(await like(restored, 'visitor 200')).toEqual([201]);
 });
 
-test('a visitor counts again after the window', async () => {
+test('a visitor counts again after the visitor window has passed, but not before', async () => {
   const limits = { onceWindowMs: 2 * DAY_MS };
   const sim = await begin({ limits });
   await like(sim, 'ann');
@@ -90,7 +90,7 @@ test('a visitor counts again after the window', async () => {
   expect(await like(next, 'bob')).toEqual([4]);
 });
 
-test('a visitor counts again after the window if nobody else has come, and once, also after a restart', async () => {
+test('a visitor counts once in each window even if no other visitor comes in between, including after a restart', async () => {
   const limits = { onceWindowMs: DAY_MS };
   const sim = await begin({ limits });
   for (const [index, days] of [0, 2, 30, 300].entries()) {
@@ -106,7 +106,7 @@ test('a visitor counts again after the window if nobody else has come, and once,
   expect(await like(next, 'ann')).toEqual([5]);
 });
 
-test('of too many visitors, the earliest are forgotten, also by a restart', async () => {
+test('at the limit on visitors, the oldest are forgotten, and stay forgotten after a restart', async () => {
   const limits = { maxVisitors: 3 };
   const sim = await begin({ limits });
   for (const visitor of ['a', 'b', 'c', 'd', 'e']) {
@@ -124,23 +124,26 @@ test.each([
   ['views/counting', 'likes/counting'],
   ['counting/views', 'counting/likes'],
   ['views', 'likes'],
-])('the visitors of %s do not push out those of %s, also after a restart', async (views, likes) => {
-  const limits = { maxVisitors: 100 };
-  let sim = await begin({ limits, minLogBytes: 1000 });
-  for (let n = 0; n < 20; n++) await like(sim, `visitor ${n}`, likes);
-  for (let n = 0; n < 300; n++) {
-    await like(sim, `visitor ${n}`, views);
-    if (n === 150) sim = await restarted(sim, { limits, minLogBytes: 1000 });
-  }
-  expect(sim.store.statistics.visitors).toBe(100);
-  for (let n = 0; n < 20; n++) await like(sim, `visitor ${n}`, likes);
-  expect(sim.value(likes)).toBe(20);
-  // The latest views are remembered too.
-  await like(sim, 'visitor 299', views);
-  expect(sim.value(views)).toBe(300);
-});
+])(
+  'at the limit on visitors, the many visitors of %s do not evict the few visitors of %s, even across a restart',
+  async (views, likes) => {
+    const limits = { maxVisitors: 100 };
+    let sim = await begin({ limits, minLogBytes: 1000 });
+    for (let n = 0; n < 20; n++) await like(sim, `visitor ${n}`, likes);
+    for (let n = 0; n < 300; n++) {
+      await like(sim, `visitor ${n}`, views);
+      if (n === 150) sim = await restarted(sim, { limits, minLogBytes: 1000 });
+    }
+    expect(sim.store.statistics.visitors).toBe(100);
+    for (let n = 0; n < 20; n++) await like(sim, `visitor ${n}`, likes);
+    expect(sim.value(likes)).toBe(20);
+    // The most recent viewers are remembered too.
+    await like(sim, 'visitor 299', views);
+    expect(sim.value(views)).toBe(300);
+  },
+);
 
-test('views of many counters do not push out likes, also after a restart and in a backup', async () => {
+test('visitors of many counters under a views prefix do not evict those of a likes counter, even after restarts or in a restored backup', async () => {
   const options = { limits: { maxVisitors: 100, viewsPrefixes: ['views/'] }, minLogBytes: 1000 };
   let sim = await begin(options);
   const likeAgain = async (): Promise<void> => {
@@ -158,7 +161,7 @@ test('views of many counters do not push out likes, also after a restart and in 
   }
   expect(sim.files.names()).not.toContain('counters-000001.log');
   expect(sim.store.statistics.visitors).toBe(100);
-  // The latest views are remembered too.
+  // The most recent viewers are remembered too.
   expect(await like(sim, 'visitor 599', 'views/599')).toEqual([1]);
   const copy = new MemoryFiles();
   await sim.run(restoreBackup(sim.store.backup(), copy));
@@ -166,7 +169,7 @@ test('views of many counters do not push out likes, also after a restart and in 
   await likeAgain();
 });
 
-test('visitors are remembered when the prefix of views changes', async () => {
+test('visitors are still remembered after a restart with different views prefixes', async () => {
   let sim = await begin();
   for (const [index, viewsPrefixes] of [['views/'], [], ['v'], ['likes/']].entries()) {
     await like(sim, `visitor ${index}`, 'views/1');
@@ -177,7 +180,7 @@ test('visitors are remembered when the prefix of views changes', async () => {
   }
 });
 
-test('visitors keep nobody from using an idempotency key', async () => {
+test('visitors do not count toward the limit on idempotency records', async () => {
   const sim = await begin({ limits: { maxIdempotencyRecords: 1 } });
   for (const visitor of ['a', 'b', 'c']) await like(sim, visitor);
   expect(await sim.run(sim.add('likes', 1, 'key'))).toBe(4);

@@ -1,4 +1,4 @@
-/** Files that are closed, whatever fails: from Node 25 on, a forgotten open file ends the process. */
+/** Tests that the store closes its files whatever fails. From Node 25 on, a leaked file handle ends the process. */
 import { expect, test } from 'vitest';
 import type { AppendFile } from '../../../../src/common/runtime/files.ts';
 import { DiskError, MemoryFiles } from '../../../support/store/memory-files.ts';
@@ -23,24 +23,27 @@ class CountedFiles extends MemoryFiles {
 
 const OPERATIONS = 60;
 
-test.each(['ENOSPC', 'EIO'])('a store that closes leaves no file open, whatever fails: %s', async (code) => {
-  for (let nth = 1; nth <= OPERATIONS; nth++) {
-    const files = new CountedFiles();
-    const sim = await SimDiskStore.begin(files, { minLogBytes: 100 });
-    // A full disk, and one more failure: during the recovery, a rotation or a snapshot.
-    files.fail('append counters-', new DiskError('ENOSPC'));
-    files.fail('', new DiskError(code), nth);
-    for (let count = 0; count < 5; count++) {
-      await sim.run(sim.add('likes', 1, `id ${count}`));
-      await sim.pass(3000);
+test.each(['ENOSPC', 'EIO'])(
+  'a closed store leaves no file open, whichever file operation fails with %s',
+  async (code) => {
+    for (let nth = 1; nth <= OPERATIONS; nth++) {
+      const files = new CountedFiles();
+      const sim = await SimDiskStore.begin(files, { minLogBytes: 100 });
+      // The disk is full once, and one more operation fails: during the repair of the log, a rotation or a snapshot.
+      files.fail('append counters-', new DiskError('ENOSPC'));
+      files.fail('', new DiskError(code), nth);
+      for (let count = 0; count < 5; count++) {
+        await sim.run(sim.add('likes', 1, `id ${count}`));
+        await sim.pass(3000);
+      }
+      expect(files.opened.size, `while it runs, after operation ${nth}`).toBeLessThanOrEqual(1);
+      await sim.run(sim.store.close());
+      expect(files.opened.size, `after operation ${nth}`).toBe(0);
     }
-    expect(files.opened.size, `while it runs, after operation ${nth}`).toBeLessThanOrEqual(1);
-    await sim.run(sim.store.close());
-    expect(files.opened.size, `after operation ${nth}`).toBe(0);
-  }
-});
+  },
+);
 
-test('a start that fails leaves no file open, in a directory or in a copy of one', async () => {
+test('a store that fails to start leaves no file open, both in an original directory and in a copy', async () => {
   const original = new MemoryFiles();
   const sim = await SimDiskStore.begin(original, { minLogBytes: 100 });
   for (let count = 0; count < 5; count++) await sim.run(sim.add('likes', 1, `id ${count}`));

@@ -11,7 +11,7 @@ import {
   encodeRecord,
 } from '../../../../src/server/store/disk/record.ts';
 
-/** With lone surrogates, names that objects have, and whatever else JSON must escape. */
+/** Strings that include lone surrogates, names of `Object` properties, and characters that JSON must escape. */
 const text = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 5 }),
   fc.constantFrom('__proto__', 'constructor', '', '\0', '"', '\\', '\uD800', '10', '9'),
@@ -61,7 +61,7 @@ const record: fc.Arbitrary<LogRecord> = fc.record(
   { requiredKeys: [] },
 );
 
-test('decoding a record reverses encoding it, whatever names it contains', () => {
+test('decoding an encoded log record returns the original record, whatever strings it contains', () => {
   fc.assert(
     fc.property(record, (written) => {
       expect(decodeRecord(Buffer.from(encodeRecord(written)))).toEqual(written);
@@ -69,7 +69,7 @@ test('decoding a record reverses encoding it, whatever names it contains', () =>
   );
 });
 
-test('a record is JSON on one line without zero bytes', () => {
+test('an encoded log record is one line of JSON without zero bytes', () => {
   fc.assert(
     fc.property(record, (written) => {
       const encoded = encodeRecord(written);
@@ -95,11 +95,11 @@ test.each([
   '{"snapshot":{"logFrom":1,"slices":[1]}}',
   '{"snapshot":{"slices":[]}}',
   '{"segment":{"format":1,"number":1,"snapshots":[]}}',
-])('%s is not a record', (encoded) => {
+])('decoding %s as a log record throws a DecodeError', (encoded) => {
   expect(() => decodeRecord(Buffer.from(encoded))).toThrow(DecodeError);
 });
 
-test('a segment of a future format asks for a newer version', () => {
+test('decoding a segment head in a newer format fails with a message that says to use a newer version', () => {
   const encoded = '{"segment":{"format":3,"number":1,"file":"f","snapshots":[]}}';
   expect(() => decodeRecord(Buffer.from(encoded))).toThrow(
     'it has format 3, but this version only reads formats up to 2: use a newer version of g-counter',

@@ -21,14 +21,14 @@ beforeAll(async () => {
   ({ files: full, before, after } = await fullDirectory());
 });
 
-/** The full directory with the newest segment cut to a length, and zeros in place of some of the rest. */
+/** Returns the full directory with its newest segment truncated to `length` bytes, followed by `zeros` zero bytes. */
 function cut(length: number, zeros = 0): MemoryFiles {
   const files = full.clone();
   files.put(NEWEST, Buffer.concat([files.bytes(NEWEST).subarray(0, length), Buffer.alloc(zeros)]));
   return files;
 }
 
-test('a directory keeps what was stored in it, by counter and replica id', () => {
+test('recovery finds the stored totals of every counter, the idempotency records and the replica ids', () => {
   expect(full.names()).toEqual([OLDER, NEWEST, SNAPSHOT]);
   const { suffix: present = '' } = after ?? {};
   expect(after).toEqual({
@@ -47,11 +47,11 @@ test('a directory keeps what was stored in it, by counter and replica id', () =>
   });
 });
 
-test('reading an intact directory warns of nothing', async () => {
+test('recovering an intact directory gives no warnings', async () => {
   expect(await look(full)).toEqual({ content: after, warnings: [] });
 });
 
-test('an append that was cut short at any byte, or ends in zeros, is undone', async () => {
+test('recovery drops a last record that is truncated at any byte or ends in zeros, and warns about it', async () => {
   const length = full.bytes(NEWEST).length;
   const start = length - lastRecordBytes(full, NEWEST);
   for (let at = start + 1; at < length; at++) {
@@ -64,7 +64,7 @@ test('an append that was cut short at any byte, or ends in zeros, is undone', as
   expect(await look(cut(start))).toEqual({ content: before, warnings: [] });
 });
 
-test('an append that lacks any of its sectors is undone, unless another has followed it', async () => {
+test('a record with a zeroed disk sector is dropped if it is the last record, and is reported as corruption otherwise', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 3));
   const start = sim.files.bytes(OLDER).length;
@@ -86,18 +86,18 @@ test('an append that lacks any of its sectors is undone, unless another has foll
   }
 });
 
-test('zeros after the last record are ignored', async () => {
+test('zero bytes after the last record are ignored with a warning', async () => {
   const files = cut(full.bytes(NEWEST).length, 100);
   expect(await look(files)).toMatchObject({ content: after, warnings: [expect.stringContaining('cut off')] });
 });
 
-test('what is appended after that follows the last complete record', async () => {
+test('after recovery has dropped a truncated record, new increments are stored and can be recovered', async () => {
   const sim = await SimDiskStore.begin(cut(full.bytes(NEWEST).length - 1));
   expect(await sim.run(sim.add('likes', 10))).toBe(126);
   expect(await read(sim.files.clone())).toMatchObject({ counters: { likes: { [after?.suffix ?? '']: 19 } } });
 });
 
-test('a record that is cut short in an older segment is corruption', async () => {
+test('a truncated record at the end of an older segment is reported as corruption', async () => {
   const files = full.clone();
   const bytes = files.bytes(OLDER);
   files.put(OLDER, bytes.subarray(0, -1));
@@ -107,8 +107,8 @@ test('a record that is cut short in an older segment is corruption', async () =>
   });
 });
 
-describe('what an interrupted start leaves behind', () => {
-  test('counts as nothing if it is all there is', async () => {
+describe('a log segment whose head record is incomplete', () => {
+  test('is treated as an empty directory if it is the only file', async () => {
     const fresh = new MemoryFiles();
     await SimDiskStore.begin(fresh);
     const head = fresh.bytes(OLDER);
@@ -120,7 +120,7 @@ describe('what an interrupted start leaves behind', () => {
     }
   });
 
-  test('is ignored if a segment was to follow', async () => {
+  test('is ignored if it follows complete segments', async () => {
     const head = full.bytes(NEWEST).subarray(0, 40);
     for (let at = 0; at < head.length; at++) {
       const files = full.clone();
@@ -129,7 +129,7 @@ describe('what an interrupted start leaves behind', () => {
     }
   });
 
-  test('is corruption if a snapshot shows that there was more', async () => {
+  test('is reported as corruption if it is the only segment but a snapshot exists', async () => {
     const files = new MemoryFiles();
     files.put(SNAPSHOT, full.bytes(SNAPSHOT));
     files.put(OLDER, full.bytes(OLDER).subarray(0, 20));
@@ -141,14 +141,14 @@ describe('what an interrupted start leaves behind', () => {
   });
 });
 
-test('an unfinished snapshot is removed, whatever it contains', async () => {
+test('the temporary file of an unfinished snapshot is deleted at startup', async () => {
   const files = full.clone();
   files.put('counters.json.tmp', Buffer.from('{\n  "likes": {"node-1": 1'));
   await SimDiskStore.begin(files);
   expect(files.names()).toEqual(full.names());
 });
 
-test('other files are left alone', async () => {
+test('unrelated files in the data directory are ignored and left unchanged, even if their names resemble those of the store', async () => {
   const files = full.clone();
   for (const name of [
     'lost+found',
@@ -164,7 +164,7 @@ test('other files are left alone', async () => {
   expect(files.contents()).toEqual(contents);
 });
 
-test('a directory of a newer version is refused as such, and nothing is changed', async () => {
+test('a directory in a newer format is refused with a message that says so, and is left unchanged', async () => {
   const files = new MemoryFiles();
   files.put(OLDER, encodeFrame('{"segment":{"format":3,"number":1,"file":"f","snapshots":[]}}'));
   const contents = files.contents();
@@ -177,7 +177,7 @@ test('a directory of a newer version is refused as such, and nothing is changed'
 });
 
 describe('the node id', () => {
-  test('is that of the first start, or node-1', async () => {
+  test('defaults to node-1, and later starts keep the id from the first start', async () => {
     expect(await look(new MemoryFiles())).toMatchObject({ content: { suffix: 'node-1' } });
     const files = new MemoryFiles();
     await SimDiskStore.begin(files, { nodeId: 'n7' });
@@ -185,7 +185,7 @@ describe('the node id', () => {
     expect(await look(files, 'n7')).toMatchObject({ content: { suffix: 'n7' } });
   });
 
-  test('of another node is an error, and nothing is changed', async () => {
+  test('must match the directory: recovery with another id fails and changes no file', async () => {
     const files = cut(full.bytes(NEWEST).length - 1);
     files.put('counters.json.tmp', Buffer.from('{'));
     const contents = files.contents();
@@ -197,10 +197,10 @@ describe('the node id', () => {
 });
 
 describe('a directory that was copied', () => {
-  /** What `look` draws. */
+  /** The random replica id that `look` always generates. */
   const drawn = 'node-1~a00000';
 
-  test('continues under a random replica id, once', async () => {
+  test('gets a random replica id with a warning at its first start, and keeps that id at the next', async () => {
     const copy = full.copy();
     const found = await look(copy);
     expect(found).toMatchObject({
@@ -211,19 +211,19 @@ describe('a directory that was copied', () => {
     expect(await look(copy)).toMatchObject({ content: { suffix }, warnings: [] });
   });
 
-  test('leaves the totals of the original as they are', async () => {
+  test('counts under its new replica id, and leaves the totals of the original unchanged', async () => {
     const sim = await SimDiskStore.begin(full.copy());
     await sim.run(sim.add('likes', 1));
     expect(sim.nodes('likes')).toEqual({ ...after?.counters['likes'], [sim.replicaId]: 1 });
   });
 
-  test('gives retries the answers of the original', async () => {
+  test('answers a retry with the response that the original gave', async () => {
     const sim = await SimDiskStore.begin(full.copy());
     expect(await sim.run(sim.add('likes', 1, 'last'))).toBe(117);
     expect(sim.nodes('likes')).toEqual(after?.counters['likes']);
   });
 
-  test('is a copy even if its last append was cut short', async () => {
+  test('is recognized as a copy even if its last record is truncated', async () => {
     const copy = cut(full.bytes(NEWEST).length - 1).copy();
     expect(await look(copy)).toMatchObject({
       content: { counters: before?.counters, suffix: drawn },

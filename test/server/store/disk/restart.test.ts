@@ -1,6 +1,6 @@
 /**
- * Processes that die in quick succession, and then the machine. What a process finds when it starts may be in the
- * memory of the machine alone; before anybody hears of it, it has to be on the disk.
+ * Tests processes that crash in quick succession, followed by a power loss. The data that a process finds at startup
+ * may exist only in the page cache, so the store must sync it before any client sees it.
  */
 import { expect, test } from 'vitest';
 import { firstIdentity } from '../../../../src/common/crdt/replica-id.ts';
@@ -16,7 +16,7 @@ import {
 } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
-test('a start fails if any part of a long log cannot be synced', async () => {
+test('startup fails if a background sync fails while a long log is being rewritten', async () => {
   const files = new MemoryFiles();
   const mebibyte = Buffer.alloc(2 ** 20, 'x');
   files.pieces = async function* () {
@@ -28,7 +28,7 @@ test('a start fails if any part of a long log cannot be synced', async () => {
   await expect(new WriteAheadLog(files, { ...log, newest }, 1).renew()).rejects.toThrow('EIO');
 });
 
-test('a copy that was never synced is synced before it is visible', async () => {
+test('a copied directory that was never synced is synced at startup, so its counts survive a power loss', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 1));
   await sim.pass(1000);
@@ -40,14 +40,14 @@ test('a copy that was never synced is synced before it is visible', async () => 
   });
 });
 
-/** Opens a store as far as the files let it. */
+/** Starts to open a store, and lets it run for 10 ms or until it blocks on a file operation. */
 async function tryToOpen(files: MemoryFiles): Promise<void> {
   const clock = new VirtualClock();
   void SimDiskStore.open(files, { clock });
   await clock.run(new Promise<void>((resolve) => clock.after(10, resolve)));
 }
 
-/** Lets a server die right before it gives a snapshot its name. */
+/** Increments `likes`, and stops the server just before it renames the new snapshot to `counters.json`. */
 async function interruptSnapshot(files: MemoryFiles): Promise<MemoryFiles> {
   const sim = await SimDiskStore.begin(files);
   files.hold('rename');
@@ -58,13 +58,13 @@ async function interruptSnapshot(files: MemoryFiles): Promise<MemoryFiles> {
 }
 
 const ways: Record<string, (files: MemoryFiles) => MemoryFiles> = {
-  'the machine, which keeps everything': (files) => files.crash(everything),
-  'the machine, which loses what it can': (files) => files.crash(nothing),
-  'the process': (files) => files.clone(),
+  'a power loss that keeps all unsynced data': (files) => files.crash(everything),
+  'a power loss that discards all unsynced data': (files) => files.crash(nothing),
+  'a crash of the process': (files) => files.clone(),
 };
 
 test.each(Object.entries(ways))(
-  'snapshots that are interrupted again and again by the end of %s leave a usable directory',
+  'no increment is lost if snapshots are repeatedly interrupted by %s',
   async (_, die) => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 1));
@@ -79,9 +79,9 @@ test.each(Object.entries(ways))(
   },
 );
 
-test('an interrupted snapshot that begins like the one in place is told from it', async () => {
+test('recovery distinguishes the current snapshot from an interrupted one with the same first slice, and still detects corruption in it', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
-  // More than a slice, and `likes` comes behind them.
+  // These keys fill more than one slice of the snapshot, and `likes` sorts after them.
   const keys = Array.from({ length: 900 }, (_, at) => `${at}`.padEnd(150, '.'));
   await sim.run(sim.addAll(keys.map((key, at) => ({ key, amount: at + 1 }))));
   await sim.pass(1000);
@@ -96,7 +96,7 @@ test('an interrupted snapshot that begins like the one in place is told from it'
   });
 });
 
-test('a snapshot whose rename was undone by a crash leaves a usable directory', async () => {
+test('no increment is lost if a power loss undoes the rename of a snapshot while the next snapshot is being written', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 1));
   await sim.pass(1000);
@@ -109,7 +109,7 @@ test('a snapshot whose rename was undone by a crash leaves a usable directory', 
   });
 });
 
-test('a copy that crashes before the name of its segment is synced counts beside its original', async () => {
+test('a copied directory that loses power during its first start still counts under a new replica id afterward', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 1));
   const choices: Choose[] = [nothing, everything];

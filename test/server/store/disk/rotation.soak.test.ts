@@ -1,10 +1,10 @@
-/** How often a log that has become long is cut; crash.test.ts proves that nothing is lost meanwhile. */
+/** Tests how often a long log is truncated. crash.test.ts checks that truncation loses nothing. */
 import { expect, test } from 'vitest';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
 import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
-/** More than a log has to be long to be cut. */
+/** A fingerprint so long that one record makes the log large enough to be truncated. */
 const LONG = 'x'.repeat(16 * 2 ** 20);
 
 const addLong = (sim: SimDiskStore): Promise<unknown> =>
@@ -15,7 +15,7 @@ const createdBy = ({ files }: SimDiskStore): string[] =>
     .filter((operation) => /^rename .*log$/.test(operation))
     .map((operation) => operation.split(' ').at(-1) ?? '');
 
-test('a log that has been cut is not cut again before it is long again', async () => {
+test('a truncated log is not truncated again until it has grown large again', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: { windowMs: 400 } });
   await addLong(sim);
   for (let second = 0; second < 5; second++) {
@@ -25,7 +25,7 @@ test('a log that has been cut is not cut again before it is long again', async (
   expect(createdBy(sim)).toEqual(['counters-000001.log', 'counters-000002.log']);
 });
 
-test('a log that is long because of idempotency records is not cut again for every change', async () => {
+test('a log that is large because of unexpired idempotency records is not truncated again after every change', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await addLong(sim);
   for (let second = 0; second < 5; second++) {
@@ -35,7 +35,7 @@ test('a log that is long because of idempotency records is not cut again for eve
   expect(createdBy(sim).length).toBeLessThanOrEqual(3);
 });
 
-test('an idempotency record that is carried over does not replace a later one under the same key', async () => {
+test('an old idempotency record that is copied forward during truncation does not replace a newer record with the same key', async () => {
   const clock = new VirtualClock();
   const first = await SimDiskStore.begin(new MemoryFiles(), {
     clock,
@@ -44,7 +44,7 @@ test('an idempotency record that is carried over does not replace a later one un
   const increments = Array.from({ length: 1000 }, (_, at) => first.add('views', 1, `id-${at}`));
   await first.run(Promise.all([...increments, first.add('likes', 1, 'again')]));
   await first.pass(59_000);
-  // A restart goes on with the ages of the records from the latest.
+  // After a restart, the log's clock continues from the latest record. This record makes the others 59 s old.
   await first.run(first.add('views', 1, 'later'));
   const second = await SimDiskStore.begin(first.files.copy(), {
     clock,
@@ -54,7 +54,7 @@ test('an idempotency record that is carried over does not replace a later one un
   let appends = 0;
   let request: Promise<unknown> | undefined;
   second.files.before = async (operation) => {
-    // The first append is that of the snapshot's record, the second that of the first thousand idempotency records.
+    // The first append records the snapshot, and the second copies the first thousand idempotency records.
     if (!operation.startsWith('append counters-000002.log') || ++appends !== 2) return;
     await new Promise<void>((resolve) => clock.after(1000, resolve));
     request = second.add('likes', 1, 'again');

@@ -1,4 +1,4 @@
-/** Segments: that the log continues early in the next one, and that segments which do not belong together are refused. */
+/** Tests that the log is split into small segments, and that recovery refuses segments that do not belong together. */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { copyOf } from './directory-7c94479.ts';
 import { look } from '../../../support/store/data-directory.ts';
@@ -6,10 +6,10 @@ import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 
 const [FIRST, SECOND, THIRD] = ['counters-000001.log', 'counters-000002.log', 'counters-000003.log'];
-/** Segments take no further record from 2000 bytes on, and the snapshot below never comes. */
+/** With this setting, a segment is full at 2,000 bytes. */
 const minLogBytes = 1000;
 
-/** A directory whose log has three segments or more, since a snapshot cannot be written. */
+/** Returns a directory whose log has many segments, because every attempt to write a snapshot fails. */
 async function manySegments(increments = 60, files = new MemoryFiles(), id = 'id'): Promise<MemoryFiles> {
   files.before = async (operation) => {
     if (operation.startsWith('create counters.json.tmp')) throw new Error('ENOSPC');
@@ -21,7 +21,7 @@ async function manySegments(increments = 60, files = new MemoryFiles(), id = 'id
   return files;
 }
 
-test('the log continues in a new segment long before a snapshot allows to cut it', async () => {
+test('the log is split into small segments even while no snapshot can be written, and recovery reads them all', async () => {
   const files = await manySegments();
   const segments = files.names().filter((name) => name.endsWith('.log'));
   expect(segments.length).toBeGreaterThan(2);
@@ -31,7 +31,7 @@ test('the log continues in a new segment long before a snapshot allows to cut it
   expect(await sim.run(sim.add('likes', 1, 'id-0'))).toBe(1);
 });
 
-test('the log of many retried batches is bounded by what of their answers is live', async () => {
+test('the size of the log stays proportional to its unexpired idempotency records under a steady stream of batches', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes, limits: { windowMs: 5000 } });
   const batch = Array.from({ length: 400 }, () => ({ key: 'h', amount: 1 }));
   await sim.run(sim.add('h', 2 ** 40));
@@ -41,12 +41,13 @@ test('the log of many retried batches is bounded by what of their answers is liv
     await sim.pass(100);
     most = Math.max(most, sim.store.statistics.logBytes);
   }
-  // Some fifty records are live, of a hundred bytes and the fingerprint of the test; one value of each batch is kept.
+  // About 50 records are unexpired at a time. Each takes about 100 bytes plus the test's long fingerprint, because only
+  // one value of each batch is kept.
   const live = 51 * (100 + JSON.stringify(batch).length);
   expect(most).toBeLessThan(4 * live);
 });
 
-describe('a segment is refused, with what to do,', () => {
+describe('recovery reports that log segments do not belong together, and changes no file,', () => {
   let files = new MemoryFiles();
   let other = new MemoryFiles();
 
@@ -55,7 +56,7 @@ describe('a segment is refused, with what to do,', () => {
     other = await manySegments();
   });
 
-  /** The message of a directory that does not open, and is as it was. */
+  /** Returns the error message of recovery, and checks that recovery has changed no file. */
   const messageOf = async (broken: MemoryFiles): Promise<string> => {
     const before = broken.contents();
     const found = await look(broken);
@@ -64,9 +65,9 @@ describe('a segment is refused, with what to do,', () => {
   };
 
   test.each([
-    ['the oldest', FIRST],
-    ['one in the middle', SECOND],
-  ])('if %s is that of another directory', async (_, name) => {
+    ['the oldest segment', FIRST],
+    ['a segment in the middle', SECOND],
+  ])('if %s comes from another data directory', async (_, name) => {
     const broken = files.clone();
     broken.put(name, other.bytes(name));
     expect(await messageOf(broken)).toMatch(
@@ -76,15 +77,15 @@ describe('a segment is refused, with what to do,', () => {
     );
   });
 
-  test('if the newest is that of another directory', async () => {
+  test('if the newest segment comes from another data directory', async () => {
     const newest = files.names().at(-1) ?? '';
     const broken = files.clone();
     broken.put(newest, other.bytes(newest));
     expect(await messageOf(broken)).toContain('do not belong together');
   });
 
-  test('if it is one of the same directory from another time', async () => {
-    // Two servers go on from copies of one directory.
+  test('if a segment comes from a diverged copy of the same directory', async () => {
+    // Two servers continue from separate copies of one directory.
     const one = await manySegments(40, files.copy(), 'one');
     const two = await manySegments(60, files.copy(), 'two');
     const name = one.names().at(-2) ?? '';
@@ -93,34 +94,34 @@ describe('a segment is refused, with what to do,', () => {
     expect(await messageOf(broken)).toMatch('from an older or newer copy of this directory');
   });
 
-  test('if a record of it has been taken out', async () => {
+  test('if a record has been removed from the middle of a segment', async () => {
     const broken = files.clone();
     const lines = broken.bytes(SECOND).toString().split('\n');
     broken.put(SECOND, Buffer.from(lines.toSpliced(5, 1).join('\n')));
     expect(await messageOf(broken)).toContain(`${SECOND} and ${THIRD} do not belong together`);
   });
 
-  test('if it is one that the version before has written elsewhere', async () => {
+  test('if a segment is replaced by one that an earlier version wrote in another directory', async () => {
     const broken = files.clone();
     broken.put(FIRST, copyOf('lone').bytes(FIRST));
     expect(await messageOf(broken)).toContain(`${FIRST} and ${SECOND} do not belong together`);
   });
 
-  test('if it takes the place of one that the version before has written', async () => {
+  test('if a segment in a directory of an earlier version is replaced by one in the current format', async () => {
     const broken = copyOf('lone');
     broken.put(FIRST, files.bytes(FIRST));
     expect(await messageOf(broken)).toContain(`${FIRST} and ${SECOND} do not belong together`);
   });
 });
 
-test('a directory that was copied again and again opens, and has everything', async () => {
+test('a directory that was copied and used four times in a row opens with all its increments', async () => {
   let files = await manySegments(20);
   for (let copy = 1; copy <= 4; copy++) files = await manySegments(20, files.copy(), `copy-${copy}`);
   const sim = await SimDiskStore.begin(files, { minLogBytes });
   expect(sim.value('likes')).toBe(100);
 });
 
-test('a server that is killed again and again while it cuts the log makes headway, and the log does not grow', async () => {
+test('a server that is repeatedly killed while it truncates the log makes progress, keeps the log bounded and loses no idempotency record', async () => {
   const limits = { maxIdempotencyRecords: 20_000 };
   const first = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes, limits });
   first.files.before = async (operation) => {
@@ -136,7 +137,7 @@ test('a server that is killed again and again while it cuts the log makes headwa
   for (let kill = 0; kill < 8; kill++) {
     const sim = await SimDiskStore.begin(files.clone(), { minLogBytes, limits });
     sim.files.before = () => new Promise<void>((resolve) => sim.clock.after(10, resolve));
-    // Time for the snapshot, and for few of twenty segments after it.
+    // This is enough time to write the snapshot, but to delete only a few of the twenty segments.
     await sim.pass(750);
     expect(sim.store.statistics.logBytes).toBeLessThan(3 * bytes);
     sim.end();

@@ -34,7 +34,7 @@ async function read(bytes: Buffer, snapshot: Snapshot): Promise<Contents> {
   return contents;
 }
 
-/** More than one slice, with letters that take several bytes. */
+/** Counters that fill several slices, with characters that take several bytes in UTF-8. */
 const long: Contents = Array.from({ length: 3000 }, (_, at) => [
   `zähler-${at}-${'鍵'.repeat(20)}`,
   new Map([
@@ -43,7 +43,7 @@ const long: Contents = Array.from({ length: 3000 }, (_, at) => [
   ]),
 ]);
 
-test('a snapshot is a readable table', async () => {
+test('a snapshot is JSON with one counter on each line', async () => {
   const { bytes } = await write([
     [
       'likes',
@@ -59,7 +59,7 @@ test('a snapshot is a readable table', async () => {
   );
 });
 
-test('reading a snapshot reverses writing it', async () => {
+test('reading a snapshot returns the counters that were written, whatever characters their keys contain', async () => {
   const letter = fc.constantFrom('a', 'é', '鍵', ',', '"', '{', '\\', '\n', '\0', '\uD800');
   const text = fc.oneof(fc.string({ unit: letter, maxLength: 5 }), fc.constant('__proto__'));
   const total = fc.oneof(fc.maxSafeNat(), fc.nat(9), fc.constant(999_999_999_999_999));
@@ -76,7 +76,7 @@ test('reading a snapshot reverses writing it', async () => {
   );
 });
 
-test('a long snapshot has several slices and is still one JSON text', async () => {
+test('a large snapshot is written in several slices, which together are one valid JSON document', async () => {
   const { bytes, snapshot } = await write(long);
   expect(snapshot.slices.length).toBeGreaterThan(2);
   expect(bytesOf(snapshot)).toBe(bytes.length);
@@ -90,7 +90,7 @@ test('a snapshot without counters is valid', async () => {
   expect(parseJson(bytes.toString())).toEqual({});
 });
 
-test('corruption is found in the slice that it is in', async () => {
+test('a changed byte is reported as corruption at the start of the slice that contains it', async () => {
   const { bytes, snapshot } = await write(long);
   const starts: number[] = [];
   let end = 0;
@@ -105,7 +105,7 @@ test('corruption is found in the slice that it is in', async () => {
   }
 });
 
-test('a snapshot that is too long or too short is corrupt', async () => {
+test('a snapshot file that is too long or too short is reported as corrupt', async () => {
   const { bytes, snapshot } = await write(long);
   const longer = Buffer.concat([bytes, Buffer.from('\n')]);
   await expect(read(longer, snapshot)).rejects.toThrow(corruptAt(bytes.length));

@@ -6,7 +6,7 @@ import { DiskError, MemoryFiles, everything } from '../../../support/store/memor
 const snapshotOf = ({ files }: SimDiskStore): unknown => parseJson(files.bytes('counters.json').toString());
 
 describe('the snapshot', () => {
-  test('follows changes within a second, one snapshot for all changes of half a second', async () => {
+  test('is written within a second of a change, and covers all changes of about half a second at once', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     for (let count = 1; count <= 20; count++) {
       await sim.run(sim.add('likes'));
@@ -18,7 +18,7 @@ describe('the snapshot', () => {
     expect(sim.store.statistics.snapshots).toBeLessThanOrEqual(4);
   });
 
-  test('leaves changes that came while it was written to the next one', async () => {
+  test('omits a change that arrives while it is being written, and the next snapshot includes that change', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes'));
     const release = sim.files.hold('sync counters.json.tmp');
@@ -31,7 +31,7 @@ describe('the snapshot', () => {
     expect(snapshotOf(sim)).toEqual({ likes: { 'node-1': 2 } });
   });
 
-  test('is finished and written once more if the store is closed while one is being written', async () => {
+  test('in progress is finished when the store closes, and a final snapshot adds the later changes', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 3));
     const release = sim.files.hold('rename counters.json.tmp');
@@ -47,7 +47,7 @@ describe('the snapshot', () => {
     expect((await SimDiskStore.begin(sim.files.crash(everything))).value('likes')).toBe(7);
   });
 
-  test('adds no warning to the failure of a log that fails beside it', async () => {
+  test('logs no warning of its own if the write-ahead log fails while the snapshot is being written', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes'));
     const release = sim.files.hold('sync counters.json.tmp');
@@ -60,7 +60,7 @@ describe('the snapshot', () => {
     expect(snapshotOf(sim)).toEqual({ likes: { 'node-1': 1 } });
   });
 
-  test('of many counters follows so rarely that a day of an increment a second writes less than 100 MB', async () => {
+  test('of 9,001 counters is written so rarely that one increment per second causes less than 100 MB of writes per day', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: { maxCounters: 9001 } });
     const keys = Array.from({ length: 9001 }, (_, at) => `key-${at}`);
     await sim.run(sim.addAll(keys.map((key) => ({ key, amount: 1 }))));
@@ -77,7 +77,7 @@ describe('the snapshot', () => {
     expect(sim.store.statistics.snapshots).toBeGreaterThan(1);
   });
 
-  test('has every counter, also those whose keys begin with the key of another', async () => {
+  test('includes every counter, even if keys are prefixes of each other', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     const keys = Array.from({ length: 600 }, (_, at) => 'a'.repeat(at + 1));
     await sim.run(sim.addAll(keys.map((key) => ({ key, amount: 1 }))));
