@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeCesu8, encodeCesu8 } from '../../../../src/server/store/etcd/cesu8.ts';
 
-/** Any code units, halves of surrogate pairs among them. */
+/** Arbitrary UTF-16 code units, including lone surrogates. */
 const units = fc.array(
   fc.oneof(fc.integer({ min: 0, max: 0xffff }), fc.integer({ min: 0xd7f0, max: 0xe010 })),
 );
@@ -11,7 +11,7 @@ const text = fc.oneof(
   fc.string({ unit: 'grapheme' }),
 );
 
-test('what was encoded is decoded', () => {
+test('decoding encoded text returns the original text, even with lone surrogates', () => {
   fc.assert(
     fc.property(text, (original) => {
       expect(decodeCesu8(encodeCesu8(original))).toBe(original);
@@ -19,7 +19,7 @@ test('what was encoded is decoded', () => {
   );
 });
 
-test('bytes have the order of the code units', () => {
+test('encoded texts sort by their bytes in the same order as by their UTF-16 code units', () => {
   const sign = (n: number): number => Math.sign(n);
   fc.assert(
     fc.property(text, text, (a, b) => {
@@ -29,7 +29,7 @@ test('bytes have the order of the code units', () => {
   );
 });
 
-test('without characters beyond U+FFFF it is UTF-8', () => {
+test('CESU-8 equals UTF-8 up to U+FFFF, and encodes a character beyond that as two surrogates', () => {
   expect(encodeCesu8('käse\0€')).toEqual(Buffer.from('käse\0€'));
   expect(encodeCesu8('🧮').toString('hex')).toBe('eda0beedb7ae');
 });

@@ -6,7 +6,7 @@ import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
 import { openEtcdStore } from '../../../support/etcd/etcd-store.ts';
 import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
-test('a server says once that it cannot claim a slot, however its endpoints put it', async () => {
+test('a server logs only once that it cannot claim a slot, even if each attempt fails with a different message', async () => {
   const clock = new VirtualClock();
   const model = modelEtcd(new EtcdModel({ nowMs: () => clock.nowMs() }));
   const said: string[] = [];

@@ -1,18 +1,18 @@
 /**
- * The conformance suite of the port to etcd: what the engine takes for granted of etcd. A real etcd behind the gateway and
- * the model of the simulator both pass it, so that what is simulated is what there is.
+ * The conformance suite of the `Etcd` interface: the behaviour of etcd that the engine relies on. Both a real etcd
+ * behind the gateway and the simulator's model pass it, which shows that the simulation matches reality.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Compare, KeyValue, Operation, Range } from '../../../../src/server/store/etcd/etcd.ts';
 import { Client, codeOf } from '../../../support/etcd/etcd-client.ts';
 import type { EtcdSettings, EtcdUnderTest } from '../../../support/etcd/etcd-under-test.ts';
 
-/** Declares the tests of an etcd. `open` starts one with nothing in it. */
+/** Declares the conformance tests for an etcd. `open` must start an empty one. */
 export function etcdConformance(
   name: string,
   open: (settings?: EtcdSettings) => Promise<EtcdUnderTest> | EtcdUnderTest,
 ): void {
-  describe(`${name} as etcd`, () => {
+  describe(`${name} conforms to the Etcd interface`, () => {
     let shared: EtcdUnderTest;
     let prefixes = 0;
 
@@ -20,47 +20,55 @@ export function etcdConformance(
       shared = await open();
     });
 
-    /** Keys of its own for each test. */
+    /** Returns a client with a new key prefix, so that tests do not share keys. */
     const begin = (): Client => new Client(shared, `test-${++prefixes}/`);
 
-    describe('a comparison', () => {
-      /** Of `a`, put as `1`, and `b`, put later as `2`. */
+    describe('a comparison in a transaction', () => {
+      /** Each case gets the key `a`, which has the value `1`, and the key `b`, which was put later with `2`. */
       const cases: [claim: string, holds: boolean, compare: (a: KeyValue, b: KeyValue) => Compare][] = [
-        ['no key is there, of one that is', false, ({ key }) => ({ key, isAbsent: true })],
-        ['no key is there, of one that is not', true, ({ key }) => ({ key: `${key}~`, isAbsent: true })],
-        ['the value', true, ({ key }) => ({ key, value: '1' })],
-        ['another value', false, ({ key }) => ({ key, value: '10' })],
-        ['the empty value, of no key', false, ({ key }) => ({ key: `${key}~`, value: '' })],
-        ['the beginning of the value', true, ({ key }) => ({ key, startsWith: '' })],
-        ['a beginning that is the whole value', false, ({ key }) => ({ key, startsWith: '1' })],
-        ['another beginning', false, ({ key }) => ({ key, startsWith: '0' })],
-        ['a beginning, of no key', false, ({ key }) => ({ key: `${key}~`, startsWith: '' })],
-        ['the revision of the last put', true, ({ key, modRevision }) => ({ key, modRevision })],
-        ['a later revision', false, ({ key, modRevision }) => ({ key, modRevision: modRevision + 1 })],
-        ['revision 0, of a key', false, ({ key }) => ({ key, modRevision: 0 })],
-        ['revision 0, of no key', true, ({ key }) => ({ key: `${key}~`, modRevision: 0 })],
+        ['that an existing key is absent', false, ({ key }) => ({ key, isAbsent: true })],
+        ['that a missing key is absent', true, ({ key }) => ({ key: `${key}~`, isAbsent: true })],
+        ['with the value that the key has', true, ({ key }) => ({ key, value: '1' })],
+        ['with a value that the key does not have', false, ({ key }) => ({ key, value: '10' })],
+        ['of a missing key with the empty value', false, ({ key }) => ({ key: `${key}~`, value: '' })],
+        ['with a proper prefix of the value', true, ({ key }) => ({ key, startsWith: '' })],
+        ['with a prefix that is the whole value', false, ({ key }) => ({ key, startsWith: '1' })],
+        ['with a prefix that the value does not have', false, ({ key }) => ({ key, startsWith: '0' })],
+        ['of a missing key with the empty prefix', false, ({ key }) => ({ key: `${key}~`, startsWith: '' })],
         [
-          'nothing put after the last put of the range',
+          'with the revision at which the key was last put',
+          true,
+          ({ key, modRevision }) => ({ key, modRevision }),
+        ],
+        [
+          'with a later revision than that of the last put',
+          false,
+          ({ key, modRevision }) => ({ key, modRevision: modRevision + 1 }),
+        ],
+        ['of an existing key with revision 0', false, ({ key }) => ({ key, modRevision: 0 })],
+        ['of a missing key with revision 0', true, ({ key }) => ({ key: `${key}~`, modRevision: 0 })],
+        [
+          "that no key in a range was put after the range's latest revision",
           true,
           (a, b) => ({ key: a.key, rangeEnd: `${b.key}\0`, notPutAfter: b.modRevision }),
         ],
         [
-          'nothing put after an earlier put of the range',
+          'that no key in a range was put after an older revision',
           false,
           (a, b) => ({ key: a.key, rangeEnd: `${b.key}\0`, notPutAfter: a.modRevision }),
         ],
         [
-          'nothing put after, where what was put later is past the end',
+          'that no key in a range was put after a revision, when only a key beyond the range was,',
           true,
           (a, b) => ({ key: a.key, rangeEnd: b.key, notPutAfter: a.modRevision }),
         ],
         [
-          'nothing put after, of an empty range',
+          'that no key in an empty range was put after revision 0',
           true,
           (a, b) => ({ key: `${a.key}~`, rangeEnd: b.key, notPutAfter: 0 }),
         ],
       ];
-      test.each(cases)('of %s: %s', async (_, holds, compareOf) => {
+      test.each(cases)('%s evaluates to %s', async (_, holds, compareOf) => {
         const client = begin();
         await client.put('a', '1');
         await client.put('b', '2');
@@ -69,7 +77,7 @@ export function etcdConformance(
         expect((await client.raw({ compare, success: [], failure: [] })).succeeded).toBe(holds);
       });
 
-      test('over a range does not see deletions', async () => {
+      test('that no key in a range was put after a revision ignores deletions', async () => {
         const client = begin();
         const { revision } = await client.put('a', '1');
         await client.do({ delete: client.key('a') });
@@ -79,7 +87,7 @@ export function etcdConformance(
         expect(await client.holds({ key: client.key('a'), isAbsent: true })).toBe(true);
       });
 
-      test('has to hold as do the others, or the other branch is done', async () => {
+      test('that fails selects the failure branch, and the success branch only runs if all comparisons hold', async () => {
         const client = begin();
         await client.put('a', '1');
         const [right, wrong] = [
@@ -99,7 +107,7 @@ export function etcdConformance(
     });
 
     describe('a put', () => {
-      test('of a new key, a known one, and one that was deleted: revisions', async () => {
+      test("raises the revision by one and sets the key's modRevision, whether the key is new, existing or deleted", async () => {
         const client = begin();
         const created = await client.put('a', '1');
         const { revision: other } = await client.put('b', '');
@@ -119,7 +127,7 @@ export function etcdConformance(
         });
       });
 
-      test('of the same value is a change; a deletion of nothing is none', async () => {
+      test('of an unchanged value raises the revision, but deleting a missing key and an empty transaction do not', async () => {
         const client = begin();
         const { revision } = await client.put('a', '1');
         expect((await client.put('a', '1')).revision).toBe(revision + 1);
@@ -127,7 +135,7 @@ export function etcdConformance(
         expect((await client.do()).revision).toBe(revision + 1);
       });
 
-      test('keeps every text', async () => {
+      test('stores any text unchanged, including empty text, NUL, non-ASCII characters and 100 kB', async () => {
         const client = begin();
         for (const text of ['', '\0', 'käse €', '\ud83e\uddee \uffff', '{"a":1}', 'x'.repeat(100_000)]) {
           await client.put('a', text);
@@ -136,7 +144,7 @@ export function etcdConformance(
       });
     });
 
-    describe('a range', () => {
+    describe('a range read', () => {
       const KEYS = [
         '\0',
         ' ',
@@ -155,11 +163,11 @@ export function etcdConformance(
         '\uffff',
       ];
 
-      test('has its keys in the order of their code units, from its first up to its end', async () => {
+      test('returns keys sorted by UTF-16 code units, including the start of the range and excluding its end', async () => {
         const client = begin();
         for (const key of KEYS.toReversed()) await client.put(key, '');
         const inOrder = KEYS.map((key) => client.key(key)).toSorted();
-        // Astral characters come before others that are written with one code unit.
+        // Characters beyond U+FFFF sort before U+FFFF, because their first code unit is a surrogate.
         expect(inOrder.at(-1)).toBe(client.key('\uffff'));
         const all = await client.range({ range: client.key(''), rangeEnd: client.end });
         expect(all.found.map(({ key }) => key)).toEqual(inOrder);
@@ -177,7 +185,7 @@ export function etcdConformance(
         }
       });
 
-      test('without an end is one key', async () => {
+      test('without an end returns only the exact key', async () => {
         const client = begin();
         await client.put('a', '1');
         await client.put('aa', '2');
@@ -185,7 +193,7 @@ export function etcdConformance(
         expect(await client.texts({ range: client.key('b') })).toEqual([]);
       });
 
-      test('with a limit has so many, and tells whether there are more', async () => {
+      test('with a limit returns at most that many keys, and reports whether there are more', async () => {
         const client = begin();
         for (const key of ['a', 'b', 'c']) await client.put(key, '');
         const limited = async (limit: number): Promise<[number, boolean]> => {
@@ -197,7 +205,7 @@ export function etcdConformance(
         expect(await limited(0)).toEqual([3, false]);
       });
 
-      test('at a revision is as it was then, up to the compaction', async () => {
+      test('at an earlier revision returns the keys as they were then, and fails if that revision is compacted or in the future', async () => {
         const client = begin();
         const { revision: first } = await client.put('a', '1');
         const { revision: second } = await client.do(
@@ -222,7 +230,7 @@ export function etcdConformance(
     });
 
     describe('a transaction', () => {
-      test('is one change, whose reads see what it has done before them', async () => {
+      test('creates a single revision, and its reads see its own earlier writes', async () => {
         const client = begin();
         const { revision: before } = await client.put('a', '1');
         const { revision, results } = await client.do(
@@ -237,7 +245,7 @@ export function etcdConformance(
         expect(results[2]?.found[0]?.modRevision).toBe(revision);
       });
 
-      test('may change a key only once', async () => {
+      test('is invalid if it puts a key twice or both puts and deletes it, but may delete a key twice', async () => {
         const client = begin();
         const put: Operation = { put: client.key('a'), value: '1' };
         const deletion = deletionOf(client.key('a'));
@@ -254,7 +262,7 @@ export function etcdConformance(
         expect((await client.pair('a')).modRevision).toBe(revision);
       });
 
-      test('deletes a range at one revision, and reads keys without their values', async () => {
+      test('deletes a range of keys in one revision, and can read keys without their values', async () => {
         const client = begin();
         const { revision } = await client.do(
           ...['a', 'b', 'c'].map((key) => ({ put: client.key(key), value: '1' })),
@@ -267,7 +275,7 @@ export function etcdConformance(
         ]);
       });
 
-      test('has at most 128 comparisons and operations a branch', async () => {
+      test('may have at most 128 comparisons, and 128 operations in each branch', async () => {
         const client = begin();
         const ranges = (count: number): Range[] =>
           Array.from({ length: count }, () => ({ range: client.key('a') }));
@@ -280,12 +288,12 @@ export function etcdConformance(
         }
       });
 
-      test('is refused when it is too large, or has an empty key', async () => {
+      test('is invalid if it writes more than 1.5 MiB or has an empty key', async () => {
         const client = begin();
         await client.put('a', 'x'.repeat(1_500_000));
         expect(await codeOf(client.put('a', 'x'.repeat(1_600_000)))).toBe('invalid');
         expect(await codeOf(client.put('a', 'x'.repeat(3_000_000)))).toBe('invalid');
-        // Members need not agree on what only reads.
+        // The size limit does not apply to read-only transactions, because etcd does not replicate them.
         expect(await client.holds({ key: client.key('a'), value: 'x'.repeat(1_600_000) })).toBe(false);
         for (const operation of [{ put: '', value: '' }, { delete: '' }, { range: '' }]) {
           expect(await codeOf(client.do(operation))).toBe('invalid');
@@ -293,7 +301,7 @@ export function etcdConformance(
         expect(await codeOf(client.holds({ key: '', isAbsent: true }))).toBe('invalid');
       });
 
-      test('that is refused changes nothing', async () => {
+      test('that is rejected for one operation applies none of its operations', async () => {
         const client = begin();
         const { revision } = await client.put('a', '1');
         const put = { put: client.key('b'), value: '1' };
@@ -308,7 +316,7 @@ export function etcdConformance(
     });
 
     describe('a lease', () => {
-      test('takes its keys with it, at one revision', async () => {
+      test('deletes all its keys in one revision when it is revoked', async () => {
         const client = begin();
         const { id } = await client.grantLease(60);
         const { revision } = await client.do(
@@ -324,7 +332,7 @@ export function etcdConformance(
         expect(await client.texts({ range: client.key(''), rangeEnd: client.end })).toEqual(['c=1']);
       });
 
-      test('has no hold on keys that were put anew without it or under another, or deleted', async () => {
+      test('does not delete keys that have since been put again without it, moved to another lease, or deleted and recreated', async () => {
         const client = begin();
         const [{ id }, { id: other }] = [await client.grantLease(60), await client.grantLease(60)];
         for (const key of ['a', 'b', 'c']) await client.do({ put: client.key(key), value: '1', lease: id });
@@ -338,7 +346,7 @@ export function etcdConformance(
         expect(await client.texts({ range: client.key(''), rangeEnd: client.end })).toEqual(['a=2', 'c=2']);
       });
 
-      test('lasts at least two seconds, and is renewed for as long as it was granted', async () => {
+      test('lasts at least two seconds, is renewed for its original duration, and cannot be granted for too long', async () => {
         const client = begin();
         const { id, ttlSeconds } = await client.grantLease(1);
         expect(ttlSeconds).toBe(2);
@@ -349,7 +357,7 @@ export function etcdConformance(
         expect(await codeOf(client.grantLease(9_000_000_001))).toBe('invalid');
       });
 
-      test('that has gone is not found, and not renewed', async () => {
+      test('that was revoked cannot be revoked again, renewed or attached to a key', async () => {
         const client = begin();
         const { id } = await client.grantLease(60);
         await client.revokeLease(id);
@@ -360,14 +368,14 @@ export function etcdConformance(
       });
     });
 
-    test('a status has a version, a size and a leader', async () => {
+    test('the status reports the version, the database size and the leader', async () => {
       const { version, dbBytes, memberId, leaderId } = await begin().status();
       expect(version).toMatch(/^3\./);
       expect(dbBytes).toBeGreaterThan(0);
       expect(leaderId).toBe(memberId);
     });
 
-    test('without space, there are no puts and leases until it is compacted, defragmented and disarmed', async () => {
+    test('when the quota is used up, puts and new leases fail until the alarm is disarmed, while reads and deletions still work', async () => {
       const small = await open({ quotaBytes: 300_000 });
       const client = new Client(small, '');
       const { id } = await client.grantLease(60);
@@ -377,7 +385,7 @@ export function etcdConformance(
         refusal = await codeOf(client.put(`key-${count % 3}`, 'x'.repeat(20_000)));
       }
       expect(refusal).toBe('no_space');
-      // That very put may have been done: what has to be known must be looked up. Those that follow are not.
+      // The put that hit the quota may still have been applied, so read the revision now. Later puts have no effect.
       const { revision } = await client.do();
       expect(await codeOf(client.put('a', '1'))).toBe('no_space');
       const unneeded = { compare: [], success: [], failure: [{ put: 'a', value: '1' }] };
@@ -399,7 +407,7 @@ export function etcdConformance(
       await client.put('a', '1');
     });
 
-    test('whose members disagree only reads', async () => {
+    test('while the CORRUPT alarm is on, writes fail, but reads and lease renewals still work', async () => {
       const client = begin();
       const { id } = await client.grantLease(60);
       const { revision } = await client.put('a', '1');

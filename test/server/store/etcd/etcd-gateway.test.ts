@@ -1,4 +1,4 @@
-/** The gateway to a real etcd. */
+/** Tests the client for etcd's JSON gateway, mostly against a real etcd. */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-clu
 import { type EtcdUnderTest, maintain, realEtcdUnderTest } from '../../../support/etcd/etcd-under-test.ts';
 import { etcdConformance } from './conformance.ts';
 
-test('without a CA of its own, etcds:// speaks TLS too, so that no password goes out in the clear', async () => {
+test('etcds:// uses TLS even if no CA is configured, so that the password is never sent in plain text', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = Object(server.address());
@@ -39,7 +39,7 @@ test('without a CA of its own, etcds:// speaks TLS too, so that no password goes
 describe.skipIf(!hasEtcd)(`a real etcd${etcdSuffix}`, () => {
   etcdConformance('the gateway', realEtcdUnderTest);
 
-  test('that demands certificates as well as users serves a user who has to log in first', async () => {
+  test('that requires both client certificates and a login accepts a request after the user has logged in', async () => {
     const etcd = await EtcdCluster.startWith(1, securedArguments, securedWay);
     const gateway = new Gateway({ ...securedWay, user: { name: 'app', password: 'first' } });
     try {
@@ -54,7 +54,7 @@ describe.skipIf(!hasEtcd)(`a real etcd${etcdSuffix}`, () => {
     }
   });
 
-  describe('that asks for authentication', () => {
+  describe('with authentication enabled', () => {
     let etcd: EtcdUnderTest;
     const gateways: Gateway[] = [];
 
@@ -79,7 +79,7 @@ describe.skipIf(!hasEtcd)(`a real etcd${etcdSuffix}`, () => {
       return new Client({ ...etcd, etcd: gateway }, 'test/');
     };
 
-    test('a user who may is served', async () => {
+    test('lets an authorized user write, read, use leases and get the status', async () => {
       const client = clientOf({ name: 'root', password: 'secret' });
       await client.put('a', '1');
       expect(await client.texts({ range: client.key('a') })).toEqual(['a=1']);
@@ -89,11 +89,11 @@ describe.skipIf(!hasEtcd)(`a real etcd${etcdSuffix}`, () => {
     });
 
     test.each([
-      ['no user', undefined],
+      ['no credentials', undefined],
       ['a wrong password', { name: 'root', password: 'wrong' }],
       ['an unknown user', { name: 'unknown', password: 'secret' }],
       ['a user without permissions', { name: 'nobody', password: 'secret' }],
-    ])('%s is refused', async (_, user) => {
+    ])('rejects reads and writes with %s as unauthenticated', async (_, user) => {
       const client = clientOf(user);
       expect(await codeOf(client.put('a', '1'))).toBe('unauthenticated');
       expect(await codeOf(client.range({ range: client.key('a') }))).toBe('unauthenticated');

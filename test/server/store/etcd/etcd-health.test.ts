@@ -10,7 +10,10 @@ import { modelEtcd } from '../../../support/etcd/etcd-under-test.ts';
 
 const clock = new VirtualClock();
 
-/** The health of an etcd whose members a, b and c refuse transactions with these errors, or none. */
+/**
+ * Returns the health check for an etcd with the members a, b and c. A transaction fails with the code that `errorAt`
+ * returns for its endpoint, or succeeds if that is undefined.
+ */
 async function healthOf(
   errorAt: (endpoint: string) => Promise<EtcdErrorCode | undefined>,
 ): Promise<EtcdHealth> {
@@ -38,7 +41,7 @@ async function healthOf(
   return new EtcdHealth(endpoints, new Keyspace('counters/'), clock);
 }
 
-test('the health of etcd is told within two seconds, however long its members take', async () => {
+test('the health check reports etcd as unavailable after two seconds, even if trying all members would take longer', async () => {
   const health = await healthOf(
     () => new Promise((resolve) => void clock.after(1900, () => resolve('timeout'))),
   );
@@ -47,7 +50,7 @@ test('the health of etcd is told within two seconds, however long its members ta
   expect(clock.nowMs() - startMs).toBe(2000);
 });
 
-test('etcd is well if a member counts, even if others cannot', async () => {
+test('etcd is reported as healthy if one member accepts transactions, even if the others are unavailable', async () => {
   const health = await healthOf(async (endpoint) => (endpoint === 'b' ? undefined : 'unavailable'));
   expect(await clock.run(health.fault())).toBeUndefined();
 });
@@ -57,7 +60,10 @@ test.each([
   ['no_space', 'etcd-full', /NOSPACE.*compact/],
   ['corrupt', 'etcd-unavailable', /CORRUPT.*disarm/],
   ['unauthenticated', 'etcd-unavailable', /unauthenticated/],
-] as const)('etcd that refuses to count with %s is %s, and says why', async (error, code, message) => {
-  const health = await healthOf(async () => error);
-  expect(await clock.run(health.fault())).toEqual({ code, message: expect.stringMatching(message) });
-});
+] as const)(
+  'if all members fail with %s, the health check reports %s with an explanation',
+  async (error, code, message) => {
+    const health = await healthOf(async () => error);
+    expect(await clock.run(health.fault())).toEqual({ code, message: expect.stringMatching(message) });
+  },
+);

@@ -1,4 +1,4 @@
-/** The model of etcd does what a real one does, whatever is asked of it. */
+/** Compares the simulator's model of etcd with a real etcd on random sequences of requests. */
 import * as fc from 'fast-check';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
@@ -10,11 +10,11 @@ import {
 } from '../../../support/etcd/etcd-under-test.ts';
 import { bySuite } from '../../../support/suite.ts';
 
-/** So few that random transactions go past it. */
+/** A limit so low that some random transactions exceed it. */
 const maxTxnOps = 4;
 const TIMEOUT_MS = 10_000;
 
-describe.skipIf(!hasEtcd)(`the model and a real etcd${etcdSuffix}`, () => {
+describe.skipIf(!hasEtcd)(`the simulator's model of etcd and a real etcd${etcdSuffix}`, () => {
   const model = modelUnderTest({ maxTxnOps });
   let real: EtcdUnderTest;
 
@@ -27,7 +27,7 @@ describe.skipIf(!hasEtcd)(`the model and a real etcd${etcdSuffix}`, () => {
     return revision;
   };
 
-  test('give the same results, errors and revisions', async () => {
+  test('give the same results, errors and revisions for random sequences of requests', async () => {
     let runs = 0;
     await fc.assert(
       fc.asyncProperty(program, async (steps) => {
@@ -41,7 +41,8 @@ describe.skipIf(!hasEtcd)(`the model and a real etcd${etcdSuffix}`, () => {
         }
         expect(await revisionOf(real)).toBe(revision);
       }),
-      // After a difference, revisions may differ for good, so that smaller programs tell nothing.
+      // Do not shrink a failing case. After one mismatch, the revisions may stay different, so every later run would
+      // fail too.
       { numRuns: bySuite({ test: 40, soak: 250 }), endOnFailure: true },
     );
   });

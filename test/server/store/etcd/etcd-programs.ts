@@ -1,4 +1,7 @@
-/** Random sequences of requests to etcd, and what they come to, in words that are the same for every etcd that does the same. */
+/**
+ * Generates random sequences of etcd requests ("programs") and runs them. The results are normalized, so that they can
+ * be compared between two implementations of etcd.
+ */
 import * as fc from 'fast-check';
 import {
   type Compare,
@@ -11,7 +14,7 @@ import {
 } from '../../../../src/server/store/etcd/etcd.ts';
 import type { EtcdUnderTest } from '../../../support/etcd/etcd-under-test.ts';
 
-/** Revisions are counted back from the latest; -1 is in the future. */
+/** One request. `back` gives a revision as its distance from the latest revision, so -1 is in the future. */
 export type Step =
   | { readonly does: 'txn'; readonly txn: RandomTxn }
   | { readonly does: 'grant' | 'keep alive' | 'revoke'; readonly lease: number }
@@ -94,7 +97,7 @@ export const program: fc.Arbitrary<readonly Step[]> = fc.array(
   { maxLength: 14, size: 'max' },
 );
 
-/** What every program begins with, so that there is something to compare, to find and to delete. */
+/** The first steps of every program. They create leases and keys for the random steps to work on. */
 export const beginning: readonly Step[] = [
   ...[0, 1, 2].map((each): Step => ({ does: 'grant', lease: each })),
   ...[
@@ -120,7 +123,7 @@ export class ProgramRun {
     this.#prefix = prefix;
   }
 
-  /** Does a step after this revision. Resolves with what came of it, or the code of the error. */
+  /** Runs a step. `revision` is etcd's latest revision. Resolves with the normalized result, or with the error code. */
   async do(step: Step, revision: number): Promise<unknown> {
     try {
       return await this.#done(step, revision);
@@ -136,7 +139,7 @@ export class ProgramRun {
       case 'txn':
         return this.#comparable(await etcd.txn(endpoint, this.#txn(step.txn, revision), TIMEOUT_MS));
       case 'grant': {
-        // Longer than any test, so that a lease ends only when it is revoked.
+        // The lease outlasts any test, so it only ends when it is revoked.
         const { id, ttlSeconds } = await etcd.grantLease(endpoint, 10_000 + step.lease, TIMEOUT_MS);
         this.#leases.set(step.lease, id);
         return ttlSeconds;
@@ -153,7 +156,7 @@ export class ProgramRun {
     }
   }
 
-  /** One that was never granted is none that etcd knows. */
+  /** Returns the id of the lease with this index, or an id that etcd does not know if the lease was never granted. */
   #lease(which: number): string {
     return this.#leases.get(which) ?? '12345678901';
   }
@@ -212,7 +215,7 @@ export class ProgramRun {
     return { found: found.map((pair) => this.#comparablePair(pair)), more };
   }
 
-  /** Leases have other ids in each etcd, so they are told by which one it was. */
+  /** Replaces the lease id with the lease's index, because each etcd assigns different ids. */
   #comparablePair(pair: KeyValue): object {
     return { ...pair, lease: [...this.#leases].find(([, id]) => id === pair.lease)?.[0] };
   }

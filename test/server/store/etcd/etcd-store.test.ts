@@ -1,4 +1,4 @@
-/** The etcd engine over a real etcd. */
+/** Tests the etcd engine against a real etcd. */
 import { setTimeout as pass } from 'node:timers/promises';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { EtcdError, type Txn, type TxnResult } from '../../../../src/server/store/etcd/etcd.ts';
@@ -10,7 +10,7 @@ import { freePort } from '../../../support/process/servers.ts';
 import { describeStore } from '../conformance.ts';
 import { atEnd } from '../../../support/process/program.ts';
 
-describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
+describe.skipIf(!hasEtcd)(`the store on a real etcd${etcdSuffix}`, () => {
   let process: EtcdCluster;
   const gateway = new Gateway({});
   atEnd(() => gateway.close());
@@ -27,12 +27,12 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
       prefix: `test-${++prefixes}/`,
       ...settings,
     });
-    // An idle store reads the log ten times a second.
+    // Close the store after its test, because even an idle store reads the log ten times a second.
     onTestFinished(() => store.close());
     return store;
   };
 
-  /** Several servers on the same counters. */
+  /** Opens several servers that share the same counters. */
   const openSeveral = (count: number, settings: Partial<EtcdStoreOptions> = {}): Promise<EtcdStore[]> => {
     const prefix = `test-${++prefixes}/`;
     return Promise.all(Array.from({ length: count }, () => open({ prefix, ...settings })));
@@ -45,7 +45,7 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
     return { store, replicaId: store.replicaId, run: (work) => work, pass };
   });
 
-  test('servers on the same counters hold different slots, and each read has what any of them has acknowledged', async () => {
+  test('servers that share counters hold different slots, and a read at any server includes every acknowledged increment', async () => {
     const servers = await openSeveral(3);
     expect(new Set(servers.map(({ nodeId }) => nodeId))).toEqual(new Set(['node-1', 'node-2', 'node-3']));
     const keys = ['a', 'b', 'c'];
@@ -65,7 +65,7 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
     for (const server of servers) expect(await valueAt(server, 'a')).toBe(20 * (1 + 2 + 3));
   });
 
-  test('a request that goes to all servers at once is counted once, and gets the same answer from each', async () => {
+  test('a request that is sent to all servers at once with one idempotency key counts once, and every server gives the same response', async () => {
     const servers = await openSeveral(3);
     for (let round = 0; round < 20; round++) {
       const idempotency = { id: `request-${round}`, fingerprint: 'the same' };
@@ -85,8 +85,8 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
     expect(await valueAt(servers[0] ?? (await open()), 'likes')).toBe(20 * (3 * 100 + 1));
   });
 
-  test('whatever answers are lost, increments are counted once, also while snapshots cut the log', async () => {
-    /** Loses every third answer, and sends every fifth transaction a second time. */
+  test("increments count once even if etcd's responses are lost and transactions are duplicated, with frequent snapshots", async () => {
+    /** Loses every third response, and sends every fifth transaction twice. */
     class Lossy extends Gateway {
       #count = 0;
 
@@ -114,13 +114,13 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
     expect(servers.some(({ statistics }) => statistics.answersRecovered > 0)).toBe(true);
   });
 
-  test('another endpoint is asked where one does not answer', async () => {
+  test('the store uses another endpoint if one is unreachable', async () => {
     const nobody = `127.0.0.1:${await freePort()}`;
     const server = await open({ endpoints: [nobody, process.endpoint] });
     expect(await server.increment([{ key: 'likes', amount: 1 }])).toMatchObject({ values: [1] });
   });
 
-  test('a request can have thousands of counters, and a merge more totals than fit into a value of etcd', async () => {
+  test('a batch can have 5,000 counters, and a merge can have more totals than fit into one etcd value', async () => {
     const server = await open({
       limits: { maxCounters: 10_000, maxNodes: 10_000, windowMs: 1000, maxIdempotencyRecords: 1 },
     });
@@ -134,7 +134,7 @@ describe.skipIf(!hasEtcd)(`over a real etcd${etcdSuffix}`, () => {
     ['compacted', { range: 'x', revision: 1 }],
     ['invalid', { range: '' }],
     ['not_found', { put: 'x', value: '', lease: '12345' }],
-  ] as const)('the gateway tells %s from other errors', async (code, operation) => {
+  ] as const)('the gateway classifies the corresponding error of etcd as %s', async (code, operation) => {
     await gateway.txn(
       process.endpoint,
       { compare: [], success: [{ put: 'y', value: '1' }], failure: [] },

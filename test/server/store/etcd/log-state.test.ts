@@ -1,4 +1,4 @@
-/** The state that follows from the log in etcd. */
+/** Tests the state that a server computes from the log in etcd, and its snapshots. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ApiError } from '../../../../src/server/store/api-error.ts';
@@ -42,7 +42,8 @@ const increment = fc
     idempotency: maybe(fc.record({ id, formerId: maybe(id) })),
   })
   .map(({ type, increments, idempotency }) => {
-    // Requests with the same number of counters share a fingerprint, so that retries are frequent and their records fit.
+    // Requests with the same number of counters share a fingerprint. This makes retries frequent, and ensures that a
+    // record has the right number of values for its retry.
     const fingerprint = String(new Set(increments.map((each) => each.key)).size);
     return { type, increments, idempotency: idempotency && { ...idempotency, fingerprint } };
   });
@@ -106,7 +107,7 @@ function loaded(pieces: Iterable<string>): LogState {
   return state;
 }
 
-test('a state that is loaded from a snapshot answers like the one that has gone on while it was written', () => {
+test('a state loaded from a snapshot gives the same results for later entries as the original, which applied them while the snapshot was written', () => {
   const property = fc.property(entries, entries, (before, after) => {
     const running = new LogState();
     for (const entry of before) apply(running, ...entry);
@@ -124,7 +125,7 @@ test('a state that is loaded from a snapshot answers like the one that has gone 
   fc.assert(property, { seed: 62, numRuns: 150 });
 });
 
-test('a snapshot keeps what a client has said that it knows, after the record that said so has expired', () => {
+test("a snapshot keeps a client's done number, so a late copy is refused even after the record with that number has expired", () => {
   const state = new LogState();
   const add = (each: string): Request => ({
     type: 'increment',
@@ -137,7 +138,7 @@ test('a snapshot keeps what a client has said that it knows, after the record th
   expect(apply(loaded(state.pieces()), 0, [add('c;n=2;done=0')])).toEqual(['idempotency_key_reused']);
 });
 
-test('pieces are cut by their length, also within a counter', () => {
+test('a snapshot is split into pieces below 1 MiB, even within a counter that has many totals', () => {
   const state = new LogState();
   const parts = Array.from({ length: 3000 }, (_, n) => [`${'€'.repeat(80)}~${n}`, 1] as const);
   const totals = parts.map(([long]) => [long, 'node-1', 2] as const);
@@ -151,8 +152,8 @@ test('pieces are cut by their length, also within a counter', () => {
   expect([counters.size, counters.get('wide')?.value]).toEqual([3001, 3000]);
 });
 
-// Servers of all versions with this format must agree on it. If it changes, so must the format.
-test('a log of format 1 has these outcomes', () => {
+// All versions that use this log format must compute these results. If the results change, so must the format number.
+test('a fixed log in format 1 yields the expected results, replica id and checksum', () => {
   const state = new LogState();
   const log = [
     '[1,"w",1,"node-1",0,0,0,[{"type":"limits","limits":{"maxCounters":3,"maxNodes":2,"windowMs":1000,"maxIdempotencyRecords":9,"onceWindowMs":9000,"maxVisitors":9,"viewsPrefixes":[]}}]]',

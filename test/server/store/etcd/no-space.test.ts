@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { openEtcdStore } from '../../../support/etcd/etcd-store.ts';
 import { modelUnderTest } from '../../../support/etcd/etcd-under-test.ts';
 
-test('what etcd refuses for want of space is counted if it is acknowledged, and only then', async () => {
+test('when etcd runs out of space, exactly the acknowledged increments count, and counting resumes once space is freed', async () => {
   const underTest = modelUnderTest({ quotaBytes: 50_000 });
   const store = await openEtcdStore({
     etcd: underTest.etcd,
@@ -10,7 +10,7 @@ test('what etcd refuses for want of space is counted if it is acknowledged, and 
     minLogBytes: 10_000,
   });
   let acknowledged = 0;
-  /** Resolves with the error, if it is refused. */
+  /** Increments the counter. Resolves with the error if the store refuses, and with undefined otherwise. */
   const add = async (amount: number): Promise<unknown> => {
     const error = await store.increment([{ key: 'likes', amount }]).then(
       () => undefined,
@@ -19,7 +19,7 @@ test('what etcd refuses for want of space is counted if it is acknowledged, and 
     if (error === undefined) acknowledged += amount;
     return error;
   };
-  // The one that etcd refuses first is done all the same.
+  // etcd applies the first write that exceeds its quota, although it returns an error for that write.
   let first: unknown;
   for (let amount = 1; first === undefined; amount++) first = await add(amount);
   for (const error of [first, await add(1), await add(1)]) expect(error).toMatchObject({ code: 'no_space' });

@@ -1,4 +1,4 @@
-/** What servers refuse while etcd is away or full, or a request is too much, in virtual time. */
+/** Tests, in virtual time, what servers refuse while etcd is unreachable or full, or if a request exceeds a limit. */
 import { describe, expect, test } from 'vitest';
 import type { ApiError } from '../../../../src/server/store/api-error.ts';
 import type { Txn } from '../../../../src/server/store/etcd/etcd.ts';
@@ -7,7 +7,7 @@ import { appends, EtcdSite, LIMITS, type SiteServer } from '../../../support/etc
 const LIKE = [{ key: 'likes', amount: 1 }];
 const KEY = { id: 'key', fingerprint: JSON.stringify([['likes', 1]]) };
 
-/** The next entry gets into the log. From its answer on, the server hears nothing of etcd. */
+/** Lets the server's next entry reach the log, but loses the response and all later transactions. */
 function cutOffAfterEntry(server: SiteServer): void {
   server.fate = (txn) => {
     if (!appends(txn)) return 'whole';
@@ -16,10 +16,10 @@ function cutOffAfterEntry(server: SiteServer): void {
   };
 }
 
-describe('with a short window', () => {
+describe('with an idempotency window of 2 s', () => {
   const limits = { ...LIMITS, windowMs: 2000 };
 
-  test('an entry that a snapshot has taken in is not repeated after its record has expired', async () => {
+  test('an entry whose response was lost is not sent again if a snapshot has absorbed it and its idempotency record has expired', async () => {
     const site = new EtcdSite();
     const [busy, late] = [await site.open({ limits, minLogBytes: 1 }), await site.open({ limits })];
     cutOffAfterEntry(late);
@@ -31,7 +31,7 @@ describe('with a short window', () => {
     expect(await busy.client.value('likes')).toBe(1);
   });
 
-  test('an entry whose answer was lost is found in the log, however late', async () => {
+  test('an increment whose response was lost still succeeds when the server finds its entry in the log after the window', async () => {
     const site = new EtcdSite();
     const server = await site.open({ limits });
     cutOffAfterEntry(server);
@@ -43,9 +43,9 @@ describe('with a short window', () => {
 
   test.each([
     ['is lost', false, 'unavailable'],
-    ['arrives late', true, [5]],
+    ['reaches etcd late', true, [5]],
   ])(
-    'increments without a key count once if their entry with an expired key %s',
+    'increments without an idempotency key count once if they share an entry with an expired key, and that entry %s',
     async (_, isLate, keyed) => {
       const site = new EtcdSite();
       const server = await site.open({ limits });
@@ -76,7 +76,7 @@ describe('with a short window', () => {
   );
 
   test.each([0, 200])(
-    'a request that is stuck at one server does not count after its retry at another (%d ms)',
+    'a request that is stuck at one server past the window does not count on top of its retry at another server (sent %d ms into the outage)',
     async (ms) => {
       const site = new EtcdSite();
       const [other, stuck] = [await site.open({ limits }), await site.open({ limits })];
@@ -97,7 +97,7 @@ describe('with a short window', () => {
   );
 });
 
-test('an entry counts once if it is sent twice on its way, and the refusal of the copy comes back', async () => {
+test('an increment counts once if its transaction is duplicated and the server only sees the response to the duplicate', async () => {
   const site = new EtcdSite();
   const server = await site.open();
   server.fate = (txn) => {
@@ -107,7 +107,7 @@ test('an entry counts once if it is sent twice on its way, and the refusal of th
   expect([await server.client.add('likes'), await server.client.value('likes')]).toEqual([1, 1]);
 });
 
-test('during an outage, writes are gone when they are answered, and the server says why once', async () => {
+test('during an etcd outage, refused increments leave the queue and never count, and the server logs the outage once', async () => {
   const site = new EtcdSite();
   const server = await site.open();
   cutOffAfterEntry(server);
@@ -122,7 +122,7 @@ test('during an outage, writes are gone when they are answered, and the server s
 });
 
 describe('a server without a slot', () => {
-  test('reads and answers retries while etcd is full, and counts afterwards', async () => {
+  test('serves reads and retries while etcd is full, and accepts increments once there is space', async () => {
     const site = new EtcdSite();
     await (await site.open()).client.add('likes', 1, 'key');
     site.model.isOutOfSpace = true;
@@ -138,7 +138,7 @@ describe('a server without a slot', () => {
     expect([await client.add('likes'), await client.add('other')]).toEqual([2, 'too_many_counters']);
   });
 
-  test('reads while another holds its name', async () => {
+  test('serves reads but refuses increments while another server holds its node id, and counts once that server stops', async () => {
     const site = new EtcdSite();
     const holder = await site.open({ nodeId: 'web' });
     await holder.client.add('likes');
@@ -151,11 +151,11 @@ describe('a server without a slot', () => {
   });
 });
 
-describe('a long merge', () => {
+describe('a merge with very many totals', () => {
   const totals = (count: number, name = 'x'): Map<string, number> =>
     new Map(Array.from({ length: count }, (_, n) => [`${n}`.padEnd(250, name), 1]));
 
-  test.each([1000, 4000])('past a limit of %d totals leaves nothing in etcd', async (maxNodes) => {
+  test.each([1000, 4000])('writes nothing to etcd if it exceeds the limit of %d totals', async (maxNodes) => {
     const site = new EtcdSite();
     const { client } = await site.open({ limits: { ...LIMITS, maxNodes } });
     const { revision } = site.model;
@@ -163,7 +163,7 @@ describe('a long merge', () => {
     expect(site.model.revision).toBe(revision);
   });
 
-  test('that loses the last room to another counts in no part', async () => {
+  test('is refused entirely if a concurrent merge has used up the room for totals', async () => {
     const site = new EtcdSite();
     const { client } = await site.open({ limits: { ...LIMITS, maxNodes: 1000 } });
     const both = ['x', 'y'].map((name) => client.mergeParts('likes', totals(900, name)));
@@ -171,7 +171,7 @@ describe('a long merge', () => {
     expect([await client.value('likes'), site.all('retired').length]).toEqual([900, 900]);
   });
 
-  test('that needs several entries is unknown, not refused, if etcd fills up between them', async () => {
+  test('fails with unknown_outcome if it needs several log entries and etcd fills up between them', async () => {
     const site = new EtcdSite();
     const server = await site.open({ limits: { ...LIMITS, maxNodes: 4000 } });
     let entries = 0;

@@ -1,8 +1,8 @@
-/** Servers whose etcd is restored from a backup, in virtual time. */
+/** Tests, in virtual time, servers whose etcd is restored from a backup. */
 import { expect, test } from 'vitest';
 import { appends, EtcdSite, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 
-/** A snapshot after every entry. */
+/** Settings that make a server write a snapshot after every entry. */
 const SNAPSHOTS = { minLogBytes: 1 };
 
 const restoresSaid = ({ said }: SiteServer): number =>
@@ -10,7 +10,7 @@ const restoresSaid = ({ said }: SiteServer): number =>
 const hasStopped = ({ said }: SiteServer): boolean => said.some((line) => line.startsWith('stopped'));
 
 test.each([{}, SNAPSHOTS])(
-  'servers go on from an earlier state of etcd, and say so (%j)',
+  'after etcd is restored from a backup, running servers continue from the restored counts and each log it once (settings %j)',
   async (settings) => {
     const site = new EtcdSite();
     const [first, second] = [await site.open(settings), await site.open(settings)];
@@ -31,7 +31,7 @@ test.each([
   ['the log', {}],
   ['a snapshot', SNAPSHOTS],
 ])(
-  'a late server with its state from %s tells another entry at the same key and revision',
+  'a disconnected server that loaded its state from %s detects a restore, even if a different entry has the same key and revision',
   async (_, settings) => {
     const site = new EtcdSite();
     const early = await site.open(settings);
@@ -52,7 +52,7 @@ test.each([
   },
 );
 
-test('an entry that is sent again after a restore does not pass for its first attempt', async () => {
+test('a disconnected server detects a restore, even if its last applied entry is sent again and gets the same key and revision', async () => {
   const site = new EtcdSite();
   const [writer, other, late] = [await site.open(), await site.open(), await site.open()];
   await Promise.all([writer.client.add('likes'), other.client.add('likes')]);
@@ -63,7 +63,7 @@ test('an entry that is sent again after a restore does not pass for its first at
     writer.fate = () => 'no request';
     return 'no answer';
   };
-  // Both entries are made from the same state, and take the same keys and revisions before the restore and after it.
+  // Both entries are built from the same state, and get the same keys and revisions before and after the restore.
   const gone = other.store.increment([{ key: 'gone', amount: 1 }]);
   const added = writer.store.increment([{ key: 'likes', amount: 1 }]);
   await site.clock.run(gone);
@@ -77,7 +77,7 @@ test('an entry that is sent again after a restore does not pass for its first at
   expect(await late.client.keys('')).toEqual(['kept', 'likes']);
 });
 
-test('an increment without an answer counts once, although its lane is gone', async () => {
+test('a pending increment counts once if a restore removes the lane of the log that it was to be written to', async () => {
   const site = new EtcdSite();
   const [first, second] = [await site.open(), await site.open()];
   const restore = site.model.backUp();
@@ -99,7 +99,7 @@ test('an increment without an answer counts once, although its lane is gone', as
   expect(await (await site.open()).client.keys('')).toEqual(['likes']);
 });
 
-test('a restore while a snapshot is loaded stops no server', async () => {
+test('a starting server gets the restored state if etcd is restored while the server loads a snapshot', async () => {
   const site = new EtcdSite();
   const busy = await site.open(SNAPSHOTS);
   await site.pass(100);
@@ -120,16 +120,19 @@ test('a restore while a snapshot is loaded stops no server', async () => {
   expect(await client.keys('')).toEqual(['kept']);
 });
 
-test.each([2, 3, 4])('a restore before entry %d of a takeover loses no total', async (entry) => {
-  const site = new EtcdSite();
-  const keys = Array.from({ length: 1200 }, (_, n) => `c/${'x'.repeat(200)}-${n}\0node-1`);
-  site.put({ 'seq/node-1': 'claim:7', ...Object.fromEntries(keys.map((key) => [key, '2'])) });
-  const restore = site.model.backUp();
-  let entries = 0;
-  const { client, store } = await site.open({}, (txn) => {
-    if (appends(txn) && ++entries === entry) restore();
-    return 'whole';
-  });
-  await site.clock.run(store.served);
-  expect(await client.largest('', 2000)).toHaveLength(1200);
-});
+test.each([2, 3, 4])(
+  'no total is lost if etcd is restored just before entry %d of the upgrade from the old layout',
+  async (entry) => {
+    const site = new EtcdSite();
+    const keys = Array.from({ length: 1200 }, (_, n) => `c/${'x'.repeat(200)}-${n}\0node-1`);
+    site.put({ 'seq/node-1': 'claim:7', ...Object.fromEntries(keys.map((key) => [key, '2'])) });
+    const restore = site.model.backUp();
+    let entries = 0;
+    const { client, store } = await site.open({}, (txn) => {
+      if (appends(txn) && ++entries === entry) restore();
+      return 'whole';
+    });
+    await site.clock.run(store.served);
+    expect(await client.largest('', 2000)).toHaveLength(1200);
+  },
+);

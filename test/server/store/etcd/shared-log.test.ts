@@ -1,9 +1,9 @@
-/** Servers that share a log, on the model of etcd in virtual time. */
+/** Tests servers that share a log, on the model of etcd and in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { appends, EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 import { describeStore } from '../conformance.ts';
 
-/** A snapshot after every entry. */
+/** Settings that make a server write a snapshot after every entry. */
 const SNAPSHOTS = { minLogBytes: 1 };
 
 describeStore('etcd with snapshots', async (limits) => {
@@ -12,7 +12,7 @@ describeStore('etcd with snapshots', async (limits) => {
   return {
     store,
     replicaId: store.replicaId,
-    // Every request passes through the log, which snapshots cut.
+    // Leave out the log and its snapshots, because even refused requests are appended to the log.
     stored: () =>
       site.model
         .range({ range: ' ', rangeEnd: '~' })
@@ -27,7 +27,7 @@ async function count({ client }: SiteServer, times: number): Promise<void> {
 }
 
 describe('snapshots', () => {
-  test('keep the log short, and a server that starts has all from them', async () => {
+  test('keep the log short, and give a new server all counters and idempotency records', async () => {
     const site = new EtcdSite();
     const first = await site.open({ minLogBytes: 10_000 });
     await first.client.add('likes', 5, 'key');
@@ -38,7 +38,7 @@ describe('snapshots', () => {
     expect([await client.add('likes', 5, 'key'), await client.add('other')]).toEqual([5, 201]);
   });
 
-  test('that a server has fallen behind reset its watchers, and refuse none of its increments', async () => {
+  test('that a lagging server has to load invalidate the positions of its watchers, but do not fail its pending increment', async () => {
     const site = new EtcdSite();
     const [busy, late] = [await site.open(SNAPSHOTS), await site.open()];
     const position = await late.client.position();
@@ -50,7 +50,7 @@ describe('snapshots', () => {
     expect([await late.client.value('other'), await late.client.changes(position)]).toEqual([20, undefined]);
   });
 
-  test('that have taken in an entry whose answer was lost leave unknown only increments without a key', async () => {
+  test('that absorb an entry whose response was lost give unknown_outcome only to the increments without an idempotency key', async () => {
     const site = new EtcdSite();
     const [busy, late] = [await site.open(SNAPSHOTS), await site.open()];
     late.fate = (txn) => {
@@ -75,9 +75,9 @@ describe('snapshots', () => {
   });
 
   test.each([
-    ['differs', '["counters",[]]', 'its checksum is wrong'],
+    ['has been altered', '["counters",[]]', 'its checksum is wrong'],
     ['is missing', undefined, 'a piece is missing'],
-  ])('whose piece %s keep a server from starting', async (_, value, why) => {
+  ])('prevent a server from starting if one of their pieces %s', async (_, value, why) => {
     const site = new EtcdSite();
     await count(await site.open(SNAPSHOTS), 1);
     await site.pass(100);
@@ -88,7 +88,7 @@ describe('snapshots', () => {
   });
 });
 
-test('forty servers that increment at once get values that follow each other', async () => {
+test('concurrent increments at 40 servers return consecutive values without gaps or duplicates', async () => {
   const site = new EtcdSite();
   const servers: SiteServer[] = [];
   while (servers.length < 40) servers.push(await site.open());
@@ -102,7 +102,7 @@ test('forty servers that increment at once get values that follow each other', a
   );
 });
 
-test('equal increments that wait together take little room in the log', async () => {
+test('1,000 identical concurrent increments get distinct values, and are stored in a log entry of less than 100 characters', async () => {
   const site = new EtcdSite();
   const { client } = await site.open();
   const values = await Promise.all(Array.from({ length: 1000 }, () => client.add('likes')));
@@ -110,7 +110,7 @@ test('equal increments that wait together take little room in the log', async ()
   expect(site.all('log').at(-1)?.value.length).toBeLessThan(100);
 });
 
-test('without etcd, a request that was sent is unknown after 10 s, and one that was not never counts', async () => {
+test('when etcd stops responding, an increment that was sent fails with unknown_outcome, and an unsent one fails with unavailable and never counts', async () => {
   const site = new EtcdSite();
   const server = await site.open();
   let unsent: Promise<unknown> | undefined;
@@ -127,7 +127,7 @@ test('without etcd, a request that was sent is unknown after 10 s, and one that 
   expect(await server.client.value('likes')).toBe(1);
 });
 
-test('no more than 20,000 requests wait', async () => {
+test('increments are refused with too_many_requests when 20,000 are already waiting', async () => {
   const site = new EtcdSite();
   const { store, client } = await site.open();
   const all = Array.from({ length: 20_010 }, () => store.increment([{ key: 'likes', amount: 1 }]));
@@ -140,7 +140,7 @@ test('no more than 20,000 requests wait', async () => {
   expect(await client.value('likes')).toBe(20_000);
 });
 
-test('while etcd is full, a retry gets its answer', async () => {
+test('while etcd is full, a retry gets its original response, and a new increment fails with no_space', async () => {
   const site = new EtcdSite();
   const { client } = await site.open();
   await client.add('likes', 5, 'key');
@@ -148,7 +148,7 @@ test('while etcd is full, a retry gets its answer', async () => {
   expect([await client.add('likes', 5, 'key'), await client.add('likes', 5, 'new')]).toEqual([5, 'no_space']);
 });
 
-test('the limits of the server that started last hold for all, and it says so', async () => {
+test('the limits of the most recently started server apply to all servers, and that server logs which limits it changed', async () => {
   const site = new EtcdSite();
   const first = await site.open();
   const second = await site.open({ limits: { ...LIMITS, maxCounters: 1, windowMs: 5000 } });
@@ -157,13 +157,13 @@ test('the limits of the server that started last hold for all, and it says so', 
   expect(second.said.at(-1)).toContain('--max-counters, --idempotency-window-s');
 });
 
-test('a server that was idle for long does not expire the keys of one that has just started', async () => {
+test('an entry from a server that was idle for a long time does not make fresh idempotency records expire early', async () => {
   const site = new EtcdSite();
   const limits = { ...LIMITS, windowMs: 5000 };
   const idle = await site.open({ limits });
   await site.pass(20_000);
   const fresh = await site.open({ limits });
-  // Its first entry is made before it sees the key, its second afterwards.
+  // The idle server builds its first entry before it has seen the idempotency key, and its second entry afterward.
   idle.fate = () => 'no request';
   const unaware = idle.store.increment([{ key: 'other', amount: 1 }]);
   await site.pass(10);
@@ -176,7 +176,7 @@ test('a server that was idle for long does not expire the keys of one that has j
   expect(await idle.client.add('likes', 1, 'key')).toBe(2);
 });
 
-test('a merge with a larger total under the replica id of the store makes all servers take another', async () => {
+test("a merge with a larger total for the store's own replica id makes all servers switch to a new replica id", async () => {
   const site = new EtcdSite();
   const [first, second] = [await site.open(), await site.open()];
   await first.client.add('likes', 5);
@@ -186,7 +186,7 @@ test('a merge with a larger total under the replica id of the store makes all se
   expect(await first.client.read('likes')).toEqual([10, { [before]: 9, [second.store.replicaId]: 1 }, 0]);
 });
 
-describe('an entry', () => {
+describe('a log entry', () => {
   const SECOND = '00/0000000000000001';
 
   test.each([
@@ -195,19 +195,22 @@ describe('an entry', () => {
     '[1,"w",1,"",0,1,0,[[[["likes",-1]]]]]',
     '[1,"w",1,"",0,1,0,[5]]',
     '[1,"w",1,"",0,1,0,[{"type":"reset"}]]',
-  ])('that cannot be decoded stops all servers until an operator skips it: %j', async (value) => {
-    const site = new EtcdSite();
-    const { client, said } = await site.open();
-    site.put({ [`log/${SECOND}`]: value });
-    expect(await client.add('likes')).toMatch(/^(?:unavailable|unknown_outcome)$/);
-    const remedy = `To skip this entry and lose its requests, run: etcdctl put skip/${SECOND} yes`;
-    expect(said.at(-1)).toContain(remedy);
-    await expect(site.open()).rejects.toThrow(remedy);
-    site.put({ [`skip/${SECOND}`]: 'yes' });
-    expect(await (await site.open()).client.add('likes')).toBe(1);
-  });
+  ])(
+    'that cannot be decoded stops running and starting servers until an operator marks it as skipped: %j',
+    async (value) => {
+      const site = new EtcdSite();
+      const { client, said } = await site.open();
+      site.put({ [`log/${SECOND}`]: value });
+      expect(await client.add('likes')).toMatch(/^(?:unavailable|unknown_outcome)$/);
+      const remedy = `To skip this entry and lose its requests, run: etcdctl put skip/${SECOND} yes`;
+      expect(said.at(-1)).toContain(remedy);
+      await expect(site.open()).rejects.toThrow(remedy);
+      site.put({ [`skip/${SECOND}`]: 'yes' });
+      expect(await (await site.open()).client.add('likes')).toBe(1);
+    },
+  );
 
-  test('of a later format is never skipped', async () => {
+  test('in a newer format prevents a server from starting, even if it is marked as skipped', async () => {
     const site = new EtcdSite();
     await site.open();
     site.put({ [`log/${SECOND}`]: '[2]', [`skip/${SECOND}`]: 'yes' });
@@ -216,14 +219,14 @@ describe('an entry', () => {
     );
   });
 
-  test('that is missing keeps a server from starting', async () => {
+  test('that is missing from the middle of the log prevents a server from starting', async () => {
     const site = new EtcdSite();
     await count(await site.open(), 3);
     site.put({ [`log/${SECOND}`]: undefined });
     await expect(site.open()).rejects.toThrow(`log/${SECOND} in etcd cannot be read: it is missing`);
   });
 
-  test('whose writer computed different results stops a server that runs, and one that starts says so', async () => {
+  test('whose checksum shows that its writer computed different results stops a running server, but only makes a starting server warn', async () => {
     const site = new EtcdSite();
     const { said } = await site.open();
     site.put({ [`log/${SECOND}`]: '[1,"w",1,"node-9",0,1,12345,[[["likes"]]]]' });
@@ -235,7 +238,7 @@ describe('an entry', () => {
   });
 });
 
-test('a server whose lease has ended counts on, and claims a slot again', async () => {
+test('a server whose lease has expired keeps counting, and claims another slot if its old slot was taken', async () => {
   const site = new EtcdSite();
   const { client, store } = await site.open();
   site.model.endLease(site.all('holder')[0]?.lease ?? '');

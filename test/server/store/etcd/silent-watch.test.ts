@@ -1,4 +1,4 @@
-/** Watchers on a real etcd whose member answers, and hears nothing from the others. */
+/** Tests watchers on a real etcd whose member is still reachable, but is cut off from the other members. */
 import { describe, expect, test } from 'vitest';
 import { systemRandom } from '../../../../src/common/runtime/system.ts';
 import type { EtcdStore } from '../../../../src/server/store/etcd/etcd-store.ts';
@@ -11,12 +11,12 @@ import { atEnd } from '../../../support/process/program.ts';
 describe.skipIf(!hasEtcd)(`a watcher on etcd${etcdSuffix}`, () => {
   const gateway = new Gateway({});
   atEnd(() => gateway.close());
-  test('hears of changes when its member loses its peers', async () => {
+  test('keeps receiving changes when the etcd member that its server uses is cut off from the other members', async () => {
     const etcd = await EtcdCluster.start(3);
     const { endpoints } = etcd;
     const [first = '', ...others] = endpoints;
     const open = async (from: readonly string[]): Promise<EtcdStore> => {
-      // The first number chooses the endpoint that it asks first.
+      // The first random number selects the endpoint that the store tries first.
       const numbers = [0];
       const random = { next: () => numbers.shift() ?? systemRandom.next() };
       const settings = { etcd: gateway, endpoints: from, prefix: 'watched/', timeoutMs: 1000 };

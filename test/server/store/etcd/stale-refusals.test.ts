@@ -1,4 +1,4 @@
-/** A refusal of etcd reaches no request that was made after its reason was gone. */
+/** Tests that an authentication error from etcd does not fail a request that arrives after the cause is fixed. */
 import { afterEach, expect, test } from 'vitest';
 import { EtcdError } from '../../../../src/server/store/etcd/errors.ts';
 import type { Etcd, Txn } from '../../../../src/server/store/etcd/etcd.ts';
@@ -11,7 +11,7 @@ import { atEnd, endAll } from '../../../support/process/program.ts';
 
 afterEach(endAll);
 
-/** A store whose transactions are refused if `isRefused` says so. */
+/** Opens a store whose transactions fail with an authentication error whenever `rule.isRefused` returns true. */
 async function refusedStore() {
   const { etcd, endpoint } = modelUnderTest();
   const rule: { isRefused: (txn: Txn) => boolean } = { isRefused: () => false };
@@ -28,9 +28,9 @@ async function refusedStore() {
   return { rule, add };
 }
 
-test('an increment does not get the refusal of an earlier one', async () => {
+test('an increment succeeds once etcd accepts the login again, although the previous increment failed authentication', async () => {
   const { rule, add } = await refusedStore();
-  // From the entry on, so the log cannot be read either.
+  // Refuse the append and every later transaction, so that the log cannot be read either.
   let hasBegun = false;
   rule.isRefused = (txn) => (hasBegun ||= appends(txn));
   await expect(add()).rejects.toThrow('authentication failed');
@@ -38,10 +38,10 @@ test('an increment does not get the refusal of an earlier one', async () => {
   expect(await add()).toEqual([2]);
 });
 
-test('an increment does not get the refusal of a transaction that began before it', async () => {
+test('an increment does not fail with the authentication error of a transaction that began before the increment arrived', async () => {
   const { rule, add } = await refusedStore();
   const added = new Promise((resolve) => {
-    // A server reports a rejected user the second time in a row.
+    // A server only reports an authentication error when it occurs twice in a row.
     let refusals = 0;
     rule.isRefused = () => {
       if (++refusals === 1) return true;
@@ -53,7 +53,7 @@ test('an increment does not get the refusal of a transaction that began before i
   expect(await added).toEqual([2]);
 });
 
-test('a refused login is repeated only if the password has changed since it began', async () => {
+test('a rejected login is retried only if the password has changed since the login began', async () => {
   const passwords: string[] = [];
   const { address } = await Proxy.open(undefined, ({ body }) => {
     passwords.push(/"password":"(\w+)"/.exec(body)?.[1] ?? '');

@@ -17,13 +17,13 @@ const check = (etcd: Partial<Etcd>): Promise<Finding[]> =>
     async () => undefined,
   );
 
-test('to look at etcd changes nothing', async () => {
+test('the startup checks find no problem with a healthy etcd, and write nothing to it', async () => {
   const { revision } = model;
   expect(await check({})).toEqual([]);
   expect(model.revision).toBe(revision);
 });
 
-test('a server that may not write below its prefix must not start, although everybody is told a status', async () => {
+test("it is fatal if etcd denies writes below the store's prefix, even though status requests succeed", async () => {
   const asked: Txn[] = [];
   const txn = async (_: string, each: Txn): Promise<never> => {
     asked.push(each);
@@ -35,7 +35,7 @@ test('a server that may not write below its prefix must not start, although ever
   expect(asked).toMatchObject([{ success: [{ put: 'counters/slot/' }] }]);
 });
 
-test('etcd that does not answer this time is none that refuses', async () => {
+test('a timeout during the startup checks is not reported as a problem', async () => {
   const txn = (): Promise<never> => Promise.reject(new EtcdError('timeout', 'no answer'));
   expect(await check({ txn })).toEqual([]);
 });
@@ -44,11 +44,14 @@ test.each([
   [{ maxRequestBytes: 128 * 1024 }, ['--max-request-bytes']],
   [{ maxTxnOps: 32 }, ['--max-txn-ops']],
   [{ maxRequestBytes: 2 ** 20, maxTxnOps: 128 }, []],
-])('limits of etcd that are too tight are told with their flags: %j', async (limits, flags) => {
-  expect(await check(modelEtcd(new EtcdModel({ nowMs: () => 0, ...limits })))).toEqual(
-    flags.map((flag) => ({ is: 'warning', message: expect.stringContaining(flag) })),
-  );
-});
+])(
+  'the startup checks warn with the name of the etcd flag only if a limit is too low: %j',
+  async (limits, flags) => {
+    expect(await check(modelEtcd(new EtcdModel({ nowMs: () => 0, ...limits })))).toEqual(
+      flags.map((flag) => ({ is: 'warning', message: expect.stringContaining(flag) })),
+    );
+  },
+);
 
 test.each([
   ['likes/created/', ['likes/'], 'fatal'],
@@ -59,12 +62,15 @@ test.each([
   ['likes/test/', ['likes/'], undefined],
   ['likes/', ['likes/test/'], undefined],
   ['app/live/', [], undefined],
-])('the prefix %s beside the stores %j is %s', async (prefix, stores, is) => {
-  const site = new EtcdSite();
-  for (const store of stores) site.put({ [new Keyspace(store).entry(0, 0)]: '' });
-  const findings = await checkEtcd(
-    { ...OPTIONS, etcd: modelEtcd(site.model), prefix },
-    async () => undefined,
-  );
-  expect(findings[0]?.is).toBe(is);
-});
+])(
+  'the check for overlapping prefixes, given the prefix %s and existing stores at %j, finds a problem of severity %s',
+  async (prefix, stores, is) => {
+    const site = new EtcdSite();
+    for (const store of stores) site.put({ [new Keyspace(store).entry(0, 0)]: '' });
+    const findings = await checkEtcd(
+      { ...OPTIONS, etcd: modelEtcd(site.model), prefix },
+      async () => undefined,
+    );
+    expect(findings[0]?.is).toBe(is);
+  },
+);

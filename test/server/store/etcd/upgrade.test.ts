@@ -1,4 +1,7 @@
-/** Taking over the keys of earlier versions, in virtual time. commands/etcd-upgrade.soak.test.ts runs those versions. */
+/**
+ * Tests, in virtual time, the upgrade that copies data from the old layout (one etcd key for each total) into the log.
+ * commands/etcd-upgrade.soak.test.ts runs the old versions themselves.
+ */
 import { expect, test } from 'vitest';
 import { packIntegers } from '../../../../src/server/store/packed-integers.ts';
 import { appends, EtcdSite, LIMITS } from '../../../support/etcd/etcd-site.ts';
@@ -12,7 +15,7 @@ function siteWith(values: Readonly<Record<string, string>>): EtcdSite {
   return site;
 }
 
-test('totals keep their names, whatever the limits, and a retry gets the answer of the earlier version', async () => {
+test('the upgrade from the old layout keeps all totals under their replica ids, even beyond the limits, and keeps idempotency records', async () => {
   const site = siteWith({
     'c/a\0': '',
     'c/a\0node-1': '3',
@@ -27,7 +30,7 @@ test('totals keep their names, whatever the limits, and a retry gets the answer 
   expect(await client.run(retry)).toMatchObject({ nodeId: 'node-2', values: [7] });
 });
 
-test('a record of an earlier version answers a retry that comes with a restricted token', async () => {
+test('an idempotency record from the old layout answers a retry that is sent with a restricted token', async () => {
   const { client, store } = await siteWith({ 'c/a\0node-2': '7', 'idem/old': record('same', 7) }).open();
   const validOwners = { owners: new Set(['token']), lastRemovalMs: -Infinity };
   const add = async (id: string): Promise<unknown> =>
@@ -36,7 +39,7 @@ test('a record of an earlier version answers a retry that comes with a restricte
   expect([await add('token\told'), await add('token\tnew')]).toEqual([[7], [8]]);
 });
 
-test('an upgrade that is interrupted after any entry is completed by the next server', async () => {
+test('an upgrade that is interrupted after any log entry is completed by the next server, and counts nothing twice', async () => {
   const keys = Array.from({ length: 1500 }, (_, n) => `${'x'.repeat(200)}-${n}`);
   for (let entries = 1; entries <= 5; entries++) {
     const site = siteWith({
@@ -51,7 +54,7 @@ test('an upgrade that is interrupted after any entry is completed by the next se
     await site.pass(1000);
     expect(left).toBe(0);
     const { client } = await site.open();
-    // The first one comes back, and does the rest again.
+    // The first server reconnects, and repeats the rest of the upgrade.
     left = Infinity;
     await interrupted;
     const all = await client.largest('', 2000);
@@ -64,7 +67,7 @@ test('an upgrade that is interrupted after any entry is completed by the next se
   }
 });
 
-test('nothing is counted or read while an earlier server holds a slot, and what it has counted is there afterwards', async () => {
+test('reads and increments are refused while a server with the old layout holds a slot, and its counts are included afterward', async () => {
   const site = new EtcdSite();
   const { client, store } = await site.open();
   await client.add('a', 1);
@@ -79,7 +82,7 @@ test('nothing is counted or read while an earlier server holds a slot, and what 
   expect(await client.add('a', 1000)).toBe(1011);
 });
 
-test('earlier versions cannot count on under names whose totals are in the log', async () => {
+test('replica ids whose totals are in the log are marked as retired, so that servers with the old layout cannot count under them', async () => {
   const site = siteWith({ 'c/a\0node-1': '3' });
   const { client } = await site.open();
   await client.merge('a', { 'node-3': 50, 'node-4~k3f9qz': 1 });
@@ -91,7 +94,7 @@ test('earlier versions cannot count on under names whose totals are in the log',
 });
 
 test.each(['x', '', '-1', '1.5', '9007199254740991', '9007199254740992'])(
-  'a total %j is left in etcd with a warning',
+  'the upgrade skips the invalid or overflowing total %j with a warning, and copies the other totals',
   async (value) => {
     const { client, said } = await siteWith({
       'c/a\0node-1': '3',
