@@ -1,4 +1,4 @@
-/** The disk engine passes the conformance suite. etcd/ has the runs of the other. */
+/** Runs the conformance suite on the disk engine. The tests in etcd/ run it on the etcd engine. */
 import { MemoryFiles } from '../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../support/store/sim-disk-store.ts';
 import { describeStore } from './conformance.ts';

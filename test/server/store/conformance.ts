@@ -1,6 +1,6 @@
 /**
- * The conformance suite of the store port: what every engine must do, whatever it keeps its counters in. To add an
- * engine, call `describeStore` with a way to open an empty store (see conformance.test.ts).
+ * The conformance suite of the `Store` interface: the behaviour that every storage engine must have. To test a new
+ * engine, call `describeStore` with a function that opens an empty store (see conformance.test.ts).
  */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -18,7 +18,7 @@ const LIMITS: StoreLimits = {
   maxIdempotencyRecords: 1000,
 };
 
-/** So low that a few requests reach each. */
+/** Limits so low that a few requests reach each of them. */
 const TIGHT = { maxCounters: 2, maxNodes: 3, maxIdempotencyRecords: 1, maxVisitors: 2 };
 
 const someKey = fc.constantFrom('a', 'b', 'c');
@@ -28,7 +28,10 @@ const someIncrement = fc.record(
   { requiredKeys: ['key', 'amount'] },
 );
 
-/** `own` stands for the store's replica id. `more` adds so many totals with long names. */
+/**
+ * A random request. In a merge, the name `own` stands for the store's replica id, and `more` is the number of extra
+ * totals with long names.
+ */
 const someRequest = fc.oneof(
   fc.record({
     type: fc.constant('increment'),
@@ -66,27 +69,27 @@ function send(
   return store.merge(request.key, parts);
 }
 
-/** Declares the tests of an engine that is opened, empty, by `open`. */
+/** Declares the conformance tests for an engine. `open` must return an empty store. */
 export function describeStore(engine: string, open: OpenStore): void {
   describe(`${engine} as a store`, () => {
     const begin = async (limits: Partial<StoreLimits> = {}): Promise<StoreClient> =>
       new StoreClient(await open({ ...LIMITS, ...limits }));
 
     describe('an increment', () => {
-      test('resolves with the value after it, and a read that begins later includes it', async () => {
+      test('resolves with the new value, and a later read includes the increment', async () => {
         const client = await begin();
         expect(await client.add('likes', 3)).toBe(3);
         expect(await client.add('likes', 4)).toBe(7);
         expect(await client.read('likes')).toEqual([7, { [client.replicaId]: 7 }, 0]);
       });
 
-      test('of several counters resolves with the value after each', async () => {
+      test('of several counters in one batch resolves with the value after each increment', async () => {
         const client = await begin();
         expect(await client.addAll(['a', 1], ['b', 2], ['a', 3])).toEqual([1, 2, 4]);
         expect([await client.value('a'), await client.value('b')]).toEqual([4, 2]);
       });
 
-      test('of several counters changes all or none', async () => {
+      test('of several counters in one batch changes none of them if one would overflow', async () => {
         const client = await begin();
         await client.add('full', MOST);
         expect(await client.addAll(['a', 1], ['full', 1])).toBe('overflow');
@@ -94,21 +97,21 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await client.keys('')).toEqual(['full']);
       });
 
-      test('that comes with others is counted like them, each with a value of its own', async () => {
+      test('is counted and gets a distinct value when 50 increments arrive concurrently', async () => {
         const client = await begin();
         const values = await Promise.all(Array.from({ length: 50 }, () => client.add('likes', 2)));
         expect(new Set(values)).toEqual(new Set(Array.from({ length: 50 }, (_, at) => 2 * at + 2)));
         expect(await client.value('likes')).toBe(100);
       });
 
-      test('reaches 2^53 - 1 and does not pass it', async () => {
+      test('can raise a counter to 2^53 - 1, and is refused if it would exceed that', async () => {
         const client = await begin();
         expect(await client.add('likes', MOST - 1)).toBe(MOST - 1);
         expect(await client.add('likes', 2)).toBe('overflow');
         expect(await client.add('likes', 1)).toBe(MOST);
       });
 
-      test('of a visitor counts once, and a retry says what the first request did', async () => {
+      test('counts only once for each visitor, and a retry returns the same value as its first attempt', async () => {
         const client = await begin();
         const like = async (once: string, id: string): Promise<unknown> => {
           const request = client.store.increment([{ key: 'likes', amount: 1, once }], {
@@ -125,7 +128,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await like('ann', '2')).toEqual([1]);
       });
 
-      test('adds no more to a counter in all than its token may, apart from known visitors', async () => {
+      test('is refused if its batch adds more than maxAmount to a counter, not counting increments from known visitors', async () => {
         const client = await begin();
         const add = (...all: readonly Partial<Increment>[]): Promise<unknown> =>
           client.run(
@@ -136,7 +139,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await add({ once: 'ann' }, {})).toMatchObject({ values: [2, 4] });
       });
 
-      test('creates no more counters than the limit allows', async () => {
+      test('is refused if it would create more counters than maxCounters allows', async () => {
         const client = await begin({ maxCounters: 2 });
         await client.add('a');
         expect(await client.addAll(['b', 1], ['c', 1])).toBe('too_many_counters');
@@ -145,7 +148,7 @@ export function describeStore(engine: string, open: OpenStore): void {
       });
     });
 
-    describe('a retry under the same idempotency key', () => {
+    describe('a retry with the same idempotency key', () => {
       test('resolves with the same value and adds nothing', async () => {
         const client = await begin();
         expect(await client.add('likes', 3, 'once')).toBe(3);
@@ -154,41 +157,41 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await client.value('likes')).toBe(7);
       });
 
-      test('that comes at the same time is counted once', async () => {
+      test('counts once if it arrives concurrently with the first attempt', async () => {
         const client = await begin();
         const values = await Promise.all([1, 2, 3].map(() => client.add('likes', 5, 'once')));
         expect([values, await client.value('likes')]).toEqual([[5, 5, 5], 5]);
       });
 
-      test('with other content is an error and changes nothing', async () => {
+      test('is refused and changes nothing if its amount differs from the first attempt', async () => {
         const client = await begin();
         await client.add('likes', 3, 'once');
         expect(await client.add('likes', 4, 'once')).toBe('idempotency_key_reused');
         expect(await client.value('likes')).toBe(3);
       });
 
-      test('of a refused increment is a new request', async () => {
+      test('is treated as a new request if the first attempt was refused', async () => {
         const client = await begin();
         await client.add('full', MOST);
         expect(await client.addAllOnce('once', ['a', 1], ['full', 1])).toBe('overflow');
         expect(await client.add('a', 1, 'once')).toBe(1);
       });
 
-      test('counts again after the window', async () => {
+      test('counts again after the idempotency window has passed', async () => {
         const client = await begin({ windowMs: 1000 });
         await client.add('likes', 1, 'once');
         await client.pass(1001);
         expect(await client.add('likes', 1, 'once')).toBe(2);
       });
 
-      test('that arrives after its client has gone on counts no second time', async () => {
+      test('does not count again if it is a late copy of a numbered request that its client has marked as done', async () => {
         const client = await begin();
         for (const id of ['c;n=1;done=0', 'c;n=2;done=1', 'd;n=1;done=0']) await client.add('likes', 1, id);
         await client.add('likes', 1, 'c;n=1;done=0');
         expect(await client.value('likes')).toBe(3);
       });
 
-      test('still works when no further keys are accepted', async () => {
+      test('is still recognized when the limit on idempotency records is reached and new keys are refused', async () => {
         const client = await begin({ maxIdempotencyRecords: 1 });
         expect(await client.add('likes', 1, 'first')).toBe(1);
         expect(await client.add('likes', 1, 'second')).toBe('too_many_idempotency_keys');
@@ -198,7 +201,7 @@ export function describeStore(engine: string, open: OpenStore): void {
     });
 
     describe('a merge', () => {
-      test('keeps the larger of each total, and resolves with the counter after it', async () => {
+      test('keeps the larger total for each replica id, and resolves with the merged counter', async () => {
         const client = await begin();
         await client.add('likes', 5);
         expect(await client.merge('likes', { b: 7, c: 1 })).toEqual([
@@ -214,20 +217,20 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await client.value('likes')).toBe(14);
       });
 
-      test('done twice is done once', async () => {
+      test('is idempotent: repeating it gives the same counter', async () => {
         const client = await begin();
         const once = await client.merge('likes', { b: 7, [LOWER_BOUND]: 3 });
         expect(await client.merge('likes', { b: 7, [LOWER_BOUND]: 3 })).toEqual(once);
       });
 
-      test('of nothing creates no counter', async () => {
+      test('whose only total is 0 does not create a counter', async () => {
         const client = await begin();
         expect(await client.merge('likes', { b: 0 })).toEqual([0, {}, 0]);
         expect(await client.keys('')).toEqual([]);
       });
 
       test.each(['__proto__', 'constructor', '1', '🧮'])(
-        'takes the total of %j like any other',
+        'treats %j as an ordinary replica id',
         async (name) => {
           const client = await begin();
           await client.mergeParts('likes', new Map([[name, 3]]));
@@ -235,7 +238,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         },
       );
 
-      test('past a limit is an error and changes nothing', async () => {
+      test('is refused and changes nothing if it would overflow the value or create too many counters', async () => {
         const client = await begin({ maxCounters: 1, maxNodes: 2 });
         await client.merge('likes', { b: 1, c: MOST - 1 });
         expect(await client.merge('likes', { b: 2 })).toBe('overflow');
@@ -246,7 +249,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await client.read('likes')).toEqual([MOST, { b: 1, c: MOST - 1 }, 0]);
       });
 
-      test('adds no more totals to a counter than the limit allows', async () => {
+      test('is refused if it would give a counter more totals than maxNodes allows, but can still raise existing totals', async () => {
         const client = await begin({ maxNodes: 2 });
         await client.merge('likes', { b: 1, c: 1 });
         expect(await client.merge('likes', { d: 1 })).toBe('too_many_nodes');
@@ -254,7 +257,7 @@ export function describeStore(engine: string, open: OpenStore): void {
       });
     });
 
-    test('a refused request changes nothing, at whichever limit', async () => {
+    test('a refused request changes nothing in the store, whichever limit or check refuses it', async () => {
       const codes = new Set<string>();
       const property = fc.asyncProperty(
         fc.array(someRequest, { minLength: 20, maxLength: 20 }),
@@ -290,14 +293,14 @@ export function describeStore(engine: string, open: OpenStore): void {
     });
 
     describe('a lower bound', () => {
-      test('raises the value to itself, and never lowers it', async () => {
+      test('raises a smaller value to the bound, and never lowers the value', async () => {
         const client = await begin();
         expect(await client.raiseTo('likes', 10)).toBe(10);
         expect(await client.raiseTo('likes', 4)).toBe(10);
         expect(await client.read('likes')).toEqual([10, {}, 10]);
       });
 
-      test('that is ahead of the sum grows with each increment', async () => {
+      test('that exceeds the sum of the totals grows with each increment', async () => {
         const client = await begin();
         await client.raiseTo('likes', 10);
         expect(await client.add('likes', 2)).toBe(12);
@@ -306,7 +309,7 @@ export function describeStore(engine: string, open: OpenStore): void {
     });
 
     describe('a read', () => {
-      test('of a counter that nobody has incremented is 0', async () => {
+      test('of a counter that was never incremented returns 0 and does not create the counter', async () => {
         const client = await begin();
         expect(await client.read('likes')).toEqual([0, {}, 0]);
         expect(await client.keys('')).toEqual([]);
@@ -314,14 +317,14 @@ export function describeStore(engine: string, open: OpenStore): void {
     });
 
     describe('a list', () => {
-      test('has the counters with a prefix, in the order of their keys', async () => {
+      test('returns the counters with the given prefix, sorted by key', async () => {
         const client = await begin();
         for (const key of ['b', 'ab', 'abc', 'a', '__proto__', 'aba', 'B']) await client.add(key);
         expect(await client.keys('ab')).toEqual(['ab', 'aba', 'abc']);
         expect(await client.keys('')).toEqual(['B', '__proto__', 'a', 'ab', 'aba', 'abc', 'b']);
       });
 
-      test('continues after any key and ends at the limit', async () => {
+      test('starts after the given key, whether or not that key exists, and stops at the limit', async () => {
         const client = await begin();
         for (const key of ['a1', 'a2', 'a4', 'b']) await client.add(key);
         expect(await client.keys('a', 'a1')).toEqual(['a2', 'a4']);
@@ -331,8 +334,8 @@ export function describeStore(engine: string, open: OpenStore): void {
       });
     });
 
-    describe('the largest', () => {
-      test('are the counters with the largest values, equal ones in the order of their keys', async () => {
+    describe('a query for the largest counters', () => {
+      test('returns counters by descending value up to the limit, and sorts equal values by key', async () => {
         const client = await begin();
         for (const [key, amount] of [
           ['b', 5],
@@ -353,7 +356,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await client.largest('', 4)).toEqual((await client.largest('', 100)).slice(0, 4));
       });
 
-      test('of those with a prefix are the largest of those', async () => {
+      test('only considers the counters with the given prefix', async () => {
         const client = await begin();
         await client.addAll(['a', 9], ['ab', 1], ['abc', 3], ['ac', 8], ['b', 7]);
         expect(await client.largest('ab', 2)).toEqual([
@@ -363,14 +366,14 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await client.largest('z', 2)).toEqual([]);
       });
 
-      test('are whole counters', async () => {
+      test('returns each counter with its totals and lower bound, as a read does', async () => {
         const client = await begin();
         await client.merge('a', { b: 7, c: 1 });
         const [first] = await client.run(client.store.largest('', 1));
         expect(first && shownOf(first)).toEqual(await client.read('a'));
       });
 
-      test('have whatever was acknowledged before they were asked for, also where others have asked', async () => {
+      test('includes every increment acknowledged before the query, even if an identical query started earlier', async () => {
         const client = await begin();
         await client.add('a', 1);
         for (let value = 2; value < 6; value++) {
@@ -382,8 +385,8 @@ export function describeStore(engine: string, open: OpenStore): void {
       });
     });
 
-    describe('changes', () => {
-      test('without a position are only the latest position', async () => {
+    describe('a query for the changes after a position', () => {
+      test('returns only the latest position, and no counters, if no position is given', async () => {
         const client = await begin();
         await client.add('likes');
         const { counters, position } = await client.run(client.store.changesAfter(undefined, '', 100));
@@ -391,7 +394,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await client.changes(position)).toEqual([]);
       });
 
-      test('are each counter with the prefix once, as it now is, the latest change last', async () => {
+      test('lists each changed counter with the prefix once, with its current value, ordered by its latest change', async () => {
         const client = await begin();
         const start = await client.position();
         for (const key of ['a1', 'b', 'a2', 'a1']) await client.add(key);
@@ -403,7 +406,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(changes[0]?.changedAt).toBeLessThan(changes[1]?.changedAt ?? 0);
       });
 
-      test('after the position of one are those that follow it', async () => {
+      test('returns only the later changes when given the position of a change', async () => {
         const client = await begin();
         const start = await client.position();
         for (const key of ['a', 'b', 'c']) await client.add(key);
@@ -412,7 +415,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(rest?.map(({ key }) => key)).toEqual(['b', 'c']);
       });
 
-      test('end at the limit, and continue after the position that comes with them', async () => {
+      test('stops at the limit, and returns a position from which the next query continues', async () => {
         const client = await begin();
         const start = await client.position();
         for (const key of ['a', 'b', 'c']) await client.add(key);
@@ -421,19 +424,19 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect((await client.changes(position))?.map(({ key }) => key)).toEqual(['c']);
       });
 
-      test('after a position that has not been reached are unknown', async () => {
+      test('returns no list if the position is in the future', async () => {
         const client = await begin();
         expect(await client.changes((await client.position()) + 1)).toBeUndefined();
       });
     });
 
-    test('says for how long idempotency keys are remembered', async () => {
+    test('reports how long idempotency keys are remembered, and by which servers', async () => {
       const client = await begin({ windowMs: 5000 });
       expect(client.store.memory.windowMs).toBe(5000);
       expect(['server', 'store']).toContain(client.store.memory.scope);
     });
 
-    test('health says how many counters and idempotency records there are', async () => {
+    test('reports in its health that it is writable, and the numbers of counters and idempotency records', async () => {
       const client = await begin();
       await client.add('a', 1, 'once');
       await client.add('b');

@@ -24,7 +24,7 @@ const countersOf = (...keys: string[]): Counters => {
 const keysOf = (counters: Iterable<{ readonly key: string }>): string[] =>
   [...counters].map(({ key }) => key);
 
-test('a counter has the state that was set last', () => {
+test('get returns the state that was last set for a key, or undefined for an unknown key', () => {
   const counters = countersOf('a', 'b', 'a');
   expect(counters.get('a')).toMatchObject({ key: 'a', value: 3, own: 3, changedAt: 3 });
   expect(counters.get('b')).toMatchObject({ key: 'b', value: 2 });
@@ -33,20 +33,20 @@ test('a counter has the state that was set last', () => {
   expect(keysOf(counters.list(''))).toEqual(['a', 'b']);
 });
 
-test('the names of object members are ordinary keys', () => {
+test('__proto__, constructor and the empty string are ordinary counter keys', () => {
   const counters = countersOf('__proto__', 'constructor', '');
   expect(['__proto__', 'constructor', ''].map((key) => counters.get(key)?.value)).toEqual([1, 2, 3]);
   expect(counters.get('toString')).toBeUndefined();
 });
 
-test('a list has the counters with a prefix, in order', () => {
+test('list yields the counters with the given prefix, sorted by key', () => {
   const counters = countersOf('b', 'ab', 'abc', 'a', 'ac', 'aba', 'B');
   expect(keysOf(counters.list('ab'))).toEqual(['ab', 'aba', 'abc']);
   expect(keysOf(counters.list(''))).toEqual(['B', 'a', 'ab', 'aba', 'abc', 'ac', 'b']);
   expect(keysOf(counters.list('abd'))).toEqual([]);
 });
 
-test('a list continues after any key, whether it exists or not', () => {
+test('list starts after the given key, whether or not that key exists', () => {
   const counters = countersOf('a1', 'a2', 'a4', 'b');
   expect(keysOf(counters.list('a', 'a2'))).toEqual(['a4']);
   expect(keysOf(counters.list('a', 'a3'))).toEqual(['a4']);
@@ -56,14 +56,14 @@ test('a list continues after any key, whether it exists or not', () => {
   expect(keysOf(counters.list('a', ''))).toEqual(['a1', 'a2', 'a4']);
 });
 
-test('a key that equals the prefix is in the list, and the list continues after it', () => {
+test('list includes a key that equals the prefix, and can start after that key', () => {
   const counters = countersOf('a', 'a1', '', 'b');
   expect(keysOf(counters.list('a'))).toEqual(['a', 'a1']);
   expect(keysOf(counters.list('a', 'a'))).toEqual(['a1']);
   expect(keysOf(counters.list('', ''))).toEqual(['a', 'a1', 'b']);
 });
 
-test('the pages together have every counter once', () => {
+test('listing page by page yields every counter exactly once', () => {
   const keys = Array.from({ length: 1200 }, (_, number) => `key-${number}`);
   const counters = countersOf(...keys);
   const seen: string[] = [];
@@ -81,7 +81,7 @@ test('counters that changed after a position are listed once, in the order of th
   expect(keysOf(counters.changedAfter(6))).toEqual([]);
 });
 
-test('positions that are too old, or not reached yet, are not remembered', () => {
+test('remembers() is false for a position that is too old for the list of recent changes, or is in the future', () => {
   const counters = countersOf('a');
   expect([0, 1, 2].map((position) => counters.remembers(position))).toEqual([true, true, false]);
   for (let change = 0; change < RECENT; change++) counters.set(`b${change % 7}`, stateOf(change));
@@ -89,14 +89,14 @@ test('positions that are too old, or not reached yet, are not remembered', () =>
   expect([0, 1].map((position) => counters.remembers(position))).toEqual([false, true]);
 });
 
-test('nothing that changed after the oldest remembered position is missing', () => {
+test('changedAfter yields every change after the oldest position that is still remembered', () => {
   const counters = countersOf('forgotten');
   for (let change = 0; change < RECENT; change++) counters.set(`b${change}`, stateOf(change));
   expect(new Set(keysOf(counters.changedAfter(1))).size).toBe(RECENT);
   expect(keysOf(counters.changedAfter(1))).not.toContain('forgotten');
 });
 
-test('a counter from the disk has the larger of each part, however it comes', () => {
+test('restoring a counter from disk records keeps the largest value of each total and of the lower bound, in any order', () => {
   const identities = [firstIdentity('a'), firstIdentity('a', 7)];
   const id = fc.constantFrom('a', 'a~7', 'b', 'c', LOWER_BOUND);
   const parts = fc
@@ -118,7 +118,7 @@ test('a counter from the disk has the larger of each part, however it comes', ()
   );
 });
 
-test('a counter that was only incremented by 0 is restored', () => {
+test('a counter whose only total is 0 is restored from disk', () => {
   const counters = new Counters();
   counters.restore(firstIdentity('a'), new Map([['likes', new Map([['a', 0]])]]));
   expect(counters.get('likes')).toMatchObject({ value: 0, own: 0, others: new Map() });
@@ -126,20 +126,23 @@ test('a counter that was only incremented by 0 is restored', () => {
 
 test.each([
   ['new', []],
-  ['known', [['likes', new Map([['b', 1]])]]],
-] as const)('a %s counter whose value passes 2^53 - 1 is not restored', (_, before) => {
-  const counters = new Counters();
-  counters.restore(firstIdentity('a'), new Map(before));
-  const tooLarge = new Map([
-    ['a', Number.MAX_SAFE_INTEGER],
-    ['b', 1],
-  ]);
-  expect(() => counters.restore(firstIdentity('a'), new Map([['likes', tooLarge]]))).toThrow(
-    new RangeError('the counter "likes" passes 2^53 - 1'),
-  );
-});
+  ['already loaded', [['likes', new Map([['b', 1]])]]],
+] as const)(
+  'restoring a counter that is %s throws a RangeError if its value would exceed 2^53 - 1',
+  (_, before) => {
+    const counters = new Counters();
+    counters.restore(firstIdentity('a'), new Map(before));
+    const tooLarge = new Map([
+      ['a', Number.MAX_SAFE_INTEGER],
+      ['b', 1],
+    ]);
+    expect(() => counters.restore(firstIdentity('a'), new Map([['likes', tooLarge]]))).toThrow(
+      new RangeError('the counter "likes" passes 2^53 - 1'),
+    );
+  },
+);
 
-describe('counters with three totals that are incremented', () => {
+describe('100,000 counters that each have two restored totals and one increment', () => {
   const identity = firstIdentity('node-1');
   const COUNTERS = 100_000;
   function filled(): Counters {
@@ -163,7 +166,7 @@ describe('counters with three totals that are incremented', () => {
     return counters;
   }
 
-  test('keep their totals, also long after their last change', () => {
+  test('keep all three totals, even after many other counters have changed', () => {
     const counters = filled();
     for (const n of [0, 1, COUNTERS / 2, COUNTERS - 1]) {
       const counter = counters.get(`key-${n}`) ?? zero;
@@ -172,7 +175,7 @@ describe('counters with three totals that are incremented', () => {
     }
   });
 
-  test('take less than 220 bytes of the heap each', () => {
+  test('use less than 220 bytes of heap each', () => {
     setFlagsFromString('--expose-gc');
     const heapBytes = (): number => (runInNewContext('gc()'), process.memoryUsage().heapUsed);
     const before = heapBytes();

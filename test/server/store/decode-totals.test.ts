@@ -24,7 +24,7 @@ const totals: fc.Arbitrary<Totals> = mapOf(mapOf(total));
 
 const written = fc.constantFrom(encodeTotals, (some: Totals) => [...snapshotSlices(some)].join(''));
 
-/** What a reader returns, or how it refuses. */
+/** Returns the result of `read`, or the message of the DecodeError that it throws. */
 function outcomeOf(read: () => unknown): unknown {
   try {
     return read();
@@ -34,7 +34,7 @@ function outcomeOf(read: () => unknown): unknown {
   }
 }
 
-test('no totals that are written here are left to JSON, whatever their names', () => {
+test('the fast scanner reads all totals that the encoders write, whatever their keys, without falling back to JSON.parse', () => {
   fc.assert(
     fc.property(totals, written, fc.constantFrom('', '}', ',"timeMs":1}'), (some, write, rest) => {
       expect(scanTotals(Buffer.from(write(some) + rest))).toEqual({ totals: some, rest });
@@ -43,12 +43,12 @@ test('no totals that are written here are left to JSON, whatever their names', (
   );
 });
 
-/** What breaks JSON, and what only looks different. */
+/** Text to insert into encoded totals. Some of it makes the JSON invalid, and some only changes its spelling. */
 const TOKENS = ['{', '}', '[', ']', '"', ',', ':', '-', '.', '.0', '.5', 'e1', '0', '00', 'null', '"":1,'];
 const SPACES = [' ', '\t', '\r\n', '\v', '\u00a0', '\u2028', '\ufeff', '\u007f'];
 const ESCAPES = ['\\', String.raw`\/`, String.raw`\x`, String.raw`\u0061`, String.raw`\ud83d`];
 
-test('any bytes are read as JSON reads them, or refused with the same words', () => {
+test('decodeTotals gives the same result or error message as JSON parsing for randomly mutated input', () => {
   const added = fc.oneof(
     fc.constantFrom(...TOKENS, ...SPACES, ...ESCAPES).map((text) => Buffer.from(text)),
     fc.uint8Array({ minLength: 1, maxLength: 2 }).map((bytes) => Buffer.from(bytes)),
@@ -74,7 +74,7 @@ test('any bytes are read as JSON reads them, or refused with the same words', ()
   expect(Math.min(read, refused)).toBeGreaterThan(100);
 });
 
-test('totals in a longer text are those that JSON finds there', () => {
+test('decodeWithTotals agrees with JSON parsing when other fields, a duplicate "totals" field or a syntax error follow the totals', () => {
   const before = '{"totals":';
   const rests = [
     '}',

@@ -1,12 +1,12 @@
-/** Scans of all counters run one at a time and are shared. */
+/** Tests the queue that runs scans of all counters one at a time, and lets identical requests share a scan. */
 import { expect, test } from 'vitest';
 import { ApiError } from '../../../src/server/store/api-error.ts';
 import { MAX_SCANS, FullScans } from '../../../src/server/store/largest.ts';
 
-/** Scans that end when the test says so. */
+/** A queue of fake scans, each of which runs until the test calls `end`. */
 class Site {
   readonly scans = new FullScans<number>();
-  /** The names of those that have begun. */
+  /** The names of the scans that have started, in order. */
   readonly begun: string[] = [];
   #end: (found: number | Error) => void = () => {};
 
@@ -27,7 +27,7 @@ class Site {
 
 const settled = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-test('one is under way at a time, and those that wait for the same share the next', async () => {
+test('scans run one at a time, and identical requests share a queued scan but not a running one', async () => {
   const site = new Site();
   const first = site.share('a');
   await settled();
@@ -43,7 +43,7 @@ test('one is under way at a time, and those that wait for the same share the nex
   expect(site.begun).toEqual(['a', 'a', 'b']);
 });
 
-test('one that fails fails for all who share it, and the next begins', async () => {
+test('a failed scan rejects every request that shares it, and the next scan still runs', async () => {
   const site = new Site();
   const failing = Promise.allSettled([site.share('a'), site.share('a')]);
   await settled();
@@ -54,7 +54,7 @@ test('one that fails fails for all who share it, and the next begins', async () 
   expect(await next).toBe(4);
 });
 
-test('so many different ones can wait; more are refused, but not those that share', async () => {
+test('when the queue is full, a new scan is refused with too_many_requests, but a request can still join a queued scan', async () => {
   const site = new Site();
   void site.share('first');
   await settled();

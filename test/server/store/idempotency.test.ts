@@ -19,7 +19,7 @@ const recordsWith = (times: Record<string, number>, maxIdempotencyRecords = 10):
   return records;
 };
 
-test('a record that replaces another is the newest', () => {
+test('a record that replaces one with the same id becomes the newest record', () => {
   const records = recordsWith({ a: 1000, b: 1001 }, 2);
   records.set('a', record(1050, 2));
   expect(records.size).toBe(2);
@@ -28,12 +28,12 @@ test('a record that replaces another is the newest', () => {
   expect(records.hasRoomFor(1, 1101)).toBe(true);
 });
 
-test('only records whose window has not passed are found', () => {
+test('get does not return a record whose idempotency window has passed', () => {
   const records = recordsWith({ a: 1000, b: 1001, c: 1002 });
   expect(['a', 'b', 'c'].map((id) => records.get(id, 1101))).toEqual([undefined, undefined, record(1002)]);
 });
 
-test('records make room in the order of their ages, whatever the order in which a start reads them', () => {
+test('the oldest record expires first and frees its room, even if the records were restored from the log out of order', () => {
   const records = recordsWith({}, 2);
   records.restore('late', record(1050), 1);
   records.restore('early', record(1000), 1);
@@ -41,21 +41,21 @@ test('records make room in the order of their ages, whatever the order in which 
   expect(records.hasRoomFor(1, 1101)).toBe(true);
 });
 
-test('of two records that a start reads under one key, the later counts', () => {
+test('if two records with the same id are restored from the log, the record with the later time is kept', () => {
   const records = recordsWith({});
   records.restore('a', record(1050, 2), 1);
   records.restore('a', record(1000, 1), 2);
   expect(records.get('a', 1051)).toEqual(record(1050, 2));
 });
 
-test('the names of object members are ordinary idempotency keys', () => {
+test('__proto__ and constructor are ordinary idempotency keys', () => {
   const records = recordsWith({});
   expect(records.get('constructor', 0)).toBeUndefined();
   records.set('__proto__', record(0));
   expect(records.get('__proto__', 0)).toEqual(record(0));
 });
 
-test('records are bounded in bytes, and none makes room before its window has passed', () => {
+test('the total size of the records is limited, and no record is dropped to make room before its window has passed', () => {
   const records = recordsWith({}, 1000);
   const large = { ...record(1000), fingerprint: 'x'.repeat(2 ** 20) };
   let count = 0;
@@ -67,7 +67,7 @@ test('records are bounded in bytes, and none makes room before its window has pa
   expect(records.size).toBe(0);
 });
 
-test('bytes that are about to be added count, and those of a record that is replaced do not', () => {
+test('the size limit counts bytes that are about to be added, but not the bytes of replaced records', () => {
   const records = recordsWith({});
   const half = { ...record(1000), fingerprint: 'x'.repeat(2 ** 24) };
   for (let count = 0; count < 5; count++) records.set('a', half);
@@ -75,7 +75,7 @@ test('bytes that are about to be added count, and those of a record that is repl
   expect(records.hasRoomFor(1, 1000, 2 ** 24)).toBe(false);
 });
 
-test('a client that numbers its requests keeps only the records whose outcomes it does not know', () => {
+test('the records of numbered requests are dropped once their client marks them as done, and late copies are not stored', () => {
   const records = recordsWith({ 'c;n=1;done=0': 1000, 'c;n=3;done=1': 1000, 'c;n=2;done=1': 1000 });
   expect(records.ids()).toEqual(['c;n=3;done=1', 'c;n=2;done=1']);
   expect(['c;n=1;done=0', 'c;n=2;done=1', 'd;n=1;done=0'].map((id) => records.isDone(id))).toEqual([
@@ -89,21 +89,21 @@ test('a client that numbers its requests keeps only the records whose outcomes i
   expect(records.ids()).toEqual(['c;n=4;done=3']);
 });
 
-test('a client that was silent for a window is forgotten with its records', () => {
+test('a client that numbers its requests is forgotten, with its done number, when all its records have expired', () => {
   const records = recordsWith({ 'c;n=1;done=0': 1000, 'c;n=2;done=1': 1000 });
   records.dropExpired(1100);
   expect([records.size, records.isDone('c;n=1;done=0')]).toEqual([0, false]);
 });
 
 test.each(['c;n=1;done=1', 'c;n=2', 'n=2;done=1', 'c;n=x;done=0', 'c;n=2;done=1;'])(
-  'the idempotency key %s is like any other',
+  'the malformed numbered key %s is an ordinary idempotency key, which marks no request as done',
   (id) => {
     const records = recordsWith({ 'c;n=1;done=0': 1000, [id]: 1000 });
     expect(records.size).toBe(2);
   },
 );
 
-test('of a batch, a value for each counter is kept, and gives the value after each increment again', () => {
+test('the record of a batch keeps only the last value of each counter, from which the value after each increment is rebuilt', () => {
   const increments = ['a', 'b', 'a', 'a', 'c'].map((key, at) => ({ key, amount: 10 ** at }));
   const values = [1, 1010, 101, 1101, 10_000];
   const kept = valuesToKeep(increments, values);
@@ -112,7 +112,7 @@ test('of a batch, a value for each counter is kept, and gives the value after ea
   expect(valuesAfterEach(increments, packIntegers(values))).toEqual(values);
 });
 
-test('a batch of one counter takes no more than one of its increments would', () => {
+test('the values of a batch of 5,400 increments of one counter are stored in less than 10 bytes, and can be rebuilt', () => {
   const increments = Array.from({ length: 5400 }, () => ({ key: 'h', amount: 1 }));
   const values = increments.map((_, at) => 10 ** 15 + at);
   expect(valuesToKeep(increments, values).length).toBeLessThan(10);

@@ -1,4 +1,4 @@
-/** The counters with the largest values, found while they change. */
+/** Tests the scan for the counters with the largest values, including while the counters change. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { zero } from '../../../src/common/crdt/counter-state.ts';
@@ -9,7 +9,7 @@ type Entry = readonly [key: string, value: number];
 
 const char = fc.constantFrom('a', 'b', '~', '\u{1f9ee}', '\uffff');
 const key = fc.array(char, { minLength: 1, maxLength: 5 }).map((chars) => chars.join(''));
-/** So few that many are equal. */
+/** Values often come from a small range, so that many counters are equal. */
 const value = fc.oneof(fc.integer({ min: 0, max: 9 }), fc.maxSafeNat());
 const entries = fc.uniqueArray(fc.tuple(key, value), { maxLength: 900, selector: ([each]) => each });
 
@@ -38,7 +38,7 @@ const sortedBy = (all: readonly Entry[], prefix: string, limit: number): Entry[]
     .toSorted(([a, x], [b, y]) => y - x || (a < b ? -1 : 1))
     .slice(0, limit);
 
-test('the largest are the first of all counters in the order of their values and keys', async () => {
+test('largestOf returns the same counters as sorting all counters with the prefix by descending value and then by key', async () => {
   await fc.assert(
     fc.asyncProperty(entries, key, fc.integer({ min: 1, max: 400 }), async (all, text, limit) => {
       const prefix = text.slice(0, text.length % 3);
@@ -51,12 +51,13 @@ test('the largest are the first of all counters in the order of their values and
 const MANY = 10_000;
 const many = Array.from({ length: MANY }, (_, n): Entry => [`key-${n}`, (n * 7919) % MANY]);
 
-test('the largest are those of the moment at which they were asked for, whatever changes while they are found', async () => {
+test('largestOf returns the values from the start of the scan, even if counters change or are created during the scan', async () => {
   const counters = countersOf(many);
   let pauses = 0;
   const found = await largest(counters, '', 20, () => {
     pauses++;
-    // Read already and not yet, with the prefix and without, known and new.
+    // Change the counters that the scan has read and those that it has not, and create new counters before, among and
+    // after them.
     for (const [name] of many) set(counters, name, 2 * MANY + pauses);
     for (const name of [`!${pauses}`, `key-5${pauses}`, `~${pauses}`]) set(counters, name, 9 * MANY);
   });
@@ -64,7 +65,7 @@ test('the largest are those of the moment at which they were asked for, whatever
   expect(found).toEqual(sortedBy(many, '', 20));
 });
 
-test('others get their turn while the largest of many are found, and nothing of it is kept', async () => {
+test('a scan splits 10,000 counters into small slices, so that other work can run in between', async () => {
   const counters = countersOf(many);
   const longest = { counters: 0 };
   for await (const slice of slicesOf('node-1', counters, '', async () => {})(() => true))

@@ -1,4 +1,4 @@
-/** When a server takes a new replica id: a row for each case of the rule. */
+/** Tests the rule for when a server takes a new replica id, with one row for each case. */
 import { expect, test } from 'vitest';
 import { LOWER_BOUND, zero } from '../../../src/common/crdt/counter-state.ts';
 import {
@@ -59,65 +59,85 @@ function serving(start: Start): Occasion {
 }
 
 const rows: readonly (readonly [Decision, string, Occasion])[] = [
-  ['keep', 'the directory is the original', { kind: 'open', writtenTo: '7 100', foundIn: '7 100' }],
+  [
+    'keep',
+    'the data directory is the original and not a copy',
+    { kind: 'open', writtenTo: '7 100', foundIn: '7 100' },
+  ],
   [
     'renew',
     'the directory is a copy or a restored backup',
     { kind: 'open', writtenTo: '7 100', foundIn: '8 200' },
   ],
 
-  ['renew', 'a plain id enters a cluster or etcd', { kind: 'share', identity: plain }],
   [
     'renew',
-    'a numbered id of an old version enters a cluster or etcd',
+    'a server that counts under its plain node id joins a cluster or etcd',
+    { kind: 'share', identity: plain },
+  ],
+  [
+    'renew',
+    'a server with a numbered replica id from an old release joins a cluster or etcd',
     { kind: 'share', identity: firstIdentity('a', 2) },
   ],
-  ['keep', 'a random id enters a cluster or etcd', { kind: 'share', identity: random }],
+  [
+    'keep',
+    'a server that already has a random replica id joins a cluster or etcd',
+    { kind: 'share', identity: random },
+  ],
 
-  ['renew', 'a merge has a larger total for the random id', merging(ownId, 11)],
-  ['renew', 'a merge has a larger total for the plain id', merging('a', 11, plain)],
-  ['keep', 'a merge has the same total for the id', merging(ownId, 10)],
-  ['keep', 'a merge has a smaller total for the id', merging(ownId, 9)],
-  ['keep', 'a merge has a larger total for another id of the same node', merging('a', 11)],
-  ['keep', 'a merge has a larger lower bound', merging(LOWER_BOUND, 11)],
+  ['renew', "a merge brings a larger total for the server's own random replica id", merging(ownId, 11)],
   [
     'renew',
-    'a merge has a larger total, even after many ids',
+    'a merge brings a larger total for the plain node id under which the server counts',
+    merging('a', 11, plain),
+  ],
+  ['keep', "a merge brings an equal total for the server's own replica id", merging(ownId, 10)],
+  ['keep', "a merge brings a smaller total for the server's own replica id", merging(ownId, 9)],
+  ['keep', 'a merge brings a larger total for a different replica id of the same node', merging('a', 11)],
+  ['keep', 'a merge brings a larger lower bound', merging(LOWER_BOUND, 11)],
+  [
+    'renew',
+    "a merge brings a larger total for the server's own replica id, even at the limit of earlier ids",
     merging(ownId, 11, withEarlierIds(MAX_EARLIER_IDS)),
   ],
 
-  ['keep', 'every known peer has confirmed the id', serving({ confirmed: ['b', 'c'] })],
-  ['renew', 'no peer has confirmed the id', serving({})],
-  ['renew', 'one of two peers has confirmed the id', serving({ confirmed: ['c'] })],
+  ['keep', 'every known peer has confirmed the id after a restart', serving({ confirmed: ['b', 'c'] })],
+  ['renew', 'no peer has confirmed the id after a restart', serving({})],
+  ['renew', 'only one of two peers has confirmed the id after a restart', serving({ confirmed: ['c'] })],
   [
     'renew',
-    'a new server has confirmed the id in place of a peer',
+    'a new peer has confirmed the id, but one of the earlier peers has not',
     serving({ known: ['b', 'c', 'd'], confirmed: ['c', 'd'] }),
   ],
   [
     'renew',
-    'nobody has ever answered at a configured address',
+    'all known peers have confirmed the id, but no server has ever answered at a configured address',
     serving({ confirmed: ['b', 'c'], unidentified: ['d:8080'] }),
   ],
   ['keep', 'the server has never had a peer', serving({ known: [] })],
-  ['keep', 'peers are silent, but this run has chosen the id', serving({ isInherited: false })],
+  [
+    'keep',
+    'no peer has confirmed the id, but the id was chosen since the last start',
+    serving({ isInherited: false }),
+  ],
   [
     'renew',
-    'peers are silent, and one more id is allowed',
+    'no peer has confirmed the id, and the disk is one below the limit of earlier ids',
     serving({ identity: withEarlierIds(MAX_EARLIER_IDS - 1) }),
   ],
   [
     'keep-at-limit',
-    'peers are silent, but the disk has had too many ids',
+    'no peer has confirmed the id, but the disk has reached the limit of earlier ids',
     serving({ identity: withEarlierIds(MAX_EARLIER_IDS) }),
   ],
   [
     'keep',
-    'every peer has confirmed the id of a disk that has had many',
+    'every peer has confirmed the id, and the disk has reached the limit of earlier ids',
     serving({ confirmed: ['b', 'c'], identity: withEarlierIds(MAX_EARLIER_IDS) }),
   ],
 ];
 
-test.each(rows)('the decision is %s if %s', (decision, _, occasion) => {
+test.each(rows)('the decision about the replica id is "%s" if %s', (decision, _, occasion) => {
   expect(decideReplicaId(occasion)).toBe(decision);
 });

@@ -4,7 +4,7 @@ import { packIntegers, unpackIntegers } from '../../../src/server/store/packed-i
 
 const integers = fc.array(fc.oneof(fc.nat(9), fc.nat(300), fc.maxSafeNat()), { maxLength: 20 });
 
-test('unpacking reverses packing', () => {
+test('unpacking packed integers returns the original integers', () => {
   fc.assert(
     fc.property(integers, (some) => {
       expect(unpackIntegers(packIntegers(some))).toEqual(some);
@@ -14,7 +14,7 @@ test('unpacking reverses packing', () => {
   expect(unpackIntegers(packIntegers(extremes))).toEqual(extremes);
 });
 
-test('values that rise by little take a byte each', () => {
+test('large integers that rise in small steps are packed into about one byte each', () => {
   const rising = Array.from({ length: 5400 }, (_, at) => 1_000_000_000_000 + 7 * at);
   expect(packIntegers(rising).length).toBeLessThan(5400 + 8);
 });

@@ -1,4 +1,4 @@
-/** The rule for retries, with a row for each case, on both engines. */
+/** Tests the rule that decides whether a request is a retry, with one row for each case, on both engines. */
 import { describe, expect, test } from 'vitest';
 import { ApiError } from '../../../src/server/store/api-error.ts';
 import { SHARED_OWNER } from '../../../src/server/store/key-owners.ts';
@@ -7,7 +7,7 @@ import type { Store } from '../../../src/server/store/store.ts';
 import { EtcdSite, LIMITS, type SiteServer } from '../../support/etcd/etcd-site.ts';
 import { openStore } from '../../support/http/http-server.ts';
 
-/** `main` is the main token. The others are restricted. */
+/** `main` is the main token. The other names are restricted tokens. */
 type Token = 'main' | 'shop' | 'other' | 'new';
 type Outcome = 'counts' | 'is a retry' | 'is refused';
 type Step = [token: Token, key: string, amount: number, outcome: Outcome] | { remove: Token };
@@ -16,41 +16,41 @@ const OUR_CLIENT = '4294967295-1234567890-1234567890-17;n=1;done=0';
 
 // prettier-ignore
 const cases: Record<string, readonly Step[]> = {
-  'the same request with the same token is a retry':
+  'the same request with the same token and idempotency key is a retry':
     [['shop', 'k', 1, 'counts'], ['shop', 'k', 1, 'is a retry']],
-  'another request with the same token and key is refused':
+  'a different request with the same token and idempotency key is refused':
     [['shop', 'k', 1, 'counts'], ['shop', 'k', 2, 'is refused']],
-  'two valid tokens do not share keys':
+  'requests with the same idempotency key all count if they come from different valid tokens':
     [['shop', 'k', 1, 'counts'], ['other', 'k', 1, 'counts'], ['new', 'k', 2, 'counts']],
-  "the main token does not share the keys of a valid token":
+  'a request with the main token counts, even if a valid restricted token has used its idempotency key':
     [['shop', 'k', 1, 'counts'], ['main', 'k', 1, 'counts']],
-  "a request that was first sent with the main token is a retry":
+  'a request with a restricted token is a retry if it was first sent with the main token':
     [['main', 'k', 1, 'counts'], ['shop', 'k', 1, 'is a retry'], ['shop', 'k', 1, 'is a retry']],
-  "another request under a key of the main token counts":
+  'a request with a restricted token counts if the main token has used its idempotency key for a different request':
     [['main', 'k', 1, 'counts'], ['shop', 'k', 2, 'counts']],
-  'a request that was first sent with a removed token is a retry':
+  'a request is a retry if it was first sent with a token that has since been removed':
     [['shop', 'k', 1, 'counts'], { remove: 'shop' }, ['new', 'k', 1, 'is a retry'], ['main', 'k', 1, 'is a retry']],
-  'it stays a retry when the token is replaced again':
+  'a request is still a retry after its token has been replaced twice':
     [['shop', 'k', 1, 'counts'], { remove: 'shop' }, ['new', 'k', 1, 'is a retry'], { remove: 'new' }, ['other', 'k', 1, 'is a retry']],
-  'another request under a key of a removed token counts':
+  'a request counts if a removed token has used its idempotency key for a different request':
     [['shop', 'k', 1, 'counts'], { remove: 'shop' }, ['new', 'k', 2, 'counts']],
-  'a token that has used a key itself learns nothing about the keys of others':
+  "a token's own record decides first: reusing its key is refused, even if the request matches a record of the main token":
     [['main', 'k', 7, 'counts'], ['shop', 'k', 1, 'counts'], ['shop', 'k', 7, 'is refused']],
-  "a key of this project's client is a retry with any token":
+  "a request with an idempotency key from this project's client is a retry with any token":
     [['shop', OUR_CLIENT, 1, 'counts'], ['other', OUR_CLIENT, 1, 'is a retry'], ['main', OUR_CLIENT, 1, 'is a retry']],
-  'a late copy of a numbered request is refused':
+  'a late copy of a numbered request that its client has marked as done is refused':
     [['shop', 'c;n=1;done=0', 1, 'counts'], ['shop', 'c;n=2;done=1', 1, 'counts'], ['shop', 'c;n=1;done=0', 1, 'is refused']],
-  'a valid token cannot mark the requests of another token as done':
+  'a valid token cannot mark the numbered requests of another token as done':
     [['other', 'c;n=99;done=98', 1, 'counts'], ['shop', 'c;n=1;done=0', 1, 'counts']],
-  'a late copy is also refused if the client had a removed token':
+  'a late copy of a numbered request is refused if it was marked as done with a token that has since been removed':
     [['shop', 'c;n=2;done=1', 1, 'counts'], { remove: 'shop' }, ['new', 'c;n=1;done=0', 1, 'is refused'], ['new', 'c;n=3;done=2', 1, 'counts']],
-  "a late copy is also refused if the client had the main token":
+  'a late copy of a numbered request is refused if it was marked as done with the main token':
     [['main', 'c;n=2;done=1', 1, 'counts'], ['shop', 'c;n=1;done=0', 1, 'is refused']],
-  'a client that a token has already used keeps its own numbers':
+  "a token's numbered requests still count if a removed token used the same client name with higher numbers":
     [['shop', 'c;n=1;done=0', 1, 'counts'], ['other', 'c;n=99;done=98', 1, 'counts'], { remove: 'other' }, ['shop', 'c;n=2;done=1', 1, 'counts']],
 };
 
-/** The tokens of a server, and requests with them. */
+/** Tracks which restricted tokens a server accepts, and sends increments with a given token. */
 class Callers {
   valid = { owners: new Set<string>(['shop', 'other', 'new']), lastRemovalMs: -Infinity };
 
@@ -102,7 +102,7 @@ describe.each(Object.entries(engines))('on %s', (_, open) => {
   });
 
   test.each(['main', 'shop'] as const)(
-    'a request is a retry while its first attempt with the token %s still waits for its commit',
+    'a request with a new token is a retry while its first attempt, sent with the token "%s", is not committed yet',
     async (token) => {
       const { store, run } = await open();
       const callers = new Callers();
@@ -115,7 +115,7 @@ describe.each(Object.entries(engines))('on %s', (_, open) => {
 });
 
 describe('on etcd', () => {
-  /** Counts the transactions that a server sends during some work. */
+  /** Returns the number of etcd transactions that `server` sends during `work`. */
   async function transactionsOf(server: SiteServer, work: () => Promise<unknown>): Promise<number> {
     let count = 0;
     server.fate = () => {
@@ -126,7 +126,7 @@ describe('on etcd', () => {
     return count;
   }
 
-  test('a retry after a removal is recognized by a server that has not read the first attempt yet', async () => {
+  test('a retry with a new token, after the old token was removed, is recognized by a server that has not read the first attempt yet', async () => {
     const site = new EtcdSite();
     const [one, other] = [await site.open(), await site.open()];
     const callers = new Callers();
@@ -135,7 +135,7 @@ describe('on etcd', () => {
     expect(await site.clock.run(callers.send(other.store, 'new'))).toBe(1);
   });
 
-  test('a retry after a removal gets its response while etcd is unavailable', async () => {
+  test('a retry with a new token, after the old token was removed, gets its original response while etcd is unavailable', async () => {
     const site = new EtcdSite();
     const server = await site.open();
     const callers = new Callers();
@@ -145,7 +145,7 @@ describe('on etcd', () => {
     expect(await site.clock.run(callers.send(server.store, 'new'))).toBe(1);
   });
 
-  test('a request costs a second transaction only during the window after a removal', async () => {
+  test('a request needs a second etcd transaction only during the idempotency window after a token was removed', async () => {
     const site = new EtcdSite();
     const server = await site.open({ limits: { ...LIMITS, windowMs: 5000 } });
     const callers = new Callers();
@@ -158,7 +158,7 @@ describe('on etcd', () => {
     expect(await cost('new', 'e')).toBe(1);
   });
 
-  test('a record of another token expires although the log is idle', async () => {
+  test("the main token's idempotency record expires for other tokens, even if nothing is written to the log in between", async () => {
     const site = new EtcdSite();
     const { store } = await site.open({ limits: { ...LIMITS, windowMs: 5000 } });
     const callers = new Callers();

@@ -15,10 +15,10 @@ const setOf = (keys: readonly string[]): SortedByKey<Keyed> => {
 const keysFrom = (sorted: SortedByKey<Keyed>, from: string): string[] =>
   [...sorted.from(from)].map(({ key }) => key);
 
-/** As many as to fill several runs, in the order of their numbers. */
+/** Sorted keys, enough to fill several of the runs into which `SortedByKey` splits its items. */
 const manyKeys = Array.from({ length: 3000 }, (_, number) => String(number).padStart(4, '0'));
 
-test('the keys from any place on equal those of a sorted array', () => {
+test('iterating from any key yields the same keys as a sorted array does', () => {
   const key = fc.string({
     unit: fc.constantFrom('\0', 'A', 'a', 'b', '\uD800', '\u{1F511}', '\uFFFD'),
     maxLength: 4,
@@ -32,7 +32,7 @@ test('the keys from any place on equal those of a sorted array', () => {
   );
 });
 
-test('each item is found by its key, and nothing by any other', () => {
+test('get finds every item by its key, and returns undefined for any other key', () => {
   const odd = manyKeys.filter((_, at) => at % 2 === 1);
   const sorted = setOf(odd.toReversed());
   expect(sorted.size).toBe(odd.length);
@@ -41,20 +41,20 @@ test('each item is found by its key, and nothing by any other', () => {
   expect(setOf([]).get('')).toBeUndefined();
 });
 
-test('keys are ordered by UTF-16 code units, as strings are by <', () => {
+test('keys are sorted by UTF-16 code units, like strings compared with <', () => {
   const keys = ['\u{1F511}', '\uFFFD', 'b', 'B', '', 'a\u0000', 'a', '10', '9'];
   expect(keysFrom(setOf(keys), '')).toEqual(['', '10', '9', 'B', 'a', 'a\u0000', 'b', '\u{1F511}', '\uFFFD']);
 });
 
 test.each<[string, string[]]>([
-  ['in their order', manyKeys],
-  ['in the opposite order', manyKeys.toReversed()],
-  ['from both ends', manyKeys.map((key, at) => (at % 2 === 0 ? key : (manyKeys.at(-at) ?? key)))],
+  ['in ascending order', manyKeys],
+  ['in descending order', manyKeys.toReversed()],
+  ['alternately from both ends', manyKeys.map((key, at) => (at % 2 === 0 ? key : (manyKeys.at(-at) ?? key)))],
   [
-    'at one place in the middle',
+    'with all even numbers before all odd numbers',
     [...manyKeys.filter((_, at) => at % 2 === 0), ...manyKeys.filter((_, at) => at % 2 === 1)],
   ],
-])('thousands of keys that are added %s are all there, once and in order', (_, arriving) => {
+])('3,000 keys that are added %s are each listed once, in sorted order', (_, arriving) => {
   expect(new Set(arriving).size).toBe(manyKeys.length);
   const keys = setOf(arriving);
   expect(keysFrom(keys, '')).toEqual(manyKeys);

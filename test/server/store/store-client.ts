@@ -1,18 +1,16 @@
-/**
- * A store as tests ask it: each request resolves with what it comes to, or with the code of its error.
- */
+/** Wraps a store for tests. Each write resolves with its result, or with the code of its ApiError. */
 import { ApiError } from '../../../src/server/store/api-error.ts';
 import type { ChangedCounter, Increment, Store } from '../../../src/server/store/store.ts';
 
 export interface StoreUnderTest {
   readonly store: Store;
-  /** The name of the store's own totals, if that is not its node id. */
+  /** The replica id under which the store counts, if that is not its node id. */
   readonly replicaId?: string;
-  /** What the engine keeps for good, in any form that can be compared. */
+  /** Returns the engine's durable data, in any form that can be compared. */
   stored?(): unknown;
-  /** Lets time pass until `work` is done. */
+  /** Advances the clock until `work` has settled. */
   run<T>(work: Promise<T>): Promise<T>;
-  /** Lets so much time pass. */
+  /** Advances the clock by `durationMs`. */
   pass(durationMs: number): Promise<void>;
 }
 
@@ -94,7 +92,7 @@ export class StoreClient {
     return (await this.run(this.store.changesAfter(undefined, '', 100))).position;
   }
 
-  /** What has changed after a position; undefined if that is unknown. */
+  /** Resolves with the counters that have changed after `position`, or with undefined if the store does not know. */
   changes(
     position: number | undefined,
     prefix = '',

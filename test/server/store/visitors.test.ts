@@ -1,9 +1,9 @@
-/** Which visitors a full server forgets. */
+/** Tests which visitors a server forgets when it has reached the limit on visitors. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Visitors, visitorHash } from '../../../src/server/store/visitors.ts';
 
-test('each newcomer at a full server displaces the earliest visitor of a counter with the most', () => {
+test('at the limit on visitors, each new visitor evicts the oldest visitor of a counter that has the most visitors', () => {
   const property = fc.property(fc.array(fc.nat(11), { minLength: 60, maxLength: 120 }), (posts) => {
     const visitors = new Visitors({ maxVisitors: 30 });
     const byPost = Array.from({ length: 12 }, (): string[] => []);
