@@ -1,4 +1,8 @@
-/** Looks for seeds of `story.ts` in which a server loses something: `npm run prove -- crashes [SEEDS] [FIRST]`. */
+/**
+ * Runs the crash simulation in story.ts with many seeds, and prints each seed that fails.
+ *
+ * Usage: `npm run prove -- crashes [SEEDS] [FIRST]`
+ */
 import { finish } from '../support/process/program.ts';
 import { deaths, playStory } from './story.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Clients in virtual time, which outlive their server and know which increments it must have. Those of load.ts know only sums,
- * and ask real servers.
+ * Simulated clients that run in virtual time and track exactly which increments their server must have. In contrast,
+ * the clients in load.ts use real servers and only check sums.
  */
 import type { Random } from '../../src/common/runtime/random.ts';
 import { pick } from '../../src/common/sim/random.ts';
@@ -18,9 +18,12 @@ const KEYS = ['a', 'b', 'c'];
 /** A counter that no client increments. */
 const MERGED_KEY = 'merged';
 
-/** Clients that outlive the server: they ask at random, ask again where they can, and know what must be true. */
+/**
+ * Clients that outlive the restarts of a server. They send random requests, retry those that have idempotency keys, and
+ * check what they read.
+ */
 export class Clients {
-  /** What was found to be wrong. */
+  /** A description of each violation found so far. */
   readonly faults: string[] = [];
   acknowledged = 0;
   readonly #random: Random;
@@ -29,13 +32,13 @@ export class Clients {
   readonly #ballast: string | undefined;
   #merges = 0;
 
-  /** A long key as `ballast` makes the log long in a short time. */
+  /** `ballast` is an optional, very long counter key. Merges into that counter make the log grow quickly. */
   constructor(random: Random, ballast?: string) {
     this.#random = random;
     this.#ballast = ballast;
   }
 
-  /** Asks for something. The answer may come at any time, or never. */
+  /** Sends one random request. The response may come at any time, or never. */
   act(sim: SimDiskStore): void {
     const draw = this.#random.next();
     const earlier = this.#requests.filter(({ id }) => id !== undefined);
@@ -54,7 +57,7 @@ export class Clients {
       this.faults.push(...oracle.read(sim.nodes(key)).map((fault) => `${key}: ${fault}`));
   }
 
-  /** Asks again for all that can be asked for again. */
+  /** Retries every request that has an idempotency key, and checks that each has been acknowledged. */
   async settle(sim: SimDiskStore): Promise<void> {
     const retries = this.#requests.filter(({ id }) => id !== undefined);
     await sim.run(Promise.all(retries.map((request) => this.#increment(sim, request))));
@@ -91,7 +94,7 @@ export class Clients {
     this.read(sim);
   }
 
-  /** Increments all counters in one request, to be counted in all or in none. */
+  /** Increments all counters in one batch, which must count for all of them or for none. */
   #incrementAll(sim: SimDiskStore): void {
     const increments = KEYS.map((key) => ({ key, amount: this.#oracles.get(key)?.ask() ?? 0 }));
     if (increments.some(({ amount }) => amount === 0)) return;
@@ -101,7 +104,7 @@ export class Clients {
     });
   }
 
-  /** Shows a total larger than any before. */
+  /** Merges a total for the replica id `name` that is larger than any earlier total. */
   async #merge(sim: SimDiskStore, key: string, name: string, base: number): Promise<void> {
     const total = base + ++this.#merges;
     this.#oracles.get(key)?.show(name, total);
@@ -110,8 +113,9 @@ export class Clients {
   }
 
   /**
-   * Shows a larger total under one of the names that the server has counted under. Under a random one, that is its own
-   * from before its disk was put back, and includes what the server still knows: here, nothing.
+   * Merges a larger total for one of the server's own current or earlier replica ids. The server treats a total under a
+   * random id as its own count from before a rollback, which includes what it still has. So such totals go to
+   * `MERGED_KEY`, where the server has counted nothing.
    */
   #outgrow(sim: SimDiskStore): void {
     const { nodeId, suffix, earlier } = sim.store.identity;
@@ -121,19 +125,22 @@ export class Clients {
 }
 
 /**
- * What clients of one server know of a counter, whatever becomes of the server. Each increment adds a power of two of
- * its own, so the sum says which of them have been counted.
+ * Tracks what the clients know about one counter, across all crashes of the server. Each increment adds a distinct
+ * power of two, so the sum shows which increments have been counted.
  */
 class Oracle {
-  /** Acknowledged, or seen by a read. */
+  /** The sum of the increments that were acknowledged or seen by a read. */
   #counted = 0;
-  /** Asked for without an answer that settles it. */
+  /** The sum of the increments that were sent, but whose outcome is unknown. */
   #open = 0;
   #next = 1;
-  /** Totals that were merged under the replica ids of others, and under earlier ones that this server does not remember. */
+  /**
+   * The totals that were merged, by replica id. `shown` has every total that was sent, and `held` is the largest that
+   * was acknowledged or read.
+   */
   readonly #foreign = new Map<string, { held: number; readonly shown: Set<number> }>();
 
-  /** The amount of a new increment; 0 where there are no more. */
+  /** Returns the amount for a new increment, or 0 if all powers of two up to 2^30 are used. */
   ask(): number {
     const amount = this.#next;
     if (amount > 2 ** 30) return 0;
@@ -147,12 +154,12 @@ class Oracle {
     this.#open &= ~amount;
   }
 
-  /** An increment that was refused is asked for again. */
+  /** Notes that an increment is being sent, possibly again after it was refused. */
   reopen(amount: number): void {
     this.#open |= amount & ~this.#counted;
   }
 
-  /** The server says that it was not counted and never will be, unless it is asked for again. */
+  /** Notes that the server has refused an increment, which therefore must not count unless it is sent again. */
   refuse(amount: number): void {
     this.#open &= ~amount;
   }
@@ -168,7 +175,7 @@ class Oracle {
     if (foreign !== undefined) foreign.held = Math.max(foreign.held, total);
   }
 
-  /** Takes in what is read of the counter. Answers what is wrong with it. */
+  /** Records the totals that a read of the counter returned. Returns a description of each violation. */
   read(nodes: Readonly<Record<string, number>>): string[] {
     const faults: string[] = [];
     let ours = 0;

@@ -1,9 +1,9 @@
 /**
- * Plays servers whose disks fail and whose machines lose power.
+ * Simulates a server whose disk fails and whose machine loses power.
  *
- * Each operation on the files can be the last, fail or hang. Then the server starts again from what is left. Whatever happens:
- * what a client was told, or has read, stays; nothing is counted twice; and what is asked for again under its idempotency
- * key is counted once.
+ * Any file operation can fail, hang, or be the last before a crash. The server then restarts from the files that are
+ * left. In every case, an increment that was acknowledged or read must survive, no increment may count twice, and a
+ * retry with an idempotency key must count exactly once.
  */
 import type { Random } from '../../src/common/runtime/random.ts';
 import { below, pick, streams } from '../../src/common/sim/random.ts';
@@ -19,23 +19,24 @@ const ERRORS = ['EIO', 'ENOSPC', 'EDQUOT', 'EROFS', 'EFBIG'];
 type Death = (files: MemoryFiles, choose: Choose) => MemoryFiles;
 
 export const deaths: Record<string, Death> = {
-  'the machine, with some of what was not synced': (files, choose) => files.crash(choose),
-  'the machine, with all that was not synced': (files) => files.crash(nothing),
-  'the machine, with nothing': (files) => files.crash(everything),
-  'the process alone': (files) => files.clone(),
-  'the process, and the files were moved': (files) => files.copy(),
+  'a power loss that discards some unsynced data': (files, choose) => files.crash(choose),
+  'a power loss that discards all unsynced data': (files) => files.crash(nothing),
+  'a power loss that keeps all unsynced data': (files) => files.crash(everything),
+  'a crash of the process': (files) => files.clone(),
+  'a crash of the process, after which the files are copied': (files) => files.copy(),
 };
 
 interface Ending {
-  /** Whether the end has come. */
+  /** Whether the server has crashed. */
   readonly hasCome: () => boolean;
-  /** Brings it about. */
+  /** Crashes the server now. */
   readonly come: () => void;
 }
 
 /**
- * Makes operations take their time. In some runs the disk fails for a while, and each operation then fails or hangs. One
- * operation is the last: it is never done, nor is any that follows.
+ * Gives each file operation a random delay, and schedules a crash. In some runs, the disk also breaks for a while,
+ * during which operations fail or hang. The crash comes at a random operation: neither that operation nor any later one
+ * completes.
  */
 function scheduleEnd(files: MemoryFiles, clock: VirtualClock, random: Random): Ending {
   const pass = (ms: number): Promise<void> => new Promise((resolve) => void clock.after(ms, resolve));
@@ -59,7 +60,10 @@ function scheduleEnd(files: MemoryFiles, clock: VirtualClock, random: Random): E
   return { hasCome: () => isOver, come: () => (isOver = true) };
 }
 
-/** Runs a store over the files until its end comes. Returns why it could not start, if it should have. */
+/**
+ * Runs a store on the files until it crashes. Returns the error message if the store refused to start for any reason
+ * other than an injected disk error.
+ */
 async function runToEnd(
   files: MemoryFiles,
   clock: VirtualClock,
@@ -91,7 +95,7 @@ async function runToEnd(
   return [];
 }
 
-/** Many runs of one server. Returns what went wrong in them. */
+/** Runs one server through several crashes. Returns the violations and the number of acknowledged increments. */
 export async function playStory(
   seed: number,
   ends: readonly Death[],

@@ -7,9 +7,9 @@ import { etcdSuffix, hasEtcd } from '../support/etcd/etcd-cluster.ts';
 const SECONDS = 30;
 
 test.skipIf(!hasEtcd)(
-  `servers on etcd count exactly and tell watchers, whatever fails${etcdSuffix}`,
+  `servers on etcd count exactly and keep notifying watchers while etcd members and servers are killed, paused and cut off${etcdSuffix}`,
   async () => {
-    // Rejects with all that was said if the program fails.
+    // If the program fails, this rejects with all its output.
     const run = promisify(execFile)(process.execPath, ['dist/test/prove/etcd.cjs', String(SECONDS)]);
     expect((await run).stdout).toContain('VALID: each counter is exact');
   },

@@ -18,7 +18,7 @@ import type { LinkState } from '../support/http/proxy.ts';
 import type { Figures } from './figures.ts';
 import type { FrontEnd } from './front-end.ts';
 
-/** Longer than the lease of a slot. */
+/** A range of durations that are longer than the lease of a slot. */
 const PAST_LEASE_MS = { least: 12_000, most: 15_000 };
 
 interface Range {
@@ -58,11 +58,11 @@ export class Faults {
     let hasLostAll = false;
     for (let round = 0; round < 4 || passed() < durationMs; round++) {
       await pass(this.#between({ least: 1000, most: 4000 }));
-      // Every run has these, however short it is.
+      // Every run includes these first four faults, however short it is.
       if (round === 0) await this.#killMember(await this.#leader());
       else if (round === 1) await this.#isolateMember(await this.#leader());
       else if (round % 8 === 2) await this.#useUpQuota(await this.#leader());
-      // A server that starts with the old password would end.
+      // The password changes in a round of its own, because a server that restarts with the old password would exit.
       else if (round % 8 === 3) await this.#changePassword();
       else if (!hasLostAll && passed() > durationMs / 2) {
         hasLostAll = true;

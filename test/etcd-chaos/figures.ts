@@ -46,10 +46,10 @@ export class Figures {
   readonly #increments = new Latencies();
   readonly #reads = new Latencies();
   readonly #counts = new Map<string, number>();
-  /** By kind: how often there was such a fault, and the longest stall with it. */
+  /** For each kind of fault, how often it was injected, and the longest stall during it. */
   readonly #faults = new Map<string, Fault>();
   readonly #active = new Set<{ readonly kind: string; readonly what: string }>();
-  /** The kinds of faults that there were since the latest acknowledgement. */
+  /** The kinds of faults that have been active since the latest acknowledgement. */
   #kinds = new Set<string>();
   #acknowledgedMs = this.#startMs;
   #toldMs = this.#startMs;
@@ -91,7 +91,7 @@ export class Figures {
     this.#active.delete(active);
   }
 
-  /** Measures how busy this machine is, until it is stopped. */
+  /** Starts to measure how late timers fire on this machine. Returns a function that stops the measurement. */
   watchMachine(): () => void {
     let dueMs = performance.now() + TIMER_MS;
     const timer = setInterval(() => {
@@ -148,6 +148,6 @@ export class Figures {
 const byName = ([one]: readonly [string, number], [other]: readonly [string, number]): number =>
   one < other ? -1 : 1;
 
-/** A period without acknowledged increments has no latency to show. */
+/** Formats a duration. NaN, the latency of a period without acknowledged increments, is shown as `-`. */
 const millis = (durationMs: number): string =>
   Number.isNaN(durationMs) ? '-' : `${Math.round(durationMs)} ms`;

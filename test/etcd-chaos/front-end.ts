@@ -19,15 +19,18 @@ export class FrontEnd {
   /** How often the server has logged each message. */
   readonly said = new Map<string, number>();
   readonly #access: EtcdAccess;
-  /** The members of etcd that it does not reach. */
+  /** The indexes of the etcd members that the server cannot reach. */
   readonly #unreached = new Set<number>();
   #process: ServerProcess;
   #isServing = false;
   #isStopped = false;
-  /** Counts its kills and stops. */
+  /** The number of times that the server was killed or paused. */
   #interruptions = 0;
 
-  /** Starts a server, and resolves when it serves. With `member`, it can only reach that etcd member while it starts. */
+  /**
+   * Starts a server, and resolves when it serves. If `member` is given, the server can only reach that etcd member
+   * while it starts.
+   */
   static async open(name: string, etcd: EtcdCluster, access: EtcdAccess, member?: number): Promise<FrontEnd> {
     const links = await Promise.all(etcd.endpoints.map((endpoint) => Link.open(portOf(endpoint))));
     const others = [...links.keys()].filter((each) => member !== undefined && each !== member);
@@ -54,7 +57,7 @@ export class FrontEnd {
     return this.#interruptions;
   }
 
-  /** Whether it runs and does not stand still. */
+  /** Whether the server is running and not paused. */
   get isUp(): boolean {
     return this.#process.isRunning && !this.#isStopped;
   }
@@ -71,7 +74,7 @@ export class FrontEnd {
     this.#hear();
   }
 
-  /** Starts it after a kill. Resolves when it serves. */
+  /** Restarts the server after a kill. Resolves when it serves. */
   async start(): Promise<void> {
     this.#process = this.#spawn();
     await this.#serving();
@@ -88,7 +91,7 @@ export class FrontEnd {
     this.#isStopped = false;
   }
 
-  /** Sets the links to some members of etcd. */
+  /** Sets the state of the links to the given etcd members. */
   setLinks(members: readonly number[], state: LinkState): void {
     for (const member of members) {
       this.links[member]?.become(state);

@@ -26,7 +26,7 @@ const MEMBERS = 3;
 const FRONT_ENDS = ['front end 1', 'front end 2', 'front end 3'];
 const CLIENTS = 64;
 const PROGRESS_MS = 5000;
-/** How long clients may wait for their last answers when all is whole again. */
+/** How long the clients may wait for their last responses after all faults have ended. */
 const PATIENCE_MS = 60_000;
 /** The etcd flags that the manual recommends. */
 const ETCD_ARGUMENTS = [
@@ -36,7 +36,7 @@ const ETCD_ARGUMENTS = [
   '--log-level=error',
 ];
 
-/** Rejects if the work takes longer than it should. */
+/** Resolves like `work`, but rejects with a Violation whose message is `what` if that takes over `durationMs`. */
 async function within<T>(work: Promise<T>, durationMs: number, what: string): Promise<T> {
   const giveUp = new AbortController();
   const late = pass(durationMs, undefined, { signal: giveUp.signal }).then(() => {
@@ -50,7 +50,10 @@ async function within<T>(work: Promise<T>, durationMs: number, what: string): Pr
   }
 }
 
-/** Restores etcd under the running front ends. What they counted after the snapshot is gone, and they count on from there. */
+/**
+ * Restores etcd from a snapshot while the front ends keep running. Checks that increments made after the snapshot are
+ * gone, and that the front ends continue from the restored counts.
+ */
 async function restore(etcd: EtcdCluster, frontEnds: readonly FrontEnd[]): Promise<void> {
   const snapshot = join(temporaryDirectory(), 'snapshot');
   const count = async (): Promise<Load> => {

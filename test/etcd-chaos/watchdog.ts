@@ -1,6 +1,7 @@
 /**
- * Polls the servers' health and metrics, as load balancers and monitoring do, and watches their counters. The servers
- * must answer within a few seconds whatever happens to etcd, and must report increments that other servers acknowledge.
+ * Polls the servers' health and metrics, as load balancers and monitoring do, and watches their counters. The statuses
+ * and the slowest responses go into the summary. The run fails if a server stops reporting the increments that other
+ * servers acknowledge.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { CounterClient } from '../../src/client/client.ts';
@@ -17,7 +18,7 @@ export class Watchdog {
   readonly #frontEnds: readonly FrontEnd[];
   readonly #etcd: EtcdCluster;
   readonly #figures: Figures;
-  /** How often which path was answered with which status. */
+  /** The number of responses for each combination of path and status. */
   readonly #answers = new Map<string, number>();
   readonly #longestMs = new Map<string, number>();
   #silenceMs = 0;
@@ -28,7 +29,7 @@ export class Watchdog {
     this.#figures = figures;
   }
 
-  /** Rejects with a Violation if a watcher hears nothing for too long. */
+  /** Rejects with a Violation if a watcher receives no change for `MAX_SILENCE_MS` while it should. */
   async run(isOver: () => boolean): Promise<void> {
     await Promise.all(
       this.#frontEnds.flatMap((frontEnd) => [
@@ -68,7 +69,7 @@ export class Watchdog {
       const nowMs = performance.now();
       const hasMajority = this.#etcd.pids.length > this.#etcd.members.length / 2;
       if (hasHeard || !frontEnd.canHear || !hasMajority) silenceMs = 0;
-      // There is nothing to hear while nothing is acknowledged.
+      // Only count time in which increments were acknowledged, because otherwise there is no change to receive.
       else if (this.#figures.acknowledgedMs > beforeMs) silenceMs += nowMs - beforeMs;
       this.#silenceMs = Math.max(this.#silenceMs, silenceMs);
       if (silenceMs > MAX_SILENCE_MS) throw new Violation(`a watcher at ${frontEnd.name} hears nothing`);
@@ -84,7 +85,7 @@ export class Watchdog {
     const { interruptions } = frontEnd;
     const startMs = performance.now();
     const { status, body } = await ask(frontEnd, { method: 'GET', path }, TIMEOUT_MS);
-    // One that was killed or stood still meanwhile could not answer.
+    // Ignore the result if the server was killed or paused during the request, because it could not respond.
     if (frontEnd.interruptions !== interruptions || !frontEnd.isUp) return;
     const durationMs = performance.now() - startMs;
     this.#longestMs.set(path, Math.max(this.#longestMs.get(path) ?? 0, durationMs));

@@ -1,7 +1,9 @@
 /**
- * Kills a server under load again and again: `npm run prove -- kill [ROUNDS]`, 300 by default. Clients send increments and
- * batches under idempotency keys, and what is not answered again after each restart, until it is. In the end each counter
- * must be exactly what was asked for. Exits with 0 if it is, and with 1 as soon as something is lost or counted twice.
+ * Repeatedly kills a server under load. Usage: `npm run prove -- kill [ROUNDS]`, with 300 rounds by default.
+ *
+ * Clients send increments and batches with idempotency keys, and after each restart they retry unanswered requests
+ * until they get a response. At the end, each counter must equal the sum of its increments. Exits with 0 if so, and
+ * with 1 as soon as an increment is lost or counted twice.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { systemRandom } from '../../src/common/runtime/system.ts';
@@ -12,7 +14,10 @@ import { startServer } from '../support/process/server-process.ts';
 import { freePort } from '../support/process/servers.ts';
 
 const CLIENTS = 64;
-/** How long, at most, a server lives beyond the load that it is given in any case. Snapshots come within a second. */
+/**
+ * The longest extra time that a server runs after its share of the load. This lets it write a snapshot, which starts
+ * within a second.
+ */
 const MAX_LIFE_MS = 1500;
 
 async function main(rounds = 300): Promise<void> {

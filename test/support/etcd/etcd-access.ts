@@ -8,7 +8,7 @@ import type { GatewayOptions } from '../../../src/server/store/etcd/gateway.ts';
 import { listFrom, objectFrom } from '../json.ts';
 import { temporaryDirectory } from '../process/program.ts';
 
-/** A certificate that is its own CA. It has no common name, which etcd would take for a user. */
+/** A self-signed certificate. It has no common name, because etcd would treat that name as a user. */
 const CERTIFICATE = 'test/support/etcd/etcd-tls.pem';
 const KEY = 'test/support/etcd/etcd-tls.key';
 const PREFIX = 'counters/';
@@ -55,7 +55,7 @@ export class EtcdAccess {
   /** Returns the value of `--store` for the given member addresses. */
   storeAt = (members: readonly string[]): string => `etcds://${members.join()}/${PREFIX}`;
 
-  /** Adds the users, and demands logins from then on. */
+  /** Creates the users, and makes etcd require logins from then on. */
   async enable(): Promise<void> {
     for (const name of ['root', 'app']) {
       await this.#ask('auth/user/add', { name, password: 'first' });
@@ -78,12 +78,12 @@ export class EtcdAccess {
       await this.#asRoot('auth/user/changepw', { name: 'app', password });
       return () => this.#write(password);
     } catch {
-      // etcd may be choosing a leader.
+      // etcd may be electing a leader, so try again.
       return this.change();
     }
   }
 
-  /** Ends all alarms. */
+  /** Deactivates all of etcd's alarms. */
   async disarm(): Promise<void> {
     const { alarms = [] } = await this.#asRoot('maintenance/alarm', { action: 'GET' });
     for (const alarm of listFrom(alarms))

@@ -1,4 +1,4 @@
-/** Servers on a model of etcd in virtual time, whose transactions a test can disturb. */
+/** Runs servers on the model of etcd in virtual time, and lets a test drop their transactions or the responses. */
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { asError } from '../../../src/common/runtime/error.ts';
 import { streams } from '../../../src/common/sim/random.ts';
@@ -76,7 +76,7 @@ export class EtcdSite {
     return this.clock.run(pause(this.clock, durationMs));
   }
 
-  /** Puts keys, and deletes those without a value. */
+  /** Writes keys directly to etcd. A value of undefined deletes the key. */
   put(values: Readonly<Record<string, string | undefined>>): void {
     for (const [key, value] of Object.entries(values)) {
       this.#txn({
@@ -87,7 +87,7 @@ export class EtcdSite {
     }
   }
 
-  /** The keys in a folder, such as `log`. */
+  /** Returns all keys in a folder, such as `log`, with their values. */
   all(folder: string): readonly KeyValue[] {
     return this.model.range({ range: `${folder}/`, rangeEnd: `${folder}0` }).found;
   }

@@ -1,4 +1,4 @@
-/** Stores on etcd in real time. */
+/** Opens stores on etcd that run in real time. */
 import { silent } from '../../../src/common/runtime/log.ts';
 import { afterThisTurn, systemClock, systemRandom } from '../../../src/common/runtime/system.ts';
 import { EtcdStore, type EtcdStoreOptions } from '../../../src/server/store/etcd/etcd-store.ts';

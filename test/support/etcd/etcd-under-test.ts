@@ -1,4 +1,4 @@
-/** An etcd that a test can ask and maintain: the real one behind its gateway, or the model. */
+/** Gives tests one interface for requests and maintenance, on both a real etcd and the simulator's model. */
 import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
 import type { Endpoint, Etcd } from '../../../src/server/store/etcd/etcd.ts';
 import { EtcdModel, type EtcdModelOptions } from '../../../src/server/simulation/etcd/model.ts';
@@ -14,9 +14,9 @@ export interface EtcdUnderTest {
   /** Discards etcd's history before a revision. */
   compact(revision: number): Promise<void>;
   defragment(): Promise<void>;
-  /** Ends the alarm NOSPACE. */
+  /** Deactivates the NOSPACE alarm. */
   disarm(): Promise<void>;
-  /** Turns the alarm CORRUPT on or off. */
+  /** Turns the CORRUPT alarm on or off. */
   setCorrupt(isCorrupt: boolean): Promise<void>;
 }
 
@@ -33,7 +33,7 @@ export function modelUnderTest(settings: EtcdSettings = {}): EtcdUnderTest {
   };
 }
 
-/** The model as an endpoint that is always there. */
+/** Wraps the model in the `Etcd` interface, as an endpoint that always responds. */
 export const modelEtcd = (model: EtcdModel): Etcd => ({
   txn: async (_, txn) => model.txn(txn),
   grantLease: async (_, ttlSeconds) => model.grantLease(ttlSeconds),

@@ -5,12 +5,12 @@ import { nodesOf } from '../../../src/common/crdt/counter-state.ts';
 import { EPOCH_MS, SimDiskStore } from './sim-disk-store.ts';
 import { MemoryFiles } from './memory-files.ts';
 
-/** All that a data directory contains. */
+/** The state that recovery finds in a data directory, in a form that can be compared. */
 export interface DirectoryContent {
   readonly counters: Readonly<Record<string, Readonly<Record<string, number>>>>;
   readonly idempotencyRecords: readonly string[];
   readonly suffix: string;
-  /** By earlier replica id. */
+  /** For each earlier replica id, the keys of the counters for which another server has reported a larger total. */
   readonly outgrown: Readonly<Record<string, readonly string[]>>;
 }
 
@@ -26,7 +26,10 @@ const contentOf = ({ counters, idempotencyRecords, log: { identity } }: Recovere
   outgrown: Object.fromEntries([...identity.earlier].map(([id, keys]) => [id, [...keys].toSorted()])),
 });
 
-/** Reads a directory, and changes nothing. Resolves with its content and the warnings, or with the error that says why it is not used. */
+/**
+ * Reads a data directory without changing it. Resolves with its content and the warnings, or with the error for which
+ * recovery refuses the directory.
+ */
 export async function look(
   files: MemoryFiles,
   nodeId?: string,
@@ -49,7 +52,7 @@ export async function look(
   }
 }
 
-/** The content of a directory. */
+/** Resolves with the content of a data directory. Rejects if recovery refuses the directory. */
 export async function read(files: MemoryFiles): Promise<DirectoryContent> {
   const found = await look(files);
   if (found instanceof Error) throw found;
@@ -57,9 +60,10 @@ export async function read(files: MemoryFiles): Promise<DirectoryContent> {
 }
 
 /**
- * A directory with all there can be: a snapshot, two segments of which it has only the beginning, totals of others,
- * answers, and a random suffix with what was counted under the plain node id before. The last record of each segment is one
- * increment of `likes` by 1.
+ * Builds a data directory with every kind of content: two log segments, a snapshot that covers only the start of the
+ * log, totals of other nodes, idempotency records, and a random replica id as well as counts under the plain node id.
+ * The last record of each segment increments `likes` by 1. `before` and `after` are the content without and with the
+ * very last record.
  */
 export async function fullDirectory(): Promise<{
   files: MemoryFiles;
@@ -72,7 +76,7 @@ export async function fullDirectory(): Promise<{
   await first.run(first.merge('likes', { 'node-2': 7 }));
   await first.run(first.add('likes', 1));
   const files = first.files.clone();
-  // The next append begins a segment, and no other does. There is no further snapshot.
+  // Block further snapshots. With this `minLogBytes`, the next append starts a new segment, and no later append does.
   files.hold('create counters.json.tmp');
   const second = await SimDiskStore.begin(files, { minLogBytes: files.bytes(OLDER).length / 2 });
   await second.run(
@@ -97,7 +101,7 @@ export const SNAPSHOT = 'counters.json';
 export const OLDER = 'counters-000001.log';
 export const NEWEST = 'counters-000002.log';
 
-/** The length of the last record in a segment. */
+/** Returns the length in bytes of the last record in a segment. */
 export const lastRecordBytes = (files: MemoryFiles, name: string): number => {
   const text = files.bytes(name).toString('latin1');
   return text.length - (text.lastIndexOf('\n', text.length - 2) + 1);

@@ -2,15 +2,15 @@ import { type Choose, Directory, Inode, SimulatedFiles } from '../../../src/serv
 
 export type { Choose };
 
-/** Of what a crash may take, it takes all. */
+/** Makes a crash keep nothing that was not synced. */
 export const nothing: Choose = () => 0;
-/** Of what a crash may take, it takes nothing. */
+/** Makes a crash keep everything, even what was not synced. */
 export const everything: Choose = (bound) => bound - 1;
 
-/** What a disk says that has failed, or is full. */
+/** The error from a disk that has failed or is full. */
 export class DiskError extends Error {
   readonly code: string;
-  /** How many bytes of an append it has taken nevertheless. */
+  /** The number of bytes of the failed append that reach the file anyway. */
   readonly taken: number;
 
   constructor(code: string, taken = 0) {
@@ -20,11 +20,11 @@ export class DiskError extends Error {
   }
 }
 
-/** Simulated files, with what tests want to see of them and do to them. */
+/** Simulated files, with methods that let tests inspect them, damage them and inject faults. */
 export class MemoryFiles extends SimulatedFiles {
-  /** What has been done, in order. Reading changes nothing and is not in it. */
+  /** The completed operations, in order. Reads are not listed, because they change nothing. */
   readonly operations: string[] = [];
-  /** Awaited before each operation, which fails where this rejects. */
+  /** Awaited before each operation. If it rejects, the operation fails. */
   before: (operation: string) => Promise<void> = () => Promise.resolve();
 
   constructor(directory = new Directory()) {
@@ -39,12 +39,12 @@ export class MemoryFiles extends SimulatedFiles {
     return this.directory.at(name).bytes();
   }
 
-  /** All names with all that is in the files, to compare. */
+  /** Returns the content of every file by its name, for comparisons. */
   contents(): Record<string, string> {
     return Object.fromEntries(this.names().map((name) => [name, this.bytes(name).toString('latin1')]));
   }
 
-  /** Gives a file another content behind the back of whoever uses it. Makes one if there is none. */
+  /** Replaces the content of a file, even if the file is open. Creates the file if it does not exist. */
   put(name: string, bytes: Uint8Array): void {
     const inode = this.directory.has(name) ? this.directory.at(name) : new Inode();
     inode.become(Buffer.from(bytes));
@@ -62,7 +62,7 @@ export class MemoryFiles extends SimulatedFiles {
     this.directory.set(name, undefined);
   }
 
-  /** Makes the operations that begin with these words wait until the answer is called. */
+  /** Blocks the operations whose descriptions start with `words`, until the returned function is called. */
   hold(words: string): () => void {
     let release = (): void => {};
     const released = new Promise<void>((resolve) => {
@@ -76,7 +76,7 @@ export class MemoryFiles extends SimulatedFiles {
     return release;
   }
 
-  /** Makes the nth from now on of the operations that begin with these words fail. */
+  /** Makes one operation fail: the `nth` from now on whose description starts with `words`. */
   fail(words: string, error: DiskError, nth = 1): void {
     const { before } = this;
     let count = 0;
@@ -86,24 +86,24 @@ export class MemoryFiles extends SimulatedFiles {
     };
   }
 
-  /** What the next process finds where this one has died and the machine has not: everything, synced or not. */
+  /** Returns the files after a crash of the process, but not of the machine. Unsynced data survives. */
   clone(): MemoryFiles {
     return new MemoryFiles(this.directory.clone());
   }
 
-  /** What is left when the machine loses its power. */
+  /** Returns the files after a power loss. `choose` decides which unsynced changes survive. */
   crash(choose: Choose): MemoryFiles {
     return new MemoryFiles(this.directory.crash(choose));
   }
 
-  /** A copy such as a backup is: the same contents in other files. */
+  /** Returns a copy, as a backup tool would make it: the same contents in new files. */
   copy(): MemoryFiles {
     const copy = new MemoryFiles();
     for (const name of this.names()) copy.put(name, this.bytes(name));
     return copy;
   }
 
-  /** The same, as `cp` leaves it: in the memory of the machine, and on its disk at some later time. */
+  /** Returns a copy as `cp` leaves it: the data is in the page cache, but has not been synced to the disk. */
   async unsyncedCopy(): Promise<MemoryFiles> {
     const copy = new MemoryFiles();
     for (const name of this.names()) await (await copy.open(name)).append(this.bytes(name));

@@ -9,16 +9,16 @@ import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import type { MemoryFiles } from './memory-files.ts';
 
 export interface SimDiskStoreOptions {
-  /** Shared by all runs of one server, so that time goes on from one to the next. */
+  /** All runs of one server share this clock, so that time continues across restarts. */
   readonly clock?: VirtualClock;
   readonly nodeId?: string;
   readonly limits?: Partial<StoreLimits>;
   readonly minLogBytes?: number;
-  /** Milliseconds since 1970; by default EPOCH_MS when the clock starts. */
+  /** Returns milliseconds since 1970. The default starts at `EPOCH_MS` and follows `clock`. */
   readonly wallClockMs?: () => number;
 }
 
-/** When the clocks of these tests start, in milliseconds since 1970. */
+/** The wall-clock time at which these tests start, in milliseconds since 1970. */
 export const EPOCH_MS = 1_800_000_000_000;
 
 export const WINDOW_MS = 60_000;
@@ -30,17 +30,17 @@ const generous: StoreLimits = {
   maxIdempotencyRecords: 1000,
 };
 
-/** Each run of a store draws other random numbers. */
+/** The number of stores opened so far. It gives each store its own stream of random numbers. */
 let runs = 0;
 
-/** A store over files in memory, in virtual time: nothing goes on but in `run` and `pass`. */
+/** A `DiskStore` on in-memory files and a virtual clock. Time only advances during `run` and `pass`. */
 export class SimDiskStore {
   readonly files: MemoryFiles;
   readonly clock: VirtualClock;
   readonly warnings: string[] = [];
-  /** What the store has said that failed. */
+  /** The errors that the store has reported through `onFailure`. */
   readonly failures: unknown[] = [];
-  /** How many increments each stored batch had. */
+  /** The number of increments in each committed batch. */
   readonly batches: number[] = [];
   readonly #lifetime: ProcessClock;
   #store: DiskStore | undefined;
@@ -51,7 +51,7 @@ export class SimDiskStore {
     this.#lifetime = new ProcessClock(clock);
   }
 
-  /** Opens a store. To be awaited while the clock runs. */
+  /** Opens a store. The caller must advance the clock until the promise settles. */
   static async open(
     files: MemoryFiles,
     { clock = new VirtualClock(), nodeId, limits, minLogBytes, wallClockMs }: SimDiskStoreOptions,
@@ -73,7 +73,7 @@ export class SimDiskStore {
     return sim;
   }
 
-  /** Opens a store and lets time pass until it is open. */
+  /** Opens a store, and advances the clock until the store is open. */
   static begin(files: MemoryFiles, options: SimDiskStoreOptions = {}): Promise<SimDiskStore> {
     const clock = options.clock ?? new VirtualClock();
     return clock.run(SimDiskStore.open(files, { ...options, clock }));
@@ -89,7 +89,7 @@ export class SimDiskStore {
     this.#lifetime.end();
   }
 
-  /** Lets time pass until `work` is done. */
+  /** Advances the clock until `work` has settled. */
   run<T>(work: Promise<T>): Promise<T> {
     return this.clock.run(work);
   }
@@ -98,24 +98,24 @@ export class SimDiskStore {
     return this.run(new Promise((resolve) => this.clock.after(durationMs, resolve)));
   }
 
-  /** Increments a counter, and answers its value then or the code of the refusal. */
+  /** Increments a counter. Resolves with its new value, or with the error code if the store refuses. */
   async add(key: string, amount = 1, id?: string): Promise<number | string> {
     const values = await this.addAll([{ key, amount }], id);
     return typeof values === 'string' ? values : (values[0] ?? 'no value');
   }
 
-  /** The same for several at once. */
+  /** Applies a batch. Resolves with the value after each increment, or with the error code if the store refuses. */
   addAll(increments: readonly Increment[], id?: string): Promise<readonly number[] | string> {
     const idempotency = id === undefined ? undefined : { id, fingerprint: JSON.stringify(increments) };
     return orRefusal(this.store.increment(increments, idempotency).then(({ values }) => values));
   }
 
-  /** Merges totals, and answers the counter's value then or the code of the refusal. */
+  /** Merges totals. Resolves with the counter's new value, or with the error code if the store refuses. */
   merge(key: string, nodes: Readonly<Record<string, number>>): Promise<number | string> {
     return orRefusal(this.store.merge(key, new Map(Object.entries(nodes))).then(({ value }) => value));
   }
 
-  /** What the disk counts under. */
+  /** The replica id under which the store currently counts. */
   get replicaId(): string {
     const { nodeId, suffix } = this.store.identity;
     return replicaIdOf(nodeId, suffix);
@@ -131,7 +131,7 @@ export class SimDiskStore {
   }
 }
 
-/** What a request comes to, or the code of its refusal. */
+/** Resolves with the result of a request, or with the code of its ApiError. */
 export const orRefusal = <T>(request: Promise<T>): Promise<T | string> =>
   request.catch((error: unknown) => {
     if (error instanceof ApiError) return error.code;
