@@ -67,8 +67,16 @@ test('largestOf returns the values from the start of the scan, even if counters 
 
 test('a scan splits 10,000 counters into small slices, so that other work can run in between', async () => {
   const counters = countersOf(many);
-  const longest = { counters: 0 };
-  for await (const slice of slicesOf('node-1', counters, '', async () => {})(() => true))
-    longest.counters = Math.max(longest.counters, [...slice].length);
-  expect(longest.counters).toBeLessThan(MANY / 4);
+  let [sincePause, longest, all] = [0, 0, 0];
+  const pause = async (): Promise<void> => {
+    sincePause = 0;
+  };
+  for await (const slice of slicesOf('node-1', counters, '', pause)(() => true)) {
+    const { length } = [...slice];
+    all += length;
+    sincePause += length;
+    longest = Math.max(longest, sincePause);
+  }
+  expect(all).toBe(MANY);
+  expect(longest).toBeLessThan(MANY / 4);
 });

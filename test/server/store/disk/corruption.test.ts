@@ -90,6 +90,13 @@ const missing = (name: string): RegExp =>
 const anyRefusal =
   /^counters.*Nothing has been changed|missing from the data directory\. Nothing has been changed/;
 
+/** Checks that recovery refuses the directory, and changes no file. */
+async function expectRefusal(files: MemoryFiles): Promise<void> {
+  const contents = files.contents();
+  expect(await look(files)).toMatchObject({ message: expect.stringMatching(anyRefusal) });
+  expect(files.contents()).toEqual(contents);
+}
+
 describe('recovery with a missing file', () => {
   test('refuses a directory without its snapshot if the first log segment has been deleted', async () => {
     const files = await afterRemoval();
@@ -114,13 +121,13 @@ describe('recovery with a missing file', () => {
   test('refuses a directory without an older log segment that the snapshot does not cover yet', async () => {
     const files = full.clone();
     files.delete(OLDER);
-    expect(await faults(files, anyRefusal)).toEqual([]);
+    await expectRefusal(files);
   });
 
   test('refuses a directory without its newest log segment', async () => {
     const files = full.clone();
     files.delete(NEWEST);
-    expect(await faults(files, anyRefusal)).toEqual([]);
+    await expectRefusal(files);
   });
 
   test('accepts a directory without its snapshot if the log still has every change', async () => {
@@ -143,7 +150,7 @@ test('recovery refuses a directory in which two log segments have swapped names'
   const [older, newest] = [files.bytes(OLDER), files.bytes(NEWEST)];
   files.put(OLDER, newest);
   files.put(NEWEST, older);
-  expect(await faults(files, anyRefusal)).toEqual([]);
+  await expectRefusal(files);
 });
 
 test('an outdated snapshot that replaces the current one is reported as corrupt', async () => {

@@ -150,18 +150,23 @@ test('the temporary file of an unfinished snapshot is deleted at startup', async
 
 test('unrelated files in the data directory are ignored and left unchanged, even if their names resemble those of the store', async () => {
   const files = full.clone();
-  for (const name of [
+  const names = [
     'lost+found',
     'counters-1.log',
     'counters-000000.log',
     'counters-0000009.log',
     'counters.json.bak',
-  ]) {
-    files.put(name, Buffer.from('x'));
-  }
+  ];
+  for (const name of names) files.put(name, Buffer.from('x'));
   const contents = files.contents();
   expect(await look(files)).toEqual({ content: after, warnings: [] });
   expect(files.contents()).toEqual(contents);
+  // Recovery only reads. Files are deleted when the store opens, and when it truncates the log as it closes.
+  const sim = await SimDiskStore.begin(files);
+  await sim.run(sim.add('likes'));
+  await sim.run(sim.store.close());
+  expect(files.names()).not.toContain(OLDER);
+  expect(files.contents()).toMatchObject(Object.fromEntries(names.map((name) => [name, 'x'])));
 });
 
 test('a directory in a newer format is refused with a message that says so, and is left unchanged', async () => {

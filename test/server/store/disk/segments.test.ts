@@ -134,6 +134,11 @@ test('a server that is repeatedly killed while it truncates the log makes progre
   const bytes = first.store.statistics.logBytes;
   let { files } = first;
   first.end();
+  const oldSegments = files
+    .names()
+    .filter((name) => name.endsWith('.log'))
+    .slice(0, -1);
+  const oldSegmentsLeft: number[] = [];
   for (let kill = 0; kill < 8; kill++) {
     const sim = await SimDiskStore.begin(files.clone(), { minLogBytes, limits });
     sim.files.before = () => new Promise<void>((resolve) => sim.clock.after(10, resolve));
@@ -142,7 +147,11 @@ test('a server that is repeatedly killed while it truncates the log makes progre
     expect(sim.store.statistics.logBytes).toBeLessThan(3 * bytes);
     sim.end();
     files = sim.files;
+    oldSegmentsLeft.push(oldSegments.filter((name) => files.names().includes(name)).length);
   }
+  // One run is too short to finish the truncation, but all runs together finish it.
+  expect(oldSegmentsLeft[0]).toBeGreaterThan(0);
+  expect(oldSegmentsLeft.at(-1)).toBe(0);
   const last = await SimDiskStore.begin(files.crash(nothing), { minLogBytes, limits });
   expect(last.store.statistics.idempotencyRecords).toBe(20_000);
   expect(await last.run(last.add('likes', 1, 'id-0'))).toBe(1);
