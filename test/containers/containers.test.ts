@@ -1,6 +1,7 @@
 /**
- * The image and the three containers of deploy/, under the make targets, and through what happens to containers: kills,
- * lost volumes, cut networks, restarts one after the other. What clients were told is counted, and nothing else is.
+ * Tests the Docker image and the three containers of deploy/, which the make targets start. The containers are killed,
+ * lose their volumes, are cut off from the network and are restarted one after the other. Every acknowledged increment
+ * must be counted exactly once, and nothing else may be counted.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -20,7 +21,7 @@ interface Finished {
   readonly output: string;
 }
 
-describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
+describe.skipIf(missing !== undefined)(`three servers in Docker containers${suffix}`, () => {
   let basePort = 0;
   let removeBase: () => void = () => {};
   let load: Load | undefined;
@@ -74,7 +75,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
 
   const serves = (container: Container): Promise<number> => until(() => container.value('any'));
 
-  test('pass make test-full, and pass it again', () => {
+  test('pass `make test-full` twice in a row', () => {
     for (const _ of [1, 2]) {
       const { status, output } = make('test-full');
       expect({ status, output }).toEqual({
@@ -86,13 +87,13 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     }
   });
 
-  test('are healthy for Docker, too', async () => {
+  test('pass the health check of Docker', async () => {
     for (const each of containers) {
       await eventually(async () => expect(await each.inspect('{{.State.Health.Status}}')).toBe('healthy'));
     }
   });
 
-  test('are not root, have no capabilities, can get none, and can write to /data only', async () => {
+  test('run as a user other than root, have no Linux capabilities, cannot gain privileges, and can only write to /data', async () => {
     expect(await a.inspect('{{.Config.User}}')).toBe('1000:1000');
     const script = `
       const fs = require('fs');
@@ -120,7 +121,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     });
   });
 
-  test('come of an image that adds about a megabyte to Node’s, with no sources and no keys in it', async () => {
+  test('use an image that adds less than 1.4 MB to the Node base image, and contains no sources or keys', async () => {
     const sizes = await Promise.all(
       [IMAGE, BASE].map(async (name) =>
         Number(await docker('image', 'inspect', '--format', '{{.Size}}', name)),
@@ -137,7 +138,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     ]);
   });
 
-  test('do not start without a key', () => {
+  test('exit with status 2 and an explanation if the image is run without a cluster key', () => {
     const { status, stderr } = spawnSync('docker', ['run', '--rm', IMAGE], { encoding: 'utf8' });
     expect([status, stderr]).toEqual([
       2,
@@ -145,19 +146,19 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     ]);
   });
 
-  test('are healthy with options in place of variables too', async () => {
+  test('pass the health check of Docker if the port and host are set by flags instead of environment variables', async () => {
     const id = await docker('run', '--detach', '--rm', IMAGE, '--port', '9000', '--host', '127.0.0.1');
     const health = (): Promise<string> => docker('inspect', '--format', '{{.State.Health.Status}}', id);
     await eventually(async () => expect(await health()).toBe('healthy'));
     await docker('stop', id);
   });
 
-  test('end by themselves when they are stopped, also while clients count', async () => {
+  test('exit with status 0 on `docker stop` under load, and lose no increment', async () => {
     load = new Load('stopped', containers);
     for (const each of containers) {
       await load.more(20);
       await each.do('stop');
-      // Docker would have killed it with 137.
+      // If Docker had had to kill the server, the exit code would be 137.
       expect(await each.inspect('{{.State.ExitCode}}')).toBe('0');
       await each.do('start');
       await serves(each);
@@ -165,7 +166,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     await allHave('stopped', await load.end());
   });
 
-  test('lose nothing and count nothing twice when they are killed and started again under load', async () => {
+  test('lose no increment and count none twice when they are killed and restarted under load', async () => {
     load = new Load('killed', containers);
     for (const each of [a, b, c, a]) {
       await load.more(50);
@@ -179,7 +180,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     await knowEachOther();
   });
 
-  test('have on the disk what they acknowledge, with no help of the others', async () => {
+  test('recover acknowledged increments from their own disk after SIGKILL, while the other servers are paused', async () => {
     await a.do('pause').then(() => c.do('pause'));
     for (let n = 1; n <= 20; n++) await b.add('alone', 1, `alone-${n}`);
     await b.do('kill', '--signal', 'KILL');
@@ -189,7 +190,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     await allHave('alone', 20);
   });
 
-  test('get back from the others what was on a volume that is removed, and count on', async () => {
+  test('recover the counts of a deleted volume from the other servers, and continue under a new replica id', async () => {
     for (const [i, each] of containers.entries()) await each.add('volume', 10 ** i, `before-${i}`);
     await allHave('volume', 111);
     load = new Load('volume', [a, c]);
@@ -204,7 +205,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     expect(await b.replicas('volume')).toHaveLength(4);
   });
 
-  test('go on on both sides of a network that is cut, and agree when it has healed', async () => {
+  test('keep counting on both sides of a network partition, and agree after it has healed', async () => {
     load = new Load('cut', [a, b]);
     await load.more(20);
     await c.setLink('down');
@@ -232,7 +233,7 @@ describe.skipIf(missing !== undefined)(`servers in containers${suffix}`, () => {
     await eventually(async () => expect(await values('rolling')).toEqual([total, total, total]));
   });
 
-  test('have their counters after make stop and make', async () => {
+  test('keep their counters when they are stopped with `make stop` and started again with `make`', async () => {
     await a.add('kept', 7, 'kept');
     await allHave('kept', 7);
     expect(make('stop')).toEqual({ status: 0, output: expect.stringMatching(/^PASS {2}stop: /m) });

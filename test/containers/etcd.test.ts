@@ -1,6 +1,7 @@
 /**
- * The containers of deploy/compose.etcd.yaml, through kills of each kind while clients count by the one address. Etcd and the
- * proxy are in images of this machine's own programs, so that nothing has to be downloaded.
+ * Tests the containers of deploy/compose.etcd.yaml. Servers and etcd members are killed while clients send increments
+ * to the address of the proxy. The images for etcd and HAProxy are built from the programs that are installed on this
+ * machine, so that nothing has to be downloaded.
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -27,7 +28,7 @@ const ETCD_IMAGE = `g-counter-test-etcd-${process.pid}`;
 const HAPROXY_IMAGE = `g-counter-test-haproxy-${process.pid}`;
 const TOKEN = 'deploy/secrets/token';
 
-describe.skipIf(missing !== undefined)(`servers on etcd in containers${suffix}`, () => {
+describe.skipIf(missing !== undefined)(`servers, etcd and HAProxy in Docker containers${suffix}`, () => {
   let port = 0;
   let load: Load | undefined;
   const removals: (() => void)[] = [];
@@ -84,13 +85,13 @@ describe.skipIf(missing !== undefined)(`servers on etcd in containers${suffix}`,
 
   const health = (container: Container): Promise<string> => container.inspect('{{.State.Health.Status}}');
 
-  test('are healthy for Docker, too', async () => {
+  test('the servers and the etcd members pass the health check of Docker', async () => {
     for (const each of [...members, ...servers]) {
       await eventually(async () => expect(await health(each)).toBe('healthy'));
     }
   });
 
-  test('have no capabilities, can get none, and write to nothing but volumes', async () => {
+  test('every container has no Linux capabilities, cannot gain privileges, and has a read-only root file system', async () => {
     for (const each of [proxy, ...servers, ...members]) {
       const format = '{{.HostConfig.CapDrop}} {{.HostConfig.SecurityOpt}} {{.HostConfig.ReadonlyRootfs}}';
       expect(await each.inspect(format)).toBe('[ALL] [no-new-privileges:true] true');
@@ -98,25 +99,28 @@ describe.skipIf(missing !== undefined)(`servers on etcd in containers${suffix}`,
   });
 
   test.each([
-    ['servers', servers, 'KILL'],
-    ['servers', servers, 'TERM'],
-    ['members of etcd', members, 'KILL'],
-  ])('lose nothing and count nothing twice when %s end one after the other, %#', async (_, these, signal) => {
-    const key = `${signal}-${these.length}`;
-    load = new Load(key, [proxy], 8);
-    for (const each of these) {
-      await load.more(50);
-      await each.do('kill', '--signal', signal);
-      await load.more(50);
-      await each.do('start');
-      await until(async () => (await health(each)) === 'healthy');
-    }
-    const total = await load.end();
-    expect(total).toBeGreaterThan(100);
-    expect(await proxy.value(key)).toBe(total);
-  });
+    ['servers are killed with SIGKILL', servers, 'KILL'],
+    ['servers are stopped with SIGTERM', servers, 'TERM'],
+    ['etcd members are killed with SIGKILL', members, 'KILL'],
+  ])(
+    'no increment is lost or counted twice when the %s and restarted, one after the other',
+    async (_, these, signal) => {
+      const key = `${signal}-${these.length}`;
+      load = new Load(key, [proxy], 8);
+      for (const each of these) {
+        await load.more(50);
+        await each.do('kill', '--signal', signal);
+        await load.more(50);
+        await each.do('start');
+        await until(async () => (await health(each)) === 'healthy');
+      }
+      const total = await load.end();
+      expect(total).toBeGreaterThan(100);
+      expect(await proxy.value(key)).toBe(total);
+    },
+  );
 
-  test('do not pretend to count without a majority of etcd, and go on when there is one', async () => {
+  test('reads fail while two of three etcd members are down, and counting continues when they are back', async () => {
     await proxy.add('majority', 1, 'before');
     const [, ...others] = members;
     for (const each of others) await each.do('kill', '--signal', 'KILL');
@@ -127,7 +131,7 @@ describe.skipIf(missing !== undefined)(`servers on etcd in containers${suffix}`,
     expect(await proxy.value('majority')).toBe(2);
   });
 
-  test('have their counters after they are stopped and started', async () => {
+  test('the counters survive `docker compose down` and `up`', async () => {
     await proxy.add('kept', 7, 'kept');
     run('down');
     expect(await docker('ps', '--all', '--quiet', '--filter', `name=${project}`)).toBe('');

@@ -1,4 +1,4 @@
-/** What operators copy from deploy/, beside the server that it is for. */
+/** Checks that the files in deploy/, which operators copy, are valid and match the server. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
@@ -13,7 +13,7 @@ const has = (program: string): boolean => spawnSync('sh', ['-c', `command -v ${p
 
 const skipped = (program: string): string => (has(program) ? '' : ', which is not installed: skipped');
 
-/** What a program says, and its status. */
+/** Runs a program, and returns its exit status and its output (stdout followed by stderr). */
 function run(program: string, args: readonly string[], input = ''): { status: number | null; said: string } {
   const { status, stdout, stderr } = spawnSync(program, args, { encoding: 'utf8', input });
   return { status, said: stdout + stderr };
@@ -30,7 +30,7 @@ const metricsIn = (file: string): string[] => [
 test.each([
   ['deploy/grafana-dashboard.json', 15],
   ['deploy/prometheus-alerts.yaml', 12],
-])('the server has each metric in %s', async (file, least) => {
+])('the server exports every metric that %s uses', async (file, least) => {
   const text = `${(await server.get('/metrics')).body}${rareMetrics}`;
   const families = new Set([...text.matchAll(/^# TYPE (\w+)/gm)].map(([, name]) => name));
   const used = metricsIn(file);
@@ -38,7 +38,7 @@ test.each([
   expect(used.filter((name) => !families.has(name))).toEqual([]);
 });
 
-test('each alert is explained to operators', () => {
+test('docs/server-reference.md lists every Prometheus alert', () => {
   const names = [...readFileSync('deploy/prometheus-alerts.yaml', 'utf8').matchAll(/- alert: (\w+)/g)].map(
     ([, name = '']) => name,
   );
@@ -53,7 +53,7 @@ test.each([
   'deploy/g-counter-server.service',
   'deploy/compose.yaml',
   'deploy/compose.etcd.yaml',
-])('the server reads each variable that %s sets', (file) => {
+])('every environment variable that %s sets for the server is one that the server supports', (file) => {
   const text = readFileSync(file, 'utf8');
   const set = [
     ...[...text.matchAll(/^ *- (?:\{ )?name: ([A-Z_]+)/gm)].map(([, name = '']) => name),
@@ -73,17 +73,17 @@ test.each([
 });
 
 describe.skipIf(!has('promtool'))(`promtool${skipped('promtool')}`, () => {
-  test('accepts what the server is scraped for', async () => {
+  test('accepts the output of GET /metrics, except for the word counter in the metric names', async () => {
     const { body } = await server.get('/metrics?counters=');
     const { status, said } = run('promtool', ['check', 'metrics'], body);
-    // It minds that the program is called a counter.
+    // promtool objects to the word "counter" in the name of a metric, but that is the name of the program.
     const others = said
       .split('\n')
       .filter((line) => line !== '' && !line.endsWith("should not include type 'counter'"));
     expect([status, others]).toEqual([3, []]);
   });
 
-  test('accepts the alerts, and they fire when they should', () => {
+  test('accepts the alert rules, and confirms that each alert fires when it should', () => {
     expect(run('promtool', ['check', 'rules', 'deploy/prometheus-alerts.yaml'])).toMatchObject({ status: 0 });
     expect(run('promtool', ['test', 'rules', 'test/deploy/prometheus-alerts.test.yaml'])).toMatchObject({
       status: 0,
@@ -91,14 +91,14 @@ describe.skipIf(!has('promtool'))(`promtool${skipped('promtool')}`, () => {
   });
 });
 
-test('the unit lets the server list its networks, without which it sends no beacons', () => {
+test('the systemd unit allows AF_NETLINK, which the server needs to list its networks and send beacons', () => {
   expect(readFileSync('deploy/g-counter-server.service', 'utf8')).toMatch(
     /^RestrictAddressFamilies=.*\bAF_NETLINK\b/m,
   );
 });
 
 describe.skipIf(!has('systemd-analyze'))(`systemd-analyze${skipped('systemd-analyze')}`, () => {
-  test('accepts the unit', () => {
+  test('accepts the systemd unit in deploy/', () => {
     expect(run('systemd-analyze', ['verify', 'deploy/g-counter-server.service'])).toEqual({
       status: 0,
       said: '',
@@ -117,7 +117,7 @@ describe.skipIf(!hasCompose)(`Docker Compose${hasCompose ? '' : ', which is not 
 });
 
 describe.skipIf(!has('haproxy'))(`HAProxy${skipped('haproxy')}`, () => {
-  test('accepts its configuration', () => {
+  test('accepts deploy/haproxy.cfg as a valid configuration', () => {
     expect(run('haproxy', ['-c', '-f', 'deploy/haproxy.cfg'])).toMatchObject({ status: 0 });
   });
 });

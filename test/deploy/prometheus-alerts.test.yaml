@@ -19,7 +19,7 @@ tests:
       - { series: 'process_max_fds{instance="a",job="g-counter"}', values: '100x30' }
       - { series: 'g_counter_limit_used_ratio{instance="a",flag="--max-counters"}', values: '0.5x30' }
       - { series: 'g_counter_limit_used_ratio{instance="a",flag="--max-visitors"}', values: '0.95x30' }
-      # Two weeks and ten minutes after the beginning.
+      # The certificate expires two weeks and ten minutes after the start of the test.
       - {
           series: 'g_counter_certificate_end_time_seconds{instance="a",flag="--tls-cert"}',
           values: '1210200x30',
@@ -97,7 +97,7 @@ tests:
       - { series: 'up{instance="other",job="other"}', values: '0x2030' }
     alert_rule_test:
       - { eval_time: 9m, alertname: GCounterDown, exp_alerts: [] }
-      # It goes on after a day, when only the alert itself still knows the server, until the server answers.
+      # The alert keeps firing until the server answers. After a day, only the alert itself still identifies the server.
       - &down
         eval_time: 25m
         alertname: GCounterDown

@@ -1,4 +1,4 @@
-/** Real proxies that end TLS in front of a server, configured by the files that operators copy. */
+/** Runs real reverse proxies that terminate TLS in front of a server, with the configuration files from deploy/. */
 import { spawnSync } from 'node:child_process';
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
@@ -15,7 +15,10 @@ import { tlsFixture } from '../support/process/tls.ts';
 const HOST = 'count.example.org';
 const TOKEN = 'the-token-of-the-server';
 
-/** The arguments of each proxy, which listens on a port, has a directory to itself, and asks a server on another port. */
+/**
+ * For each proxy, a function that writes its configuration into `directory` and returns its arguments. The proxy
+ * listens on `port`, and forwards requests to the port `server`.
+ */
 const proxies: Record<string, (directory: string, port: number, server: number) => readonly string[]> = {
   nginx(directory, port, server) {
     const site = readFileSync('deploy/nginx.conf', 'utf8')
@@ -48,12 +51,12 @@ const has = (program: string): boolean => spawnSync('sh', ['-c', `command -v ${p
 
 const skipped = (program: string): string => (has(program) ? '' : ', which is not installed: skipped');
 
-/** A proxy as a process. */
+/** A running reverse proxy. */
 class ProxyProcess extends Program {
   readonly #agent = new Agent({ keepAlive: true });
   readonly #port: number;
 
-  /** Resolves when it passes requests on. */
+  /** Starts a proxy, and resolves when it forwards requests to the server. */
   static async start(name: string, server: ServerProcess): Promise<ProxyProcess> {
     const proxy = new ProxyProcess(name, await freePort(), server.port);
     await eventually(async () => {
@@ -68,7 +71,7 @@ class ProxyProcess extends Program {
 
   private constructor(name: string, port: number, serverPort: number) {
     const directory = temporaryDirectory();
-    // Where root starts nginx, its workers are somebody else.
+    // If root starts nginx, the workers run as another user, who needs access to the directory.
     chmodSync(directory, 0o755);
     const env = { PATH: process.env['PATH'], HOME: directory, XDG_DATA_HOME: directory };
     super(name, proxies[name]?.(directory, port, serverPort) ?? [], {
@@ -78,7 +81,7 @@ class ProxyProcess extends Program {
     this.#port = port;
   }
 
-  /** Resolves with the response when its head has come. */
+  /** Sends a request through the proxy. Resolves with the response as soon as its headers have arrived. */
   ask(method: string, path: string, headers: object = {}, body = ''): Promise<IncomingMessage> {
     return new Promise((done, reject) => {
       const asked = request(
@@ -86,7 +89,7 @@ class ProxyProcess extends Program {
           host: '127.0.0.1',
           port: this.#port,
           servername: HOST,
-          // It shows a certificate of its own making, or that of another name.
+          // The proxy's certificate is either self-made or issued for another name.
           rejectUnauthorized: false,
           agent: this.#agent,
           method,
@@ -100,7 +103,7 @@ class ProxyProcess extends Program {
     });
   }
 
-  /** Resolves with a status and a body. */
+  /** Sends a request through the proxy, and resolves with the status and the whole body of the response. */
   async read(...asked: Parameters<ProxyProcess['ask']>): Promise<{ status: number; body: string }> {
     const response = await this.ask(...asked);
     return { status: response.statusCode ?? 0, body: await text(response) };
@@ -109,7 +112,7 @@ class ProxyProcess extends Program {
 
 const json = { 'content-type': 'application/json' };
 
-describe.each(['nginx', 'caddy'])('a server behind', (name) => {
+describe.each(['nginx', 'caddy'])('with the configuration from deploy/, the reverse proxy', (name) => {
   describe.skipIf(!has(name))(`${name}${skipped(name)}`, () => {
     let server: ServerProcess;
     let proxy: ProxyProcess;
@@ -118,20 +121,20 @@ describe.each(['nginx', 'caddy'])('a server behind', (name) => {
       proxy = await ProxyProcess.start(name, server);
     });
 
-    test('passes increments and what they are answered with', async () => {
+    test('forwards an increment, and returns the body and the headers of the response', async () => {
       const response = await proxy.ask('POST', '/counter/incr/likes', json, '{"amount":2}');
       expect(await text(response)).toContain('"new_value":2}');
       expect(response.headers['idempotency-scope']).toBe('server');
     });
 
-    test('lets the page of the server count, whatever browsers say of its origin', async () => {
+    test('lets the server accept increments from its own HTTPS origin, and refuse those from a foreign origin', async () => {
       const origin = { origin: `https://${HOST}` };
       expect(await proxy.read('POST', '/counter/incr/page', origin)).toMatchObject({ status: 200 });
       const foreign = await proxy.read('POST', '/counter/incr/page', { origin: 'https://other.example' });
       expect(foreign.body).toContain('"foreign_origin"');
     });
 
-    test('passes a body of 64 KiB, and no more than the server takes', async () => {
+    test('forwards a body of 64 KiB, and returns the error body_too_large from the server for one byte more', async () => {
       const body = JSON.stringify({ increments: [{ key: 'large' }] });
       const full = `${body.slice(0, -1)}${' '.repeat(65_536 - body.length)}}`;
       expect(await proxy.read('POST', '/counters/incr', json, full)).toMatchObject({ status: 200 });
@@ -140,7 +143,7 @@ describe.each(['nginx', 'caddy'])('a server behind', (name) => {
       );
     });
 
-    test('passes each event to those who watch as soon as it comes', async () => {
+    test('forwards each event of /counters/watch at once, without buffering', async () => {
       const response = await proxy.ask('GET', '/counters/watch?prefix=watched');
       let events = '';
       response.setEncoding('utf8').on('data', (more: string) => (events += more));
@@ -155,7 +158,7 @@ describe.each(['nginx', 'caddy'])('a server behind', (name) => {
 });
 
 describe.skipIf(!has('nginx'))(`nginx${skipped('nginx')}`, () => {
-  test('limits increments, not reads, and what was refused counts once when it is repeated', async () => {
+  test('rate-limits increments but not reads, and an increment that got 429 counts once when it is retried', async () => {
     const server = await startServer({ args: ['--allow-host', HOST], env: { TOKEN } });
     const proxy = await ProxyProcess.start('nginx', server);
     let increments = 0;
@@ -176,7 +179,7 @@ describe.skipIf(!has('nginx'))(`nginx${skipped('nginx')}`, () => {
     expect((await server.read('likes')).value).toBe(increments);
   });
 
-  test('limits views too', async () => {
+  test('rate-limits requests for a badge that counts views', async () => {
     const server = await startServer({ args: ['--allow-host', HOST, '--count-views', 'v'], env: { TOKEN } });
     const proxy = await ProxyProcess.start('nginx', server);
     const view = async (): Promise<number> => (await proxy.read('GET', '/views/v.svg')).status;
@@ -184,7 +187,7 @@ describe.skipIf(!has('nginx'))(`nginx${skipped('nginx')}`, () => {
     expect((await server.read('v')).value).toBeGreaterThan(0);
   });
 
-  test('makes everybody local to a server without a token', async () => {
+  test('makes every client look local to a server without a token, so that anyone can download /backup', async () => {
     const server = await startServer({ args: ['--allow-host', HOST] });
     const proxy = await ProxyProcess.start('nginx', server);
     expect((await proxy.read('GET', '/backup')).status).toBe(200);
