@@ -1,7 +1,11 @@
 /**
- * Plays an operator's steps in virtual time: `npm run prove -- operator 'stop a, remove b'` tells one sequence as a story,
- * `npm run prove -- operator [LENGTH]` plays every one of up to so many steps, 4 by default. `operator 4 1/2` plays the first
- * half, for machines with two cores. Exits with 1 if an increment is lost or counted twice.
+ * Runs sequences of an operator's steps in virtual time.
+ *
+ * `npm run prove -- operator 'stop a, remove b'` runs one sequence, and prints the state after each step. `npm run
+ * prove -- operator [LENGTH]` runs every sequence of up to LENGTH steps, 4 by default. `operator 4 1/2` runs the first
+ * of two halves, so that a machine with two cores can run both at once.
+ *
+ * Exits with 1 if an increment is lost or counted twice.
  */
 import { finish } from '../support/process/program.ts';
 import { play } from './play.ts';
@@ -9,7 +13,10 @@ import { sequences, type Step, stepsFrom, textOf } from './steps.ts';
 
 const LONGEST = 4;
 
-/** Returns whether every increment was there exactly once. Tells the story of one that was not, or of all. */
+/**
+ * Runs the steps, and returns whether every increment was counted exactly once. Prints the state after each step if the
+ * run has failed, or if `isTold` is true.
+ */
 async function isExact(steps: readonly Step[], isTold: boolean): Promise<boolean> {
   const { story, problem } = await play(steps);
   if (isTold || problem !== undefined) console.log(story.join('\n'));

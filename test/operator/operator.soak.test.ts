@@ -1,4 +1,7 @@
-/** Three steps in a row that an operator can take. `npm run prove -- operator` plays all of them, and four. */
+/**
+ * Runs a sample of the sequences of three operator steps. `npm run prove -- operator` runs all sequences of up to four
+ * steps.
+ */
 import { expect, test } from 'vitest';
 import { shuffled, streams } from '../../src/common/sim/random.ts';
 import { play } from './play.ts';
@@ -6,7 +9,7 @@ import { sequences, textOf } from './steps.ts';
 
 const SAMPLE = 1000;
 
-test(`three steps in a row keep each increment exactly once, in ${SAMPLE} of their orders`, async () => {
+test(`no increment is lost or counted twice in ${SAMPLE} random sequences of three operator steps, such as stop, wipe or remove`, async () => {
   const found: string[] = [];
   for (const steps of shuffled(streams(1)('sample'), [...sequences(3)]).slice(0, SAMPLE)) {
     const { story, problem } = await play(steps);

@@ -1,4 +1,6 @@
-/** An operator's steps lose no increment and count none twice; test/operator/main.ts plays longer ones. */
+/**
+ * Checks that an operator's steps lose no increment and count none twice. test/operator/main.ts runs longer sequences.
+ */
 import { describe, expect, test } from 'vitest';
 import { decodeRequest } from '../../src/server/cluster/messages.ts';
 import { RpcError, type Transport } from '../../src/server/cluster/peer-rpc.ts';
@@ -6,40 +8,46 @@ import { type CreatePeer, shippedPeer, simulatedKeyring } from '../../src/server
 import { play } from './play.ts';
 import { sequences, stepsFrom } from './steps.ts';
 
-test('every step and every two steps in a row keep each increment exactly once', async () => {
+test('no increment is lost or counted twice in any sequence of one or two operator steps, such as stop, wipe or remove', async () => {
   for (const steps of [...sequences(1), ...sequences(2)]) {
     expect(await play(steps)).toMatchObject({ problem: undefined });
   }
 });
 
-/** Steps of the manual, as it tells operators to take them. */
-describe('the manual', () => {
+/** Each sequence follows the instructions that the manual gives to operators. */
+describe('a simulated cluster whose operator follows the manual', () => {
   test.each([
     ['moving a server', 'move a'],
     ['moving a server without a stop', 'wipe c, remove a, stop a'],
     ['upgrading one server after the other', 'stop a, start a, stop b, start b, stop c, start c'],
     ['replacing a lost disk', 'kill a, wipe a'],
     ['restoring a backup', 'kill a, restore a'],
-    ['rolling a volume back', 'stop a, rollback a'],
-    ['rolling a volume back while addresses change hands', 'swap a, rollback-reuse b, rollback-swap c'],
-    ['stopping a server that has not noticed a swap of its peers', 'swap a, hang b, stop-cut-off c'],
-    ['removing a server that has just swapped its address', 'move a, swap b, remove c'],
+    ['rolling a volume back to a snapshot', 'stop a, rollback a'],
+    [
+      'rolling volumes back while servers take over the addresses of others',
+      'swap a, rollback-reuse b, rollback-swap c',
+    ],
+    [
+      'stopping a server that has not noticed that its peers have swapped addresses',
+      'swap a, hang b, stop-cut-off c',
+    ],
+    ['removing a server that has just swapped addresses with another', 'move a, swap b, remove c'],
     ['bringing a removed server back', 'remove a, stop a, start a, register a'],
-  ])('keeps each increment exactly once while %s', async (_, steps) => {
+  ])('counts each increment exactly once while %s', async (_, steps) => {
     expect(await play(stepsFrom(steps))).toMatchObject({ problem: undefined });
   });
 });
 
-/** The shipped server with one thing done at another time, and steps that show it. */
+/** Planted bugs. Each changes one thing in the real server, and comes with the steps that reveal the bug. */
 const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreatePeer]>> = {
-  'serves before it has compared its counters': [
+  'serves before it has compared its counters with its peers': [
     'wipe a',
     async (ports) => {
       const peer = await shippedPeer(ports);
       return Object.defineProperty(peer, 'state', { value: 'serving' });
     },
   ],
-  'leaves before its requests have ended': [
+  'leaves the cluster before its requests have ended': [
     'stop a',
     async (ports) => {
       const peer = await shippedPeer(ports);
@@ -52,7 +60,7 @@ const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreateP
       return peer;
     },
   ],
-  'closes its store before it hands over': [
+  'closes its store without handing its counts over to its peers': [
     'stop-cut-off a',
     async (ports) => {
       const peer = await shippedPeer(ports);
@@ -65,7 +73,7 @@ const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreateP
       return peer;
     },
   ],
-  'goes on counting when it has been removed': [
+  'keeps accepting increments after it has been removed': [
     'remove a, wipe a',
     async (ports) => {
       const peer = await shippedPeer(ports);
@@ -73,7 +81,7 @@ const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreateP
       return peer;
     },
   ],
-  'keeps its replica id when no peer answers': [
+  'keeps its replica id after a rollback although no peer answers': [
     'rollback a',
     async (ports) => {
       const peer = await shippedPeer(ports);
@@ -81,7 +89,7 @@ const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreateP
       return peer;
     },
   ],
-  'gives up at once on peers that seem dead': [
+  'gives up its handover after one second if its peers seem to be down': [
     'stop-cut-off a',
     async (ports) => {
       const peer = await shippedPeer(ports);
@@ -90,10 +98,10 @@ const bugs: Readonly<Record<string, readonly [steps: string, createPeer: CreateP
       return peer;
     },
   ],
-  'is removed before it has handed over': ['remove a', removedAtOnce()],
+  'is cut off by its removal before it has handed over its counts': ['remove a', removedAtOnce()],
 };
 
-/** From its removal on, a server exchanges no counters with others. */
+/** Creates servers that exchange no counters with a server from the moment at which its removal begins. */
 function removedAtOnce(): CreatePeer {
   const removed = new Set<string>();
   return async (ports) => {
@@ -116,6 +124,9 @@ function removedAtOnce(): CreatePeer {
   };
 }
 
-test.each(Object.entries(bugs))('a server that %s is found', async (_, [steps, createPeer]) => {
-  expect((await play(stepsFrom(steps), createPeer)).problem).toBeDefined();
-});
+test.each(Object.entries(bugs))(
+  'the simulation of operator steps detects a planted bug: a server that %s',
+  async (_, [steps, createPeer]) => {
+    expect((await play(stepsFrom(steps), createPeer)).problem).toBeDefined();
+  },
+);

@@ -1,9 +1,12 @@
 /**
- * Plays an operator's steps on three simulated servers, while clients count at each of them.
+ * Runs an operator's steps on three simulated servers, while clients send increments to each server.
  *
- * Afterwards all disks are repaired, servers that were killed start again, and everything rests. Then each acknowledged
- * increment must be there exactly once on every server of the cluster, and no other server may say that it serves. Not
- * demanded is what no disk of the cluster had when its own was lost, or left without reaching anybody.
+ * After the last step, all disks are repaired, killed servers start again, and the cluster is left to settle. Every
+ * server in the cluster must then have each acknowledged increment exactly once, and no server outside the cluster may
+ * report that it is serving.
+ *
+ * An increment may be lost in two cases, provided that no other disk of the cluster has it: its disk is lost, or its
+ * server leaves without reaching any peer.
  */
 import { pause } from '../../src/common/runtime/clock.ts';
 import { Network } from '../../src/common/sim/network.ts';
@@ -25,34 +28,46 @@ import {
 } from './steps.ts';
 
 const KEY = 'k';
-/** The pause of a client: short just after a step has begun or ended, long while a step waits for seconds. */
+/**
+ * The delay between a client's increments: short just after a step has begun or ended, and long while a step waits for
+ * seconds.
+ */
 const CLIENT_MS = { busy: 30, calm: 300 };
 /** How long a client waits for an answer. */
 const CLIENT_TIMEOUT_MS = 1000;
 const BETWEEN_MS = 150;
-/** Long enough for a server to take its peers for dead. */
+/** Long enough for a server to mark its peers as unreachable. */
 const SEEMS_DEAD_MS = 4000;
-/** Long enough for a server that starts or stops to get no answer at first. */
+/** Long enough that the first requests of a starting or stopping server time out. */
 const UNANSWERED_MS = 2500;
 const MAX_ATTEMPTS = 20;
 const MAX_START_MS = 10_000;
 const CHECK_MS = 100;
 const MAX_REST_MS = 60_000;
-/** How long all must stay as it is then. A server that finds no other serves after two seconds. */
+/**
+ * How long the final state must stay free of problems. This exceeds the two seconds after which a server serves
+ * although it has found no peer.
+ */
 const CALM_MS = 3000;
 
-/** What has been counted on a disk. */
+/** The increments that were sent to the server on one disk. */
 interface Ledger {
   readonly node: Node;
   /** The replica ids of the disk. */
   readonly names: Set<string>;
   requested: number;
   acknowledged: number;
-  /** How much of that must be in the cluster. It falls when what has it is lost. */
+  /**
+   * How many of the acknowledged increments the cluster must have. This falls when the only disk that has some of them
+   * is lost.
+   */
   demanded: number;
 }
 
-/** Returns the story, a line each, and what was wrong in the end, if anything. */
+/**
+ * Runs the steps. Returns `story`, with one line for the state after each step, and `problem`, which is undefined if
+ * nothing is wrong at the end.
+ */
 export async function play(
   steps: readonly Step[],
   createPeer: CreatePeer = shippedPeer,
@@ -64,24 +79,27 @@ export async function play(
 
 class World {
   readonly #clock: VirtualClock;
-  /** Where servers have been, which all others know from their settings and from beacons. */
+  /** Every machine on which a server has run. All servers know these addresses from their settings and from beacons. */
   readonly #machines: string[] = [...NODES];
   readonly #hosts: Readonly<Record<Node, Host>>;
   readonly #ledgers = new Map<Disk, Ledger>();
   readonly #backups = new Map<Node, Buffer>();
   readonly #snapshots = new Map<Node, Disk>();
-  /** The machine that reaches no other. */
+  /** The machine that is cut off from the network, if any. */
   #cutOff: string | undefined;
   readonly #story: string[] = [];
   readonly #failures: string[] = [];
-  /** Servers whose disks have been given a fault, which they may report late. */
+  /** The servers whose disks have had a fault. Their failures are expected, and may be reported after the repair. */
   readonly #faulty = new Set<Node>();
   #standings: Standings = atFirst;
-  /** Removed servers that the others did not know. */
+  /** The servers that could not be removed, because no other server knew them. */
   readonly #unknown = new Set<Node>();
-  /** Removed servers that got a new disk when nobody was there to tell them. */
+  /**
+   * The removed servers that got a new disk while no other server was running, so that they cannot learn of their
+   * removal.
+   */
   readonly #untold = new Set<Node>();
-  /** Servers that are down but start again by themselves. */
+  /** The servers that have been killed, and will be restarted after the last step. */
   readonly #killed = new Set<Node>();
   /** Servers that have started, but have not been seen to serve yet. */
   readonly #starting = new Set<Node>();
@@ -131,7 +149,7 @@ class World {
     for (const node of NODES) await this.#backUp(node);
     for (const node of NODES) this.#snapshots.set(node, this.#hosts[node].disk.snapshot());
     for (const step of steps) {
-      // So that some are under way.
+      // Send some increments, so that requests are in flight when the step begins.
       for (const node of [...NODES, ...NODES]) void this.#increment(node);
       this.#stepMs = this.#clock.nowMs();
       await this.#take(step);
@@ -275,12 +293,13 @@ class World {
   }
 
   /**
-   * Removes a server as an operator does, who asks again where it is not known yet, as at a server that has just started, and
-   * elsewhere where only its address is.
+   * Removes a server as an operator would. If the helper does not know the server yet, for example because the helper
+   * has just started, the operator tries again. If the helper only knows the address, the operator asks another server.
    */
   async #remove(node: Node, helper: Node | undefined): Promise<void> {
     const addresses = new Set([this.#hosts[node].machine, node].map(addressOfNode));
-    // The address of a server that is down may have passed to another server, or the other way round.
+    // A server that is down may have lost its address to another server, or may have been given another server's
+    // address. Only its node id is then unambiguous.
     const exactId = this.#standings[node].isUp ? addressOfNode(this.#hosts[node].machine) : node;
     const ids = this.#hasReusedAddress ? [exactId] : addresses;
     const helpers = new Set([helper, ...NODES.filter((each) => each !== node && !this.#isGone(each))]);
@@ -293,11 +312,14 @@ class World {
       }
       await pause(this.#clock, BETWEEN_MS);
     }
-    // Nobody has met it since all others have restarted, so it may come back.
+    // No server has met this one since all of them restarted. It has not been removed, so it may come back.
     this.#unknown.add(node);
   }
 
-  /** Lets a server leave, which must take nothing with it that it could have handed over. */
+  /**
+   * Runs `leaving`, which stops or removes a server. Records a failure if the server leaves with increments that it
+   * could have handed over to one of `receivers`.
+   */
   async #leave(node: Node, leaving: () => Promise<void>, receivers: readonly Node[] = NODES): Promise<void> {
     const { disk, peer } = this.#hosts[node];
     const canReceive = receivers.some((each) => each !== node && this.#isWell(each));
@@ -317,7 +339,7 @@ class World {
     }
   }
 
-  /** Lowers what is demanded to what the remaining disks of the cluster have, after one of them is lost. */
+  /** Handles the loss of a disk: lowers `demanded` in the ledgers to what the remaining disks of the cluster have. */
   #lose(lost: Disk): void {
     const remaining = NODES.filter((node) => !this.#isGone(node))
       .map((node) => this.#hosts[node].disk)
@@ -340,7 +362,7 @@ class World {
     return !this.#isGone(node) && !this.#killed.has(node);
   }
 
-  /** Whether a server can take over what another has counted. */
+  /** Whether a server is able to receive and store the counts of another server. */
   #isWell(node: Node): boolean {
     const { peer, disk } = this.#hosts[node];
     const canStore = disk.fault === undefined && peer?.store.failure === undefined;
@@ -372,19 +394,19 @@ class World {
       ledger.acknowledged++;
       ledger.demanded++;
     } catch {
-      // It may count.
+      // The increment has failed, but it may still have been counted.
     }
   }
 
-  /** Notes a server that says it serves, but lacks what the others had when it started. */
+  /** Records a failure if a server that has just started serves with less than its peers had at its start. */
   async #checkStart(node: Node): Promise<void> {
     const host = this.#hosts[node];
     const { disk, peer } = host;
     const start = ++this.#starts;
     const isThere = (each: Node): boolean => this.#hosts[each].peer !== undefined || this.#starting.has(each);
     const others = NODES.filter((each) => each !== node && isThere(each));
-    // It joins by comparing with any one of them, if it finds that one, and can store what it has. So one that starts later can
-    // lead it to serve with less.
+    // A server joins by comparing its counters with any one peer, provided that it finds the peer and can store the
+    // peer's counts. A peer that starts later may have less, so the check only applies while nothing else changes.
     const disks = others.map((each) => this.#hosts[each].disk);
     const isCalm = (): boolean =>
       others.every((each, index) => this.#isWell(each) && this.#hosts[each].disk === disks[index]) &&
@@ -415,7 +437,10 @@ class World {
     await restoreBackup(pieces(), this.#hosts[node].disk.mount(this.#clock));
   }
 
-  /** Starts a server on its snapshot. What it counts from then on has a ledger of its own, whatever its replica id is. */
+  /**
+   * Starts a server on the snapshot of its disk, while it is cut off. Its later increments get a new ledger, whatever
+   * its replica id is.
+   */
   async #rollBack(node: Node): Promise<void> {
     const host = this.#hosts[node];
     host.disk = this.#snapshots.get(node)?.snapshot() ?? host.disk;
@@ -423,15 +448,16 @@ class World {
     this.#start(node);
     await pause(this.#clock, UNANSWERED_MS);
     this.#cutOff = undefined;
-    // A removed server has forgotten that, and has counted. It must find out and hand over while it still runs.
+    // The snapshot is older than the removal, so a removed server has accepted increments again. Give it time to learn
+    // of its removal and to hand them over while it is still running.
     if (this.#standings[node].isRemoved) await pause(this.#clock, MAX_START_MS);
   }
 
-  /** Notes the replica ids that the disks count under. */
+  /** Adds the present replica id of each disk to the ledger of that disk. */
   #noteNames(): void {
     for (const { disk } of Object.values(this.#hosts)) {
       const name = disk.replicaId;
-      // A disk that was rolled back begins with an id of its earlier self.
+      // A disk that was rolled back starts with a replica id that belongs to the ledger of the original disk.
       if (name !== undefined && ![...this.#ledgers.values()].some(({ names }) => names.has(name)))
         this.#ledgers.get(disk)?.names.add(name);
     }
@@ -441,7 +467,7 @@ class World {
     for (let ms = 0; ms < timeoutMs && !isDone(); ms += everyMs) await pause(this.#clock, everyMs);
   }
 
-  /** What is wrong at this moment. */
+  /** Describes the first thing that is wrong at this moment, or returns undefined if nothing is. */
   #problem(): string | undefined {
     this.#noteNames();
     const [failure] = this.#failures;
@@ -476,7 +502,7 @@ class World {
 
 const valueOf = ({ store }: Disk): number => store?.counters.get(KEY)?.value ?? 0;
 
-/** How much of what was counted on one disk another has. */
+/** Returns how many of the increments in a ledger are on `disk`. */
 function shareOn(disk: Disk, { names }: Ledger): number {
   return [...disk.parts(KEY)].reduce((sum, [name, total]) => sum + (names.has(name) ? total : 0), 0);
 }

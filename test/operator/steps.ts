@@ -1,9 +1,9 @@
-/** Lists what an operator can do to three servers, and every short sequence of it. */
+/** Defines the steps that an operator can take on three servers, and generates every short sequence of these steps. */
 
 export const NODES = ['a', 'b', 'c'] as const;
 export type Node = (typeof NODES)[number];
 
-/** A server as the operator knows it. */
+/** The state of a server, as far as the operator knows. */
 export interface Standing {
   readonly isUp: boolean;
   /** Whether it has been removed from the cluster. */
@@ -16,7 +16,10 @@ export type Standings = Readonly<Record<Node, Standing>>;
 const up: Standing = { isUp: true, isRemoved: false, hasFault: false };
 export const atFirst: Standings = { a: up, b: up, c: up };
 
-/** The server at which an operator removes or registers another: one that is up, and well if possible. */
+/**
+ * Returns the server that the operator asks to remove or register `node`: another running server of the cluster, if
+ * possible one with a working disk. Returns undefined if there is none.
+ */
 export function helperOf(node: Node, standings: Standings): Node | undefined {
   const others = NODES.filter((each) => each !== node && standings[each].isUp && !standings[each].isRemoved);
   return others.find((each) => !standings[each].hasFault) ?? others[0];
@@ -30,17 +33,20 @@ export function othersOf(node: Node): readonly [next: Node, last: Node] {
 const areAllWell = (standings: Standings): boolean =>
   Object.values(standings).every(({ isUp, isRemoved, hasFault }) => isUp && !isRemoved && !hasFault);
 
-/** What each kind of step does to the standing of its server; undefined where it makes no sense. */
+/**
+ * For each kind of step, a function that returns how the step changes the `Standing` of its server, or undefined if the
+ * step is not possible in that state.
+ */
 export const kinds = {
-  /** Starts a server on its disk. */
+  /** Starts a server on its existing disk. */
   start: (each) => (each.isUp ? undefined : { isUp: true }),
-  /** Ends a server with SIGTERM. */
+  /** Stops a server with SIGTERM. */
   stop: (each) => (each.isUp ? { isUp: false } : undefined),
-  /** Ends a server with SIGKILL, or its machine's power. */
+  /** Kills a server with SIGKILL, or cuts the power of its machine. */
   kill: (each) => (each.isUp ? { isUp: false } : undefined),
   /** Stops a server, and starts it with its disk at another address. */
   move: (each) => (each.isUp ? {} : undefined),
-  /** Stops a server and the next one, and starts each at the address of the other. One that was down stays down. */
+  /** Stops a server and the next server, and starts each at the other's address. A server that was down stays down. */
   swap: (each) => (each.isUp ? {} : undefined),
   /** Moves the next server to a new address, and this server to the address that has become free. */
   reuse: (each) => (each.isUp ? {} : undefined),
@@ -54,15 +60,17 @@ export const kinds = {
   'rollback-swap': (_each, _hasHelper, standings) => (areAllWell(standings) ? {} : undefined),
   /** Rolls a server back while the third server answers at the address of the only peer with its latest counts. */
   'rollback-reuse': (_each, _hasHelper, standings) => (areAllWell(standings) ? {} : undefined),
-  /** Ends a server with SIGTERM when it takes all others for dead. They answer again while it stops. */
+  /**
+   * Stops a server with SIGTERM after it has marked all peers as unreachable. The peers answer again while it stops.
+   */
   'stop-cut-off': (each) => (each.isUp ? { isUp: false } : undefined),
-  /** Removes a server at another one. */
+  /** Asks another server to remove this server from the cluster. */
   remove: (each, hasHelper) => (hasHelper && !each.isRemoved ? { isRemoved: true } : undefined),
-  /** Registers a removed server at another one. */
+  /** Asks another server to register this removed server again. */
   register: (each, hasHelper) => (hasHelper && each.isRemoved ? { isRemoved: false } : undefined),
-  /** Keeps a disk from answering. */
+  /** Makes a server's disk stop responding. */
   hang: (each) => (each.isUp && !each.hasFault ? { hasFault: true } : undefined),
-  /** Leaves no space on a disk. */
+  /** Fills a server's disk. */
   fill: (each) => (each.isUp && !each.hasFault ? { hasFault: true } : undefined),
 } as const satisfies Readonly<
   Record<string, (each: Standing, hasHelper: boolean, standings: Standings) => Partial<Standing> | undefined>
@@ -70,13 +78,13 @@ export const kinds = {
 
 export type Kind = keyof typeof kinds;
 
-/** `heal` repairs all disks. */
+/** A step applies to one server, except for `heal`, which repairs all disks. */
 export type Step =
   | { readonly kind: Kind; readonly node: Node }
   | { readonly kind: 'heal'; readonly node?: never };
 
 const HEAL: Step = { kind: 'heal' };
-/** Every step there is. */
+/** All possible steps. */
 const all: readonly Step[] = [...kindNames().flatMap((kind) => NODES.map((node) => ({ kind, node }))), HEAL];
 
 function kindNames(): Kind[] {
@@ -91,7 +99,7 @@ function isKind(text: string): text is Kind {
 
 export const textOf = ({ kind, node }: Step): string => (node === undefined ? kind : `${kind} ${node}`);
 
-/** Reads steps such as `stop a, heal`. */
+/** Parses a list of steps such as `stop a, heal`. */
 export function stepsFrom(text: string): Step[] {
   return text.split(',').map((each) => {
     const words = each.trim().split(/\s+/).join(' ');
@@ -101,7 +109,7 @@ export function stepsFrom(text: string): Step[] {
   });
 }
 
-/** The standings after a step; undefined if it makes no sense there. */
+/** Returns the standings after a step, or undefined if the step is not possible in the given standings. */
 export function after(standings: Standings, { kind, node }: Step): Standings | undefined {
   if (node === undefined) {
     if (NODES.every((each) => !standings[each].hasFault)) return undefined;
@@ -112,7 +120,10 @@ export function after(standings: Standings, { kind, node }: Step): Standings | u
   return change && { ...standings, [node]: { ...standings[node], ...change } };
 }
 
-/** Every sequence of so many steps that makes sense, once of those that differ only in the names of the servers. */
+/**
+ * Generates every possible sequence of `length` steps. Of the sequences that differ only in the names of the servers,
+ * it generates one.
+ */
 export function* sequences(
   length: number,
   steps: readonly Step[] = [],

@@ -1,9 +1,9 @@
-/** Clean stops, starts, moves and updates among servers that answer leave no trace. */
+/** Checks that clean stops, starts, moves and rolling updates have no lasting side effects while all servers answer. */
 import { expect, test } from 'vitest';
 import { groupSteps, harmlessSequences, setups, tracesOf } from './traces.ts';
 
 test.each(setups)(
-  'harmless steps leave no trace: $servers servers, $discovery, advertised $isAdvertised, $restMs ms apart',
+  'clean restarts and moves cause no new replica id, stale member, warning, slow stop or wrong count ($servers servers, discovery by $discovery, stable names: $isAdvertised, $restMs ms between steps)',
   async (setup) => {
     const found: string[] = [];
     for (const steps of harmlessSequences(setup.restMs < 1000 ? 3 : 2, setup.servers)) {
@@ -15,7 +15,7 @@ test.each(setups)(
 );
 
 test.each(setups.filter(({ servers }) => servers > 1))(
-  'servers that take over addresses from each other leave no trace: $discovery, advertised $isAdvertised, $restMs ms apart',
+  'servers that take over addresses from each other cause no new replica id, stale member, warning, slow stop or wrong count (discovery by $discovery, stable names: $isAdvertised, $restMs ms between steps)',
   async (setup) => {
     const found: string[] = [];
     for (const first of groupSteps) {

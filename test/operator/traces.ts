@@ -1,7 +1,8 @@
 /**
- * Plays harmless steps on simulated servers that all answer, and lists the traces that they leave.
+ * Runs harmless steps, such as clean restarts, on simulated servers that all answer, and lists their side effects.
  *
- * A trace is a new replica id, another member, a warning, a slow stop, or a count that is wrong.
+ * These side effects are called traces here: a new replica id, a change in the members, a warning, a slow stop, or a
+ * wrong count.
  */
 import { pause } from '../../src/common/runtime/clock.ts';
 import { Network } from '../../src/common/sim/network.ts';
@@ -14,11 +15,16 @@ import { NODES, type Node } from './steps.ts';
 
 export interface Setup {
   readonly servers: 1 | 3;
-  /** `stale DNS` still names the address before the present one. */
+  /**
+   * How servers find each other. With `stale DNS`, the DNS still lists the previous address of a server that has moved.
+   */
   readonly discovery: 'beacons' | 'DNS' | 'stale DNS';
-  /** Whether each server gives peers a name that it keeps when it moves, as on Kubernetes. */
+  /** Whether each server advertises a name that stays the same when the server moves, as on Kubernetes. */
   readonly isAdvertised: boolean;
-  /** Between two steps: too short to notice that an address is silent, or long enough. */
+  /**
+   * The time between two steps. It is either too short for a server to notice that an address is silent, or long
+   * enough.
+   */
   readonly restMs: number;
 }
 
@@ -31,14 +37,18 @@ export const setups: readonly Setup[] = ([1, 3] as const).flatMap((servers) =>
 );
 
 /**
- * In an `update`, all servers move to new addresses, one after the other. A `shift` is an update in which each server but
- * the first gets the address that the previous one has left. In a `swap`, a and b go down, and start together at each
- * other's addresses. In a `rotate`, all three do so, and in a `reboot`, all three start together where they were.
+ * In an `update`, all servers move to new addresses, one after the other. A `shift` is an update in which each server
+ * but the first gets the address that the previous server has left. In a `swap`, a and b go down, and start together at
+ * each other's addresses. In a `rotate`, all three servers do that. In a `reboot`, all three go down and start together
+ * at their own addresses.
  */
 export type HarmlessStep = `${'restart' | 'move'} ${Node}` | 'update' | (typeof groupSteps)[number];
 export const groupSteps = ['shift', 'swap', 'rotate', 'reboot'] as const;
 
-/** Every sequence of so many steps, once of those that differ only in the names of the servers. */
+/**
+ * Generates every sequence of `length` steps. Of the sequences that differ only in the names of the servers, it
+ * generates one.
+ */
 export function* harmlessSequences(
   length: number,
   servers: number,
@@ -55,10 +65,10 @@ export function* harmlessSequences(
 const KEY = 'k';
 const MAX_STOP_MS = 2000;
 const MAX_START_MS = 10_000;
-/** What has passed by then raises no alert. */
+/** The time between the last step and the check. A condition that clears within this time triggers no alert. */
 const SETTLE_MS = 30_000;
 
-/** Returns the traces of the steps, a sentence each. */
+/** Runs the steps, and returns one sentence for each trace that they leave. */
 export function tracesOf(setup: Setup, steps: readonly HarmlessStep[]): Promise<string[]> {
   const clock = new VirtualClock();
   return clock.run(new World(clock, setup).play(steps));
@@ -68,7 +78,7 @@ class World {
   readonly #clock: VirtualClock;
   readonly #setup: Setup;
   readonly #hosts: readonly Host[];
-  /** The machines that a starting server is told of, or sends beacons to. */
+  /** The machines that a starting server has as configured peers, or sends beacons to. */
   readonly #machines: string[] = [];
   readonly #traces = new Set<string>();
   #acknowledged = 0;
@@ -184,7 +194,7 @@ class World {
 
   async #countAndRest(): Promise<void> {
     for (const host of this.#hosts) {
-      // Servers look up their peers again and again.
+      // A real server resolves the names of its peers at intervals.
       if (this.#setup.discovery !== 'beacons')
         for (const machine of this.#machines) host.peer?.cluster.addConfiguredPeer(addressOfNode(machine));
       await host.request(({ store }) => store.increment([{ key: KEY, amount: 1 }]));
@@ -193,7 +203,7 @@ class World {
     await pause(this.#clock, this.#setup.restMs);
   }
 
-  /** The replica id of a server, and what its metrics say of the others. */
+  /** Describes a server by its replica id, and by the metrics about its members and its replication lag. */
   #standingOf({ disk, peer }: Host): string {
     const [members, , lag] = peer === undefined ? [] : clusterFigures(peer.cluster);
     const states = [...(members?.value instanceof Map ? members.value : [])].filter(([, count]) => count > 0);
