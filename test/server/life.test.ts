@@ -1,4 +1,4 @@
-/** When a server may count, from its start to its stop, in virtual time. */
+/** Tests when a server accepts increments, from its start to its stop, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { pause } from '../../src/common/runtime/clock.ts';
 import { Network } from '../../src/common/sim/network.ts';
@@ -7,7 +7,10 @@ import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 import { Host } from '../../src/server/simulation/peers/host.ts';
 import { addressOfNode, shippedPeer } from '../../src/server/simulation/peers/peer.ts';
 
-/** Machines in one virtual time, with servers that know each other's addresses. */
+/**
+ * Creates a simulated network, and returns helpers that run servers on it. Each server has `nodeIds` as its configured
+ * peers.
+ */
 function begin(nodeIds: readonly string[], onFailure = (problem: string): void => expect.fail(problem)) {
   const clock = new VirtualClock();
   const cut = new Set<string>();
@@ -45,7 +48,7 @@ function begin(nodeIds: readonly string[], onFailure = (problem: string): void =
     await pass(3000);
     return host;
   };
-  /** The value after an increment, or the code of its refusal. */
+  /** Sends an increment. Resolves with the new value, or with the error code if the server refuses. */
   const count = (host: Host): Promise<unknown> =>
     clock.run(
       host
@@ -60,7 +63,7 @@ function begin(nodeIds: readonly string[], onFailure = (problem: string): void =
   return { machine, started, pass, count, valueAt, run, cut, duplicates, logs };
 }
 
-test('a server refuses increments until it has what a peer has', async () => {
+test('a starting server refuses increments until it has received the counts of its peer', async () => {
   const { machine, started, pass, count } = begin(['a', 'b']);
   const a = await started(machine('a'));
   for (let n = 1; n <= 5; n++) expect(await count(a)).toBe(n);
@@ -73,7 +76,7 @@ test('a server refuses increments until it has what a peer has', async () => {
   expect(await count(b)).toBe(6);
 });
 
-test('a server that reaches nobody counts after two seconds', async () => {
+test('a starting server that reaches no peer accepts increments after two seconds', async () => {
   const { machine, pass, count, cut } = begin(['a', 'b']);
   cut.add('a');
   const a = machine('a');
@@ -84,8 +87,11 @@ test('a server that reaches nobody counts after two seconds', async () => {
   expect(await count(a)).toBe(1);
 });
 
-describe('a volume that was rolled back loses nothing that it acknowledges afterwards', () => {
-  /** a has counted 1 before its snapshot and 5 after it, which c has. b has them too, unless it was down. */
+describe('a server whose disk was rolled back to a snapshot loses none of the increments that it acknowledges afterwards', () => {
+  /**
+   * Server a counts 1 before its snapshot and 5 after it, and is then rolled back. Server c has all 6, and so has b
+   * unless `isBDown` is true.
+   */
   async function rolledBack(isBDown: boolean) {
     const world = begin(['a', 'b', 'c']);
     const { machine, started, pass, count } = world;
@@ -101,7 +107,7 @@ describe('a volume that was rolled back loses nothing that it acknowledges after
     return { ...world, a, b, c };
   }
 
-  test('if no peer answers', async () => {
+  test('if no peer answers when it starts', async () => {
     const { a, b, c, cut, started, count, pass, valueAt } = await rolledBack(false);
     cut.add('a');
     await count(await started(a));
@@ -110,7 +116,7 @@ describe('a volume that was rolled back loses nothing that it acknowledges after
     expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
   });
 
-  test('if the only peer that answers lacks the later counts too', async () => {
+  test('if the only peer that answers also lacks the counts from after the snapshot', async () => {
     const { a, b, c, cut, started, count, pass, valueAt } = await rolledBack(true);
     cut.add('c');
     await started(b);
@@ -121,7 +127,7 @@ describe('a volume that was rolled back loses nothing that it acknowledges after
   });
 });
 
-test('a restart beside all peers keeps the replica id', async () => {
+test('a server keeps its replica id if all peers answer when it restarts', async () => {
   const { machine, started, count } = begin(['a', 'b', 'c']);
   const [a] = [await started(machine('a')), await started(machine('b')), await started(machine('c'))];
   for (let n = 0; n < 3; n++) {
@@ -132,7 +138,7 @@ test('a restart beside all peers keeps the replica id', async () => {
   expect(a.disk.parts('k').size).toBe(1);
 });
 
-test('starts without peers leave a bounded number of replica ids, and none that nothing was counted under', async () => {
+test('repeated starts without a reachable peer create a bounded number of replica ids, and unused ids are not kept', async () => {
   const { machine, started, count, valueAt } = begin(['a', 'b']);
   const a = machine('a');
   for (let n = 0; n < 10; n++) (await started(a)).kill();
@@ -174,7 +180,7 @@ test('a removed server refuses increments, also after a restart, until it is reg
   expect(await count(b)).toBe(2);
 });
 
-test('a server with a node id that is in use accepts nothing', async () => {
+test('a server refuses increments if an older server has the same node id', async () => {
   const { machine, started, count, duplicates } = begin(['a', 'b']);
   await started(machine('a'));
   const twin = await started(machine('a', 'copied'));
@@ -182,7 +188,7 @@ test('a server with a node id that is in use accepts nothing', async () => {
   expect(duplicates).toEqual(['copied']);
 });
 
-test('if it has counted while it reached nobody, it hands that over before it stops', async () => {
+test('a server with a duplicate node id hands over what it counted while it was cut off, before it stops', async () => {
   const { machine, started, pass, count, valueAt, run, cut } = begin(['a', 'b']);
   const a = await started(machine('a'));
   await count(a);
@@ -197,7 +203,7 @@ test('if it has counted while it reached nobody, it hands that over before it st
 });
 
 test.each([0, 3000, 6500])(
-  'a stop reaches a peer that seemed dead and answers again after %i ms',
+  'a stopping server hands its counts over to an unreachable peer that answers again after %i ms',
   async (ms) => {
     const { machine, started, pass, count, valueAt, run, cut } = begin(['a', 'b']);
     const [a, b] = [await started(machine('a')), await started(machine('b'))];
@@ -212,7 +218,7 @@ test.each([0, 3000, 6500])(
   },
 );
 
-test('a disk that hangs while the peers are written to it does not keep a server from stopping', async () => {
+test('a server stops even if its disk hangs while it saves its list of peers', async () => {
   const failures: string[] = [];
   const { machine, started, pass } = begin(['a'], (problem) => failures.push(problem));
   const a = await started(machine('a'));
@@ -227,7 +233,7 @@ test('a disk that hangs while the peers are written to it does not keep a server
   expect(failures).toEqual(['the disk of a fails: no response for 5 s']);
 });
 
-test('a peer lacks something from its first moment on until it has been compared, and while it is away', async () => {
+test('the replication lag is above 0 until a new peer has caught up, stays small under load, and grows while the peer is down', async () => {
   const { machine, started, pass, count, valueAt } = begin(['a', 'b']);
   const a = await started(machine('a'));
   await count(a);
@@ -243,7 +249,7 @@ test('a peer lacks something from its first moment on until it has been compared
   expect(lags.filter((ms) => ms === 0)).toEqual([]);
   await pass(10_000);
   expect(lagMs()).toBe(0);
-  // Under a steady load, only the latest increments are on their way.
+  // Under a steady load, the peer only lacks the latest increments.
   for (let n = 0; n < 500; n++) {
     await count(a);
     expect(lagMs()).toBeLessThan(100);
@@ -254,7 +260,7 @@ test('a peer lacks something from its first moment on until it has been compared
   expect(lagMs()).toBeGreaterThanOrEqual(30_000);
 });
 
-test('an address that a server has left is forgotten, and to remove it does not remove the server', async () => {
+test('the old address of a peer that has moved is forgotten, and removing that address does not remove the peer', async () => {
   const { machine, started, pass, count, run } = begin(['a']);
   const [a, b] = [await started(machine('a')), await started(machine('b'))];
   b.kill();

@@ -1,3 +1,4 @@
+/** Tests anti-entropy, the exchange in which two replicas find and merge the counters that differ. */
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -10,16 +11,16 @@ import { MemoryReplica, Side, overText, leafOfKey } from '../../support/cluster/
 
 class Interrupted extends Error {}
 
-/** Two replicas that talk, and what they said. */
+/** Two replicas that run exchanges, and a record of their messages. */
 class Pair {
   readonly a = new Side(new MemoryReplica('node-1'));
   readonly b = new Side(new MemoryReplica('node-2'));
   readonly bodies: (RequestBody | ResponseBody)[] = [];
   longest = 0;
-  /** Messages until the connection breaks. */
+  /** The number of messages that get through before the connection breaks. */
   patience = Infinity;
 
-  /** Compares all, asked for by `a` or by `b`. */
+  /** Runs one exchange, which `a` initiates unless `isFromB` is true. */
   run(isFromB = false): Promise<boolean> {
     const [asking, asked] = isFromB ? [this.b, this.a] : [this.a, this.b];
     return asking.antiEntropy.run(
@@ -31,13 +32,13 @@ class Pair {
     );
   }
 
-  /** Puts the same on both sides. */
+  /** Stores the same parts of a counter in both replicas. */
   both(key: string, parts: GCounter): void {
     this.a.replica.restore(key, parts);
     this.b.replica.restore(key, parts);
   }
 
-  /** How many counters went over, in both directions. */
+  /** The number of counters that have been sent, in both directions together. */
   get told(): number {
     return this.bodies.reduce((sum, body) => sum + ('totals' in body ? body.totals.size : 0), 0);
   }
@@ -50,7 +51,10 @@ function expectEqual({ a, b }: Pair): void {
 
 const totalOf = (total: number, node = 'node-3'): GCounter => new Map([[node, total]]);
 
-/** More than go into one message; to find them takes forty million hashes. */
+/**
+ * Keys that all belong to one leaf of the Merkle tree, and are too many for one message. They are a fixture because
+ * finding them takes forty million hashes.
+ */
 const oneLeaf = readFileSync('test/fixtures/keys-of-one-leaf.txt', 'utf8').trim().split('\n');
 
 const key = fc.oneof(
@@ -61,7 +65,10 @@ const key = fc.oneof(
 const name = fc.constantFrom('node-1', 'node-2', 'node-2~2', 'node-3', 'node-1~k3f9qz', LOWER_BOUND);
 const history = fc.array(fc.tuple(key, name, fc.integer({ min: 1, max: 2 ** 40 })), { maxLength: 60 });
 
-/** Two replicas that share some history. No server has a total of another that the other itself does not have. */
+/**
+ * Gives both replicas the totals in `common`, and each replica some more. Neither replica gets a total of the other
+ * server that the other server itself lacks.
+ */
 const fill = (pair: Pair, common: History, ofA: History, ofB: History): void => {
   for (const [counter, node, total] of common) pair.both(counter, totalOf(total, node));
   for (const [counter, node, total] of ofA) {
@@ -73,7 +80,7 @@ const fill = (pair: Pair, common: History, ofA: History, ofB: History): void => 
 };
 type History = readonly (readonly [string, string, number])[];
 
-test('after anti-entropy both hold the same, and all that either held', async () => {
+test('after an exchange, both replicas hold the merge of everything that either had before', async () => {
   await fc.assert(
     fc.asyncProperty(history, history, history, fc.boolean(), async (common, ofA, ofB, isFromB) => {
       const pair = new Pair();
@@ -91,7 +98,7 @@ test('after anti-entropy both hold the same, and all that either held', async ()
   );
 });
 
-test('an exchange that is interrupted at any message and begun again ends the same', async () => {
+test('the replicas become equal if exchanges are interrupted at any message and a later exchange completes', async () => {
   await fc.assert(
     fc.asyncProperty(
       history,
@@ -115,11 +122,11 @@ test('an exchange that is interrupted at any message and begun again ends the sa
   );
 });
 
-test('the keys that are to be of one leaf are', () => {
+test('all keys in the fixture keys-of-one-leaf.txt hash to the same leaf of the Merkle tree', () => {
   expect(new Set(oneLeaf.map(leafOfKey)).size).toBe(1);
 });
 
-test('nothing is sent of what is equal', async () => {
+test('an exchange between equal replicas takes one round trip and sends no counters', async () => {
   const pair = new Pair();
   for (let number = 0; number < 2000; number++) pair.both(`key-${number}`, totalOf(1 + number));
   await pair.run();
@@ -127,7 +134,7 @@ test('nothing is sent of what is equal', async () => {
   expect(pair.told).toBe(0);
 });
 
-test('of two thousand counters only those that differ are sent', async () => {
+test('an exchange sends only the few counters that differ among 2,000 equal counters', async () => {
   const pair = new Pair();
   for (let number = 0; number < 2000; number++) pair.both(`key-${number}`, totalOf(1 + number));
   pair.a.replica.add('key-7');
@@ -135,12 +142,12 @@ test('of two thousand counters only those that differ are sent', async () => {
   pair.b.replica.add('candidate');
   await pair.run();
   expectEqual(pair);
-  // Of key-7 the other tells its older state too, since nobody can see from a digest who is behind.
+  // `b` also sends its older version of key-7, because a digest does not show which side is behind.
   expect(pair.told).toBeLessThanOrEqual(4);
   expect(pair.a.replica.useless).toBeLessThanOrEqual(1);
 });
 
-test('of many counters in one leaf only the one that differs is sent', async () => {
+test('an exchange sends only the counter that differs, even if many equal counters share its leaf of the Merkle tree', async () => {
   const pair = new Pair();
   for (const each of oneLeaf) pair.both(each, totalOf(3));
   pair.b.replica.add(oneLeaf[7] ?? '');
@@ -149,17 +156,17 @@ test('of many counters in one leaf only the one that differs is sent', async () 
   expect(pair.told).toBe(1);
 });
 
-describe('after anti-entropy from either side both hold the same', () => {
+describe('one exchange makes both replicas equal, and no message exceeds the size limit', () => {
   const cases: readonly (readonly [string, (pair: Pair) => void])[] = [
-    ['of nothing', () => {}],
+    ['no counters', () => {}],
     [
-      'of thousands that one side lacks',
+      '2,000 counters that b lacks',
       ({ a }) => {
         for (let number = 0; number < 2000; number++) a.replica.add(`key-${number}`, number + 1);
       },
     ],
     [
-      'of thousands that both have counted in',
+      '2,000 counters that both incremented',
       ({ a, b }) => {
         for (let number = 0; number < 2000; number++) {
           a.replica.add(`key-${number}`, 1 + number);
@@ -168,7 +175,7 @@ describe('after anti-entropy from either side both hold the same', () => {
       },
     ],
     [
-      'of thousands with long keys',
+      '1,500 counters with long keys',
       ({ a, b }) => {
         for (let number = 0; number < 1500; number++) {
           const long = `${number}`.padStart(8, '0') + '"'.repeat(248);
@@ -178,7 +185,7 @@ describe('after anti-entropy from either side both hold the same', () => {
       },
     ],
     [
-      'of many in one leaf',
+      'many counters in one Merkle leaf',
       ({ a, b }) => {
         for (const [at, each] of oneLeaf.entries()) {
           if (at % 2 === 0) a.replica.add(each);
@@ -187,13 +194,13 @@ describe('after anti-entropy from either side both hold the same', () => {
       },
     ],
     [
-      'of many in one leaf that one side lacks',
+      'a large Merkle leaf that b lacks',
       ({ a }) => {
         for (const each of oneLeaf) a.replica.add(each);
       },
     ],
     [
-      'of counters with a thousand nodes',
+      'counters with 1,000 totals each',
       ({ a, b }) => {
         for (let number = 0; number < 5; number++) {
           const parts = Array.from(
@@ -206,7 +213,7 @@ describe('after anti-entropy from either side both hold the same', () => {
       },
     ],
     [
-      'of a few small leaves and then many large ones',
+      'small Merkle leaves, then large ones',
       ({ a, b }) => {
         const keys = Array.from({ length: 6000 }, (_, number) => `key-${number}`);
         const byLeaf = keys.toSorted((x, y) => leafOfKey(x) - leafOfKey(y));
@@ -225,7 +232,7 @@ describe('after anti-entropy from either side both hold the same', () => {
     new Map(Array.from({ length: count }, (_, node) => [`node-${100 + node}`, 3] as const));
 
   test.each(cases.flatMap(([what, prepare]) => [false, true].map((isFromB) => ({ what, prepare, isFromB }))))(
-    '$what (from the other side: $isFromB)',
+    'with $what (b initiates the exchange: $isFromB)',
     async ({ prepare, isFromB }) => {
       const pair = new Pair();
       prepare(pair);
@@ -236,7 +243,7 @@ describe('after anti-entropy from either side both hold the same', () => {
   );
 });
 
-test('every message is bounded, however much differs', async () => {
+test('no message exceeds the size limits when 6,000 counters with long keys differ', async () => {
   const pair = new Pair();
   for (let number = 0; number < 6000; number++) {
     const long = `${number}`.padStart(6, '0') + '"'.repeat(250);
@@ -261,22 +268,25 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
   };
   const runAndCheck = ({ a, b }: Pair) => a.antiEntropy.runAndCheck(overText(b, () => {}));
 
-  test.each([1000, 5000])('reaches the peer with all %i totals, in bounded messages', async (totals) => {
-    const pair = pairOf();
-    pair.a.replica.restore('large', oversized(totals));
-    await pair.run();
-    expectEqual(pair);
-    expect(pair.longest).toBeLessThan(MAX_MESSAGE_BYTES);
-  });
+  test.each([1000, 5000])(
+    'is sent to the peer with all of its %i totals, in messages within the size limit',
+    async (totals) => {
+      const pair = pairOf();
+      pair.a.replica.restore('large', oversized(totals));
+      await pair.run();
+      expectEqual(pair);
+      expect(pair.longest).toBeLessThan(MAX_MESSAGE_BYTES);
+    },
+  );
 
-  test('is reported as taken once the peer has it', async () => {
+  test('is reported as delivered once the peer has all of it', async () => {
     const pair = pairOf();
     pair.a.replica.restore('large', oversized(1000));
     expect(await runAndCheck(pair)).toEqual({ isAllMerged: true, isAllTaken: true });
     expectEqual(pair);
   });
 
-  test('is not reported as taken if the peer cannot store it', async () => {
+  test('is not reported as delivered if the peer cannot store it', async () => {
     const pair = pairOf();
     pair.a.replica.restore('large', oversized(1000));
     pair.b.replica.maxCounters = equal;
@@ -291,7 +301,7 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
     expect(pair.bodies.filter(({ type }) => type === 'update')).toEqual([]);
   });
 
-  test('shows the totals of servers at once, and the rest when its holder starts an exchange', async () => {
+  test('is fetched with the totals under random replica ids first, and the rest follows when its holder initiates an exchange', async () => {
     const pair = pairOf();
     pair.b.replica.restore('large', new Map([...oversized(5000), ['node-3~k3f9qz', 60]]));
     await pair.run();
@@ -302,7 +312,7 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
   });
 });
 
-describe('where most counters differ', () => {
+describe('when most counters differ', () => {
   const differing = (): Pair => {
     const pair = new Pair();
     for (let number = 0; number < 5000; number++) {
@@ -314,7 +324,7 @@ describe('where most counters differ', () => {
   };
 
   test.each([false, true])(
-    'each goes over once, and no digest of it (from the other side: %s)',
+    'each counter is sent once, without comparing the digests of single counters (b initiates the exchange: %s)',
     async (isFromB) => {
       const pair = differing();
       await pair.run(isFromB);
@@ -324,7 +334,7 @@ describe('where most counters differ', () => {
     },
   );
 
-  test('a peer of the version before, which knows no pages, is compared with leaf by leaf', async () => {
+  test('the exchange falls back to comparing leaf by leaf if the peer is too old to support list requests', async () => {
     const { a, b } = differing();
     const ask = overText(b, () => {});
     await a.antiEntropy.run((body) =>
@@ -333,7 +343,7 @@ describe('where most counters differ', () => {
     expect(a.index.tree.root).toBe(b.index.tree.root);
   });
 
-  test('counters that come and go on changing meanwhile are lost to neither', async () => {
+  test('counters that are created or incremented during an exchange are on both sides after the next exchange', async () => {
     const { a, b } = differing();
     let more = 0;
     const ask = overText(b, () => {
@@ -346,7 +356,7 @@ describe('where most counters differ', () => {
   });
 });
 
-test('counters older than the index are compared like all others', async () => {
+test('counters that existed before the Merkle index was created are exchanged too', async () => {
   const [first, second] = [new MemoryReplica('node-1'), new MemoryReplica('node-2')];
   first.add('likes', 3);
   second.add('likes', 4);
@@ -356,7 +366,7 @@ test('counters older than the index are compared like all others', async () => {
   expect(a.index.tree.root).toBe(b.index.tree.root);
 });
 
-describe('a comparison with a peer that does not do what it should', () => {
+describe('an exchange with a faulty peer', () => {
   const MOST = 2000;
   const differing = (): Side => {
     const side = new Side(new MemoryReplica('node-1'));
@@ -364,24 +374,24 @@ describe('a comparison with a peer that does not do what it should', () => {
     return side;
   };
   const answers: readonly (readonly [string, (body: RequestBody) => ResponseBody | undefined])[] = [
-    ['refuses', () => ({ type: 'refused', why: 'removed', message: '' })],
-    ['answers something else', () => ({ type: 'done' })],
+    ['refuses every request', () => ({ type: 'refused', why: 'removed', message: '' })],
+    ['sends responses of the wrong type', () => ({ type: 'done' })],
     [
-      'never gets on',
+      'never makes progress',
       ({ type }) =>
         type === 'exchange'
           ? { type: 'entries', totals: new Map(), wanted: [], complete: 0, after: '' }
           : undefined,
     ],
     [
-      'goes back',
+      'keeps returning the same position to resume from',
       (body) =>
         body.type === 'exchange'
           ? { type: 'entries', totals: new Map(), wanted: [], complete: 0, after: ' ' }
           : undefined,
     ],
     [
-      'wants the same again and again',
+      'keeps asking for the same counters',
       (body) =>
         body.type === 'exchange'
           ? {
@@ -394,11 +404,11 @@ describe('a comparison with a peer that does not do what it should', () => {
           : undefined,
     ],
     [
-      'tells the same page again and again',
+      'keeps sending the same page of counters',
       ({ type }) => (type === 'list' ? { type: 'page', totals: new Map(), end: 'key-1' } : undefined),
     ],
     [
-      'says that everything differs',
+      'claims that every node of the Merkle tree differs',
       ({ type }) =>
         type === 'compare'
           ? { type: 'differ', nodes: Array.from({ length: 4096 }, (_, at) => at) }
@@ -406,7 +416,7 @@ describe('a comparison with a peer that does not do what it should', () => {
     ],
   ];
 
-  test.each(answers)('and %s comes to an end', async (_what, lie) => {
+  test.each(answers)('ends instead of looping forever if the peer %s', async (_what, lie) => {
     const honest = new Side(new MemoryReplica('node-2'));
     let asked = 0;
     const run = differing().antiEntropy.run((body) => {

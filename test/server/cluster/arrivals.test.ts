@@ -1,11 +1,11 @@
-/** What the log of a server says of others that come. */
+/** Tests what a server logs when its peers join, return, move or are removed. */
 import { expect, test } from 'vitest';
 import { everybodyElse, peersOf, SimCluster, type SimServer } from '../../support/cluster/sim-cluster.ts';
 
 const about = (server: SimServer, nodeId: string): string[] =>
   server.logs.filter((line) => line.includes(nodeId) && !line.includes('does not answer'));
 
-test('a server that joins, is gone and comes back is said to have joined, and to be back', async () => {
+test('logs that a new peer "has joined", and that it "is back" after it was unreachable', async () => {
   const sim = new SimCluster();
   const [a, b] = await sim.startAll(2);
   if (a === undefined || b === undefined) throw new Error('there are two');
@@ -18,7 +18,7 @@ test('a server that joins, is gone and comes back is said to have joined, and to
   expect(about(a, 'node-2').at(-1)).toBe(`node-2 at ${b.address} is back`);
 });
 
-test('one that starts again under another address is said to be reached there', async () => {
+test('logs the new and the old address of a peer that restarts at another address', async () => {
   const sim = new SimCluster();
   const [a, b] = await sim.startAll(2);
   if (a === undefined || b === undefined) throw new Error('there are two');
@@ -28,7 +28,7 @@ test('one that starts again under another address is said to be reached there', 
   expect(about(a, 'node-2').at(-1)).toBe(`node-2 is reached at ${moved.address} instead of ${b.address}`);
 });
 
-test('one that was removed is said to be registered again, on every server', async () => {
+test('the other servers log that a removed peer has been registered again and is back', async () => {
   const sim = new SimCluster();
   const all = await sim.startAll(3);
   const [a, b, c] = all;
@@ -44,7 +44,7 @@ test('one that was removed is said to be registered again, on every server', asy
   }
 });
 
-test('one that no longer answers is said to be removed, on every server', async () => {
+test('the other servers log the removal of a peer that is down', async () => {
   const sim = new SimCluster();
   const [a, b, c] = await sim.startAll(3);
   if (a === undefined || b === undefined || c === undefined) throw new Error('there are three');
@@ -57,7 +57,7 @@ test('one that no longer answers is said to be removed, on every server', async 
   }
 });
 
-test('a removed server warns once that it counts no more, and again after a restart', async () => {
+test('a removed server warns once that it refuses increments, and once more after a restart', async () => {
   const sim = new SimCluster();
   const [a, b] = await sim.startAll(3);
   if (a === undefined || b === undefined) throw new Error('there are three');

@@ -1,3 +1,4 @@
+/** Tests the encoding of beacons, the UDP datagrams with which servers announce themselves. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
@@ -12,7 +13,7 @@ import { Keyring } from '../../../src/server/cluster/hmac.ts';
 const keyed = new Keyring(['a key of the cluster']);
 const open = new Keyring([]);
 const genuine: Beacon = { cluster: 'g-counter', id: 'node-1', bootId: 'k3f9qz', at: 8080, seq: 7 };
-/** A beacon as it is on the wire. */
+/** Returns a beacon with the field names that it has on the wire. */
 const wireOf = ({ bootId, ...rest }: Beacon) => ({ 'g-counter': 1, ...rest, life: bootId });
 const json = wireOf(genuine);
 
@@ -51,28 +52,28 @@ test('a beacon that is too long for a datagram is not encoded', () => {
   expect(encodeBeacon(keyed, { ...genuine, cluster: 'c'.repeat(256), id: 'i'.repeat(256) })).toBeUndefined();
 });
 
-test('the longest node id in a cluster of the longest name fits into a beacon', () => {
+test('a beacon has room for a node id of 256 characters and a cluster name of 64', () => {
   const longest = { ...genuine, cluster: 'c'.repeat(64), id: 'i'.repeat(256), at: 65_535 };
   expect(encodeBeacon(keyed, { ...longest, seq: 2 ** 40, bootId: 'z'.repeat(11) })).toBeDefined();
 });
 
 test.each([
-  ['another version', { ...json, 'g-counter': 2 }],
-  ['no version', { ...json, 'g-counter': undefined }],
-  ['no cluster', { ...json, cluster: undefined }],
-  ['an empty cluster', { ...json, cluster: '' }],
-  ['an id with a control character', { ...json, id: 'a\nb' }],
-  ['an id with half a surrogate pair', { ...json, id: 'a\ud800' }],
-  ['an id that is too long', { ...json, id: 'a'.repeat(257) }],
-  ['an id that is no text', { ...json, id: 1 }],
+  ['an unknown format version', { ...json, 'g-counter': 2 }],
+  ['no format version', { ...json, 'g-counter': undefined }],
+  ['no cluster name', { ...json, cluster: undefined }],
+  ['an empty cluster name', { ...json, cluster: '' }],
+  ['a control character in its node id', { ...json, id: 'a\nb' }],
+  ['half a surrogate pair in its node id', { ...json, id: 'a\ud800' }],
+  ['a node id that is too long', { ...json, id: 'a'.repeat(257) }],
+  ['a node id that is not a string', { ...json, id: 1 }],
   ['an empty boot id', { ...json, life: '' }],
-  ['a boot id of other characters', { ...json, life: 'A' }],
+  ['an uppercase letter in its boot id', { ...json, life: 'A' }],
   ['a boot id with a line feed', { ...json, life: 'a\n' }],
   ['a boot id that is too long', { ...json, life: 'a'.repeat(33) }],
-  ['a negative number', { ...json, seq: -1 }],
-  ['a number with a fraction', { ...json, seq: 0.5 }],
-  ['a number past 2^53 - 1', { ...json, seq: 2 ** 53 }],
-  ['a number as a text', { ...json, seq: '1' }],
+  ['a negative sequence number', { ...json, seq: -1 }],
+  ['a fractional sequence number', { ...json, seq: 0.5 }],
+  ['a sequence number above 2^53 - 1', { ...json, seq: 2 ** 53 }],
+  ['a string as its sequence number', { ...json, seq: '1' }],
   ['port 0', { ...json, at: 0 }],
   ['a port that is too large', { ...json, at: 65_536 }],
   ['a port with a fraction', { ...json, at: 80.5 }],
@@ -80,21 +81,21 @@ test.each([
   ['an address with a user', { ...json, at: 'a@localhost:80' }],
   ['an address without a port', { ...json, at: 'localhost' }],
   ['no address', { ...json, at: null }],
-  ['a list', [json]],
-  ['null', null],
-  ['a text', 'g-counter'],
+  ['an array instead of an object', [json]],
+  ['null instead of an object', null],
+  ['a string instead of an object', 'g-counter'],
 ])('a beacon with %s is ignored', (_what, said) => {
   const text = JSON.stringify(said);
   expect(decodeBeacon(keyed, keyed.sign('beacon', '', text))).toBeUndefined();
   expect(decodeBeacon(open, text)).toBeUndefined();
 });
 
-test('an address is normalized on arrival', () => {
+test('the address in a beacon is normalized when the beacon is decoded', () => {
   const datagram = keyed.sign('beacon', '', JSON.stringify({ ...json, at: 'Node-1:00080' }));
   expect(decodeBeacon(keyed, datagram)?.at).toBe('node-1:80');
 });
 
-test('a beacon signed for another purpose, with another key or not at all is ignored', () => {
+test('a beacon is ignored if it is signed as a request or with another key, or if only one side has a key', () => {
   const text = JSON.stringify(json);
   expect(decodeBeacon(keyed, keyed.sign('request', '', text))).toBeUndefined();
   expect(decodeBeacon(keyed, new Keyring(['another key of 16']).sign('beacon', '', text))).toBeUndefined();
@@ -102,7 +103,7 @@ test('a beacon signed for another purpose, with another key or not at all is ign
   expect(decodeBeacon(open, keyed.sign('beacon', '', text))).toBeUndefined();
 });
 
-test('any datagram decodes to a beacon or to undefined', () => {
+test('decoding any datagram returns a valid beacon or undefined, and never throws', () => {
   const datagram = fc.oneof(
     fc.string({ unit: 'binary', maxLength: 600 }),
     fc.json(),

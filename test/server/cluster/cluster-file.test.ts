@@ -1,4 +1,4 @@
-/** What a server remembers of its cluster, over restarts and crashes. */
+/** Tests cluster.json, the file in which a server keeps its peers and removals across restarts and crashes. */
 import { expect, test } from 'vitest';
 import {
   ClusterFile,
@@ -43,7 +43,7 @@ async function write(files: MemoryFiles, ...memories: Remembered[]): Promise<voi
   await file.close();
 }
 
-test('what was written is read again, also after a crash', async () => {
+test('the peers and removals that were written to cluster.json are read back, also after a crash', async () => {
   const files = new MemoryFiles();
   expect(await keptIn(files).file.read()).toEqual(nobody);
   await write(files, remembered);
@@ -52,13 +52,13 @@ test('what was written is read again, also after a crash', async () => {
   }
 });
 
-test('of several changes in a row the last is written', async () => {
+test('after several writes in quick succession, cluster.json holds the last one', async () => {
   const files = new MemoryFiles();
   await write(files, remembered, nobody, remembered, { ...remembered, peers: [] });
   expect(await keptIn(files).file.read()).toEqual({ ...remembered, peers: [] });
 });
 
-test('a write has ended when no crash can undo it, also while another is under way', async () => {
+test('a write resolves only when it would survive a crash, even if an earlier write was still in progress', async () => {
   const files = new MemoryFiles();
   const { file } = keptIn(files);
   void file.write(nobody);
@@ -67,7 +67,7 @@ test('a write has ended when no crash can undo it, also while another is under w
   expect(await keptIn(files.crash(nothing)).file.read()).toEqual(remembered);
 });
 
-test('a write that fails is rejected and reported, and the change that came meanwhile is written', async () => {
+test('a failed write rejects and is reported, and the write that was queued behind it still succeeds', async () => {
   const files = new MemoryFiles();
   const { file, errors } = keptIn(files);
   const error = new DiskError('ENOSPC');
@@ -95,7 +95,7 @@ test.each(['append', 'sync'])('a write whose %s fails leaves no file open', asyn
   expect(opened).toBe(0);
 });
 
-test('a crash at any moment leaves the old or the new', async () => {
+test('a crash at any step of a write leaves either the old or the new content in cluster.json', async () => {
   const before = new MemoryFiles();
   await write(before, nobody);
   const count = before.operations.length;
@@ -112,7 +112,7 @@ test('a crash at any moment leaves the old or the new', async () => {
 });
 
 test.each(['', '{', '[]', '{"peers":{}}', '{"peers":[],"decisions":{"a":{"version":-1,"removed":true}}}'])(
-  'a file with %j in it is as good as none, and that is said',
+  'a cluster.json with the malformed content %j is treated as empty, with one warning',
   async (text) => {
     const files = new MemoryFiles();
     const file = await files.open('cluster.json');
@@ -123,14 +123,14 @@ test.each(['', '{', '[]', '{"peers":{}}', '{"peers":[],"decisions":{"a":{"versio
   },
 );
 
-test('an entry that is not an address is left out', async () => {
+test('skips entries in the list of peers that are not addresses', async () => {
   const files = new MemoryFiles();
   const file = await files.open('cluster.json');
   await file.append(Buffer.from('{"peers":["a:1","http://b/",7],"decisions":{}}'));
   expect(await keptIn(files).file.read()).toEqual({ ...nobody, peers: ['a:1'] });
 });
 
-test('an editor may have put a byte-order mark before it', async () => {
+test('ignores a byte order mark at the start of cluster.json', async () => {
   const files = new MemoryFiles();
   const file = await files.open('cluster.json');
   await file.append(Buffer.from('\ufeff{"peers":["b:8080"],"decisions":{}}'));
@@ -140,18 +140,26 @@ test('an editor may have put a byte-order mark before it', async () => {
 const SELF = '{"address":"a:1","node_id":"a"}';
 
 test.each([
-  ['no file', undefined, true],
-  ['only its own address', `{"peers":[${SELF}],"decisions":{}}`, true],
-  ['a peer', `{"peers":["b:1",${SELF}],"decisions":{}}`, false],
+  ['is true if there is no cluster.json', undefined, true],
   [
-    'a peer whose address it has taken',
+    'is true if cluster.json lists only the address of the server itself',
+    `{"peers":[${SELF}],"decisions":{}}`,
+    true,
+  ],
+  ['is false if cluster.json lists a peer', `{"peers":["b:1",${SELF}],"decisions":{}}`, false],
+  [
+    'is false if cluster.json lists a peer whose address the server has taken over',
     `{"peers":["a:1",{"address":"a:1","node_id":"b"},${SELF}],"decisions":{}}`,
     false,
   ],
-  ['a removal', `{"peers":[${SELF}],"decisions":{"b":{"version":1,"removed":true}}}`, false],
-  ['an empty file', '{"peers":[],"decisions":{}}', false],
-  ['a damaged file', '{', false],
-])('whether a server has never had peers follows from %s', async (_, text, isAlone) => {
+  [
+    'is false if cluster.json has a removal',
+    `{"peers":[${SELF}],"decisions":{"b":{"version":1,"removed":true}}}`,
+    false,
+  ],
+  ['is false if cluster.json exists but lists nothing', '{"peers":[],"decisions":{}}', false],
+  ['is false if cluster.json is damaged', '{', false],
+])('hasNeverHadPeers %s', async (_, text, isAlone) => {
   const files = new MemoryFiles();
   if (text !== undefined) files.put('cluster.json', Buffer.from(text));
   expect(await hasNeverHadPeers(files, 'a')).toBe(isAlone);

@@ -1,3 +1,4 @@
+/** Tests discovery and replication in simulated clusters, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import type { Member } from '../../../src/server/cluster/member.ts';
 import {
@@ -9,7 +10,7 @@ import {
   peersOf,
 } from '../../support/cluster/sim-cluster.ts';
 
-/** Somebody of a list that is long enough. */
+/** Returns an element of a list, and throws if the list is too short. */
 function at<T>(list: readonly T[], index: number): T {
   const element = list[index];
   if (element === undefined) throw new Error(`there is no element ${index}`);
@@ -21,13 +22,13 @@ const valuesOf = (all: readonly SimServer[], key = 'likes'): number[] =>
 const rootsOf = (all: readonly SimServer[]): number =>
   new Set(all.map(({ replica }) => JSON.stringify(replica.contents()))).size;
 
-describe('servers find each other', () => {
-  test('when each is told of one of them', async () => {
+describe('all servers become peers of each other', () => {
+  test('if each is configured with the address of the same one server', async () => {
     const all = await new SimCluster().startAll(5);
     expect(peersOf(all)).toEqual(everybodyElse(all));
   });
 
-  test('in a chain in which each is told of the next', async () => {
+  test('if they form a chain in which each is configured with the address of one neighbor', async () => {
     const sim = new SimCluster();
     const all = Array.from({ length: 6 }, () => sim.start());
     for (const [index, server] of all.slice(1).entries())
@@ -36,7 +37,7 @@ describe('servers find each other', () => {
     expect(peersOf(all)).toEqual(everybodyElse(all));
   });
 
-  test('by their beacons within two seconds', async () => {
+  test('within two seconds if they send beacons', async () => {
     const sim = new SimCluster();
     const all = Array.from({ length: 5 }, () => sim.start({ beacons: true }));
     await sim.pass(2000);
@@ -49,7 +50,7 @@ describe('servers find each other', () => {
     ]);
   });
 
-  test('when a tenth of all messages is lost and the rest is slow', async () => {
+  test('after a period in which the network is slow and loses a tenth of all messages', async () => {
     const sim = new SimCluster(7);
     Object.assign(sim, { loss: 0.1, delayMs: 200 });
     const all = Array.from({ length: 4 }, () => sim.start({ beacons: true }));
@@ -59,7 +60,7 @@ describe('servers find each other', () => {
     expect(peersOf(all)).toEqual(everybodyElse(all));
   });
 
-  test('again after a restart, by what they remember alone', async () => {
+  test('again after a restart, using only the addresses that they have saved', async () => {
     const sim = new SimCluster();
     const [a, b] = await sim.startAll(2);
     if (a === undefined || b === undefined) throw new Error('there are two');
@@ -72,12 +73,12 @@ describe('servers find each other', () => {
   });
 });
 
-describe('strangers', () => {
+describe('a contacted server', () => {
   test.each([
-    ['of another cluster', { cluster: 'village' }],
-    ['with another key', { keys: ['another key of 16'] }],
-    ['without a key', { keys: [] }],
-  ])('%s are left alone', async (_what, setup) => {
+    ['has another cluster name', { cluster: 'village' }],
+    ['has another cluster key', { keys: ['another key of 16'] }],
+    ['has no cluster key', { keys: [] }],
+  ])('does not become a peer and receives no counts if it %s', async (_what, setup) => {
     const sim = new SimCluster();
     const [a, b] = [sim.start({ beacons: true }), sim.start({ beacons: true, ...setup })];
     a.cluster.addConfiguredPeer(b.address);
@@ -87,7 +88,7 @@ describe('strangers', () => {
     expect([a.peers, b.peers, valuesOf([a, b])]).toEqual([[], [], [3, 0]]);
   });
 
-  test('only identify each other, and seldom', async () => {
+  test('is only asked to identify itself, and rarely, if it has another cluster name', async () => {
     const sim = new SimCluster();
     const [a, b] = [sim.start(), sim.start({ cluster: 'village' })];
     a.cluster.addConfiguredPeer(b.address);
@@ -96,7 +97,7 @@ describe('strangers', () => {
     expect(sim.requests.length).toBeLessThan(30);
   });
 
-  test('become peers as soon as the servers share a key, whichever of theirs comes first', async () => {
+  test('with another cluster key becomes a peer once the two share a key, even if that key is not its first', async () => {
     const sim = new SimCluster();
     const other = 'another key of 16';
     const a = sim.start({ keys: [KEY] });
@@ -112,7 +113,7 @@ describe('strangers', () => {
     expect([a.peers, c.peers, valuesOf([a, c])]).toEqual([[c.address], [a.address], [3, 3]]);
   });
 
-  test('with another key are named in one warning, however often they are asked', async () => {
+  test('causes only one warning if it has another cluster key, however often it is contacted', async () => {
     const sim = new SimCluster();
     const a = sim.start();
     let b = sim.start({ keys: ['another key of 16', 'and one more of 16'] });
@@ -128,7 +129,7 @@ describe('strangers', () => {
     expect(a.logs).toEqual([]);
   });
 
-  test('a server that finds itself is not its own peer', async () => {
+  test('does not become a peer if it turns out to be the contacting server itself', async () => {
     const sim = new SimCluster();
     const a = sim.start({ beacons: true });
     a.cluster.addConfiguredPeer(a.address);
@@ -137,7 +138,7 @@ describe('strangers', () => {
   });
 });
 
-describe('a server by itself that hears beacons', () => {
+describe('a server without peers that receives beacons from a server that it cannot join', () => {
   const CALLS = 'node-1 at 10.0.0.1:7000 sends beacons for the cluster';
   const saying = async (stranger: ServerSetup, setup: ServerSetup): Promise<SimServer> => {
     const sim = new SimCluster();
@@ -152,12 +153,15 @@ describe('a server by itself that hears beacons', () => {
     [{ keys: [], cluster: 'g-counter' }, 'g-counter', '--cluster g-counter'],
     [{ cluster: 'shop' }, 'shop', '--cluster shop and the same --cluster-key-file'],
     [{ keys: [], cluster: '$(a b)' }, '$(a b)', '--cluster NAME'],
-  ])('says once how to join, and joins nobody: %j', async (stranger, name, how) => {
-    const { logs } = await saying(stranger, { keys: [], cluster: 'g-counter', isFinding: false });
-    expect(logs).toEqual([`${CALLS} '${name}': to join it, start this server with ${how}`]);
-  });
+  ])(
+    'logs once which flags would let it join, and does not join by itself (sender: %j)',
+    async (stranger, name, how) => {
+      const { logs } = await saying(stranger, { keys: [], cluster: 'g-counter', isFinding: false });
+      expect(logs).toEqual([`${CALLS} '${name}': to join it, start this server with ${how}`]);
+    },
+  );
 
-  test('warns once of one that has another key', async () => {
+  test('warns once if the sender has another cluster key', async () => {
     const { warnings, logs } = await saying({ keys: ['another key of 16'] }, { beacons: true });
     expect([warnings, logs]).toEqual([
       [
@@ -167,7 +171,7 @@ describe('a server by itself that hears beacons', () => {
     ]);
   });
 
-  test('says nothing when it has peers', async () => {
+  test('logs nothing about the sender once it has peers of its own', async () => {
     const sim = new SimCluster();
     const all = await sim.startAll(2);
     sim.start({ beacons: true, cluster: 'shop' });
@@ -176,8 +180,8 @@ describe('a server by itself that hears beacons', () => {
   });
 });
 
-describe('what is counted anywhere', () => {
-  test('is known everywhere at once', async () => {
+describe('increments', () => {
+  test('reach all peers within 100 ms, and every server counts under a random replica id', async () => {
     const sim = new SimCluster();
     const all = await sim.startAll(4);
     for (const [index, { replica }] of all.entries()) replica.add('likes', index + 1);
@@ -186,7 +190,7 @@ describe('what is counted anywhere', () => {
     expect(all.every(({ replica }) => /~[a-z]/.test(replica.name))).toBe(true);
   });
 
-  test('before the others joined is known to them when they join', async () => {
+  test('from before two servers became peers are on both servers after they join', async () => {
     const sim = new SimCluster();
     const all = [sim.start(), sim.start()];
     for (const { replica } of all) for (let key = 0; key < 500; key++) replica.add(`key-${key}`, 2);
@@ -196,7 +200,7 @@ describe('what is counted anywhere', () => {
     expect(rootsOf(all)).toBe(1);
   });
 
-  test('on either side of a cut is known everywhere when it heals', async () => {
+  test('on both sides of a network partition reach all servers after it heals', async () => {
     const sim = new SimCluster();
     const all = await sim.startAll(4);
     for (const a of all.slice(0, 2)) {
@@ -215,7 +219,7 @@ describe('what is counted anywhere', () => {
     expect(valuesOf(all)).toEqual([8, 8, 8, 8]);
   });
 
-  test('is known everywhere in the end, whatever gets lost meanwhile', async () => {
+  test('all reach every server after a period in which 30% of the messages are lost', async () => {
     const sim = new SimCluster(3);
     const all = await sim.startAll(3);
     Object.assign(sim, { loss: 0.3, delayMs: 50 });
@@ -231,7 +235,7 @@ describe('what is counted anywhere', () => {
     );
   });
 
-  test('at an unreachable server arrives by way of the others', async () => {
+  test('travel through a third server if two servers cannot reach each other', async () => {
     const sim = new SimCluster();
     const all = await sim.startAll(3);
     for (const [from, to] of [
@@ -245,7 +249,7 @@ describe('what is counted anywhere', () => {
     expect(valuesOf(all)).toEqual([5, 5, 5]);
   });
 
-  test('before both restarted, and not pushed then, is known to both', async () => {
+  test('that were never sent before both servers restarted are exchanged after the restart', async () => {
     const sim = new SimCluster();
     const [a, b] = [sim.start(), sim.start()];
     a.replica.add('likes', 3);
@@ -256,7 +260,7 @@ describe('what is counted anywhere', () => {
     expect(valuesOf([later, again])).toEqual([7, 7]);
   });
 
-  test('past what one message holds is known everywhere', async () => {
+  test('of 20,000 counters, which do not fit in one message, all reach the peer', async () => {
     const sim = new SimCluster();
     const all = await sim.startAll(2);
     for (let key = 0; key < 20_000; key++) at(all, 0).replica.add(`key-${key}`);
@@ -266,7 +270,7 @@ describe('what is counted anywhere', () => {
   });
 });
 
-test('a peer that was behind for too long lacks nothing after anti-entropy', async () => {
+test('a peer catches up through anti-entropy if there are more changes than the server keeps for pushing', async () => {
   const sim = new SimCluster();
   const all = await sim.startAll(2);
   const { cluster, replica } = at(all, 0);
@@ -276,8 +280,8 @@ test('a peer that was behind for too long lacks nothing after anti-entropy', asy
   expect([...cluster.members].map((member) => cluster.lagMs(member))).toEqual([0]);
 });
 
-describe('the peers that are remembered', () => {
-  test('are not forgotten while they do not answer', async () => {
+describe('the saved list of peers', () => {
+  test('keeps a peer that has stopped answering', async () => {
     const sim = new SimCluster();
     const all = await sim.startAll(2);
     at(all, 1).die();
@@ -285,7 +289,7 @@ describe('the peers that are remembered', () => {
     expect(at(all, 0).remembered.peers).toEqual([at(all, 1).address]);
   });
 
-  test('are remembered over a restart during which they do not answer', async () => {
+  test('keeps a peer that is down while the server restarts', async () => {
     const sim = new SimCluster();
     const all = await sim.startAll(3);
     void at(all, 0).cluster.remove(at(all, 2).address);
@@ -308,7 +312,7 @@ describe('a beacon', () => {
   const requestsOf = (sim: SimCluster, { host }: SimServer): number =>
     sim.requests.filter(({ from }) => from === host).length;
 
-  test('goes out four times in the first second', async () => {
+  test('is sent four times in the first second after a start, and then not for two seconds', async () => {
     const sim = new SimCluster();
     sim.start({ beacons: true });
     await sim.pass(999);
@@ -317,7 +321,7 @@ describe('a beacon', () => {
     expect(sim.beacons).toHaveLength(4);
   });
 
-  test('that was heard before is ignored', async () => {
+  test('that has been received before is ignored', async () => {
     const { sim, a, b, heard } = await beaconsOf();
     const lastMs = [...a.cluster.heard].map((each) => each.lastMs);
     await sim.pass(1000);
@@ -326,7 +330,7 @@ describe('a beacon', () => {
     expect([...a.cluster.heard].map((each) => each.lastMs)).toEqual(lastMs);
   });
 
-  test('of an earlier boot id, replayed, makes no server ask', async () => {
+  test('that is replayed from an earlier run of its sender does not cause a flood of requests', async () => {
     const { sim, a, b, heard } = await beaconsOf();
     const c = b.restart();
     await sim.pass(10_000);
@@ -340,7 +344,7 @@ describe('a beacon', () => {
     expect(requestsOf(sim, a) - asked).toBeLessThan(10);
   });
 
-  test('only makes a server identify the address', async () => {
+  test('that is replayed from an address without a server causes at most five requests, and the address is then dropped', async () => {
     const { sim, a, heard } = await beaconsOf();
     a.cluster.hear(at(heard, 0), '10.9.9.9');
     await sim.pass(200_000);
@@ -349,7 +353,7 @@ describe('a beacon', () => {
     expect(a.stateOf({ address: '10.9.9.9:7000' })).toBeUndefined();
   });
 
-  test('of its own is not heard', async () => {
+  test('is ignored by the server that sent it', async () => {
     const { a, b, heard } = await beaconsOf();
     b.cluster.hear(at(heard, 0), b.host);
     expect([...b.cluster.heard].filter(({ id }) => id === 'node-2')).toEqual([]);
@@ -357,7 +361,7 @@ describe('a beacon', () => {
   });
 });
 
-test('a server that has stopped sends nothing more', async () => {
+test('a server sends no more requests after it has stopped', async () => {
   const sim = new SimCluster();
   const all = await sim.startAll(3);
   at(all, 0).cluster.stop();
@@ -367,11 +371,11 @@ test('a server that has stopped sends nothing more', async () => {
   expect(sim.requests.filter(({ from }) => from === at(all, 0).host)).toHaveLength(said);
 });
 
-test('servers that are equal say little to each other', async () => {
+test('three idle servers with equal counters send fewer than 800 requests in five minutes', async () => {
   const sim = new SimCluster();
   await sim.startAll(3);
   const before = sim.requests.length;
   await sim.pass(300_000);
-  // Each asks each of the others about every three seconds, and a server known by several addresses now and then.
+  // Each server pings each peer about every three seconds, and occasionally checks any second address of a peer.
   expect(sim.requests.length - before).toBeLessThan(800);
 });

@@ -1,3 +1,4 @@
+/** Checks that a simulated cluster converges after a random sequence of increments and faults. */
 import { expect, test } from 'vitest';
 import type { Random } from '../../../src/common/runtime/random.ts';
 import { below, pick } from '../../../src/common/sim/random.ts';
@@ -7,7 +8,7 @@ import { bySuite } from '../../support/suite.ts';
 const SERVERS = 4;
 const KEYS = ['likes', 'views', '__proto__'];
 
-/** What happens in a sim, at random, and what was counted in it. */
+/** A random sequence of faults in a simulated cluster, and the sums of the increments that were made meanwhile. */
 class Story {
   readonly sim: SimCluster;
   servers: SimServer[] = [];
@@ -76,7 +77,7 @@ test.each(
     { seed, mayRestart: true },
   ]),
 )(
-  'whatever happens, all end as peers that hold all that was counted, once (seed $seed, restarts: $mayRestart)',
+  'after random partitions and message loss, all servers are peers and have every increment exactly once (seed $seed, with restarts: $mayRestart)',
   async ({ seed, mayRestart }) => {
     const story = new Story(seed, mayRestart);
     await story.run(60);
@@ -87,7 +88,7 @@ test.each(
       expect(replica.contents()).toEqual(servers[0]?.replica.contents());
     }
     expect(servers.flatMap(({ duplicates }) => duplicates)).toEqual([]);
-    // Nobody asks all the time: this is some six minutes of four servers.
+    // No server sends requests in a busy loop. The run covers about six minutes of four servers.
     expect(sim.requests.length).toBeLessThan(20_000);
   },
 );

@@ -11,7 +11,7 @@ interface World {
   readonly c: SimServer;
 }
 
-/** Three peers that have all counted. Then node-2, called b here, goes down. */
+/** Starts three peers that each count one increment. Then node-2, which is called b here, goes down. */
 async function withBDown(): Promise<World> {
   const sim = new SimCluster();
   const [a, b, c] = await sim.startAll(3);
@@ -24,9 +24,9 @@ async function withBDown(): Promise<World> {
 
 const unconfirmedAt = ({ cluster }: SimServer): string[] => unconfirmedPeers(cluster.confirmations);
 
-/** The ways in which b's address changes hands. Each returns the process of server a that runs afterward. */
+/** The servers that can take over b's address. Each function returns the process of server a that runs afterward. */
 const takeovers: Readonly<Record<string, (world: World) => SimServer>> = {
-  'this server': ({ a, b }) => a.restart({ host: b.host }),
+  'the observing server itself': ({ a, b }) => a.restart({ host: b.host }),
   'another peer': ({ a, b, c }) => {
     c.restart({ host: b.host });
     return a;
@@ -45,53 +45,56 @@ const takeovers: Readonly<Record<string, (world: World) => SimServer>> = {
   },
 };
 
-describe.each(Object.entries(takeovers))('a peer whose address is taken over by %s', (_, takeOver) => {
-  /** Restarts a after it has seen the takeover, so that it knows only what it has saved. */
-  async function afterRestart(): Promise<World> {
-    const world = await withBDown();
-    const running = takeOver(world);
-    await world.sim.pass(120_000);
-    const a = running.restart();
-    await world.sim.pass(2000);
-    return { ...world, a };
-  }
+describe.each(Object.entries(takeovers))(
+  'a peer that is down, and whose address is taken over by %s',
+  (_, takeOver) => {
+    /** Restarts server a after it has seen the takeover, so that it knows only what it has saved. */
+    async function afterRestart(): Promise<World> {
+      const world = await withBDown();
+      const running = takeOver(world);
+      await world.sim.pass(120_000);
+      const a = running.restart();
+      await world.sim.pass(2000);
+      return { ...world, a };
+    }
 
-  test('has not confirmed the replica id of a server that starts', async () => {
-    const world = await withBDown();
-    const a = takeOver(world).restart();
-    await world.sim.pass(10_000);
-    expect(unconfirmedAt(a)).toEqual(['node-2']);
-  });
+    test('is still awaited by a restarting server, which needs every peer to confirm its replica id', async () => {
+      const world = await withBDown();
+      const a = takeOver(world).restart();
+      await world.sim.pass(10_000);
+      expect(unconfirmedAt(a)).toEqual(['node-2']);
+    });
 
-  test('is remembered over restarts, and is named by a server that stops', async () => {
-    const { sim, a } = await afterRestart();
-    const again = a.restart();
-    await sim.pass(2000);
-    expect(unconfirmedAt(again)).toEqual(['node-2']);
-    expect((await sim.run(again.cluster.handOver(sim.clock.nowMs() + 8000))).lacking).toHaveLength(1);
-  });
+    test('is remembered across restarts, and a handover reports that it may lack counts', async () => {
+      const { sim, a } = await afterRestart();
+      const again = a.restart();
+      await sim.pass(2000);
+      expect(unconfirmedAt(again)).toEqual(['node-2']);
+      expect((await sim.run(again.cluster.handOver(sim.clock.nowMs() + 8000))).lacking).toHaveLength(1);
+    });
 
-  test('confirms the replica id from its new address', async () => {
-    const { sim, a, b } = await afterRestart();
-    const { replica, remembered } = b;
-    sim
-      .start({ nodeId: 'node-2', host: '10.0.0.77', replica, remembered })
-      .cluster.addConfiguredPeer(a.address);
-    await sim.pass(10_000);
-    expect([unconfirmedAt(a), a.remembered.displaced.size]).toEqual([[], 0]);
-  });
+    test('confirms the replica id of a restarted server when it comes back at a new address', async () => {
+      const { sim, a, b } = await afterRestart();
+      const { replica, remembered } = b;
+      sim
+        .start({ nodeId: 'node-2', host: '10.0.0.77', replica, remembered })
+        .cluster.addConfiguredPeer(a.address);
+      await sim.pass(10_000);
+      expect([unconfirmedAt(a), a.remembered.displaced.size]).toEqual([[], 0]);
+    });
 
-  test('can be removed by its node id, which leaves the other peers alone', async () => {
-    const { sim, a } = await afterRestart();
-    const { peers } = a;
-    expect(await sim.run(a.cluster.remove('node-2'))).toEqual({ kind: 'removed', nodeId: 'node-2' });
-    const again = a.restart();
-    await sim.pass(2000);
-    expect([unconfirmedAt(again), again.peers.length]).toEqual([[], peers.length]);
-  });
-});
+    test('can be removed by its node id, without affecting the other peers', async () => {
+      const { sim, a } = await afterRestart();
+      const { peers } = a;
+      expect(await sim.run(a.cluster.remove('node-2'))).toEqual({ kind: 'removed', nodeId: 'node-2' });
+      const again = a.restart();
+      await sim.pass(2000);
+      expect([unconfirmedAt(again), again.peers.length]).toEqual([[], peers.length]);
+    });
+  },
+);
 
-test('a peer that was removed is not waited for when a new server gets its address', async () => {
+test('a restarting server does not wait for a removed peer whose address a new server has taken over', async () => {
   const { sim, a, b } = await withBDown();
   await sim.run(a.cluster.remove(b.address));
   sim.start({ nodeId: 'node-4', host: b.host }).cluster.addConfiguredPeer(a.address);
@@ -101,7 +104,7 @@ test('a peer that was removed is not waited for when a new server gets its addre
   expect(unconfirmedAt(again)).toEqual([]);
 });
 
-test('a server of another cluster that comes and goes does not become a missing peer', async () => {
+test('a server of another cluster that uses the address of a peer for a while is not recorded as a peer', async () => {
   const { sim, a, b } = await withBDown();
   const stranger = sim.start({ nodeId: 'stranger', host: b.host, cluster: 'other' });
   await sim.pass(60_000);
@@ -117,7 +120,7 @@ test('a running peer that is removed by its node id hands over its counts', asyn
   expect([a.replica.value('views'), c.isOut]).toEqual([5, true]);
 });
 
-test('a replacement removes the server that it has replaced, which it only knows from the totals', async () => {
+test('a replacement server can remove its predecessor by node id, although it only knows that id from the totals', async () => {
   const { sim, a, b, c } = await withBDown();
   const replacement = sim.start({ nodeId: 'node-4', host: b.host });
   await sim.pass(60_000);
@@ -128,7 +131,7 @@ test('a replacement removes the server that it has replaced, which it only knows
 });
 
 test.each(['old', 'old~2', 'old~k3f9qz'])(
-  'a server can be removed by its node id if only its total under %s is left',
+  'a server can be removed by its node id if all that is known of it is a total under the replica id %s',
   async (replicaId) => {
     const { sim, a } = await withBDown();
     await sim.run(a.replica.merge(new Map([['views', new Map([[replicaId, 5]])]])));
@@ -139,7 +142,7 @@ test.each(['old', 'old~2', 'old~k3f9qz'])(
 );
 
 test.each(['node-1', 'node-9', ''])(
-  '%j is not the node id of a peer, so nothing is removed',
+  'removing the node id %j, which belongs to no peer, reports an unknown server and records no removal',
   async (nodeId) => {
     const { sim, a } = await withBDown();
     expect(await sim.run(a.cluster.remove(nodeId))).toEqual({ kind: 'unknown' });
@@ -147,7 +150,7 @@ test.each(['node-1', 'node-9', ''])(
   },
 );
 
-test('after an upgrade from 0.2.0, a peer that has counted must confirm although this server has its address', async () => {
+test('after an upgrade from 0.2.0, which saved no node ids, a server still waits for the peer whose address it has taken over', async () => {
   const { sim, a, b } = await withBDown();
   const again = a.restart({ host: b.host, remembered: { ...NOTHING_REMEMBERED, peers: a.remembered.peers } });
   await sim.pass(2000);

@@ -1,4 +1,7 @@
-/** Versions of removals that are ahead of the clock: a wrong clock, or somebody with the key who means harm. */
+/**
+ * Tests removals and registrations whose timestamps (versions) lie in the future. They come from a server with a wrong
+ * clock, or from an attacker who has the cluster key.
+ */
 import { describe, expect, test } from 'vitest';
 import { encodeRequest } from '../../../src/server/cluster/messages.ts';
 import { Keyring } from '../../../src/server/cluster/hmac.ts';
@@ -24,7 +27,9 @@ async function three(): Promise<{ sim: SimCluster; all: Three }> {
   return { sim, all: [a, b, c] };
 }
 
-/** Has somebody with the key tell all but the last of them, in the name of the second. */
+/**
+ * Sends gossip with the given removals to the first two servers. It has a valid signature and claims to be from node-2.
+ */
 async function forge(sim: SimCluster, [a, b, c]: Three, removals: Removals): Promise<void> {
   for (const [seq, to] of [a, b].entries()) {
     const request = {
@@ -40,33 +45,39 @@ async function forge(sim: SimCluster, [a, b, c]: Three, removals: Removals): Pro
 const about = (nodeId: string, version: number, removed: boolean): Removals =>
   new Map([[nodeId, { version, removed }]]);
 
-describe('a version far ahead of the clock', () => {
+describe('gossip with a timestamp more than an hour in the future', () => {
   const versions = [2 ** 47 - 1, Number.MAX_SAFE_INTEGER, EPOCH_MS + YEAR_MS, EPOCH_MS + 2 * HOUR_MS];
 
-  test.each(versions)('%i removes nobody, and that is said once', async (version) => {
-    const { sim, all } = await three();
-    await forge(sim, all, about('node-3', version, true));
-    await sim.pass(60_000);
-    expect(peersOf(all)).toEqual(everybodyElse(all));
-    const said = all[0].logs.filter((line) => line.includes("the removal of 'node-3'"));
-    expect(said).toEqual([expect.stringMatching(/ is ignored: it is dated \d+ h ahead of the clock here/)]);
-    await forge(sim, all, about('node-3', version, true));
-    expect(all[0].logs.filter((line) => line.includes("the removal of 'node-3'"))).toEqual(said);
-  });
+  test.each(versions)(
+    'cannot remove a server, and is logged as ignored only once (timestamp %i)',
+    async (version) => {
+      const { sim, all } = await three();
+      await forge(sim, all, about('node-3', version, true));
+      await sim.pass(60_000);
+      expect(peersOf(all)).toEqual(everybodyElse(all));
+      const said = all[0].logs.filter((line) => line.includes("the removal of 'node-3'"));
+      expect(said).toEqual([expect.stringMatching(/ is ignored: it is dated \d+ h ahead of the clock here/)]);
+      await forge(sim, all, about('node-3', version, true));
+      expect(all[0].logs.filter((line) => line.includes("the removal of 'node-3'"))).toEqual(said);
+    },
+  );
 
-  test.each(versions)('%i keeps no operator from removing a node for good', async (version) => {
-    const { sim, all } = await three();
-    await forge(sim, all, about('node-3', version, false));
-    expect(all[0].logs.at(-1)).toContain("the registration of 'node-3'");
-    void all[0].cluster.remove(all[2].address);
-    await sim.pass(60_000);
-    expect(peersOf(all.slice(0, 2))).toEqual(everybodyElse(all.slice(0, 2)));
-  });
+  test.each(versions)(
+    'cannot register a server in a way that blocks its later removal (timestamp %i)',
+    async (version) => {
+      const { sim, all } = await three();
+      await forge(sim, all, about('node-3', version, false));
+      expect(all[0].logs.at(-1)).toContain("the registration of 'node-3'");
+      void all[0].cluster.remove(all[2].address);
+      await sim.pass(60_000);
+      expect(peersOf(all.slice(0, 2))).toEqual(everybodyElse(all.slice(0, 2)));
+    },
+  );
 
-  test('is not taken from the answer to a ping either', async () => {
+  test('is also ignored if it comes from a real peer whose clock is a year ahead', async () => {
     const { sim, all } = await three();
     const [a, b] = all;
-    // Nothing is wrong with a server whose clock is a year ahead but its clock.
+    // This server works correctly, except that its clock is a year ahead.
     const ahead = all[2].restart({ aheadMs: YEAR_MS });
     await sim.pass(30_000);
     void ahead.cluster.remove(b.address);
@@ -77,7 +88,7 @@ describe('a version far ahead of the clock', () => {
   });
 });
 
-test('a removal within the hour is taken, and an operator can register the node at once', async () => {
+test('a removal that is dated less than an hour ahead is applied, and an operator can undo it at once by registering the server', async () => {
   const { sim, all } = await three();
   const [a, , c] = all;
   await forge(sim, all, about('node-3', EPOCH_MS + HOUR_MS - 1000, true));
@@ -88,7 +99,7 @@ test('a removal within the hour is taken, and an operator can register the node 
   expect(peersOf(all)).toEqual(everybodyElse(all));
 });
 
-describe('what a server remembers from before its clock was put right', () => {
+describe('after a restart with a saved timestamp far in the future, from a time when the clock was wrong', () => {
   const remembered = (removed: boolean) => ({
     nodeIds: new Map(),
     displaced: new Map(),
@@ -96,7 +107,7 @@ describe('what a server remembers from before its clock was put right', () => {
     removals: about('node-2', 2 ** 47 - 1, removed),
   });
 
-  test('holds, and can be overruled', async () => {
+  test('a saved removal still applies, and an operator can undo it by registering the server', async () => {
     const sim = new SimCluster();
     const [a, b] = [sim.start({ remembered: remembered(true) }), sim.start()];
     await sim.pass(30_000);
@@ -107,7 +118,7 @@ describe('what a server remembers from before its clock was put right', () => {
     expect(a.remembered.removals.get('node-2')?.version).toBeLessThan(EPOCH_MS + HOUR_MS);
   });
 
-  test('can be overruled in the other direction', async () => {
+  test('a saved registration does not keep an operator from removing the server', async () => {
     const sim = new SimCluster();
     const [a, b, c] = [sim.start({ remembered: remembered(false) }), sim.start(), sim.start()];
     c.cluster.addConfiguredPeer(a.address);

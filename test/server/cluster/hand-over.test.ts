@@ -1,4 +1,6 @@
-/** What a server hands over when it leaves, and what it says of what it could not. */
+/**
+ * Tests the handover, in which a server that leaves sends its counts to its peers and reports who may still lack them.
+ */
 import { describe, expect, test } from 'vitest';
 import { MemoryReplica } from '../../support/cluster/memory-replica.ts';
 import { type ServerSetup, type SimServer, SimCluster } from '../../support/cluster/sim-cluster.ts';
@@ -23,20 +25,23 @@ const count = ({ replica }: SimServer, counters: number): void => {
   for (let n = 0; n < counters; n++) replica.add(`likes/${n}`);
 };
 
-describe.each(SEEDS)('with a peer that has room for 40 counters (seed %i)', (seed) => {
-  test.each([41, 60, 400])('a server with %i has not handed them over', async (counters) => {
-    const { sim, a, b } = await pairOf(seed);
-    b.replica.maxCounters = 40;
-    count(a, counters);
-    await sim.pass(10_000);
-    expect(lagMs(a, b)).toBeGreaterThan(1000);
-    expect(await handOver(sim, a)).toEqual({ isComplete: false, lacking: [b.address] });
-    b.replica.maxCounters = Infinity;
-    expect(await handOver(sim, a)).toEqual({ isComplete: true, lacking: [] });
-    expect(b.replica.contents()).toEqual(a.replica.contents());
-  });
+describe.each(SEEDS)('with a peer that can only store 40 counters (seed %i)', (seed) => {
+  test.each([41, 60, 400])(
+    'the handover of %i counters is reported as incomplete, and completes once the limit is lifted',
+    async (counters) => {
+      const { sim, a, b } = await pairOf(seed);
+      b.replica.maxCounters = 40;
+      count(a, counters);
+      await sim.pass(10_000);
+      expect(lagMs(a, b)).toBeGreaterThan(1000);
+      expect(await handOver(sim, a)).toEqual({ isComplete: false, lacking: [b.address] });
+      b.replica.maxCounters = Infinity;
+      expect(await handOver(sim, a)).toEqual({ isComplete: true, lacking: [] });
+      expect(b.replica.contents()).toEqual(a.replica.contents());
+    },
+  );
 
-  test('the lag grows until the peer has everything', async () => {
+  test('the replication lag keeps growing until the peer can store all counters', async () => {
     const { sim, a, b } = await pairOf(seed);
     b.replica.maxCounters = 40;
     count(a, 41);
@@ -50,7 +55,7 @@ describe.each(SEEDS)('with a peer that has room for 40 counters (seed %i)', (see
     expect(lagMs(a, b)).toBe(0);
   });
 
-  test('the lag also grows if the only counter that it refuses changes all the time', async () => {
+  test('the replication lag also grows if the only counter that the peer refuses changes all the time', async () => {
     const { sim, a, b } = await pairOf(seed);
     b.replica.maxCounters = 40;
     count(a, 40);
@@ -62,7 +67,7 @@ describe.each(SEEDS)('with a peer that has room for 40 counters (seed %i)', (see
     expect(lagMs(a, b)).toBeGreaterThan(5000);
   });
 
-  test('a removal by that peer says that it could not take over everything', async () => {
+  test('the peer warns that it cannot store all counts when it removes a server with 60 counters, whose handover stays incomplete', async () => {
     const { sim, a, b } = await pairOf(seed);
     b.replica.maxCounters = 40;
     count(a, 60);
@@ -78,7 +83,7 @@ describe.each(SEEDS)('with a peer that has room for 40 counters (seed %i)', (see
     expect(roomy.replica.contents()).toEqual(a.replica.contents());
   });
 
-  test('a removal of that peer takes over everything', async () => {
+  test('removing that peer causes no warning, and its handover is complete', async () => {
     const { sim, a, b } = await pairOf(seed);
     b.replica.maxCounters = 40;
     count(a, 60);
@@ -89,28 +94,31 @@ describe.each(SEEDS)('with a peer that has room for 40 counters (seed %i)', (see
   });
 });
 
-test.each(SEEDS)('a peer that takes everything lags little under any load (seed %i)', async (seed) => {
-  const sim = new SimCluster(seed);
-  const [a, b, c] = await sim.startAll(3);
-  if (a === undefined || b === undefined || c === undefined) throw new Error('there are three');
-  const lags: (number | undefined)[] = [];
-  for (let ms = 0; ms < 10_000; ms++) {
-    a.replica.add(`views/${ms % 97}`);
-    c.replica.add(`views/${ms}`);
-    await sim.pass(1);
-    lags.push(lagMs(a, b));
-  }
-  expect(Math.max(...lags.map((ms) => ms ?? NaN))).toBeLessThan(200);
-  const handingOver = a.cluster.handOver(sim.clock.nowMs() + HAND_OVER_MS);
-  for (let ms = 0; ms < 1000; ms++) {
-    c.replica.add(`views/${ms}`);
-    await sim.pass(1);
-  }
-  expect(await sim.run(handingOver)).toEqual({ isComplete: true, lacking: [] });
-});
+test.each(SEEDS)(
+  'under constant load, the replication lag of a healthy peer stays below 200 ms and a handover completes (seed %i)',
+  async (seed) => {
+    const sim = new SimCluster(seed);
+    const [a, b, c] = await sim.startAll(3);
+    if (a === undefined || b === undefined || c === undefined) throw new Error('there are three');
+    const lags: (number | undefined)[] = [];
+    for (let ms = 0; ms < 10_000; ms++) {
+      a.replica.add(`views/${ms % 97}`);
+      c.replica.add(`views/${ms}`);
+      await sim.pass(1);
+      lags.push(lagMs(a, b));
+    }
+    expect(Math.max(...lags.map((ms) => ms ?? NaN))).toBeLessThan(200);
+    const handingOver = a.cluster.handOver(sim.clock.nowMs() + HAND_OVER_MS);
+    for (let ms = 0; ms < 1000; ms++) {
+      c.replica.add(`views/${ms}`);
+      await sim.pass(1);
+    }
+    expect(await sim.run(handingOver)).toEqual({ isComplete: true, lacking: [] });
+  },
+);
 
-describe('a server that reaches nobody', () => {
-  test('names a peer that was unreachable before, after trying for as long as it may', async () => {
+describe('a handover while a peer is down', () => {
+  test('retries until its deadline, and then reports the peer as lacking counts', async () => {
     const { sim, a, b } = await pairOf(1);
     b.die();
     await sim.pass(20_000);
@@ -120,7 +128,7 @@ describe('a server that reaches nobody', () => {
     expect(sim.clock.nowMs() - startMs).toBe(HAND_OVER_MS);
   });
 
-  test('names a configured peer that has never answered', async () => {
+  test('reports a configured peer that has never answered as lacking counts', async () => {
     const sim = new SimCluster(1);
     const a = sim.start({ nodeId: 'node-1' });
     a.cluster.addConfiguredPeer('10.0.0.9:7000');
@@ -129,7 +137,7 @@ describe('a server that reaches nobody', () => {
     expect((await handOver(sim, a)).lacking).toEqual(['10.0.0.9:7000']);
   });
 
-  test('names a peer that lacks what a third has counted', async () => {
+  test('reports the peer as lacking counts even if only a third server has counted since it went down', async () => {
     const sim = new SimCluster(1);
     const [a, b, c] = await sim.startAll(3);
     if (a === undefined || b === undefined || c === undefined) throw new Error('there are three');
@@ -140,7 +148,7 @@ describe('a server that reaches nobody', () => {
     expect((await handOver(sim, a)).lacking).toEqual([b.address]);
   });
 
-  test('does not wait for a peer that has everything', async () => {
+  test('does not wait for the peer if it already has all counts', async () => {
     const { sim, a, b } = await pairOf(1);
     count(a, 1);
     await sim.pass(10_000);
@@ -155,8 +163,11 @@ describe('a server that reaches nobody', () => {
 const MAY_BE_ONLY_HERE =
   "keep this server's data directory: it may hold the only copy of the counts from before the server joined the cluster, because another server also has the node id 'node-1'";
 
-describe.each(SEEDS)('a server whose node id another has (seed %i)', (seed) => {
-  /** An older server, and one with its node id that had counted by itself before it joined the cluster. */
+describe.each(SEEDS)('a server that finds an older server with the same node id (seed %i)', (seed) => {
+  /**
+   * Starts two servers with the same node id. The younger one has counted `before` on its own, before it joined the
+   * cluster.
+   */
   const twins = async (before: number) => {
     const sim = new SimCluster(seed);
     const older = sim.start({ nodeId: 'node-1' });
@@ -167,7 +178,7 @@ describe.each(SEEDS)('a server whose node id another has (seed %i)', (seed) => {
     return { sim, older, younger: sim.start({ nodeId: 'node-1', host: '10.0.0.2', replica }) };
   };
 
-  test('says that what it counted before it joined may be only on its disk', async () => {
+  test('warns that the counts from before it joined may exist only on its disk, and reports its handover as incomplete', async () => {
     const { sim, older, younger } = await twins(100);
     younger.replica.add('likes', 7);
     younger.cluster.addConfiguredPeer(older.address);
@@ -180,7 +191,7 @@ describe.each(SEEDS)('a server whose node id another has (seed %i)', (seed) => {
     expect(younger.warnings).toEqual([MAY_BE_ONLY_HERE]);
   });
 
-  test('hands over everything if it has counted only since', async () => {
+  test('hands over everything without a warning if it has only counted since it joined', async () => {
     const { sim, older, younger } = await twins(0);
     younger.replica.add('likes', 7);
     younger.cluster.addConfiguredPeer(older.address);
@@ -189,7 +200,7 @@ describe.each(SEEDS)('a server whose node id another has (seed %i)', (seed) => {
     expect([older.replica.value('likes'), younger.warnings]).toEqual([7, []]);
   });
 
-  test('has not handed over what the other cannot store', async () => {
+  test('reports its handover as incomplete if the older server cannot store all counters', async () => {
     const { sim, older, younger } = await twins(0);
     older.replica.maxCounters = 40;
     count(younger, 60);
@@ -198,7 +209,7 @@ describe.each(SEEDS)('a server whose node id another has (seed %i)', (seed) => {
     expect((await handOver(sim, younger)).isComplete).toBe(false);
   });
 
-  test('does not take itself for the other', async () => {
+  test('does not mistake its own address for the older server during a handover', async () => {
     const { sim, older, younger } = await twins(0);
     for (const { address } of [younger, older]) younger.cluster.addConfiguredPeer(address);
     await sim.pass(10_000);
@@ -208,20 +219,23 @@ describe.each(SEEDS)('a server whose node id another has (seed %i)', (seed) => {
   });
 });
 
-test.each(SEEDS)('a removal by a second address takes over everything (seed %i)', async (seed) => {
-  const { sim, a, b } = await pairOf(seed);
-  const second = '10.0.0.22:7000';
-  sim.servers.set(second, b);
-  a.cluster.addConfiguredPeer(second);
-  await sim.pass(10_000);
-  expect([a.stateOf(b), a.stateOf({ address: second })]).toEqual(['alive', 'alias']);
-  count(b, 6);
-  expect(await sim.run(a.cluster.remove(second))).toEqual({ kind: 'removed', nodeId: 'node-2' });
-  expect(a.replica.contents()).toEqual(b.replica.contents());
-  expect(b.isOut).toBe(true);
-});
+test.each(SEEDS)(
+  'removing a peer by its second address removes the peer and fetches all of its counts (seed %i)',
+  async (seed) => {
+    const { sim, a, b } = await pairOf(seed);
+    const second = '10.0.0.22:7000';
+    sim.servers.set(second, b);
+    a.cluster.addConfiguredPeer(second);
+    await sim.pass(10_000);
+    expect([a.stateOf(b), a.stateOf({ address: second })]).toEqual(['alive', 'alias']);
+    count(b, 6);
+    expect(await sim.run(a.cluster.remove(second))).toEqual({ kind: 'removed', nodeId: 'node-2' });
+    expect(a.replica.contents()).toEqual(b.replica.contents());
+    expect(b.isOut).toBe(true);
+  },
+);
 
-test('to remove the address of a server that had this node id does not remove this server', async () => {
+test('removing the address of a dead server that had the same node id as this server only forgets the address', async () => {
   const { sim, a, b } = await pairOf(1);
   const twin = sim.start({ nodeId: 'node-1', host: '10.0.0.3' });
   a.cluster.addConfiguredPeer(twin.address);

@@ -1,3 +1,4 @@
+/** Tests how messages between servers are signed and verified with the cluster keys. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Purpose, Keyring } from '../../../src/server/cluster/hmac.ts';
@@ -28,7 +29,7 @@ test('a signature for one purpose or context is not valid for another', () => {
   );
 });
 
-test('another key opens nothing', () => {
+test('a signed text does not verify with another key', () => {
   const other = new Keyring([OLD]);
   fc.assert(
     fc.property(purpose, context, text, (why, where, said) => {
@@ -47,7 +48,7 @@ test('a signed text with any one bit flipped does not verify', () => {
   }
 });
 
-test('a signed text that was cut or has grown does not verify', () => {
+test('a signed text does not verify if it is truncated or has extra characters', () => {
   const sealed = keyring.sign('reply', 'a 1', '{"body":{}}');
   for (let length = 0; length < sealed.length; length++) {
     expect(keyring.verify('reply', 'a 1', sealed.slice(0, length))).toBeUndefined();
@@ -69,13 +70,13 @@ test('a text that was never signed does not verify', () => {
   );
 });
 
-test('a text goes as it is, behind its keyring', () => {
+test('a signed message is the unencrypted text after a signature of 43 characters, and does not contain the key', () => {
   const sealed = keyring.sign('beacon', '', '{"a":1}');
   expect(sealed).toMatch(/^[\w-]{43}\{"a":1\}$/);
   expect(sealed).not.toContain(NEW);
 });
 
-describe('while keys are changed one member at a time', () => {
+describe('while the cluster key is rotated one server at a time', () => {
   const before = new Keyring([OLD]);
   const knowing = new Keyring([OLD, NEW]);
   const changed = new Keyring([NEW, OLD]);
@@ -83,7 +84,7 @@ describe('while keys are changed one member at a time', () => {
   const opens = (from: Keyring, to: Keyring): boolean =>
     to.verify('request', '', from.sign('request', '', '{}')) === '{}';
 
-  test('each step understands the one before and the one after', () => {
+  test('servers in adjacent stages of the rotation accept messages from each other', () => {
     const steps = [before, knowing, changed, after];
     for (const [index, step] of steps.entries()) {
       for (const next of steps.slice(index, index + 2)) {
@@ -92,12 +93,12 @@ describe('while keys are changed one member at a time', () => {
     }
   });
 
-  test('the first key seals', () => {
+  test('a server with two keys signs with the first', () => {
     expect(opens(changed, after)).toBe(true);
     expect(opens(changed, before)).toBe(false);
   });
 
-  test('the old key is worth nothing in the end', () => {
+  test('a message that is signed with the old key is rejected after the last stage', () => {
     expect(opens(before, after)).toBe(false);
   });
 });
@@ -105,13 +106,13 @@ describe('while keys are changed one member at a time', () => {
 describe('a cluster without a key', () => {
   const open = new Keyring([]);
 
-  test('signs nothing and accepts any object', () => {
+  test('adds no signature, and accepts any unsigned JSON object', () => {
     expect([open.isKeyed, keyring.isKeyed]).toEqual([false, true]);
     expect(open.sign('request', 'a 1', '{}')).toBe('{}');
     expect(open.verify('reply', 'b 2', '{}')).toBe('{}');
   });
 
-  test('and one with a key do not understand each other', () => {
+  test('rejects messages from a cluster with a key, and the other way round', () => {
     expect(open.verify('request', '', keyring.sign('request', '', '{}'))).toBeUndefined();
     expect(keyring.verify('request', '', open.sign('request', '', '{}'))).toBeUndefined();
   });

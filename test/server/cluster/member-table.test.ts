@@ -1,3 +1,4 @@
+/** Tests the limits of the member table, which has one entry for each address that a server knows. */
 import { describe, expect, test } from 'vitest';
 import { encodeRequest } from '../../../src/server/cluster/messages.ts';
 import { Keyring } from '../../../src/server/cluster/hmac.ts';
@@ -12,8 +13,8 @@ import {
 const requestsTo = (sim: SimCluster, { address }: SimServer): number =>
   sim.requests.filter(({ to }) => to === address).length;
 
-describe('the members', () => {
-  test('are bounded, and those that answer are kept', async () => {
+describe('the member table', () => {
+  test('stays within its size limit during a flood of beacons, and keeps the peer that answers', async () => {
     const sim = new SimCluster();
     const [a, b] = [sim.start({ maxPeers: 5 }), sim.start()];
     b.cluster.addConfiguredPeer(a.address);
@@ -31,7 +32,7 @@ describe('the members', () => {
     expect([...a.cluster.heard].length).toBeLessThanOrEqual(1000);
   });
 
-  test('that are candidates and never answer are dropped', async () => {
+  test('drops an address from a beacon if nobody ever answers there', async () => {
     const sim = new SimCluster();
     const a = sim.start();
     a.cluster.hear(new Keyring([KEY]).sign('beacon', '', beaconOf(1)), '10.1.1.1');
@@ -41,7 +42,7 @@ describe('the members', () => {
     expect([...a.cluster.members]).toEqual([]);
   });
 
-  test('that are configured are never dropped', async () => {
+  test('keeps a configured address even if nobody answers there for an hour', async () => {
     const sim = new SimCluster();
     const a = sim.start();
     a.cluster.addConfiguredPeer('10.1.1.1:7000');
@@ -49,7 +50,7 @@ describe('the members', () => {
     expect([...a.cluster.members]).toMatchObject([{ address: '10.1.1.1:7000', state: 'unreachable' }]);
   });
 
-  test('have no more peers among them than there can be', async () => {
+  test('holds no more peers than --max-peers allows', async () => {
     const sim = new SimCluster();
     const a = sim.start({ maxPeers: 3 });
     for (let count = 0; count < 6; count++) sim.start().cluster.addConfiguredPeer(a.address);
@@ -57,7 +58,7 @@ describe('the members', () => {
     expect(a.peers).toHaveLength(3);
   });
 
-  test('that are evicted while they are being asked do not become invisible peers', async () => {
+  test('does not evict a member during a check and then keep sending updates to it', async () => {
     const sim = new SimCluster();
     const [a, b] = [sim.start({ maxPeers: 1 }), sim.start()];
     const hear = (number: number, host: string): void =>
@@ -92,8 +93,8 @@ const beaconOf = (number: number): string =>
     seq: 0,
   });
 
-describe('a hostile peer', () => {
-  /** A request by a holder of the key in the name of a server. */
+describe('a hostile peer that has the cluster key', () => {
+  /** Returns a forged request with a valid signature, which claims to come from the server `who`. */
   const saidBy = (
     who: SimServer,
     to: SimServer,
@@ -111,7 +112,7 @@ describe('a hostile peer', () => {
       }),
     );
 
-  test('with the largest request number does not make the others ask without end', async () => {
+  test('cannot cause a flood of retries by forging a request with the largest sequence number', async () => {
     const sim = new SimCluster();
     const [a, b] = await sim.startAll(2);
     if (a === undefined || b === undefined) throw new Error('there are two');
@@ -122,7 +123,7 @@ describe('a hostile peer', () => {
     expect(requestsTo(sim, a) - before).toBeLessThan(100);
   });
 
-  test('with the last version of a removal does not keep operators from removing', async () => {
+  test('cannot block later removals by sending a removal with a timestamp far in the future', async () => {
     const sim = new SimCluster();
     const all = await sim.startAll(3);
     const [a, b, c] = all;

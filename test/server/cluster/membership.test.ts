@@ -1,7 +1,8 @@
+/** Tests how simulated servers detect failures, resolve duplicate node ids, and remove and register peers. */
 import { describe, expect, test } from 'vitest';
 import { type SimServer, SimCluster, everybodyElse, peersOf } from '../../support/cluster/sim-cluster.ts';
 
-/** As many servers as that, by position. */
+/** Starts a cluster of `count` servers. `one` returns the server with a given index. */
 async function clusterOf(count: number, seed = 1): Promise<{ sim: SimCluster; all: SimServer[]; one: One }> {
   const sim = new SimCluster(seed);
   const all = await sim.startAll(count);
@@ -20,8 +21,8 @@ type One = (index: number) => SimServer;
 const requestsTo = (sim: SimCluster, { address }: SimServer): number =>
   sim.requests.filter(({ to }) => to === address).length;
 
-describe('a peer that falls silent', () => {
-  test('is suspect, then unreachable, and leaves the peers within ten seconds', async () => {
+describe('a peer that stops answering', () => {
+  test('is marked as unreachable and dropped from the peers within ten seconds if it refuses connections', async () => {
     const { sim, all, one } = await clusterOf(3);
     one(2).die();
     const seen = new Set<string | undefined>();
@@ -34,7 +35,7 @@ describe('a peer that falls silent', () => {
     expect(one(0).logs.join()).toContain('does not answer');
   });
 
-  test('is suspect while others are asked', async () => {
+  test('is first marked as suspect and then as unreachable if requests to it time out', async () => {
     const { sim, one } = await clusterOf(3);
     sim.cutOff(one(2));
     const seen = new Set<string | undefined>();
@@ -47,7 +48,7 @@ describe('a peer that falls silent', () => {
     expect(one(2).peers).toEqual([]);
   });
 
-  test('stays a peer while others reach it, even for long', async () => {
+  test('stays a peer if the link to it is cut but other servers can still ping it', async () => {
     const { sim, all, one } = await clusterOf(4);
     sim.cut(one(0), one(3));
     for (let seconds = 0; seconds < 120; seconds++) {
@@ -56,14 +57,14 @@ describe('a peer that falls silent', () => {
     }
   });
 
-  test('stays a peer while others reach it, whichever direction is cut', async () => {
+  test('stays a peer if the link from it is cut but other servers can still ping it', async () => {
     const { sim, all, one } = await clusterOf(4);
     sim.cut(one(3), one(0));
     await sim.pass(120_000);
     expect(peersOf(all)).toEqual(everybodyElse(all));
   });
 
-  test('is tried now and then, not all the time', async () => {
+  test('is retried with backoff: between 15 and 50 times in ten minutes', async () => {
     const { sim, one } = await clusterOf(2);
     one(1).die();
     await sim.pass(60_000);
@@ -73,7 +74,7 @@ describe('a peer that falls silent', () => {
     expect(requestsTo(sim, one(1)) - before).toBeLessThan(50);
   });
 
-  test('comes back by itself when it is heard again', async () => {
+  test('becomes a peer again by itself when the network heals after five minutes', async () => {
     const { sim, all, one } = await clusterOf(3);
     sim.cutOff(one(2));
     await sim.pass(300_000);
@@ -84,7 +85,7 @@ describe('a peer that falls silent', () => {
 });
 
 describe('a server that restarts', () => {
-  test('at the same address is a peer again within seconds, and what it counts arrives', async () => {
+  test('at the same address is a peer again within seconds, and its increments reach the others', async () => {
     const { sim, one } = await clusterOf(3);
     const again = one(2).restart();
     await sim.pass(8000);
@@ -95,7 +96,7 @@ describe('a server that restarts', () => {
     expect([one(0), one(1), again].flatMap(({ duplicates }) => duplicates)).toEqual([]);
   });
 
-  test('at another address replaces the earlier one', async () => {
+  test('at another address is a peer there instead of at its old address, and is not taken for a duplicate', async () => {
     const { sim, one } = await clusterOf(3);
     const moved = one(2).restart({ host: '10.0.0.77' });
     await sim.pass(30_000);
@@ -103,7 +104,7 @@ describe('a server that restarts', () => {
     expect(moved.duplicates).toEqual([]);
   });
 
-  test('with another node id at the same address is a peer by that', async () => {
+  test('with another node id at the same address becomes a peer under the new node id', async () => {
     const { sim, one } = await clusterOf(2);
     const other = one(1).restart({ nodeId: 'node-7' });
     await sim.pass(30_000);
@@ -111,8 +112,8 @@ describe('a server that restarts', () => {
   });
 });
 
-describe('a node id that two have', () => {
-  test('is that of the older one: the younger is told, the older never is', async () => {
+describe('if two running servers have the same node id', () => {
+  test('the younger server learns that it is a duplicate, and the older server stays a peer', async () => {
     const { sim, all, one } = await clusterOf(3);
     const younger = sim.start({ nodeId: 'node-2', host: '10.0.0.9' });
     younger.cluster.addConfiguredPeer(one(0).address);
@@ -122,7 +123,7 @@ describe('a node id that two have', () => {
     expect(peersOf(all)).toEqual(everybodyElse(all));
   });
 
-  test('is that of the older one, also where the younger came first', async () => {
+  test('the older server wins even if the younger one became a peer while the older one was cut off', async () => {
     const { sim, all, one } = await clusterOf(3);
     for (const other of [one(0), one(2)]) {
       sim.cut(one(1), other);
@@ -140,7 +141,7 @@ describe('a node id that two have', () => {
     expect(peersOf(all)).toEqual(everybodyElse(all));
   });
 
-  test('is told to one of two that began at the same time', async () => {
+  test('and start at the same time, exactly one of them learns that it is a duplicate', async () => {
     for (const seed of [1, 2, 3, 4]) {
       const sim = new SimCluster(seed);
       const [a, b] = [sim.start({ nodeId: 'node-1' }), sim.start({ nodeId: 'node-1' })];
@@ -152,25 +153,28 @@ describe('a node id that two have', () => {
     }
   });
 
-  test.each([60, 500, 1900])('is that of the one that has run %i ms longer', async (olderMs) => {
-    for (const seed of [1, 2, 3, 4]) {
-      for (const isDirect of [true, false]) {
-        const sim = new SimCluster(seed);
-        const between = sim.start();
-        // Which boot id is the larger depends on how many have started.
-        for (let more = 0; more < seed; more++) sim.start();
-        const older = sim.start({ nodeId: 'twin' });
-        await sim.pass(olderMs);
-        const younger = sim.start({ nodeId: 'twin' });
-        for (const twin of [older, younger]) twin.cluster.addConfiguredPeer(between.address);
-        if (isDirect) older.cluster.addConfiguredPeer(younger.address);
-        await sim.pass(60_000);
-        expect([older.duplicates, younger.duplicates.length > 0]).toEqual([[], true]);
+  test.each([60, 500, 1900])(
+    'the server that started %i ms earlier wins, whichever boot id is larger',
+    async (olderMs) => {
+      for (const seed of [1, 2, 3, 4]) {
+        for (const isDirect of [true, false]) {
+          const sim = new SimCluster(seed);
+          const between = sim.start();
+          // Which boot id is the larger depends on how many have started.
+          for (let more = 0; more < seed; more++) sim.start();
+          const older = sim.start({ nodeId: 'twin' });
+          await sim.pass(olderMs);
+          const younger = sim.start({ nodeId: 'twin' });
+          for (const twin of [older, younger]) twin.cluster.addConfiguredPeer(between.address);
+          if (isDirect) older.cluster.addConfiguredPeer(younger.address);
+          await sim.pass(60_000);
+          expect([older.duplicates, younger.duplicates.length > 0]).toEqual([[], true]);
+        }
       }
-    }
-  });
+    },
+  );
 
-  test('of the younger is told soon', async () => {
+  test('the younger server learns within a second that it is a duplicate when it contacts the older one', async () => {
     const { sim, one } = await clusterOf(3);
     const younger = sim.start({ nodeId: 'node-2', host: '10.0.0.9' });
     younger.cluster.addConfiguredPeer(one(1).address);
@@ -179,8 +183,8 @@ describe('a node id that two have', () => {
   });
 });
 
-describe('a node that an operator removes', () => {
-  test('is removed everywhere at once', async () => {
+describe('a server that an operator removes', () => {
+  test('is dropped by all other servers within 100 ms, and later has no peers itself', async () => {
     const { sim, all, one } = await clusterOf(4);
     expect(await sim.run(one(0).cluster.remove(one(3).address))).toEqual({
       kind: 'removed',
@@ -193,7 +197,7 @@ describe('a node that an operator removes', () => {
     expect(one(3).peers).toEqual([]);
   });
 
-  test('stays removed, whatever beacons it sends and whatever gossip names it', async () => {
+  test('stays removed although it restarts, sends beacons and is configured as a peer of a new server', async () => {
     const { sim, all, one } = await clusterOf(3);
     void one(0).cluster.remove(one(2).address);
     await sim.pass(1000);
@@ -206,12 +210,12 @@ describe('a node that an operator removes', () => {
     await sim.pass(300_000);
     const rest = [...all.slice(0, 2), newcomer];
     expect(peersOf(rest)).toEqual(everybodyElse(rest));
-    // What it had counted is taken over.
+    // The other servers still receive what the removed server has counted.
     expect(rest.map(({ replica }) => replica.value('likes'))).toEqual([5, 5, 5]);
     expect(again.duplicates).toEqual([]);
   });
 
-  test('stays removed where a server was away when it was decided', async () => {
+  test('is also dropped by a server that was cut off at the time of the removal', async () => {
     const { sim, one } = await clusterOf(4);
     sim.cutOff(one(1));
     await sim.pass(30_000);
@@ -223,7 +227,7 @@ describe('a node that an operator removes', () => {
     expect(peersOf(rest)).toEqual(everybodyElse(rest));
   });
 
-  test('stays removed over a restart of all', async () => {
+  test('stays removed after all other servers have restarted', async () => {
     const { sim, one } = await clusterOf(3);
     void one(0).cluster.remove(one(2).address);
     await sim.pass(1000);
@@ -233,7 +237,7 @@ describe('a node that an operator removes', () => {
     expect(peersOf(rest)).toEqual(everybodyElse(rest));
   });
 
-  test('stays removed where the clock is set back by a year', async () => {
+  test('stays removed at a server that restarts with its clock set back by a year', async () => {
     const { sim, one } = await clusterOf(3);
     void one(0).cluster.remove(one(2).address);
     await sim.pass(1000);
@@ -242,7 +246,7 @@ describe('a node that an operator removes', () => {
     expect(back.peers).toEqual([one(1).address]);
   });
 
-  test('is back everywhere when an operator registers it', async () => {
+  test('becomes a peer of all servers again when an operator registers it', async () => {
     const { sim, all, one } = await clusterOf(4);
     void one(0).cluster.remove(one(3).address);
     await sim.pass(60_000);
@@ -252,7 +256,7 @@ describe('a node that an operator removes', () => {
     expect(peersOf(all)).toEqual(everybodyElse(all));
   });
 
-  test('is taken in again with what it has counted meanwhile', async () => {
+  test('exchanges the counts from the time of its removal when it is registered again', async () => {
     const { sim, all, one } = await clusterOf(3);
     void one(0).cluster.remove(one(2).address);
     await sim.pass(20_000);
@@ -263,7 +267,7 @@ describe('a node that an operator removes', () => {
     expect(all.map(({ replica }) => replica.value('likes'))).toEqual([7, 7, 7]);
   });
 
-  test('and is registered while it is away is back when it comes', async () => {
+  test('and registers again while it is down becomes a peer when it restarts', async () => {
     const { sim, one } = await clusterOf(3);
     void one(0).cluster.remove(one(2).address);
     await sim.pass(1000);
@@ -275,7 +279,7 @@ describe('a node that an operator removes', () => {
     expect(one(0).peers).toContain(again.address);
   });
 
-  test('and registers again tells a server that was away, even if nobody else is left who knows', async () => {
+  test('and registers again informs a peer that missed the registration, even if no other server is left that knows of it', async () => {
     const { sim, one } = await clusterOf(3);
     await sim.run(one(0).cluster.remove(one(2).address));
     await sim.pass(1000);
@@ -289,7 +293,7 @@ describe('a node that an operator removes', () => {
     expect(peersOf([late, one(2)])).toEqual(everybodyElse([late, one(2)]));
   });
 
-  test('learns of it, even if it was away then', async () => {
+  test('while it is cut off learns of its removal when the network heals', async () => {
     const { sim, one } = await clusterOf(3);
     sim.cutOff(one(2));
     void one(0).cluster.remove(one(2).address);
@@ -300,21 +304,21 @@ describe('a node that an operator removes', () => {
     expect(one(2).isOut).toBe(true);
   });
 
-  test('has handed over all that it has counted when the removal ends', async () => {
+  test('has handed over all of its counts by the time the removal resolves', async () => {
     const { sim, one } = await clusterOf(3);
     for (let n = 0; n < 3000; n++) one(2).replica.add(`likes/${n}`);
     await sim.run(one(0).cluster.remove(one(2).address));
     expect(one(0).replica.contents()).toEqual(one(2).replica.contents());
   });
 
-  test('is undefined if the address is unknown', async () => {
+  test('is reported as unknown if no server is known at the given address', async () => {
     const { one } = await clusterOf(2);
     expect(await one(0).cluster.remove('10.0.0.99:7000')).toEqual({ kind: 'unknown' });
   });
 });
 
-describe('to register', () => {
-  test('a server makes it a peer', async () => {
+describe('registering an address', () => {
+  test('makes the two servers peers of each other', async () => {
     const sim = new SimCluster();
     const [a, b] = [sim.start(), sim.start()];
     expect(await sim.run(a.cluster.register(b.address))).toMatchObject({ state: 'alive' });
@@ -322,7 +326,7 @@ describe('to register', () => {
     expect(peersOf([a, b])).toEqual(everybodyElse([a, b]));
   });
 
-  test('one that is not there yet makes it a peer when it is', async () => {
+  test('at which no server runs yet makes a server that starts there ten minutes later a peer', async () => {
     const sim = new SimCluster();
     const a = sim.start();
     expect(await sim.run(a.cluster.register('10.0.0.2:7000'))).toMatchObject({ state: 'unreachable' });
@@ -332,7 +336,7 @@ describe('to register', () => {
     expect(peersOf([a, b])).toEqual(everybodyElse([a, b]));
   });
 
-  test('itself, or a stranger, says so', async () => {
+  test('reports the state self for the address of the server itself, and stranger for a server of another cluster', async () => {
     const sim = new SimCluster();
     const [a, b] = [sim.start(), sim.start({ cluster: 'village' })];
     expect(await sim.run(a.cluster.register(a.address))).toMatchObject({ state: 'self' });

@@ -1,3 +1,4 @@
+/** Tests the index that keeps a Merkle tree of all counters, and a list of the latest local changes. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MerkleIndex, REMEMBERED } from '../../../src/server/cluster/merkle-index.ts';
@@ -10,7 +11,10 @@ type Contents = readonly (readonly [key: string, parts: GCounter])[];
 
 const RANDOM_SUFFIX = Number.parseInt('k3f9qz', 36);
 
-/** The servers that may hold the same contents, some parts as their own and the rest as those of others. */
+/**
+ * Identities of servers. Each server stores the same contents differently, because it treats some parts as its own and
+ * the rest as the parts of other servers.
+ */
 const views: readonly (readonly [nodeId: string, suffix: number])[] = [
   ['node-1', 1],
   ['node-1', 2],
@@ -28,11 +32,14 @@ const contents: fc.Arbitrary<Contents> = fc
   .map((entries) => [...new Map(entries)]);
 const view = fc.constantFrom(...views);
 
-/** The digest of each counter. */
+/** Returns the key and the digest of each counter. */
 const digestsOf = (side: Side): unknown =>
   [...side.replica.counters.list('')].map((counter) => [counter.key, side.index.digestOf(counter)]);
 
-/** All parts one by one, in a random order, some of them first with a part of what they come to. */
+/**
+ * Generates all parts of the counters in a random order. Each part arrives twice: once with its total, and once with
+ * half of it.
+ */
 const arrivals = (of: Contents): fc.Arbitrary<readonly (readonly [string, string, number])[]> => {
   const single = of.flatMap(([counter, totals]) =>
     [...totals].flatMap(([node, total]) => [
@@ -43,7 +50,7 @@ const arrivals = (of: Contents): fc.Arbitrary<readonly (readonly [string, string
   return fc.shuffledSubarray(single, { minLength: single.length, maxLength: single.length });
 };
 
-test('equal contents have equal digests, at any server and in any order of arrival', () => {
+test('equal counters have equal digests on any server, in whatever order their totals arrived', () => {
   const setting = contents.chain((of) => fc.tuple(fc.constant(of), arrivals(of), arrivals(of), view, view));
   fc.assert(
     fc.property(setting, ([of, first, second, [idA, lifeA], [idB, lifeB]]) => {
@@ -59,7 +66,7 @@ test('equal contents have equal digests, at any server and in any order of arriv
   );
 });
 
-test('any difference shows in the root, in the leaf and in the digest of the counter', () => {
+test('a change of any total changes the digests of the root, of the leaf and of the counter', () => {
   fc.assert(
     fc.property(contents, view, key, name, (of, [nodeId, suffix], changed, node) => {
       const [a, b] = [1, 2].map(() => new Side(new MemoryReplica(nodeId, suffix)));
@@ -81,7 +88,7 @@ test('any difference shows in the root, in the leaf and in the digest of the cou
   );
 });
 
-test('a history of increments has the digest of its result', () => {
+test('the root digest after a series of increments equals that of a replica that only loaded the final totals', () => {
   const steps = fc.array(fc.tuple(key, fc.integer({ min: 1, max: 9 })), { maxLength: 30 });
   fc.assert(
     fc.property(steps, view, fc.boolean(), (increments, [nodeId, suffix], hasLowerBound) => {
@@ -98,7 +105,7 @@ test('a history of increments has the digest of its result', () => {
   );
 });
 
-test('a history over several restarts has the digest of its result', async () => {
+test('the root digest after increments under several replica ids equals that of a replica that only loaded the final totals', async () => {
   const a = new Side(new MemoryReplica('node-1'));
   a.replica.add('likes', 3);
   a.replica.become(2);
@@ -115,7 +122,7 @@ test('a history over several restarts has the digest of its result', async () =>
   expect(b.index.tree.root).toBe(a.index.tree.root);
 });
 
-test('a merge that changes nothing changes no digest', async () => {
+test('merging a smaller total leaves the root digest unchanged', async () => {
   const { replica, index } = new Side(new MemoryReplica('node-1'));
   replica.add('likes', 3);
   const { root } = index.tree;
@@ -123,7 +130,7 @@ test('a merge that changes nothing changes no digest', async () => {
   expect(index.tree.root).toBe(root);
 });
 
-describe('an index of counters that were there before it', () => {
+describe('an index that is built over existing counters', () => {
   const before = (): MemoryReplica => {
     const replica = new MemoryReplica('node-1');
     replica.add('likes', 3);
@@ -137,7 +144,7 @@ describe('an index of counters that were there before it', () => {
     return replica;
   };
 
-  test('has the same digest as one that saw them come', () => {
+  test('has the same root digest as an index that was updated as the counters were added', () => {
     const old = new Side(before());
     const seeing = new Side(new MemoryReplica('node-1'));
     seeing.replica.add('likes', 3);
@@ -151,14 +158,14 @@ describe('an index of counters that were there before it', () => {
     expect(old.index.tree.root).toBe(seeing.index.tree.root);
   });
 
-  test('has the same counters in its leaves as one that saw them come', () => {
+  test('lists each of these counters in its leaf', () => {
     const old = new Side(before());
     for (const counter of ['likes', 'views']) {
       expect(old.index.leaf(leafOfKey(counter))).toEqual([old.replica.counters.get(counter)]);
     }
   });
 
-  test('tells of what changes in them later', () => {
+  test('records a later increment in its list of changes and in its leaf', () => {
     const { replica, index } = new Side(before());
     replica.add('likes', 2);
     expect(index.changes.at(index.changes.position)).toMatchObject({ key: 'likes', own: 5 });
@@ -166,14 +173,14 @@ describe('an index of counters that were there before it', () => {
   });
 });
 
-test('an index has what changed while it was being completed', async () => {
+test('an index includes the counters that were added or changed while it was being built', async () => {
   const replica = new MemoryReplica('node-1');
   for (let number = 0; number < 9000; number += 2) replica.add(`key-${number}`);
   const index = new MerkleIndex('node-1', replica.counters, () => {});
   let pauses = 0;
   await index.complete(() => {
     pauses++;
-    // Every third counter is changed, and half of these are new.
+    // Increment every third key. Half of these counters are new.
     for (let number = pauses; number < 9000; number += 3) replica.add(`key-${number}`);
     return Promise.resolve();
   });
@@ -198,7 +205,7 @@ test('only local increments and lower bounds are pushed to peers', async () => {
   expect(index.changes.at(1)?.key).toBe('likes');
 });
 
-test('the latest changes are remembered', () => {
+test('the list of changes keeps the latest 65,536 changes, and drops older ones', () => {
   const { replica, index } = new Side(new MemoryReplica('node-1'));
   for (let change = 0; change <= REMEMBERED; change++) replica.add(`key-${change % 1000}`);
   expect(index.changes.position).toBe(REMEMBERED + 1);
@@ -210,7 +217,7 @@ test('the latest changes are remembered', () => {
   expect(index.changes.at(2)?.key).toBe('key-1');
 });
 
-test('each counter is in one leaf, in the order of the keys', () => {
+test('each counter is in exactly one leaf, and each leaf is sorted by key', () => {
   const { replica, index } = new Side(new MemoryReplica('node-1'));
   for (let number = 0; number < 5000; number++) replica.add(`key-${number}`);
   for (let number = 0; number < 5000; number++) replica.add(`key-${number}`);

@@ -1,3 +1,4 @@
+/** Tests the Merkle tree and the hash functions with which replicas find the counters that differ. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
@@ -22,7 +23,7 @@ const digestsOf = (changes: readonly (readonly [number, Hash])[]): MerkleTree =>
   return digests;
 };
 
-/** The leaves that differ, found as two replicas find them. */
+/** Returns the leaves that differ, by walking down the two trees as an exchange does. */
 function differingLeaves(a: MerkleTree, b: MerkleTree): number[] {
   let nodes = [0];
   for (let level = 0; level < LEVELS; level++) {
@@ -31,7 +32,7 @@ function differingLeaves(a: MerkleTree, b: MerkleTree): number[] {
   return nodes;
 }
 
-test('the order of changes does not matter', () => {
+test('the root digest does not depend on the order of the changes', () => {
   fc.assert(
     fc.property(
       fc
@@ -49,7 +50,7 @@ test('the order of changes does not matter', () => {
   );
 });
 
-test('what was taken in and out again leaves no trace', () => {
+test('toggling the same hashes twice restores the earlier digests', () => {
   fc.assert(
     fc.property(fc.array(change), fc.array(change), (kept, gone) => {
       const digests = digestsOf([...kept, ...gone, ...gone.toReversed()]);
@@ -59,7 +60,7 @@ test('what was taken in and out again leaves no trace', () => {
   );
 });
 
-test('the way down the tree leads to the leaves that differ and to no other', () => {
+test('walking down two trees finds exactly the leaves that differ', () => {
   const apart = fc.uniqueArray(change, { selector: ([leaf]) => leaf, maxLength: 8 });
   fc.assert(
     fc.property(fc.array(change, { maxLength: 8 }), apart, (common, more) => {
@@ -73,7 +74,7 @@ test('the way down the tree leads to the leaves that differ and to no other', ()
   );
 });
 
-test('a node is the sum of its children, down to the leaves', () => {
+test('a hash in one leaf appears in the digest of each of its ancestors, and in none of their siblings', () => {
   const digests = digestsOf([[FAN_OUT ** 3 + 5, { high: 1, low: 2 }]]);
   const digest = encodeDigest({ high: 1, low: 2 });
   const nothing = encodeDigest({ high: 0, low: 0 });
@@ -90,7 +91,7 @@ test('a node is the sum of its children, down to the leaves', () => {
   }
 });
 
-test('a digest is eight characters, whatever it is of', () => {
+test('every digest is encoded as eight base64url characters', () => {
   fc.assert(
     fc.property(hash, (of) => {
       expect(encodeDigest(of)).toMatch(/^[\w-]{8}$/);
@@ -98,7 +99,7 @@ test('a digest is eight characters, whatever it is of', () => {
   );
 });
 
-test('keys spread over the leaves', () => {
+test('keys are distributed evenly over the leaves', () => {
   const counts = new Map<number, number>();
   for (let number = 0; number < 4 * LEAVES; number++) {
     const leaf = leafOfKey(`counter-${number}`);
@@ -109,7 +110,7 @@ test('keys spread over the leaves', () => {
   expect([...counts.keys()].every((leaf) => leaf >= 0 && leaf < LEAVES)).toBe(true);
 });
 
-test('the hash of a part depends on the counter, the name and each bit of the total', () => {
+test('the hash of a total depends on the key of the counter, the replica id and every bit of the total', () => {
   const digest = (key: string, name: string, total: number): string => {
     const result = { high: 0, low: 0 };
     hashPart(hashText(key), hashText(name), total, result);
@@ -125,7 +126,7 @@ test('the hash of a part depends on the counter, the name and each bit of the to
   expect(new Set(digests).size).toBe(digests.length);
 });
 
-test('small totals under a few names in many counters collide no more than chance has it', () => {
+test('300,000 similar combinations of key, replica id and small total all have different digests', () => {
   const seen = new Set<string>();
   const result = { high: 0, low: 0 };
   const names = ['node-1', 'node-2', 'node-1~k3f9qz'].map((name) => hashText(name));

@@ -1,3 +1,4 @@
+/** Tests the encoding and the validation of the messages between peers. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -20,12 +21,12 @@ import { answer, changedAt, placesIn, request } from '../../support/cluster/rand
 
 const DIGEST = 'AAAAAAAA';
 const from = SENDER;
-/** The same sender as it is on the wire. */
+/** The same sender, with the field names that it has on the wire. */
 const wireFrom = { cluster: 'c', id: 'node-9', life: 'k3f9qz', at: 8080, upMs: 1 };
 const requestText = (body: unknown): string => JSON.stringify({ from: wireFrom, to: 'k3f9qz', seq: 1, body });
 const answerText = (body: unknown): string => JSON.stringify({ from: wireFrom, body });
 
-/** Decodes a text; undefined if that throws DecodeError. */
+/** Decodes a text with `read`. Returns undefined if `read` throws a DecodeError. */
 function readBy<T>(read: (text: string) => T, text: string): T | undefined {
   try {
     return read(text);
@@ -53,11 +54,11 @@ test('a response decodes to what was encoded', () => {
   );
 });
 
-// version-before.test.ts has recordings of all others.
+// The other types of messages are covered by the recordings in version-before.test.ts.
 test.each<readonly [RequestBody, string]>([
   [{ type: 'indirect-ping', address: 'a:1' }, '{"type":"probe","address":"a:1"}'],
   [{ type: 'list', after: 'likes' }, '{"type":"list","after":"likes"}'],
-])('the request %j is %s to servers of all versions', (body, text) => {
+])('the request %j is encoded as %s, the wire format that all versions share', (body, text) => {
   expect(encodeRequest({ from, to: 'k3f9qz', seq: 1, body })).toBe(requestText(parseJson(text)));
 });
 
@@ -67,7 +68,7 @@ test.each<readonly [ResponseBody, string]>([
   [{ type: 'refused', why: 'other-boot', message: '' }, '{"type":"refused","why":"other-life","message":""}'],
   [{ type: 'refused', why: 'duplicate', message: '' }, '{"type":"refused","why":"duplicate","message":""}'],
   [{ type: 'refused', why: 'repeated', message: '' }, '{"type":"refused","why":"repeated","message":""}'],
-])('the response %j is %s to servers of all versions', (body, text) => {
+])('the response %j is encoded as %s, the wire format that all versions share', (body, text) => {
   expect(encodeResponse({ from, body })).toBe(answerText(parseJson(text)));
 });
 
@@ -80,14 +81,14 @@ test('a request does not decode as a response, nor a response as a request', () 
   );
 });
 
-test('names of object members are keys and replica ids like any others', () => {
+test('counter keys and replica ids such as __proto__ and constructor survive encoding and decoding', () => {
   const names = ['__proto__', 'constructor', 'toString', 'hasOwnProperty', '1', '0', 'totals'];
   const totals = new Map(names.map((key) => [key, new Map(names.map((node, at) => [node, at + 1]))]));
   const read = decodeRequest(encodeRequest({ from, to: '', seq: 1, body: { type: 'update', totals } }));
   expect(read.body).toEqual({ type: 'update', totals });
 });
 
-describe('a message with a member too many or too few is refused:', () => {
+describe('a missing or an unknown field makes the decoder reject', () => {
   const takenOut = (json: unknown): unknown[] =>
     placesIn(json)
       .filter((place) => place.length > 0)
@@ -101,7 +102,7 @@ describe('a message with a member too many or too few is refused:', () => {
       .map((place) => changedAt(json, place, (old) => (isObject(old) ? { ...old, more: 1 } : undefined)))
       .filter((changed) => JSON.stringify(changed)?.includes('"more":1'));
 
-  test('requests', () => {
+  test('any request', () => {
     fc.assert(
       fc.property(request, (sent) => {
         const json: unknown = parseJson(encodeRequest(sent));
@@ -113,7 +114,7 @@ describe('a message with a member too many or too few is refused:', () => {
     );
   });
 
-  test('answers', () => {
+  test('any response', () => {
     fc.assert(
       fc.property(answer, (sent) => {
         const json: unknown = parseJson(encodeResponse(sent));
@@ -127,14 +128,14 @@ describe('a message with a member too many or too few is refused:', () => {
 });
 
 test.each([
-  ['no JSON', '{'],
-  ['nothing', ''],
-  ['a list', '[]'],
+  ['malformed JSON', '{'],
+  ['an empty string', ''],
+  ['an array', '[]'],
   ['null', 'null'],
   ['a number', '1'],
-  ['JSON that is very deep', `${'['.repeat(200_000)}${']'.repeat(200_000)}`],
-  ['objects that are very deep', `${'{"a":'.repeat(100_000)}1${'}'.repeat(100_000)}`],
-])('%s is not a message', (_what, text) => {
+  ['very deeply nested arrays', `${'['.repeat(200_000)}${']'.repeat(200_000)}`],
+  ['very deeply nested objects', `${'{"a":'.repeat(100_000)}1${'}'.repeat(100_000)}`],
+])('decoding %s as a request or a response throws a DecodeError', (_what, text) => {
   expect(() => decodeRequest(text)).toThrow(DecodeError);
   expect(() => decodeResponse(text)).toThrow(DecodeError);
 });
@@ -147,43 +148,64 @@ const update = (key: string, name: string, total: unknown): object => ({
 });
 
 test.each<readonly [string, unknown]>([
-  ['of no type', {}],
-  ['of another type', { type: 'welcome' }],
-  ['of a type that objects have', { type: 'constructor' }],
+  ['a body without a type', {}],
+  ['a body with the type of a response', { type: 'welcome' }],
+  ['a body with the type "constructor"', { type: 'constructor' }],
   ['a ping with a short digest', { type: 'ping', digest: 'AAAAAAA', members: DIGEST }],
-  ['a ping with a digest of other characters', { type: 'ping', digest: 'AAAAAA==', members: DIGEST }],
-  ['a ping with a digest with a line feed', { type: 'ping', digest: 'AAAAAAA\n', members: DIGEST }],
-  ['a probe of no address', { type: 'probe', address: 'http://a:80' }],
-  ['gossip of no address', { type: 'news', peers: ['a'], decisions: {} }],
-  ['gossip as an object', { type: 'news', peers: { length: 0 }, decisions: {} }],
-  ['gossip of too many', { type: 'news', peers: Array(MAX_GOSSIP_PEERS + 1).fill('a:1'), decisions: {} }],
+  ['a ping with invalid characters in its digest', { type: 'ping', digest: 'AAAAAA==', members: DIGEST }],
+  ['a ping with a line feed in its digest', { type: 'ping', digest: 'AAAAAAA\n', members: DIGEST }],
+  ['an indirect ping with an invalid address', { type: 'probe', address: 'http://a:80' }],
+  ['gossip with an invalid address', { type: 'news', peers: ['a'], decisions: {} }],
+  [
+    'gossip whose peers are an object instead of an array',
+    { type: 'news', peers: { length: 0 }, decisions: {} },
+  ],
+  [
+    'gossip with too many peers',
+    { type: 'news', peers: Array(MAX_GOSSIP_PEERS + 1).fill('a:1'), decisions: {} },
+  ],
   ['a removal without a version', { type: 'news', peers: [], decisions: { a: { removed: true } } }],
-  ['a removal of no node', { type: 'news', peers: [], decisions: { '': { version: 1, removed: true } } }],
-  ['a removal of 1.5', { type: 'news', peers: [], decisions: { a: { version: 1.5, removed: true } } }],
-  ['a removal of "yes"', { type: 'news', peers: [], decisions: { a: { version: 1, removed: 'yes' } } }],
-  ['removals in a list', { type: 'news', peers: [], decisions: [] }],
-  ['an empty key', update('', 'a', 1)],
-  ['a key that is too long', update('a'.repeat(257), 'a', 1)],
-  ['a key with half a surrogate pair', update('a\ud800', 'a', 1)],
-  ['a key with the other half', update('\udc00a', 'a', 1)],
-  ['a key with a control character', update('a\u0000', 'a', 1)],
-  ['a name with half a surrogate pair', update('a', '\udfff', 1)],
-  ['a name that is too long', update('a', 'a'.repeat(300), 1)],
-  ['a negative total', update('a', 'a', -1)],
-  ['a total with a fraction', update('a', 'a', 0.5)],
-  ['a total past 2^53 - 1', update('a', 'a', 2 ** 53)],
-  ['a total as a text', update('a', 'a', '1')],
-  ['no total', update('a', 'a', null)],
-  ['totals in a list', { type: 'update', totals: [] }],
-  ['totals of a counter in a list', { type: 'update', totals: { a: [1] } }],
-  ['a compare request below the leaves', { ...compare, level: 4 }],
-  ['a compare request at no level', { ...compare, level: -1 }],
-  ['a compare request of a node that is not there', { ...compare, nodes: [1] }],
+  [
+    'a removal with an empty node id',
+    { type: 'news', peers: [], decisions: { '': { version: 1, removed: true } } },
+  ],
+  [
+    'a removal with a fractional version',
+    { type: 'news', peers: [], decisions: { a: { version: 1.5, removed: true } } },
+  ],
+  [
+    'a removal whose field "removed" is not a boolean',
+    { type: 'news', peers: [], decisions: { a: { version: 1, removed: 'yes' } } },
+  ],
+  ['gossip whose removals are an array instead of an object', { type: 'news', peers: [], decisions: [] }],
+  ['an update with an empty key', update('', 'a', 1)],
+  ['an update with a key that is too long', update('a'.repeat(257), 'a', 1)],
+  ['an update with a lone high surrogate in a key', update('a\ud800', 'a', 1)],
+  ['an update with a lone low surrogate in a key', update('\udc00a', 'a', 1)],
+  ['an update with a control character in a key', update('a\u0000', 'a', 1)],
+  ['an update with a lone surrogate in a replica id', update('a', '\udfff', 1)],
+  ['an update with a replica id that is too long', update('a', 'a'.repeat(300), 1)],
+  ['an update with a negative total', update('a', 'a', -1)],
+  ['an update with a fractional total', update('a', 'a', 0.5)],
+  ['an update with a total above 2^53 - 1', update('a', 'a', 2 ** 53)],
+  ['an update with a string as a total', update('a', 'a', '1')],
+  ['an update with null as a total', update('a', 'a', null)],
+  ['an update whose counters are an array instead of an object', { type: 'update', totals: [] }],
+  [
+    'an update in which the totals of a counter are an array instead of an object',
+    { type: 'update', totals: { a: [1] } },
+  ],
+  ['a compare request for a level below the leaves of the Merkle tree', { ...compare, level: 4 }],
+  ['a compare request for a negative level', { ...compare, level: -1 }],
+  ['a compare request for a tree node that does not exist', { ...compare, nodes: [1] }],
   ['a compare request with too few digests', { ...compare, digests: DIGEST }],
   ['a compare request with too many digests', { ...compare, nodes: [] }],
-  ['a compare request with other digests', { ...compare, digests: '*'.repeat(8 * FAN_OUT) }],
   [
-    'a compare request of too many nodes',
+    'a compare request with invalid characters in its digests',
+    { ...compare, digests: '*'.repeat(8 * FAN_OUT) },
+  ],
+  [
+    'a compare request for too many tree nodes',
     {
       type: 'compare',
       level: 3,
@@ -191,17 +213,35 @@ test.each<readonly [string, unknown]>([
       digests: DIGEST.repeat(FAN_OUT * (MAX_NODES + 1)),
     },
   ],
-  ['a range of no leaf', { type: 'exchange', ranges: [{ ...range, leaf: LEAVES }] }],
-  ['a range that ends nowhere', { type: 'exchange', ranges: [{ ...range, end: '' }] }],
-  ['a range with a counter alone', { type: 'exchange', ranges: [{ ...range, counters: ['a'] }] }],
-  ['a range with an empty pair', { type: 'exchange', ranges: [{ ...range, counters: [[]] }] }],
-  ['a range with three', { type: 'exchange', ranges: [{ ...range, counters: [['a', DIGEST, 1]] }] }],
-  ['too many ranges', { type: 'exchange', ranges: Array.from({ length: LEAVES + 1 }, () => range) }],
-])('a request is refused that is %s', (_what, body) => {
+  [
+    'an exchange request for a leaf that does not exist',
+    { type: 'exchange', ranges: [{ ...range, leaf: LEAVES }] },
+  ],
+  [
+    'an exchange request with a range that ends at an empty key',
+    { type: 'exchange', ranges: [{ ...range, end: '' }] },
+  ],
+  [
+    'an exchange request that lists a key without its digest',
+    { type: 'exchange', ranges: [{ ...range, counters: ['a'] }] },
+  ],
+  [
+    'an exchange request that lists an empty array instead of a key and a digest',
+    { type: 'exchange', ranges: [{ ...range, counters: [[]] }] },
+  ],
+  [
+    'an exchange request that lists a third value after a key and its digest',
+    { type: 'exchange', ranges: [{ ...range, counters: [['a', DIGEST, 1]] }] },
+  ],
+  [
+    'an exchange request with too many ranges',
+    { type: 'exchange', ranges: Array.from({ length: LEAVES + 1 }, () => range) },
+  ],
+])('decodeRequest rejects %s', (_what, body) => {
   expect(readBy(decodeRequest, requestText(body))).toBeUndefined();
 });
 
-test('gossip of the largest number of removals is accepted, and of more is refused', () => {
+test('gossip with the maximum number of removals is accepted, and gossip with one more is rejected', () => {
   const gossip = (size: number): string =>
     requestText({
       type: 'news',
@@ -215,33 +255,39 @@ test('gossip of the largest number of removals is accepted, and of more is refus
 });
 
 test.each<readonly [string, unknown]>([
-  ['of no type', {}],
-  ['of another type', { type: 'hello' }],
-  ['a reason that there is not', { type: 'refused', why: 'toString', message: '' }],
-  ['a refusal without a word', { type: 'refused', why: 'removed', message: null }],
-  ['reached in a way', { type: 'probed', reached: 1 }],
-  ['a difference in no leaf', { type: 'differ', nodes: [LEAVES] }],
-  ['a difference in too many', { type: 'differ', nodes: Array(MAX_NODES * FAN_OUT + 1).fill(0) }],
-  ['no gossip', { type: 'pong', digest: DIGEST, members: DIGEST, news: [] }],
-])('a response is refused that is %s', (_what, body) => {
+  ['a body without a type', {}],
+  ['a body with the type of a request', { type: 'hello' }],
+  ['a refusal with an unknown reason', { type: 'refused', why: 'toString', message: '' }],
+  ['a refusal whose message is null', { type: 'refused', why: 'removed', message: null }],
+  ['a response to an indirect ping whose field "reached" is not a boolean', { type: 'probed', reached: 1 }],
+  ['a list of differences with a tree node that does not exist', { type: 'differ', nodes: [LEAVES] }],
+  [
+    'a list of differences with too many tree nodes',
+    { type: 'differ', nodes: Array(MAX_NODES * FAN_OUT + 1).fill(0) },
+  ],
+  [
+    'a response to a ping whose gossip is an array instead of an object',
+    { type: 'pong', digest: DIGEST, members: DIGEST, news: [] },
+  ],
+])('decodeResponse rejects %s', (_what, body) => {
   expect(readBy(decodeResponse, answerText(body))).toBeUndefined();
 });
 
 test.each<readonly [string, object]>([
-  ['no cluster', { cluster: '' }],
-  ['no id', { id: '' }],
-  ['a boot id in capitals', { life: 'K3F' }],
+  ['an empty cluster name', { cluster: '' }],
+  ['an empty node id', { id: '' }],
+  ['uppercase letters in its boot id', { life: 'K3F' }],
   ['a boot id that is too long', { life: 'a'.repeat(33) }],
-  ['no boot id', { life: '' }],
+  ['an empty boot id', { life: '' }],
   ['port 0', { at: 0 }],
   ['an address with a path', { at: 'a:80/b' }],
-  ['a negative age', { upMs: -1 }],
-])('a sender with %s is refused', (_what, wrong) => {
+  ['a negative uptime', { upMs: -1 }],
+])('a request is rejected if its sender has %s', (_what, wrong) => {
   const text = JSON.stringify({ from: { ...wireFrom, ...wrong }, to: '', seq: 1, body: { type: 'hello' } });
   expect(readBy(decodeRequest, text)).toBeUndefined();
 });
 
-test('the longest node id with a random suffix is accepted', () => {
+test('an update may use a replica id that consists of the longest node id and a random suffix', () => {
   const name = replicaIdOf('n'.repeat(240), Number.parseInt('k3f9qz', 36));
   const totals = new Map([['likes', new Map([[name, 1]])]]);
   const sent = encodeRequest({ from, to: '', seq: 1, body: { type: 'update', totals } });
@@ -251,7 +297,7 @@ test('the longest node id with a random suffix is accepted', () => {
 test.each([
   ['"totals"', 'totals'],
   [String.raw`"t\u006ftals"`, 'totals with an escape'],
-])('of two members %s, the last counts', (name) => {
+])('if an update has a second field named %s, only the last one is decoded', (name) => {
   const text = requestText({ type: 'update', totals: { likes: { n1: 1 } } });
   const again = (json: string): string => text.replace(/\}\}$/, `,${name}:${json}}}`);
   expect(readBy(decodeRequest, again('5'))).toBeUndefined();
@@ -261,7 +307,7 @@ test.each([
   });
 });
 
-test('any changed message decodes to a message or throws DecodeError', () => {
+test('a message with randomly replaced fields either decodes to a valid message or throws a DecodeError', () => {
   const instead = fc.oneof(
     fc.jsonValue(),
     fc.constantFrom(undefined, '\ud800', -0, 2 ** 53, '__proto__', [], {}, null),

@@ -1,6 +1,8 @@
 /**
- * A server whose address fails while it is, or turns up, at another. Peers find out with the probe that fails, and with
- * the next one they have it back: a probe comes after 3.75 s at most, and what refuses a connection does so at once.
+ * Tests servers whose address fails while they answer, or start to answer, at another address.
+ *
+ * A peer notices when a ping fails, and finds the server again with its next request. That takes less than `WITHIN_MS`,
+ * because pings are at most 3.75 s apart, and a connection is refused without delay.
  */
 import { describe, expect, test, vi } from 'vitest';
 import type { Address } from '../../../src/server/cluster/address.ts';
@@ -20,21 +22,21 @@ async function three(seed: number, beacons: boolean) {
   return { sim, a, b, c };
 }
 
-/** Whether one has another process for a peer at an address. */
+/** Whether `one` has the process of the given server as a live peer at `address`. */
 const hasAt = (one: SimServer, address: Address, { bootId }: SimServer): boolean =>
   [...one.cluster.members].some(
     (member) => member.address === address && member.process?.bootId === bootId && member.state === 'alive',
   );
 
-/** How long it takes until something is true, in virtual milliseconds. */
+/** Returns the virtual milliseconds that pass until a condition is true. Gives up after a minute. */
 async function msUntil(sim: SimCluster, isTrue: () => boolean): Promise<number> {
   let ms = 0;
   for (; !isTrue() && ms < 60_000; ms += 10) await sim.pass(10);
   return ms;
 }
 
-describe.each(SEEDS)('with seed %i', (seed) => {
-  test('a server that answers at a second address is a peer there soon after the first fails', async () => {
+describe.each(SEEDS)('within five seconds (seed %i)', (seed) => {
+  test('a server with two addresses becomes a peer at the second address after the first fails', async () => {
     const { sim, a, c } = await three(seed, true);
     const second = '10.0.0.33:7000';
     sim.servers.set(second, c);
@@ -46,7 +48,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
     expect(await msUntil(sim, () => hasAt(a, second, c))).toBeLessThan(WITHIN_MS);
   });
 
-  test('a server whose address another has taken is a peer at its second address soon after', async () => {
+  test('a server with two addresses becomes a peer at the second address after another server takes over the first', async () => {
     const { sim, a, c } = await three(seed, true);
     const second = '10.0.0.33:7000';
     sim.servers.set(second, c);
@@ -58,7 +60,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
   });
 
   test.each([10, 500, 3000])(
-    'one that starts elsewhere %i ms before its earlier process ends is a peer there soon after',
+    'a server that starts at a new address %i ms before its old process ends becomes a peer there',
     async (overlapMs) => {
       const { sim, a, c } = await three(seed, true);
       const { replica, remembered } = c;
@@ -70,20 +72,23 @@ describe.each(SEEDS)('with seed %i', (seed) => {
     },
   );
 
-  test.each([true, false])('two that change places are peers there soon (beacons: %s)', async (beacons) => {
-    const { sim, a, b, c } = await three(seed, beacons);
-    b.die();
-    c.die();
-    sim.servers.delete(b.address);
-    sim.servers.delete(c.address);
-    const setup = { nodeId: 'node-2', beacons, remembered: NOTHING };
-    const atC = sim.start({ ...setup, host: c.host, replica: b.replica });
-    const atB = sim.start({ ...setup, nodeId: 'node-3', host: b.host, replica: c.replica });
-    const areBack = (): boolean => hasAt(a, atC.address, atC) && hasAt(a, atB.address, atB);
-    expect(await msUntil(sim, areBack)).toBeLessThan(WITHIN_MS);
-  });
+  test.each([true, false])(
+    'two servers that swap addresses become peers at their new addresses (beacons: %s)',
+    async (beacons) => {
+      const { sim, a, b, c } = await three(seed, beacons);
+      b.die();
+      c.die();
+      sim.servers.delete(b.address);
+      sim.servers.delete(c.address);
+      const setup = { nodeId: 'node-2', beacons, remembered: NOTHING };
+      const atC = sim.start({ ...setup, host: c.host, replica: b.replica });
+      const atB = sim.start({ ...setup, nodeId: 'node-3', host: b.host, replica: c.replica });
+      const areBack = (): boolean => hasAt(a, atC.address, atC) && hasAt(a, atB.address, atB);
+      expect(await msUntil(sim, areBack)).toBeLessThan(WITHIN_MS);
+    },
+  );
 
-  test('one whose earlier address swallows what is sent there is a peer at the new one', async () => {
+  test('a server that has moved becomes a peer at its new address, even if requests to its old address time out', async () => {
     const { sim, a, c } = await three(seed, true);
     sim.cutOff(c);
     await sim.pass(seed * 500);
@@ -93,7 +98,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
   });
 });
 
-test('an address behind which two servers with one node id take turns is not asked without a pause', async () => {
+test('two servers with the same node id that alternate behind one address do not cause a busy loop of requests', async () => {
   const { sim, a, b, c } = await three(1, false);
   const address = '10.0.0.50:7000';
   const twin = sim.start({ nodeId: 'node-3', host: '10.0.0.60', replica: c.replica });
@@ -108,7 +113,7 @@ test('an address behind which two servers with one node id take turns is not ask
 });
 
 test.each([1, 100])(
-  'nothing is kept of the addresses that a server has left (peers: %i)',
+  'no replication state is kept for the old addresses of a peer that has moved ten times (--max-peers %i)',
   async (maxPeers) => {
     const linked = new Set<Member>();
     vi.spyOn(Replication.prototype, 'join').mockImplementation((member) => void linked.add(member));
@@ -130,7 +135,7 @@ test.each([1, 100])(
   },
 );
 
-describe('addresses that version 0.2.0 has saved without their node ids', () => {
+describe('silent peer addresses that version 0.2.0 has saved without node ids', () => {
   const LEFT = '10.0.0.99:7000';
 
   async function upgraded(isThirdUp: boolean) {
@@ -145,13 +150,13 @@ describe('addresses that version 0.2.0 has saved without their node ids', () => 
     return { again, c };
   }
 
-  test('are forgotten if all servers that have counted answer elsewhere', async () => {
+  test('are forgotten if every server that has counted answers at another address', async () => {
     const { again } = await upgraded(true);
     expect(unconfirmedPeers(again.cluster.confirmations)).toEqual([]);
     expect(again.remembered.peers).not.toContain(LEFT);
   });
 
-  test('are kept while such a server is silent, since it may hold more than a rolled-back disk', async () => {
+  test('are kept while a server that has counted is down, because it may have counts that a rolled-back disk lacks', async () => {
     const { again, c } = await upgraded(false);
     expect(unconfirmedPeers(again.cluster.confirmations)).toEqual([c.address, LEFT]);
     expect(again.remembered.peers).toContain(c.address);

@@ -1,3 +1,4 @@
+/** Tests how requests and responses between peers are signed, and how replayed requests are refused. */
 import { DecodeError } from '../../../src/common/runtime/decode.ts';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -34,7 +35,7 @@ class Listener {
   }
 }
 
-/** A peer that sends to a listener; `carry` is the network between them. */
+/** Returns a peer that sends its requests to `listener`. `carry` plays the network, and may change the messages. */
 function asking(
   listener: Listener,
   carry: (signed: string, deliver: (signed: string) => Promise<string>) => Promise<string> = (
@@ -60,7 +61,7 @@ const bodyOf = (bootId: string, seq: number, reply: string, to = 'here'): unknow
 
 const REPEATED = { type: 'refused', why: 'repeated' };
 
-test('a request is answered', async () => {
+test('a request reaches the peer and gets its response, and both sides count the same numbers of bytes', async () => {
   const listener = new Listener('here');
   const asker = asking(listener);
   const answered = await asker.ask('a:1', 'here', PING, 1000);
@@ -70,8 +71,8 @@ test('a request is answered', async () => {
   expect(asker.receivedBytes).toBe(listener.rpc.sentBytes);
 });
 
-describe('a request', () => {
-  test('is taken once', async () => {
+describe('an incoming request', () => {
+  test('is accepted once, and refused as repeated the second time', async () => {
     const listener = new Listener('here');
     const signed = signedRequest(1, 'here');
     expect(bodyOf('asker', 1, await listener.receive(signed))).toEqual({ type: 'done' });
@@ -79,7 +80,7 @@ describe('a request', () => {
     expect(listener.heard).toHaveLength(1);
   });
 
-  test('is taken once each, in whatever order, as far as it comes in time', async () => {
+  test('is accepted exactly once for each sequence number, in whatever order the numbers arrive', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 300 }), { maxLength: 200 }), async (numbers) => {
         const listener = new Listener('here');
@@ -90,7 +91,7 @@ describe('a request', () => {
     );
   });
 
-  test('too old to tell whether it has been received is refused', async () => {
+  test('is refused as repeated if its sequence number is 1,024 or more behind the latest', async () => {
     const listener = new Listener('here');
     await listener.receive(signedRequest(5000, 'here'));
     await listener.receive(signedRequest(5000 - 1023, 'here'));
@@ -100,21 +101,21 @@ describe('a request', () => {
     );
   });
 
-  test('of ten thousand is still taken once', async () => {
+  test('is still refused as a repeat after 10,000 requests from the same sender', async () => {
     const listener = new Listener('here');
     for (let seq = 1; seq <= 10_000; seq++) await listener.receive(signedRequest(seq, 'here'));
     for (let seq = 1; seq <= 10_000; seq += 7) await listener.receive(signedRequest(seq, 'here'));
     expect(listener.heard).toHaveLength(10_000);
   });
 
-  test('of another boot id has numbers of its own', async () => {
+  test('is accepted if another process has used the same sequence number', async () => {
     const listener = new Listener('here');
     await listener.receive(signedRequest(1, 'here'));
     await listener.receive(signedRequest(1, 'here', PING, 'another'));
     expect(listener.heard).toHaveLength(2);
   });
 
-  test('for another boot id is refused', async () => {
+  test('is refused if it is addressed to another boot id than that of the receiver', async () => {
     const listener = new Listener('here');
     for (const to of ['there', '', 'her', 'heree']) {
       const reply = await listener.receive(signedRequest(1, to));
@@ -123,7 +124,7 @@ describe('a request', () => {
     expect(listener.heard).toEqual([]);
   });
 
-  test('to identify is answered by any process, as often as it comes', async () => {
+  test('of the type identify needs no boot id of the receiver, and may be repeated', async () => {
     const listener = new Listener('here');
     const signed = signedRequest(1, '', { type: 'identify' });
     await listener.receive(signed);
@@ -132,20 +133,20 @@ describe('a request', () => {
   });
 
   test.each<readonly [string, string]>([
-    ['has no keyring', encodeRequest({ from: SENDER, to: 'here', seq: 1, body: PING })],
-    ['has the keyring of another key', new Keyring(['another key of 16']).sign('request', '', '{}')],
-    ['was signed as a response', keyring.sign('reply', '', '{}')],
-    ['was signed as a beacon', keyring.sign('beacon', '', '{}')],
-    ['makes no sense under its keyring', keyring.sign('request', '', '{}')],
+    ['has no signature', encodeRequest({ from: SENDER, to: 'here', seq: 1, body: PING })],
+    ['is signed with another key', new Keyring(['another key of 16']).sign('request', '', '{}')],
+    ['is signed as a response', keyring.sign('reply', '', '{}')],
+    ['is signed as a beacon', keyring.sign('beacon', '', '{}')],
+    ['has a valid signature but malformed content', keyring.sign('request', '', '{}')],
     ['is empty', ''],
-    ['is noise', '\u0000\ufffd'.repeat(1000)],
+    ['is binary garbage', '\u0000\ufffd'.repeat(1000)],
   ])('that %s is rejected', async (_what, signed) => {
     const listener = new Listener('here');
     await expect(listener.receive(signed)).rejects.toThrow(DecodeError);
     expect(listener.heard).toEqual([]);
   });
 
-  test('with any character changed is rejected', async () => {
+  test('is rejected if any one of its characters has been changed', async () => {
     const listener = new Listener('here');
     const signed = signedRequest(1, 'here');
     for (let at = 0; at < signed.length; at++) {
@@ -157,8 +158,8 @@ describe('a request', () => {
   });
 });
 
-describe('an answer', () => {
-  test('to another request is refused', async () => {
+describe('a response', () => {
+  test('is rejected if it is replayed from an earlier request', async () => {
     const listener = new Listener('here');
     let earlier = '';
     const asker = asking(listener, async (signed, deliver) => {
@@ -170,7 +171,7 @@ describe('an answer', () => {
     await expect(asker.ask('a:1', 'here', PING, 1000)).rejects.toThrow(RpcError);
   });
 
-  test('to the same request of another boot id is refused', async () => {
+  test('is rejected if it was meant for the same request from another process', async () => {
     const listener = new Listener('here');
     let earlier = '';
     await asking(listener, async (signed, deliver) => (earlier = await deliver(signed))).ask(
@@ -184,28 +185,31 @@ describe('an answer', () => {
   });
 
   test.each<readonly [string, (reply: string) => string]>([
-    ['is the request itself', () => signedRequest(1, 'here')],
-    ['has no keyring', () => encodeResponse({ from: SENDER, body: { type: 'done' } })],
-    ['has another keyring', (reply) => `A${reply.slice(1)}`],
-    ['was changed', (reply) => reply.replace('"done"', '"welcome"')],
-    ['was cut', (reply) => reply.slice(0, -1)],
+    ['is an echo of the request', () => signedRequest(1, 'here')],
+    ['has no signature', () => encodeResponse({ from: SENDER, body: { type: 'done' } })],
+    ['has a wrong signature', (reply) => `A${reply.slice(1)}`],
+    ['was changed after it was signed', (reply) => reply.replace('"done"', '"welcome"')],
+    ['is truncated', (reply) => reply.slice(0, -1)],
     ['is empty', () => ''],
-    ['makes no sense under its keyring', () => keyring.sign('reply', 'asker here 1', '{}')],
-    ['is no JSON under its keyring', () => keyring.sign('reply', 'asker here 1', '{')],
-  ])('that %s is refused', async (_what, spoil) => {
+    [
+      'has a valid signature but lacks the required fields',
+      () => keyring.sign('reply', 'asker here 1', '{}'),
+    ],
+    ['has a valid signature but is not JSON', () => keyring.sign('reply', 'asker here 1', '{')],
+  ])('that %s is rejected', async (_what, spoil) => {
     const asker = asking(new Listener('here'), async (signed, deliver) => spoil(await deliver(signed)));
     await expect(asker.ask('a:1', 'here', PING, 1000)).rejects.toThrow(RpcError);
   });
 });
 
-test('each request has a number of its own, whatever it is for', async () => {
+test('concurrent requests get distinct sequence numbers, so none is refused as a repeat', async () => {
   const listener = new Listener('here');
   const asker = asking(listener);
   await Promise.all(Array.from({ length: 100 }, () => asker.ask('a:1', 'here', PING, 1000)));
   expect(listener.heard).toHaveLength(100);
 });
 
-test('the boot ids that are tracked are bounded, and the latest are kept', async () => {
+test('sequence numbers are tracked for a limited number of senders, and the oldest senders are forgotten first', async () => {
   const listener = new Listener('here');
   const bootIds = Array.from({ length: 5000 }, (_, number) => `boot${number}`);
   for (const bootId of bootIds) await listener.receive(signedRequest(1, 'here', PING, bootId));

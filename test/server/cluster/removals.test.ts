@@ -1,3 +1,4 @@
+/** Tests how decisions to remove a server, or to register it again, are recorded and merged. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -18,8 +19,8 @@ const removals: fc.Arbitrary<Removals> = fc
 const many = (count: number, removed: boolean, prefix = 'node'): Removals =>
   new Map(Array.from({ length: count }, (_, at) => [`${prefix}-${at}`, { version: at + 1, removed }]));
 
-describe('decisions', () => {
-  test('merge to the same in any order and any grouping', () => {
+describe('decisions to remove or register servers', () => {
+  test('merge commutatively and associatively', () => {
     fc.assert(
       fc.property(removals, removals, removals, (a, b, c) => {
         expect(mergeRemovals(b, a)).toEqual(mergeRemovals(a, b));
@@ -28,7 +29,7 @@ describe('decisions', () => {
     );
   });
 
-  test('change nothing when they come again', () => {
+  test('merge idempotently', () => {
     fc.assert(
       fc.property(removals, removals, (a, b) => {
         expect(mergeRemovals(a, a)).toEqual(a);
@@ -39,7 +40,7 @@ describe('decisions', () => {
     );
   });
 
-  test('are later than the one that they overrule, and leave the others alone', () => {
+  test('get a higher version than the decision that they replace, and do not affect other servers', () => {
     fc.assert(
       fc.property(removals, id, fc.boolean(), fc.nat(9), (known, about, removed, nowMs) => {
         const after = withRemoval(known, about, removed, nowMs);
@@ -54,26 +55,26 @@ describe('decisions', () => {
   });
 });
 
-test('of two decisions of the same moment the one that removes holds', () => {
+test('a removal wins over a registration with the same version', () => {
   const known = withRemoval(new Map(), 'node-1', false, 7);
   const [removed, kept] = [withRemoval(known, 'node-1', true, 7), withRemoval(known, 'node-1', false, 7)];
   expect(mergeRemovals(removed, kept).get('node-1')?.removed).toBe(true);
   expect(mergeRemovals(kept, removed).get('node-1')?.removed).toBe(true);
 });
 
-test('a node that was removed and registered again stays, whatever older gossip says', () => {
+test('a registration wins over the earlier removal when old gossip repeats that removal', () => {
   const removed = withRemoval(new Map(), 'node-1', true, 7);
   const registered = withRemoval(removed, 'node-1', false, 7);
   expect(mergeRemovals(registered, removed).get('node-1')?.removed).toBe(false);
 });
 
-test('their number is bounded', () => {
+test('a merge keeps at most MAX_REMOVALS decisions', () => {
   const merged = mergeRemovals(many(MAX_REMOVALS, true), many(MAX_REMOVALS, false, 'other'));
   expect(merged.size).toBe(MAX_REMOVALS);
   expect(mergeRemovals(merged, many(3 * MAX_REMOVALS, true, 'third')).size).toBe(MAX_REMOVALS);
 });
 
-test('registrations are dropped first, and of each kind the oldest', () => {
+test('beyond the limit on decisions, a merge drops registrations before removals, and the oldest first', () => {
   const merged = mergeRemovals(many(MAX_REMOVALS - 1, true), many(3, false, 'other'));
   expect([...merged.values()].filter(({ removed }) => removed)).toHaveLength(MAX_REMOVALS - 1);
   expect(merged.has('other-2')).toBe(true);
@@ -84,12 +85,12 @@ test('registrations are dropped first, and of each kind the oldest', () => {
   expect([full.has('candidate'), full.has('node-0'), full.has('node-1')]).toEqual([true, false, true]);
 });
 
-test('too many removals merge to the same in either order', () => {
+test('a merge that exceeds the limit on decisions gives the same result in either order', () => {
   const [a, b] = [many(800, true), many(800, false, 'other')];
   expect(mergeRemovals(b, a)).toEqual(mergeRemovals(a, b));
 });
 
-test('those far ahead of the clock are dated now, the others stay', () => {
+test('redated resets timestamps that are more than an hour ahead to the present, and keeps the others', () => {
   const known: Removals = new Map([
     ['a', { version: 7, removed: true }],
     ['b', { version: 8 + MAX_AHEAD_MS, removed: true }],

@@ -5,7 +5,7 @@ import { Replication } from '../../../src/server/cluster/replication.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { MemoryReplica } from '../../support/cluster/memory-replica.ts';
 
-test('a server that has just started compares with a peer that has no counters, should that fail to', async () => {
+test('a server whose Merkle index is not built yet starts a comparison with an empty peer, although their root digests are equal', async () => {
   const clock = new VirtualClock();
   const replica = new MemoryReplica('node-1');
   replica.add('likes');

@@ -1,4 +1,7 @@
-/** What servers of another version say: recorded messages of the one before, and what one to come may send. */
+/**
+ * Tests compatibility with other versions: recorded messages of an earlier version, and the messages and files of a
+ * future version.
+ */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { ClusterFile } from '../../../src/server/cluster/cluster-file.ts';
@@ -23,8 +26,8 @@ const messages = listFrom(recorded['messages']).map((message) => {
   return { request: textFrom(request), response: textFrom(response) };
 });
 
-describe('messages of the version before', () => {
-  test('are all that there are', () => {
+describe('the recorded peer messages of an earlier version', () => {
+  test('cover all twelve message types of that version', () => {
     const types = messages.flatMap(({ request, response }) =>
       [request, response].map((text) => /"type":"([\w-]+)"/.exec(text)?.[1]),
     );
@@ -45,7 +48,7 @@ describe('messages of the version before', () => {
   });
 
   test.each(messages)(
-    'are read, and written in the same words and with the same signature: $request',
+    'are decoded, and encoded again to the same text and signature: $request',
     ({ request, response }) => {
       const asked = keyring.verify('request', '', request) ?? '';
       const decoded = decodeRequest(asked);
@@ -57,24 +60,24 @@ describe('messages of the version before', () => {
   );
 });
 
-describe('a message of a version to come', () => {
+describe('a peer message with a format version', () => {
   const request = encodeRequest({ from: SENDER, to: '', seq: 1, body: { type: 'identify' } });
   const response = encodeResponse({ from: SENDER, body: { type: 'identity' } });
   const newer = (text: string): string => text.replace('{', '{"version":2,"more":true,');
 
-  test('is refused as such, whatever else it has', () => {
+  test('that is newer is rejected with an error about the version, even if it has unknown fields', () => {
     expect(() => decodeRequest(newer(request))).toThrow(NewerVersionError);
     expect(() => decodeResponse(newer(response))).toThrow(
       'the message has format version 2, but this release only reads version 1: use a newer release',
     );
   });
 
-  test('that names the present version is read', () => {
+  test('that is the current one is decoded like a message without a version', () => {
     expect(decodeRequest(request.replace('{', '{"version":1,'))).toEqual(decodeRequest(request));
     expect(decodeResponse(response.replace('{', '{"version":1,'))).toEqual(decodeResponse(response));
   });
 
-  test('makes who has sent it one that is not trusted, which is logged once', async () => {
+  test('that is newer makes the request fail with an UntrustedPeerError', async () => {
     const rpc = new PeerRpc({
       self: () => SENDER,
       keyring,
@@ -91,7 +94,7 @@ describe('a message of a version to come', () => {
   });
 });
 
-test('what a newer version remembers of its cluster is not forgotten by an older one, which does not start', async () => {
+test('reading a cluster.json with a newer format version fails, and leaves the file in place', async () => {
   const files = new MemoryFiles();
   files.put('cluster.json', Buffer.from('{"version":2,"peers":{},"removals":[]}'));
   const warnings: string[] = [];

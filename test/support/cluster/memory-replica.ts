@@ -1,3 +1,4 @@
+/** Provides an in-memory replica, and helpers that run anti-entropy between such replicas without a network. */
 import { AntiEntropy } from '../../../src/server/cluster/anti-entropy.ts';
 import {
   decodeRequest,
@@ -32,12 +33,12 @@ import {
 import { Counters } from '../../../src/server/store/counters.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 
-/** Counters in remembered, with a disk that never fails and takes no time. */
+/** A replica that keeps its counters in memory. It behaves like a disk that never fails and takes no time. */
 export class MemoryReplica implements Replica {
   readonly counters = new Counters();
-  /** How many parts were merged that changed nothing. */
+  /** The number of merged counters that had nothing new for this replica. */
   useless = 0;
-  /** It merges no counters beyond these, as with `--max-counters`. */
+  /** A merge adds no counters beyond this number, as with `--max-counters`. */
   maxCounters = Infinity;
   #identity: Identity;
   readonly #newSuffix: () => number;
@@ -52,7 +53,7 @@ export class MemoryReplica implements Replica {
     return this.#identity;
   }
 
-  /** The name that it counts under. */
+  /** The present replica id. */
   get name(): string {
     return replicaIdOf(this.#identity.nodeId, this.#identity.suffix);
   }
@@ -61,12 +62,12 @@ export class MemoryReplica implements Replica {
     this.#set(key, incremented(this.#identity, this.#stateOf(key), amount));
   }
 
-  /** Takes parts as from its own disk. */
+  /** Loads the parts of a counter, as if they were read from the replica's own disk. */
   restore(key: string, parts: GCounter): void {
     this.#set(key, restored(this.#identity, this.#stateOf(key), parts));
   }
 
-  /** Counts from now on under another name of its own. */
+  /** Switches to the replica id with this suffix. */
   become(suffix: number): void {
     this.#identity = withSuffix(this.#identity, suffix);
   }
@@ -93,7 +94,7 @@ export class MemoryReplica implements Replica {
   useRandomReplicaId(): Promise<void> {
     const { nodeId, suffix } = this.#identity;
     if (hasRandomSuffix(suffix)) return Promise.resolve();
-    // Like a disk, it forgets a name that it has not counted under.
+    // Like the real store, forget a replica id under which nothing has been counted.
     if (this.counters.size === 0) this.#identity = firstIdentity(nodeId, this.#newSuffix());
     else this.become(this.#newSuffix());
     return Promise.resolve();
@@ -103,7 +104,7 @@ export class MemoryReplica implements Replica {
     return this.counters.get(key)?.value ?? 0;
   }
 
-  /** All that it holds, in an order that depends on nothing else. */
+  /** Returns the parts of all counters by key, in a form that tests can compare between replicas. */
   contents(): Record<string, Record<string, number>> {
     const entries = [...this.counters.list('')].map(
       (counter) => [counter.key, Object.fromEntries(partsOf(this.#identity, counter))] as const,
@@ -121,7 +122,7 @@ export class MemoryReplica implements Replica {
   }
 }
 
-/** A replica that can be compared. */
+/** One side of an anti-entropy exchange: a replica together with its Merkle index. */
 export class Side {
   readonly replica: MemoryReplica;
   readonly index: MerkleIndex;
@@ -130,7 +131,7 @@ export class Side {
   constructor(replica: MemoryReplica) {
     this.replica = replica;
     this.index = new MerkleIndex(replica.identity.nodeId, replica.counters, () => {});
-    // As few counters as tests have are read at once.
+    // The index reads the first 2,048 counters synchronously, so it is complete at once for the replicas of the tests.
     void this.index.complete(() => Promise.resolve());
     this.antiEntropy = new AntiEntropy(replica, this.index);
   }
@@ -147,7 +148,10 @@ export class Side {
 
 export const SENDER: Sender = { cluster: 'c', id: 'node-9', bootId: 'k3f9qz', at: 8080, upMs: 1 };
 
-/** Answers as `side` does, with everything as text in between. Tells what was said. */
+/**
+ * Returns a function that sends requests to `side`. Every request and response is encoded, passed to `onMessage`, and
+ * decoded again.
+ */
 export function overText(
   side: Side,
   onMessage: (text: string, body: RequestBody | ResponseBody) => void,

@@ -1,3 +1,4 @@
+/** Generates every kind of message between peers at random, and changes parts of JSON values. */
 import * as fc from 'fast-check';
 import { FAN_OUT } from '../../../src/server/cluster/merkle-tree.ts';
 import type {
@@ -14,7 +15,7 @@ import type { Removals } from '../../../src/server/cluster/removals.ts';
 import { LOWER_BOUND, type Totals } from '../../../src/common/crdt/counter-state.ts';
 import { nameFault } from '../../../src/common/crdt/names.ts';
 
-/** Everything that servers can say to each other, at random. */
+/** A valid name for a counter, a replica, a node or a cluster, including names that are hard to encode. */
 export const name = fc.oneof(
   fc
     .string({ unit: 'grapheme', minLength: 1, maxLength: 20 })
@@ -73,7 +74,7 @@ const compare = fc.nat(3).chain((level) =>
   ),
 );
 
-/** A message of each type, so that none can be forgotten. */
+/** Requires a generator for each type of message, so that the compiler reports a missing one. */
 type Each<Type extends string> = { readonly [Name in Type]: fc.Arbitrary<Message<Name>> };
 
 const requests: Each<RequestBody['type']> = {
@@ -120,7 +121,10 @@ export const answer: fc.Arbitrary<Response> = fc.record({
   body: fc.oneof(...Object.values(responses)),
 });
 
-/** All places in a JSON value, as the members and indices that lead there. */
+/**
+ * Returns the path to every value within a JSON value, as a list of field names and indices. The empty path is the
+ * root.
+ */
 export function placesIn(json: unknown): (readonly string[])[] {
   if (typeof json !== 'object' || json === null) return [[]];
   const below = Object.entries(json).flatMap(([member, value]) =>
@@ -129,7 +133,10 @@ export function placesIn(json: unknown): (readonly string[])[] {
   return [[], ...below];
 }
 
-/** A copy of a JSON value in which what is at a place has become what `change` makes of it; undefined takes it out. */
+/**
+ * Returns a copy of a JSON value in which `change` has replaced the value at the path `place`. If `change` returns
+ * undefined, the value is removed.
+ */
 export function changedAt(
   json: unknown,
   place: readonly string[],

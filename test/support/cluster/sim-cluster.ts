@@ -1,3 +1,4 @@
+/** Simulates a cluster in virtual time, with the real `Cluster` class on in-memory replicas. */
 import type { Address } from '../../../src/server/cluster/address.ts';
 import { Cluster } from '../../../src/server/cluster/cluster.ts';
 import { NOTHING_REMEMBERED, type Remembered } from '../../../src/server/cluster/cluster-file.ts';
@@ -17,13 +18,13 @@ export interface ServerSetup {
   readonly keys?: readonly string[];
   readonly maxPeers?: number;
   readonly remembered?: Remembered;
-  /** What it counted before a restart. */
+  /** The replica of an earlier run, with its counts. Its node id takes precedence over `nodeId`. */
   readonly replica?: MemoryReplica;
-  /** How far its clock is ahead of the others'. */
+  /** How far the server's wall clock is ahead of the other clocks. */
   readonly aheadMs?: number;
-  /** Whether it calls out. */
+  /** Whether the server sends beacons. */
   readonly beacons?: boolean;
-  /** Whether it takes in servers whose beacons it hears. */
+  /** Whether the server contacts the servers whose beacons it receives. */
   readonly isFinding?: boolean;
 }
 
@@ -31,16 +32,16 @@ export const KEY = 'a key of the cluster';
 /** When the clocks start, in milliseconds since 1970. */
 export const EPOCH_MS = 1_800_000_000_000;
 
-/** Several clusters in one virtual time, and a network between them that does as it is told. */
+/** Several servers that share a virtual clock, and a network that a test can cut, slow down or make lossy. */
 export class SimCluster {
   readonly clock = new VirtualClock();
   readonly streams: Streams;
   readonly servers = new Map<Address, SimServer>();
-  /** What has been sent: from which host, to which address, and the text. */
+  /** Every request that has been sent, with the host of its sender and the address of its receiver. */
   readonly requests: { readonly from: string; readonly to: Address; readonly text: string }[] = [];
   readonly beacons: { readonly host: string; readonly text: string }[] = [];
   delayMs = 1;
-  /** How much of what is sent gets lost, from 0 to 1. */
+  /** The probability that a message is lost, from 0 to 1. */
   loss = 0;
   readonly #cuts = new Set<string>();
   #boots = 0;
@@ -49,7 +50,7 @@ export class SimCluster {
     this.streams = streams(seed);
   }
 
-  /** Starts a server. */
+  /** Starts a server. By default, the nth server has the node id `node-n` and the host `10.0.0.n`. */
   start(setup: ServerSetup = {}): SimServer {
     const number = this.servers.size + 1;
     const bootId = `${streams(++this.#boots)('life')
@@ -65,7 +66,7 @@ export class SimCluster {
     return server;
   }
 
-  /** Starts several, each with the first as its configured peer. */
+  /** Starts `count` servers, with the first as the configured peer of the others, and lets 30 s pass. */
   async startAll(count: number, setup: ServerSetup = {}): Promise<SimServer[]> {
     const all = Array.from({ length: count }, () => this.start(setup));
     const [first] = all;
@@ -75,7 +76,7 @@ export class SimCluster {
     return all;
   }
 
-  /** From now on nothing goes from one to the other. */
+  /** Drops all messages from one server to another until `heal` is called. The opposite direction still works. */
   cut(from: SimServer, to: SimServer): void {
     this.#cuts.add(`${from.host}>${to.host}`);
   }
@@ -99,13 +100,13 @@ export class SimCluster {
     return this.clock.run(work);
   }
 
-  /** Does something when the network has carried it, if it does. */
+  /** Runs `task` when a message between two hosts arrives, or never if the message is lost or the link is cut. */
   carry(fromHost: string, toHost: string, task: () => void): void {
     const isLost = this.loss > 0 && this.streams('loss').next() < this.loss;
     if (!isLost && !this.#cuts.has(`${fromHost}>${toHost}`)) this.clock.after(this.delayMs, task);
   }
 
-  /** Every running server hears it. */
+  /** Broadcasts a beacon to all running servers. */
   call(from: SimServer, text: string): void {
     this.beacons.push({ host: from.host, text });
     for (const other of this.servers.values()) {
@@ -116,7 +117,7 @@ export class SimCluster {
   }
 }
 
-/** One server of the sim cluster. */
+/** One server of a `SimCluster`. */
 export class SimServer {
   readonly host: string;
   readonly address: Address;
@@ -125,13 +126,13 @@ export class SimServer {
   readonly cluster: Cluster;
   readonly logs: string[] = [];
   readonly warnings: string[] = [];
-  /** Addresses of older servers with this one's node id. */
+  /** The addresses at which this server has learned of an older server with its node id. */
   readonly duplicates: Address[] = [];
   remembered: Remembered;
-  /** Awaited before what it remembers is on its disk, which fails where this rejects. */
+  /** Awaited before the server saves its peers and removals. If it rejects, the save fails. */
   beforeSaving: () => Promise<void> = () => Promise.resolve();
   isAlive = true;
-  /** Whether it knows that it has been removed. */
+  /** Whether the server knows that it has been removed. */
   isOut = false;
   readonly #sim: SimCluster;
   readonly #setup: ServerSetup;
@@ -189,14 +190,14 @@ export class SimServer {
     return [...this.cluster.members].find((member) => member.address === address)?.state;
   }
 
-  /** Crashes. */
+  /** Crashes the server. */
   die(): void {
     this.isAlive = false;
     this.cluster.stop();
     this.#clock.end();
   }
 
-  /** Stops and restarts with the same disk. */
+  /** Crashes the server, and starts a new process with the same replica and saved peers. */
   restart(setup: ServerSetup = {}): SimServer {
     this.die();
     this.#sim.servers.delete(this.address);
@@ -228,7 +229,7 @@ export class SimServer {
   }
 }
 
-/** The peers that each should have: all others. */
+/** Returns the peers that each server should have, which are all the other servers. */
 export const everybodyElse = (all: readonly SimServer[]): string[][] =>
   all.map((one) =>
     all

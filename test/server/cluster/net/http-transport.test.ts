@@ -1,4 +1,4 @@
-/** What a server that is asked to turn to an address connects to, and what it does not. */
+/** Tests the HTTP transport between peers: which addresses it connects to, and which responses it rejects. */
 import { type Server, createServer } from 'node:http';
 import { type AddressInfo, BlockList } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
@@ -11,11 +11,11 @@ afterEach(() => {
 
 interface Place {
   readonly address: string;
-  /** Method and path of each request that has come, and its body. */
+  /** The method, path and body of each request that has arrived. */
   readonly asked: string[];
 }
 
-/** A server that notes what it is asked. */
+/** Starts an HTTP server that records its requests and sends a fixed response. If `status` is 0, it never responds. */
 async function place(
   status: number,
   answer: string,
@@ -47,7 +47,7 @@ function only(...ranges: readonly [network: string, prefix: number][]): BlockLis
 const send = (address: string, ranges?: BlockList, timeoutMs = 120_000): Promise<string> =>
   new HttpTransport(ranges).send(address, 'a message', timeoutMs);
 
-test('a message is posted to one path, and the answer comes back', async () => {
+test('sends a message with POST /peer, and resolves with the body of the response', async () => {
   const peer = await place(200, 'an answer');
   expect(await send(peer.address)).toBe('an answer');
   expect(peer.asked).toEqual(['POST /peer a message']);
@@ -60,7 +60,7 @@ test('a redirect is not followed', async () => {
   expect(secret.asked).toEqual([]);
 });
 
-test('a host outside the ranges is not connected to, by whatever name', async () => {
+test('does not connect to a host outside --peer-ranges, whether it is given as an IP address or as a name', async () => {
   const peer = await place(200, 'an answer');
   const port = peer.address.slice('127.0.0.1:'.length);
   const ranges = only(['10.0.0.0', 8], ['192.168.1.7', 32]);
@@ -76,12 +76,12 @@ test('a response that is too long is rejected', async () => {
   await expect(send(peer.address)).rejects.toThrow('its response is too long');
 });
 
-test('a peer that does not respond in time is given up', async () => {
+test('a request fails if the peer does not respond within the timeout', async () => {
   const peer = await place(0, '');
   await expect(send(peer.address, undefined, 50)).rejects.toThrow('no response within 50 ms');
 });
 
-test('a string that is not an address is refused', async () => {
+test('refuses to send to an address that has a path after the port', async () => {
   const peer = await place(200, '');
   await expect(send(`${peer.address}/admin?x=`)).rejects.toThrow('is not an address');
   expect(peer.asked).toEqual([]);

@@ -1,4 +1,4 @@
-/** Who may do what to a cluster: the token, the key, and where a request comes from. */
+/** Tests who may change a cluster, depending on the token, the cluster key and the origin of the request. */
 import { expect, test } from 'vitest';
 import { encodeRequest } from '../../../../src/server/cluster/messages.ts';
 import { Keyring } from '../../../../src/server/cluster/hmac.ts';
@@ -10,7 +10,7 @@ const TOKEN = 'a token of some length';
 
 const server = await startServer({ env: { TOKEN: TOKEN.replaceAll(' ', '-') } });
 
-test('without the token nobody can write as a peer either', async () => {
+test('a server with a token uses it as its cluster key: POST /peer refuses an unsigned message and accepts a signed one', async () => {
   const hello = encodeRequest({
     from: { cluster: 'g-counter', id: 'node-9', bootId: 'x', at: await nobody(), upMs: 1 },
     to: '',
@@ -22,9 +22,12 @@ test('without the token nobody can write as a peer either', async () => {
   expect((await server.ask('POST', '/peer', {}, sealed)).status).toBe(200);
 });
 
-test.each(['/increment', '/sync', '/register', '/remove-peer'])('%s needs the token', async (path) => {
-  expect((await server.post(path, {})).status).toBe(401);
-});
+test.each(['/increment', '/sync', '/register', '/remove-peer'])(
+  'POST %s responds with 401 if the token is missing',
+  async (path) => {
+    expect((await server.post(path, {})).status).toBe(401);
+  },
+);
 
 const [elsewhere] = Object.values(networkInterfaces())
   .flatMap((addresses) => addresses ?? [])
@@ -32,7 +35,7 @@ const [elsewhere] = Object.values(networkInterfaces())
   .map(({ address }) => address);
 
 test.skipIf(elsewhere === undefined)(
-  'without a token, members are taken in and out from the same machine only, unless it is insecure',
+  'a server without a token accepts POST /remove-peer only from its own machine, unless it runs with --insecure',
   async () => {
     const CLUSTER_KEY = 'a key of some length';
     const ask = async (args: readonly string[], env: Readonly<Record<string, string>>, host: string) => {
@@ -54,7 +57,7 @@ test.skipIf(elsewhere === undefined)(
   },
 );
 
-test('an address at which no server has answered is dropped when it is removed', async () => {
+test('POST /remove-peer forgets a registered address at which no server has answered, so a second removal gets 404', async () => {
   const open = await startServer();
   const id = await nobody();
   const registered = await open.post('/register', { id });

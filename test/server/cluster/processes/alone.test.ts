@@ -1,4 +1,4 @@
-/** A server by itself, and what it takes to have it count with others. */
+/** Tests a server that runs on its own, and what changes when it joins a cluster. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { listFrom, objectFrom, textFrom } from '../../../support/json.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -22,7 +22,7 @@ afterEach(endAll);
 
 const RANDOM = /^a~[a-z][0-9a-z]{5}$/;
 
-/** Starts a server that is told of a port for beacons, and of no cluster unless `args` name one. */
+/** Starts a server with a port for beacons. It has no cluster name unless `args` set one. */
 const startAt = async (discoveryPort: number, nodeId: string, args: readonly string[]) =>
   startServer({
     env: { DISABLE_DISCOVERY: '0' },
@@ -34,13 +34,13 @@ const namesOf = async (server: ServerProcess): Promise<readonly string[]> => {
   return [...(await server.read('k')).nodes.keys()];
 };
 
-/** What `/discovery` knows of others. */
+/** Returns the `contacts` and `heard` lists of `GET /discovery`. */
 const known = async (server: ServerProcess): Promise<unknown[]> => {
   const { contacts, heard } = objectFrom(jsonOf(await server.get('/discovery')));
   return [contacts, heard];
 };
 
-test('a server without a cluster name neither sends beacons nor hears any', async () => {
+test('a server without --cluster sends no beacons, and does not list the beacons of other servers', async () => {
   const port = await freeUdpPort();
   const [one, other, c, d] = await Promise.all([
     startAt(port, 'a', []),
@@ -58,14 +58,14 @@ test('a server without a cluster name neither sends beacons nor hears any', asyn
   ]);
 });
 
-test('a server by itself counts under its plain node id, also after a restart', async () => {
+test('a server without peers uses its plain node id as its replica id, also after a restart', async () => {
   const server = await startServer({ args: ['--node-id', 'a'] });
   expect(await namesOf(server)).toEqual(['a']);
   await server.kill('SIGKILL');
   expect(await namesOf(await server.restart())).toEqual(['a']);
 });
 
-test('a retry that names the server gets its answer from before the server joined a cluster', async () => {
+test('a retry with an idempotency key from before the server joined a cluster gets the original response and counts once', async () => {
   const alone = await startServer();
   const name = textFrom(objectFrom(jsonOf(await alone.get('/health')))['idempotency_at']);
   const send = (to: ServerProcess): Promise<HttpResponse> =>
@@ -77,8 +77,8 @@ test('a retry that names the server gets its answer from before the server joine
   expect((await joined.read('k')).value).toBe(5);
 });
 
-describe('a server takes a random replica id before it counts, and says why', () => {
-  test('with a cluster name', async () => {
+describe('a server that enters a cluster switches to a random replica id', () => {
+  test('before its first increment if it starts with --cluster, and logs why', async () => {
     const server = await deaf('a', '--cluster', 'ours');
     expect(await namesOf(server)).toEqual([expect.stringMatching(RANDOM)]);
     expect(server.notes).toContainEqual(
@@ -86,28 +86,31 @@ describe('a server takes a random replica id before it counts, and says why', ()
     );
   });
 
-  test.each([0, 1])('when a registration has succeeded, on either side (%i)', async (side) => {
-    const [a, b] = await Promise.all([deaf('a'), deaf('b')]);
-    expect([await namesOf(a), await namesOf(b)]).toEqual([['a'], ['b']]);
-    const [by, of] = side === 0 ? [a, b] : [b, a];
-    expect((await by.post('/register', { id: addressOf(of) })).status).toBe(200);
-    // At once: both have been told when the registration is answered.
-    await Promise.all([a, b].map((server) => server.increment('l')));
-    const first = [...(await a.read('l')).nodes.keys()].filter((name) => name.startsWith('a'));
-    expect(first).toEqual([expect.stringMatching(RANDOM)]);
-    await together([a, b]);
-    await eventually(async () => {
-      expect((await a.read('k')).value).toBe(2);
-      const names = [...(await b.read('l')).nodes.keys()];
-      expect(names).toEqual([expect.stringMatching(RANDOM), expect.stringMatching(/^b~/)]);
-    });
-    for (const server of [a, b]) {
-      const message = expect.stringMatching(/counts as .~.{6} instead of .: 127/);
-      expect(server.notes).toContainEqual(expect.objectContaining({ level: 'info', message }));
-    }
-  });
+  test.each([0, 1])(
+    'as soon as POST /register succeeds, whichever of the two servers received it, and logs why (receiver %i)',
+    async (side) => {
+      const [a, b] = await Promise.all([deaf('a'), deaf('b')]);
+      expect([await namesOf(a), await namesOf(b)]).toEqual([['a'], ['b']]);
+      const [by, of] = side === 0 ? [a, b] : [b, a];
+      expect((await by.post('/register', { id: addressOf(of) })).status).toBe(200);
+      // There is no need to wait: both servers know of the registration by the time it is answered.
+      await Promise.all([a, b].map((server) => server.increment('l')));
+      const first = [...(await a.read('l')).nodes.keys()].filter((name) => name.startsWith('a'));
+      expect(first).toEqual([expect.stringMatching(RANDOM)]);
+      await together([a, b]);
+      await eventually(async () => {
+        expect((await a.read('k')).value).toBe(2);
+        const names = [...(await b.read('l')).nodes.keys()];
+        expect(names).toEqual([expect.stringMatching(RANDOM), expect.stringMatching(/^b~/)]);
+      });
+      for (const server of [a, b]) {
+        const message = expect.stringMatching(/counts as .~.{6} instead of .: 127/);
+        expect(server.notes).toContainEqual(expect.objectContaining({ level: 'info', message }));
+      }
+    },
+  );
 
-  test('and keeps its peers and its replica id over a restart', async () => {
+  test('and keeps that id and its peers after a crash and a restart', async () => {
     const [a, b] = await Promise.all([deaf('a'), deaf('b')]);
     await a.post('/register', { id: addressOf(b) });
     await together([a, b]);
@@ -118,7 +121,7 @@ describe('a server takes a random replica id before it counts, and says why', ()
     expect(await namesOf(again)).toEqual(names);
   });
 
-  test('but not when it fails', async () => {
+  test('but keeps its plain node id if the registered address is silent or belongs to another cluster', async () => {
     const a = await deaf('a');
     expect((await a.post('/register', { id: await nobody() })).status).toBe(202);
     expect(await namesOf(a)).toEqual(['a']);

@@ -1,3 +1,6 @@
+/**
+ * Sets up the two servers that fuzz.test.ts sends its messages to, and measures their state and their use of resources.
+ */
 import { createSocket } from 'node:dgram';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,15 +18,17 @@ import { freeUdpPort } from '../../../support/process/servers.ts';
 export const KEY = 'the key of the cluster that is attacked';
 export const keyring = new Keyring([KEY]);
 
-/** A request that has really been sent. */
+/** A genuine request that the proxy has recorded. */
 export interface Recorded {
   readonly text: string;
   readonly request: Request;
 }
 
-/** Two real servers that are peers, all that one says to the other, and all that both call out. */
+/**
+ * Two real servers that are peers, with a record of the requests from `peer` to `server` and of the beacons of both.
+ */
 export interface AttackFixture {
-  /** Is attacked. What its peer asks it goes through a proxy that listens. */
+  /** The server that is attacked. Requests from its peer go through a proxy that records them. */
   readonly server: ServerProcess;
   readonly peer: ServerProcess;
   readonly discoveryPort: number;
@@ -61,11 +66,11 @@ export async function setUpAttack(): Promise<AttackFixture> {
       env: { DISABLE_DISCOVERY: '0' },
     });
   const peer = await start('node-2', []);
-  // A datagram to one address is heard by who came last to its port.
+  // Start the attacked server last, because a unicast datagram goes to the socket that was bound to the port last.
   const server = await start('node-1', ['--advertise', proxy.address]);
   proxy.target = server.port;
   await until(async () => (await peersOf(server)).length === 1 && (await peersOf(peer)).length === 1);
-  // The peer sends its next beacon up to 5 s after its first ones.
+  // After its first few beacons, the peer may take up to 5 s to send the next one.
   await until(async () => heardBy(await discoveryOf(server)).length === 1);
   const own = await until(() =>
     beacons.map((text) => decodeBeacon(keyring, text)).findLast((beacon) => beacon?.id === 'node-1'),
@@ -89,7 +94,7 @@ const discoveryOf = async (server: ServerProcess): Promise<Readonly<Record<strin
 const heardBy = (discovery: Readonly<Record<string, unknown>>): string[] =>
   listFrom(discovery['heard']).map((each) => textFrom(objectFrom(each)['id']));
 
-/** All that should be the same after an attack. */
+/** Returns the peers, members and counters of a server, none of which an attack should change. */
 export async function stateOf(server: ServerProcess): Promise<unknown> {
   const discovery = await discoveryOf(server);
   const contacts = listFrom(discovery['contacts']).map((contact) => {
@@ -105,17 +110,17 @@ export async function stateOf(server: ServerProcess): Promise<unknown> {
   };
 }
 
-/** What a server has said that it should not have had to say. */
+/** Returns the log entries of a server that are more severe than warnings. */
 export const errorsOf = ({ notes }: ServerProcess): unknown[] =>
   notes.filter(({ level }) => level !== 'info' && level !== 'warning');
 
-/** The most memory that a server has ever had, in MiB; 0 where nobody knows. */
+/** Returns the peak resident memory of a server in MiB, or 0 on systems other than Linux. */
 export const mostMemoryMb = ({ pid }: ServerProcess): number =>
   process.platform === 'linux'
     ? Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024
     : 0;
 
-/** The processor time that a server has taken so far, in ms; 0 where nobody knows. */
+/** Returns the CPU time that a server has used so far in ms, or 0 on systems other than Linux. */
 export function processorMs({ pid }: ServerProcess): number {
   if (process.platform !== 'linux') return 0;
   const [, fields = ''] = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ');
@@ -123,18 +128,21 @@ export function processorMs({ pid }: ServerProcess): number {
   return ((user ?? 0) + (system ?? 0)) * TICK_MS;
 }
 
-/** As Linux has it on every machine that runs Node. */
+/** The length of a clock tick in /proc. It is the same on every Linux machine that runs Node. */
 const TICK_MS = 10;
 
-/** How many datagrams to a port nobody had time for; 0 where nobody knows. */
+/**
+ * Returns how many datagrams to a port the kernel has dropped because they were not read in time, or 0 on systems other
+ * than Linux.
+ */
 export const droppedAt = (port: number): number =>
   udpSockets(port).reduce((sum, fields) => sum + Number(fields[12] ?? 0), 0);
 
-/** How many bytes of datagrams to a port nobody has taken yet; 0 where nobody knows. */
+/** Returns how many bytes of datagrams to a port are waiting to be read, or 0 on systems other than Linux. */
 export const queuedAt = (port: number): number =>
   udpSockets(port).reduce((sum, fields) => sum + Number.parseInt(fields[4]?.split(':')[1] ?? '0', 16), 0);
 
-/** The fields of /proc/net/udp about the sockets at a port. */
+/** Returns the fields of each line in /proc/net/udp that describes a socket on this port. */
 function udpSockets(port: number): string[][] {
   if (process.platform !== 'linux') return [];
   const hex = port.toString(16).toUpperCase().padStart(4, '0');

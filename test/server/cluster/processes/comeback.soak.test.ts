@@ -1,4 +1,4 @@
-/** Servers of a cluster that are gone for a while, with or without their disk. */
+/** Tests real servers that are down for a while, and come back with or without their data. */
 import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { endAll } from '../../../support/process/program.ts';
@@ -19,7 +19,7 @@ import {
 
 afterEach(endAll);
 
-describe('a server that is killed with -9', () => {
+describe('a server of a cluster that is killed with SIGKILL', () => {
   let a: ServerProcess;
   let b: ServerProcess;
   let c: ServerProcess;
@@ -30,7 +30,7 @@ describe('a server that is killed with -9', () => {
     await c.kill('SIGKILL');
   });
 
-  test('is no longer a peer of the others, and is one again after a restart', async () => {
+  test('is dropped from the peers of the others, and rejoins and catches up after a restart', async () => {
     await together([a, b]);
     await add(a, 1000);
     c = await c.restart();
@@ -40,14 +40,14 @@ describe('a server that is killed with -9', () => {
     await eventually(async () => expect(await countsOf([a, b, c])).toEqual([11_111, 11_111, 11_111]));
   });
 
-  test('and is back before the others have noticed is still a peer', async () => {
+  test('and restarted at once is a peer again, and its increments reach the others', async () => {
     c = await c.restart();
     await add(c, 1000);
     await eventually(async () => expect(await countsOf([a, b, c])).toEqual([1111, 1111, 1111]));
     await together([a, b, c]);
   });
 
-  test('and comes back on another port is a peer there, and nowhere else', async () => {
+  test('and restarted on another port is a peer at the new address only', async () => {
     const port = await freePort();
     c = await c.restart({ env: { DISABLE_DISCOVERY: '1' }, args: [...CLUSTER, '--port', String(port)] });
     await add(c, 1000);
@@ -56,7 +56,7 @@ describe('a server that is killed with -9', () => {
   });
 });
 
-test('a server that hangs is not a peer until it goes on', async () => {
+test('a server that is suspended with SIGSTOP is dropped from the peers, and rejoins and catches up after SIGCONT', async () => {
   const [a, b, c] = await trio();
   process.kill(c.pid, 'SIGSTOP');
   await together([a, b]);
@@ -69,7 +69,7 @@ test('a server that hangs is not a peer until it goes on', async () => {
 });
 
 describe('three servers configured as each other’s peers', () => {
-  /** Each with the arguments that it always has. */
+  /** Each server gets the same node id and port at every start. */
   let ids: readonly string[];
   let ports: readonly number[];
   let servers: ServerProcess[];
@@ -87,7 +87,7 @@ describe('three servers configured as each other’s peers', () => {
     await together(servers);
   });
 
-  test('and one loses its disk: nothing is lost, it counts on under another replica id and the sum is exact', async () => {
+  test('keep an exact sum when one of them loses its disk three times, and counts under a new replica id each time', async () => {
     let sum = 0;
     for (let loss = 0; loss < 3; loss++) {
       await Promise.all(servers.map((server, index) => add(server, 10 ** index)));
@@ -98,7 +98,7 @@ describe('three servers configured as each other’s peers', () => {
       rmSync(lost?.dataDir ?? '', { recursive: true });
       const back = await startAt(2);
       servers = [...servers.slice(0, 2), back];
-      // It counts before it knows anything of what there was.
+      // The server may not have received any of its earlier counts yet.
       await add(back, 100_000);
       sum += 100_000;
       await together(servers);
@@ -110,7 +110,7 @@ describe('three servers configured as each other’s peers', () => {
     expect(names).toEqual(['a~', 'b~', 'c~', 'c~', 'c~', 'c~']);
   });
 
-  test('and all but one lose their disks at once: that one has all', async () => {
+  test('recover all counts from the remaining server when two of them lose their disks at once', async () => {
     await Promise.all(servers.map((server) => add(server, 5)));
     await eventually(async () => expect(await countsOf(servers)).toEqual([15, 15, 15]));
     const [a, ...lost] = servers;
@@ -123,7 +123,7 @@ describe('three servers configured as each other’s peers', () => {
     await eventually(async () => expect(await countsOf(servers)).toEqual([18, 18, 18]));
   });
 
-  test('and all stop and start again: they have everything, including what the others had not received', async () => {
+  test('agree on all counts after all three restart, including an increment that only one of them had', async () => {
     await Promise.all(servers.map((server) => add(server)));
     await eventually(async () => expect(await countsOf(servers)).toEqual([3, 3, 3]));
     const [a, b, c] = servers;

@@ -1,4 +1,4 @@
-/** What an operator sees and does when a new server has taken over the address of a peer that is gone. */
+/** Tests what an operator sees and does when a new server has taken over the address of a peer that is gone. */
 import { afterEach, expect, test } from 'vitest';
 import { eventually } from '../../../support/eventually.ts';
 import { errorOf } from '../../../support/http/api-error.ts';
@@ -9,7 +9,7 @@ import { addressOf, deaf } from '../../../support/process/servers.ts';
 
 afterEach(endAll);
 
-test('the old peer is listed as unreachable by its node id, until it is removed by that id', async () => {
+test('a dead peer whose address a new server has taken over is listed as unreachable by its node id, until it is removed by that id', async () => {
   const [a, old] = [await deaf('a'), await deaf('old')];
   await a.post('/register', { id: addressOf(old) });
   await old.kill('SIGKILL');

@@ -1,6 +1,6 @@
 /**
- * Names that JSON escapes, in an order that V8 12.8 and later read wrongly (nodejs/node#63785), through everything
- * that keeps or carries them.
+ * Checks that names which JSON escapes survive the log, the snapshot, merges and replication. The names come in an
+ * order that `JSON.parse` gets wrong in V8 12.8 and later (nodejs/node#63785).
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { endAll } from '../../../support/process/program.ts';
@@ -21,20 +21,23 @@ const valuesOf = async (server: ServerProcess): Promise<Map<string, number>> => 
   return new Map(await Promise.all(values));
 };
 
-/** A batch is a record of the log, and what peers are sent, with its keys in this order. */
+/**
+ * Increments `!` and then `key` in one batch. The record in the log and the update for peers list the keys in this
+ * order.
+ */
 async function count(server: ServerProcess, key: string): Promise<void> {
   const increments = [{ key: '!' }, { key, amount: VALUES.get(key) ?? 0 }];
   expect((await server.post('/counters/incr', { increments })).status).toBe(200);
 }
 
-describe('a server that has counted under such names', () => {
+describe('with names that JSON escapes, such as a backslash or a quote, a server', () => {
   let server: ServerProcess;
 
   beforeEach(async () => {
     server = await deaf('\\');
   });
 
-  test('has them after a crash, from the log', async () => {
+  test('recovers the counters with these keys from its write-ahead log after a crash', async () => {
     await count(server, '\\');
     await count(server, '"');
     await server.kill('SIGKILL');
@@ -42,7 +45,7 @@ describe('a server that has counted under such names', () => {
     expect(await valuesOf(server)).toEqual(VALUES);
   });
 
-  test('has them after a crash, from the snapshot', async () => {
+  test('recovers the counters with these keys from its snapshot after a crash', async () => {
     await count(server, '"');
     await eventually(() => expect([...server.snapshot().keys()]).toEqual(['!', '"']));
     await count(server, '\\');
@@ -51,7 +54,7 @@ describe('a server that has counted under such names', () => {
     expect(await valuesOf(server)).toEqual(VALUES);
   });
 
-  test('has their parts as they were merged', async () => {
+  test('stores merged totals under the right replica ids', async () => {
     const parts = [...VALUES].map(([name, total]) => `${JSON.stringify(name)}:${total}`);
     for (const [key, members] of [
       ['before', [`"!":1`, parts[1]]],
@@ -69,7 +72,7 @@ describe('a server that has counted under such names', () => {
   });
 });
 
-test('peers have each other’s counts under such names, and know each other after a crash', async () => {
+test('peers replicate counters and rejoin after a crash if their keys and node ids contain a backslash or a quote', async () => {
   const start = await network();
   const [a, b] = await Promise.all([start('\\'), start('"')]);
   await together([a, b]);

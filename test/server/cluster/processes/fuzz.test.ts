@@ -1,4 +1,4 @@
-/** Random messages of somebody without the key, and of somebody with it: a hundred thousand in the soak tests. */
+/** Sends random messages to a real server, both without and with the cluster key. The soak suite sends over 20,000. */
 import { type Socket, createSocket } from 'node:dgram';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -31,15 +31,18 @@ const REQUESTS = bySuite({ test: 800, soak: 10_000 });
 const HOSTILE_REQUESTS = bySuite({ test: 300, soak: 2000 });
 const CONNECTIONS = 8;
 const MAX_RSS_MB = 400;
-/** Of an increment, in processor time: the server is not left with work that an attack has made. */
+/**
+ * The CPU time that an increment may take after an attack. More would mean that the attack has left the server with
+ * extra work.
+ */
 const MAX_INCREMENT_MS = 20;
 const seed = Number(process.env['FUZZ_SEED'] ?? 1);
 const random = streams(seed)('cluster fuzz');
 
 let fixture: AttackFixture;
-/** Where strangers say that they are. */
+/** The port that forged messages advertise. Nothing listens on it. */
 let silentPort: number;
-/** What increments have been acknowledged by the attacked server. */
+/** The number of increments that the attacked server has acknowledged. */
 let counted = 0;
 
 async function count(times: number): Promise<void> {
@@ -51,7 +54,7 @@ async function count(times: number): Promise<void> {
 
 const stateOfBoth = (): Promise<unknown> => Promise.all([stateOf(fixture.server), stateOf(fixture.peer)]);
 
-/** How many of the increments the attacked server's own names have, and no other. */
+/** Returns the sum of the totals of the counter `model` under the replica ids of the attacked server. */
 async function ownPart(): Promise<number> {
   const { nodes } = await fixture.server.read('model');
   return [...nodes].reduce((sum, [name, total]) => sum + (/^node-1(?:~|$)/.test(name) ? total : 0), 0);
@@ -74,7 +77,10 @@ beforeAll(async () => {
 const noise = (length: number): string =>
   Array.from({ length }, () => String.fromCharCode(below(random, 256))).join('');
 
-/** What an attacker without the key can make of a genuine message: never quite the same. */
+/**
+ * Returns a corrupted copy of a genuine message, as an attacker without the key could make it. The copy always differs
+ * from the original.
+ */
 function spoiled(genuine: string, other: string): string {
   const at = below(random, genuine.length);
   switch (below(random, 9)) {
@@ -126,7 +132,7 @@ const send = (socket: Socket, datagram: string, host: string): Promise<void> =>
     socket.send(Buffer.from(datagram, 'latin1'), fixture.discoveryPort, host, () => resolve()),
   );
 
-/** A connection that is opened again when it is closed. */
+/** A connection that is reopened whenever the server closes it. */
 class ReopeningConnection {
   #connection: Connection | undefined;
 
@@ -153,7 +159,7 @@ const answerTo = (bootId: string, to: string, seq: number, sealed: string): Resp
   return text === undefined ? undefined : decodeResponse(text).body;
 };
 
-/** What has come of messages, and how often. */
+/** Counts how often each outcome of a message has occurred. */
 class Outcomes {
   readonly #counts = new Map<string, number>();
 
@@ -197,8 +203,8 @@ async function expectHealth(): Promise<void> {
   await until(async () => (await peer.read('model')).value === (await server.read('model')).value);
 }
 
-describe('an attacker without the key', () => {
-  test('sends any beacons, and changes nothing', async () => {
+describe('an attacker without the cluster key', () => {
+  test('cannot change the peers or counters of a server with forged, corrupted or replayed beacons', async () => {
     const before = await stateOfBoth();
     const dropped = droppedAt(fixture.discoveryPort);
     const socket = createSocket('udp4');
@@ -219,7 +225,7 @@ describe('an attacker without the key', () => {
     await expectHealth();
   });
 
-  test('sends any requests, and is refused', async () => {
+  test('gets 403 for forged peer requests, and cannot change anything by replaying genuine ones', async () => {
     const before = await stateOfBoth();
     const outcomes = new Outcomes();
     const recorded: readonly Recorded[] = [...fixture.requests];
@@ -241,12 +247,12 @@ describe('an attacker without the key', () => {
     await expectHealth();
   });
 
-  test('sends bodies that are too long, and is refused', async () => {
+  test('gets 403 or 413 for bodies of 1 MiB and more, and changes nothing', async () => {
     const before = await stateOfBoth();
     const statuses = new Set<number>();
     for (const length of [2 ** 20, 2 ** 20 + 1, 3 * 2 ** 20]) {
       for (const body of ['{'.repeat(length), Buffer.alloc(length, 0xff)]) {
-        // Who sends on when the answer is here may lose it.
+        // A client that is still sending when the server responds may lose the response.
         const answer = await fixture.server.ask('POST', '/peer', {}, body).catch(() => undefined);
         statuses.add(answer?.status ?? 413);
       }
@@ -257,7 +263,7 @@ describe('an attacker without the key', () => {
   });
 });
 
-describe('an attacker with the key', () => {
+describe('an attacker with the cluster key', () => {
   const bootId = 'hostile1';
   let seq = 0;
   const connection = new ReopeningConnection();
@@ -275,7 +281,7 @@ describe('an attacker with the key', () => {
       ),
     };
   };
-  /** What an answer is, or the status of a refusal. */
+  /** Sends a signed request. Resolves with the body of the response, or with the HTTP status if that is not 200. */
   const say = async (body: string, by: ReopeningConnection = connection): Promise<ResponseBody | number> => {
     const sealed = sealedBody(body);
     const { status, body: reply } = await by.ask(sealed.text);
@@ -285,7 +291,7 @@ describe('an attacker with the key', () => {
     JSON.stringify({ type: 'update', totals: { [key]: parts } });
   const done = { type: 'done' };
 
-  test('cannot lower what the server has counted, nor take it for its own', async () => {
+  test('cannot lower the own total of a server, and a forged higher total makes the server switch to a new replica id', async () => {
     const { nodes } = await fixture.server.read('model');
     const name = [...nodes.keys()].find((each) => each.startsWith('node-1~'));
     expect(name).toBeDefined();
@@ -293,7 +299,8 @@ describe('an attacker with the key', () => {
     expect(await ownPart()).toBe(counted);
     const forged = 1_000_000;
     expect(await say(update('model', { [name ?? '']: forged }))).toEqual(done);
-    // As if the disk had been put back to an earlier state: what it has is in there, and it counts on under another name.
+    // The server assumes that its disk was rolled back. The forged total includes its own increments so far, and it
+    // counts new increments under another replica id.
     expect(await ownPart()).toBe(forged);
     counted = forged;
     await count(50);
@@ -303,7 +310,7 @@ describe('an attacker with the key', () => {
     expect(after.value).toBe(counted);
   });
 
-  test('cannot make a counter pass what can be counted', async () => {
+  test('cannot push a counter above 2^53 - 1, and the counter still accepts increments', async () => {
     const { value } = await fixture.server.read('likes');
     const most = Number.MAX_SAFE_INTEGER;
     expect(await say(update('likes', { a: most }))).toEqual(done);
@@ -313,7 +320,7 @@ describe('an attacker with the key', () => {
     expect((await fixture.server.read('likes')).value).toBe(value + 1);
   });
 
-  test('is refused totals that are malformed and names that are too long', async () => {
+  test('gets 403 for updates with malformed totals or invalid names', async () => {
     const bodies = [
       '{"type":"update","totals":{"likes":{"a":9007199254740992}}}',
       '{"type":"update","totals":{"likes":{"a":1e400}}}',
@@ -332,7 +339,7 @@ describe('an attacker with the key', () => {
     for (const body of bodies) expect(await say(body)).toBe(403);
   });
 
-  test('is answered within bounds, however much it asks for', async () => {
+  test('cannot tie up the server with very large exchange, compare or update requests', async () => {
     const range = '{"leaf":0,"after":"","end":null,"counters":[]}';
     const ranges = (times: number): string =>
       `{"type":"exchange","ranges":[${Array(times).fill(range).join(',')}]}`;
@@ -353,7 +360,7 @@ describe('an attacker with the key', () => {
     expect((await fixture.server.read('junk-7')).value).toBe(8);
   });
 
-  test('sends any message, and the server counts on', async () => {
+  test('cannot crash the server or make it lose increments with random and corrupted messages', async () => {
     const outcomes = new Outcomes();
     const isHarmless = ({ type }: RequestBody): boolean => type !== 'gossip' && type !== 'indirect-ping';
     const samples = fc.sample(requestBody.filter(isHarmless), { numRuns: 500, seed });

@@ -1,4 +1,7 @@
-/** Three servers on three machines, as far as the network goes: Linux network namespaces, which come apart and heal. */
+/**
+ * Runs three servers in separate Linux network namespaces, which act as three machines, and cuts and restores their
+ * links.
+ */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +23,7 @@ function newNamespace(): string {
   return name;
 }
 
-/** Why there can be no namespaces here; undefined where there can. */
+/** Returns the reason why this machine cannot create network namespaces, or undefined if it can. */
 async function obstacle(): Promise<string | undefined> {
   if (process.platform !== 'linux') return 'this is no Linux';
   if (process.getuid?.() !== 0) return 'this is not root';
@@ -36,7 +39,7 @@ async function obstacle(): Promise<string | undefined> {
   }
 }
 
-/** A network that nothing leads out of. */
+/** An isolated network, with no route to the outside. */
 class Bridge {
   readonly #namespace = newNamespace();
   #machines = 0;
@@ -46,7 +49,7 @@ class Bridge {
     ip('-netns', this.#namespace, 'link', 'set', 'bridge', 'up');
   }
 
-  /** Puts another machine on it. */
+  /** Connects a new machine to the network. */
   attach(): Machine {
     const number = ++this.#machines;
     const machine = newNamespace();
@@ -67,7 +70,7 @@ class Bridge {
 /** A machine with one server on it. */
 class Machine {
   readonly address: string;
-  /** Connects it to the network, or cuts it off. */
+  /** Connects the machine to the network, or cuts it off. */
   readonly setLink: (state: 'up' | 'down') => void;
   readonly #namespace: string;
 
@@ -98,7 +101,7 @@ class Machine {
     return listFrom(await this.#ask('GET', '/peers')).map(textFrom);
   }
 
-  /** Asks the server from its own machine: no link that is cut is in between. */
+  /** Sends a request from within the server's own namespace, so that it also works while the link is down. */
   async #ask(method: string, path: string, body?: object): Promise<unknown> {
     const headers = body === undefined ? {} : { 'content-type': 'application/json' };
     const init = JSON.stringify({ method, headers, body: body && JSON.stringify(body) });
@@ -111,7 +114,7 @@ class Machine {
 const missing = await obstacle();
 const suffix = missing === undefined ? '' : ` (skipped: ${missing})`;
 
-describe.skipIf(missing !== undefined)(`three servers on machines of their own${suffix}`, () => {
+describe.skipIf(missing !== undefined)(`three servers in separate network namespaces${suffix}`, () => {
   let machines: readonly Machine[];
   let a: Machine;
   let b: Machine;
@@ -133,11 +136,11 @@ describe.skipIf(missing !== undefined)(`three servers on machines of their own${
   const everybody = (): string[][] =>
     machines.map((machine) => machines.filter((other) => other !== machine).map(({ address }) => address));
 
-  test('find each other without configuration, by their addresses on the network', async () => {
+  test('discover each other at their network addresses without any configured peers', async () => {
     await eventually(async () => expect(await peers()).toEqual(everybody()));
   });
 
-  test('an increment on any shows on all', async () => {
+  test('all show an increment that was sent to any one of them', async () => {
     await a.add(1);
     await b.add(10);
     await c.add(100);
@@ -145,7 +148,7 @@ describe.skipIf(missing !== undefined)(`three servers on machines of their own${
   });
 
   test.each([1, 2])(
-    'cut off from the others, one goes on and is forgotten, and all agree when the link is there again (time %i)',
+    'keep counting while one is cut off and dropped from the peers, and agree when its link is back (round %i)',
     async (time) => {
       const before = await a.count();
       c.setLink('down');
@@ -161,7 +164,7 @@ describe.skipIf(missing !== undefined)(`three servers on machines of their own${
     },
   );
 
-  test('what is counted on both sides before the cut is noticed is not lost either', async () => {
+  test('lose no increments from either side of a partition that heals before they notice it', async () => {
     const before = await a.count();
     c.setLink('down');
     await Promise.all([a.add(1), b.add(10), c.add(100)]);

@@ -1,4 +1,4 @@
-/** Servers that somebody has taken out of their cluster. */
+/** Tests real servers that an operator removes from their cluster with `POST /remove-peer`. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { errorOf } from '../../../support/http/api-error.ts';
 import { objectFrom } from '../../../support/json.ts';
@@ -27,10 +27,10 @@ beforeEach(async () => {
   [a, b, c] = await trio();
 });
 
-/** Who are peers when the third is out. */
+/** Returns the expected peers of a, b and c while c is removed. */
 const apart = (): string[][] => [[addressOf(b)], [addressOf(a)], []];
 
-test('remove existing peer: it is gone on all servers though it goes on sending beacons, until it is registered', async () => {
+test('a removed server refuses increments and stays out of all peer lists despite its beacons, until it is registered again', async () => {
   const all = [a, b, c];
   await Promise.all(all.map((server) => add(server, 10)));
   await eventually(async () => expect(await countsOf(all)).toEqual([30, 30, 30]));
@@ -61,7 +61,7 @@ test('remove existing peer: it is gone on all servers though it goes on sending 
   await eventually(async () => expect(await countsOf(all)).toEqual([33, 33, 33]));
 });
 
-test('remove existing peer: it stays removed when it was down at the time, and over a restart of all', async () => {
+test('a server that is removed while it is down stays removed after all servers restart, until it is registered again', async () => {
   await add(c, 10);
   await agree([a, b, c], 10);
   await c.kill('SIGKILL');

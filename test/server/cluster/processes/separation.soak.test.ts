@@ -1,4 +1,7 @@
-/** Servers that could hear each other and must not, or not yet, count together. */
+/**
+ * Tests real servers that can reach each other but must not form a cluster, because their cluster names or keys differ
+ * or their node ids are equal. Also tests the rotation of the key.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -32,7 +35,10 @@ function keyFile(...keys: readonly string[]): string {
   return path;
 }
 
-/** Resolves when two servers have heard each other's calls for so long that all who started before were heard too. */
+/**
+ * Resolves when two servers have received several beacons from each other. By then, they have also received beacons
+ * from any server that started earlier.
+ */
 const bothHeard = (a: ServerProcess, b: ServerProcess): Promise<void> =>
   eventually(async () => {
     const heard = await Promise.all([beaconHeard(a, b), beaconHeard(b, a)]);
@@ -40,7 +46,7 @@ const bothHeard = (a: ServerProcess, b: ServerProcess): Promise<void> =>
   });
 
 describe('servers on one network', () => {
-  test('of different clusters do not join, not even when they are told to', async () => {
+  test('with different cluster names do not become peers, even after POST /register', async () => {
     const start = await network();
     const [red, blue] = await Promise.all([start('a', '--cluster', 'red'), start('b', '--cluster', 'blue')]);
     const red2 = await start('c', '--cluster', 'red');
@@ -58,9 +64,9 @@ describe('servers on one network', () => {
   });
 
   test.each([
-    ['with different keys', () => ['--cluster-key-file', keyFile(NEW)]],
-    ['of which some have no key', () => []],
-  ])('%s do not join, not even when they are told to', async (_, argsOf) => {
+    ['with different cluster keys', () => ['--cluster-key-file', keyFile(NEW)]],
+    ['of which only some have a cluster key', () => []],
+  ])('%s do not become peers, even after POST /register', async (_, argsOf) => {
     const start = await network();
     const key = keyFile(OLD);
     const stranger = await start('b', ...argsOf());
@@ -84,7 +90,7 @@ describe('servers on one network', () => {
     await eventually(async () => expect(await allPeersOf([a, c, stranger])).toEqual(apart));
   });
 
-  test('change their key one after the other, and never stop counting together', async () => {
+  test('keep replicating while their cluster key is rotated with one restart at a time', async () => {
     const discoveryPort = await freeUdpPort();
     const settings = await Promise.all(['a', 'b'].map((id) => memberSettings(discoveryPort, id, [])));
     const withKeys = (index: number, keys: string): Settings => ({
@@ -108,26 +114,26 @@ describe('servers on one network', () => {
   });
 });
 
-describe('two processes with one node id', () => {
+describe('if two processes have the same node id', () => {
   const isTaken = expect.objectContaining({
     level: 'error',
     message: expect.stringMatching(/^the node id 'a' is taken: 127\.0\.0\.1:\d+ uses it and started earlier/),
   });
 
-  test('the later one ends with an error that says so, found or registered, and the first goes on', async () => {
+  test('the later one exits with an error, whether it joins by beacons or by POST /register, and the first keeps running', async () => {
     const discoveryPort = await freeUdpPort();
     const first = await startServer(await memberSettings(discoveryPort, 'a', []));
     const other = await startServer(await memberSettings(discoveryPort, 'b', []));
     await together([first, other]);
     await add(first, 5);
-    // By its fourth regular call the first has been there for long enough to be told from the later one by its age.
+    // Wait until the first server is clearly older than the later one, so that their uptimes decide which has to stop.
     await eventually(async () => expect(await beaconHeard(other, first)).toBeGreaterThanOrEqual(4));
     const later = new ServerProcess(await memberSettings(discoveryPort, 'a', []));
     expect(await later.exit).toMatchObject({ status: 1 });
     expect(later.notes).toContainEqual(isTaken);
 
     const unheard = await startServer(await memberSettings(discoveryPort, 'a', ['--disable-discovery']));
-    // It may be gone before it has answered.
+    // The server may exit before it responds.
     await unheard.post('/register', { id: addressOf(other) }).catch(() => {});
     expect(await unheard.exit).toMatchObject({ status: 1 });
     expect(unheard.notes).toContainEqual(isTaken);
@@ -137,7 +143,7 @@ describe('two processes with one node id', () => {
     await together([first, other]);
   });
 
-  test('that start at once: one of them goes on', async () => {
+  test('and start at the same time, one exits with status 1 and the other joins the cluster', async () => {
     const discoveryPort = await freeUdpPort();
     const settings = await Promise.all(['a', 'a', 'b'].map((id) => memberSettings(discoveryPort, id, [])));
     const [one, two, other] = settings.map((each) => new ServerProcess(each));
@@ -151,8 +157,8 @@ describe('two processes with one node id', () => {
   });
 });
 
-describe('a server that listens on all addresses', () => {
-  test('without a key says in one line what is missing, and exits with 2', async () => {
+describe('a server with --host 0.0.0.0', () => {
+  test('exits with status 2 and names --cluster-key-file and --insecure if it has neither', async () => {
     const server = new ServerProcess({ args: ['--host', '0.0.0.0'] });
     expect(await server.exit).toMatchObject({ status: 2 });
     expect(server.lines).toEqual([
@@ -161,9 +167,9 @@ describe('a server that listens on all addresses', () => {
   });
 
   test.each([
-    ['with a key', () => ['--cluster-key-file', keyFile(NEW)]],
+    ['with a cluster key', () => ['--cluster-key-file', keyFile(NEW)]],
     ['with --insecure', () => ['--insecure']],
-  ])('%s serves', async (_, argsOf) => {
+  ])('starts and is healthy %s', async (_, argsOf) => {
     const server = await startServer({ args: ['--host', '0.0.0.0', ...argsOf()] });
     expect((await server.get('/health')).status).toBe(200);
   });

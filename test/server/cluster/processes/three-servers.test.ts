@@ -1,4 +1,4 @@
-/** Three servers as one: what somebody sees who asks any of them. */
+/** Tests a cluster of three real servers through the HTTP API, and the errors of the routes that manage a cluster. */
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { objectFrom } from '../../../support/json.ts';
 import { errorOf } from '../../../support/http/api-error.ts';
@@ -43,7 +43,7 @@ describe('three servers that are started without configured peers', () => {
   });
   const allCount = (count: number): Promise<void> => agree(three.all, count);
 
-  test('each is healthy, has its node id, counts nothing yet, and names the two others', async () => {
+  test('are healthy, and each reports its node id, a count of 0 and the other two as peers', async () => {
     for (const [index, server] of three.all.entries()) {
       const nodeId = ['a', 'b', 'c'][index];
       expect(jsonOf(await server.get('/health'))).toMatchObject({ status: 'ok', node_id: nodeId });
@@ -52,7 +52,7 @@ describe('three servers that are started without configured peers', () => {
     }
   });
 
-  test('an increment on any server shows on all', async () => {
+  test('all show an increment that was sent to any one of them', async () => {
     const { a, b, c } = three;
     expect(await add(a)).toBe(1);
     await allCount(1);
@@ -62,7 +62,7 @@ describe('three servers that are started without configured peers', () => {
     await allCount(111);
   });
 
-  test('of many increments at once on all servers each is counted once', async () => {
+  test('count each of 300 concurrent increments exactly once', async () => {
     const { a, c, all } = three;
     const before = await countOf(a);
     const amounts = Array.from({ length: 300 }, (_, n) => 1 + (n % 7));
@@ -71,7 +71,7 @@ describe('three servers that are started without configured peers', () => {
     expect((await a.read('default')).nodes).toEqual((await c.read('default')).nodes);
   });
 
-  test('every valid key shows under its own name', async () => {
+  test('replicate counters with unusual keys, such as __proto__, a space or an emoji', async () => {
     const keys = [
       '__proto__',
       'constructor',
@@ -95,7 +95,7 @@ describe('three servers that are started without configured peers', () => {
     }
   });
 
-  test('a larger synced count shows on all servers, a smaller one changes nothing, and increments add to it', async () => {
+  test('all show a larger count that is set with POST /sync, ignore a smaller one, and add later increments to it', async () => {
     const { a, b, c } = three;
     const count = (await countOf(a)) + 50;
     expect(jsonOf(await b.post('/sync', { count }))).toEqual({ count, node_id: 'b' });
@@ -105,7 +105,7 @@ describe('three servers that are started without configured peers', () => {
     await allCount(count + 1);
   });
 
-  test('a server started later is found by all, and knows what was counted before', async () => {
+  test('discover a fourth server that starts later, which receives the earlier counts', async () => {
     const { a, all } = three;
     const before = await countOf(a);
     const d = await start('d');
@@ -121,10 +121,10 @@ describe('three servers that are started without configured peers', () => {
   });
 });
 
-describe('three servers that hear no beacons', () => {
+describe('three servers without discovery', () => {
   afterEach(endAll);
 
-  test('count together once they are registered, each with one other, and after a restart of all', async () => {
+  test('form a cluster after two calls of POST /register, and form it again after all of them crash and restart', async () => {
     const { a, b, c, all } = await startThree(deaf);
     await add(a, 1);
     await add(b, 10);
@@ -145,7 +145,7 @@ describe('three servers that hear no beacons', () => {
   });
 });
 
-describe('a server alone', () => {
+describe('a server without peers', () => {
   let server: ServerProcess;
   beforeAll(async () => {
     server = await deaf('a');
@@ -160,18 +160,21 @@ describe('a server alone', () => {
     ['PUT', '/register', 'POST'],
     ['GET', '/remove-peer', 'POST'],
     ['GET', '/peer', 'POST'],
-  ])('wrong method: %s %s is refused', async (method, path, allow) => {
+  ])('responds to %s %s with 405 and the allowed methods', async (method, path, allow) => {
     const answer = await server.ask(method, path);
     expect(errorOf(answer)).toBe('405 method_not_allowed');
     expect(answer.headers['allow']).toBe(allow);
   });
 
-  test.each(['/increment', '/sync', '/register', '/remove-peer'])('bad JSON: %s refuses it', async (path) => {
-    expect(errorOf(await server.post(path, '{"amount":'))).toBe('400 invalid_json');
-    expect(errorOf(await server.post(path, '[]'))).toBe('400 invalid_body');
-    expect(errorOf(await server.post(path, '{"counts":1}'))).toBe('400 invalid_body');
-    expect(await countOf(server)).toBe(0);
-  });
+  test.each(['/increment', '/sync', '/register', '/remove-peer'])(
+    'responds to POST %s with 400 if the body is malformed JSON, an array, or has an unknown field',
+    async (path) => {
+      expect(errorOf(await server.post(path, '{"amount":'))).toBe('400 invalid_json');
+      expect(errorOf(await server.post(path, '[]'))).toBe('400 invalid_body');
+      expect(errorOf(await server.post(path, '{"counts":1}'))).toBe('400 invalid_body');
+      expect(await countOf(server)).toBe(0);
+    },
+  );
 
   test.each([
     ['/increment', { amount: 0 }, '400 invalid_amount'],
@@ -181,16 +184,16 @@ describe('a server alone', () => {
     ['/register', {}, '400 invalid_id'],
     ['/register', { id: '127.0.0.1:70000' }, '400 invalid_id'],
     ['/remove-peer', { id: 5 }, '400 invalid_id'],
-  ])('%s refuses %j', async (path, body, refusal) => {
+  ])('responds to POST %s with 400 for the invalid body %j', async (path, body, refusal) => {
     expect(errorOf(await server.post(path, body))).toBe(refusal);
     expect(await countOf(server)).toBe(0);
   });
 
-  test('unknown peer: it cannot be removed', async () => {
+  test('responds to POST /remove-peer with 404 for an unknown address', async () => {
     expect(errorOf(await server.post('/remove-peer', { id: await nobody() }))).toBe('404 unknown_peer');
   });
 
-  test('a server is not its own peer', async () => {
+  test('refuses to register or remove its own address', async () => {
     expect(errorOf(await server.post('/register', { id: addressOf(server) }))).toBe('409 not_a_peer');
     expect(errorOf(await server.post('/remove-peer', { id: addressOf(server) }))).toBe('404 unknown_peer');
     expect(await peersOf(server)).toEqual([]);
