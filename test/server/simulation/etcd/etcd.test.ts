@@ -1,4 +1,4 @@
-/** Simulated servers on etcd, whatever happens to them. */
+/** Runs simulated servers on a simulated etcd under random faults, and checks that they stay correct. */
 import { expect, test } from 'vitest';
 import { shippedFrontEnd } from '../../../../src/server/simulation/etcd/host.ts';
 import { drawEtcdOptions, etcdFaults } from '../../../../src/server/simulation/etcd/options.ts';
@@ -13,14 +13,14 @@ const HARD_SEEDS = bySuite({ test: 1, soak: 10 });
 const simulated = (seed: number): Promise<ServerRunResults> =>
   simulateEtcd(drawEtcdOptions(seed), shippedFrontEnd);
 
-test(`the shipped engine survives ${SEEDS} seeds of every fault`, async () => {
+test(`simulated servers on etcd stay linearizable under random faults, for ${SEEDS} seeds`, async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const { problems } = await simulated(seed);
     expect(problems.map((problem) => `seed ${seed}: ${problem}`)).toEqual([]);
   }
 });
 
-test('so does it under all faults at once', async () => {
+test('simulated servers on etcd stay linearizable with all kinds of faults enabled at once', async () => {
   const faults = new Set(namesOf(etcdFaults));
   for (let seed = 1; seed <= HARD_SEEDS; seed++) {
     const options = { ...drawEtcdOptions(seed), faults, nemesisIntervalMs: 2000, rate: 20 };
@@ -29,7 +29,7 @@ test('so does it under all faults at once', async () => {
   }
 });
 
-test('one seed gives the same run, another does not', async () => {
+test('the simulation is deterministic: the same seed gives the same results, and another seed gives different ones', async () => {
   const first = await simulated(7);
   expect(await simulated(7)).toEqual(first);
   expect(await simulated(8)).not.toEqual(first);

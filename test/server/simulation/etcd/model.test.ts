@@ -1,3 +1,4 @@
+/** Tests the in-memory model of etcd that the simulation uses. */
 import { expect, test } from 'vitest';
 import type { Operation } from '../../../../src/server/store/etcd/etcd.ts';
 import { EtcdModel } from '../../../../src/server/simulation/etcd/model.ts';
@@ -8,7 +9,7 @@ etcdConformance('the model', modelUnderTest);
 
 const does = (...success: Operation[]) => ({ compare: [], success, failure: [] });
 
-test('leases of the model end when the time says so, those that are renewed later', () => {
+test('a lease in the etcd model expires after its TTL and deletes its keys, and a renewal postpones that', () => {
   let nowMs = 0;
   const model = new EtcdModel({ nowMs: () => nowMs });
   const [first, second] = [model.grantLease(10), model.grantLease(10)];
@@ -20,7 +21,7 @@ test('leases of the model end when the time says so, those that are renewed late
   model.expireLeases();
   expect(model.revision).toBe(3);
   nowMs = 10_000;
-  // Its time is over, though its end has not been agreed on.
+  // The TTL of the lease has run out, although the lease has not been revoked yet.
   expect(model.keepLeaseAlive(first.id).ttlSeconds).toBe(0);
   model.expireLeases();
   expect(model.range({ range: 'of ', rangeEnd: 'of!' }).found.map(({ lease }) => lease)).toEqual([second.id]);
@@ -29,7 +30,7 @@ test('leases of the model end when the time says so, those that are renewed late
   expect([model.revision, model.nextLeaseExpiryMs]).toEqual([5, undefined]);
 });
 
-test('the model can be read as a member does that is behind', () => {
+test('the etcd model can serve a stale read at an earlier revision, like a member that lags behind', () => {
   const model = new EtcdModel({ nowMs: () => 0 });
   const { revision } = model.txn(does({ put: 'a', value: '1' }));
   model.txn(does({ put: 'a', value: '2' }));

@@ -1,4 +1,4 @@
-/** Every planted bug in servers on etcd is found, and a run that fails is shrunk. */
+/** Checks that the etcd simulation finds every planted bug, and that a failing run can be shrunk. */
 import { expect, test } from 'vitest';
 import { shippedFrontEnd } from '../../../../src/server/simulation/etcd/host.ts';
 import {
@@ -11,7 +11,10 @@ import { shrink } from '../../../../src/workbench/commands/seed-search.ts';
 import { etcdMutants } from '../../../mutants/etcd.ts';
 import { eachIsFound } from '../../../support/workbench/planted-bugs.ts';
 
-/** The others are found at once in the run of seed 1, which is short. */
+/**
+ * The seed at which the search for each bug starts. The bugs that are not listed show up with seed 1, whose run is
+ * short.
+ */
 const firstSeeds = {
   'place-not-compared': 26,
   'cut-not-noticed': 16,
@@ -28,7 +31,7 @@ eachIsFound(
   async (seed, createFrontEnd) => !(await simulateEtcd(drawEtcdOptions(seed), createFrontEnd)).valid,
 );
 
-test('a failure is shrunk to a run with less in it that still fails', async () => {
+test('shrinking reduces a failing run to one etcd member and no faults, and the run still fails', async () => {
   const createFrontEnd = etcdMutants['retry-answered-anew'] ?? shippedFrontEnd;
   const fails = async (options: EtcdOptions): Promise<boolean> =>
     !(await simulateEtcd(options, createFrontEnd)).valid;

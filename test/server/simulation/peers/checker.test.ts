@@ -1,4 +1,4 @@
-/** What the checker of simulated peers makes of small histories. */
+/** Tests the checker of the cluster simulation on small histories. */
 import { expect, test } from 'vitest';
 import {
   judgePeers,
@@ -33,29 +33,29 @@ const history = (operations: readonly PeersOperation[], value: number): PeersHis
   final: [{ node: 'n0', peers: [], values: new Map([['default', value]]) }],
 });
 
-test('a read must include what was acknowledged on its disk before it', () => {
+test('reports a read that misses an increment that was acknowledged earlier on the same disk', () => {
   expect(judgePeers(history([increment(1, 5), read(6, 0)], 3))).toEqual([
     'the read of 0 from default on n0#0 at 0.006 s is less than the 3 that was acknowledged there',
   ]);
 });
 
-test('of what is acknowledged at the moment of a read, it may include anything', () => {
+test('allows a read to include or omit an increment that is acknowledged at the same instant', () => {
   for (const value of [0, 3]) {
     expect(judgePeers(history([increment(1, 5), read(5, value)], 3))).toEqual([]);
     expect(judgePeers(history([read(5, value), increment(5, 5)], 3))).toEqual([]);
   }
 });
 
-test('a read must not go back, at one moment either', () => {
+test('reports a read that returns less than the previous read, even at the same instant', () => {
   expect(judgePeers(history([increment(1, 5), read(5, 3), read(5, 0)], 3))).toHaveLength(1);
 });
 
-test('in the end an increment that was never answered may count or not', () => {
+test('allows the final value to include or omit an unanswered increment, but not a part of it', () => {
   for (const value of [0, 3]) expect(judgePeers(history([increment(1)], value))).toEqual([]);
   expect(judgePeers(history([increment(1)], 2))).toHaveLength(1);
 });
 
-test('what failed is told first', () => {
+test('lists the failures of servers before a wrong final value', () => {
   const failures = ['n0 does not start: the snapshot is damaged'];
   expect(judgePeers({ ...history([increment(1, 5)], 0), failures })).toEqual([
     ...failures,

@@ -1,4 +1,7 @@
-/** What simulated peers run on: the shipped store, on disks that lose what was not synced, and signed messages. */
+/**
+ * Checks that the cluster simulation is realistic. Its servers use the real store and sign their messages, and its
+ * disks can lose whatever was not synced.
+ */
 import { expect, test } from 'vitest';
 import { hasRandomSuffix } from '../../../../src/common/crdt/replica-id.ts';
 import type { Clock } from '../../../../src/common/runtime/clock.ts';
@@ -17,7 +20,10 @@ const write = async (files: Files, name: string, texts: readonly string[]): Prom
   for (const text of texts) await file.append(Buffer.from(text));
 };
 
-/** What is left of a text in as many deaths as there are seeds. */
+/**
+ * Runs `use` on a simulated disk and then crashes it, once for each seed. Returns the distinct contents that the file
+ * has afterward.
+ */
 async function remains(seeds: number, use: (files: Files) => Promise<void>): Promise<Set<string>> {
   const found = new Set<string>();
   for (let seed = 1; seed <= seeds; seed++) {
@@ -32,7 +38,7 @@ async function remains(seeds: number, use: (files: Files) => Promise<void>): Pro
   return found;
 }
 
-test('what has been synced survives every death', async () => {
+test('synced data on a simulated disk survives every crash', async () => {
   const found = await remains(50, async (files) => {
     await write(files, 'a', ['abc']);
     await (await files.open('a')).sync();
@@ -41,7 +47,7 @@ test('what has been synced survives every death', async () => {
   expect([...found]).toEqual(['abc']);
 });
 
-test('what has not may be there, torn, followed by zeros, or gone with its name', async () => {
+test('after a crash, unsynced data may be complete, truncated or padded with zeros, or its file may be missing', async () => {
   const found = await remains(200, (files) => write(files, 'a', ['a', 'b']));
   expect(found).toContain('ab');
   expect(found).toContain('a');
@@ -49,7 +55,7 @@ test('what has not may be there, torn, followed by zeros, or gone with its name'
   expect(found).toContain('no file');
 });
 
-test('what a dead process still does never reaches the disk', async () => {
+test('writes by a process that has crashed never reach the simulated disk', async () => {
   const clock = new VirtualClock();
   const disk = new Disk(streams(1)('disk'));
   const dead = disk.mount(new ProcessClock(clock));
@@ -64,7 +70,7 @@ test('what a dead process still does never reaches the disk', async () => {
   expect((await files.read('a')).toString()).toBe('before');
 });
 
-/** The operations on the files of servers that are killed again and again, numbers left out. */
+/** Returns the file operations of servers that are killed repeatedly, with every number replaced by N. */
 async function operations(): Promise<Set<string>> {
   const all = new Set<string>();
   class Watched extends SimulatedFiles {
@@ -88,7 +94,7 @@ async function operations(): Promise<Set<string>> {
   return all;
 }
 
-test('simulated servers append, rotate, write snapshots, cut the log and recover', async () => {
+test('simulated servers that are killed repeatedly append to their log, rotate and delete segments, and write snapshots', async () => {
   const all = await operations();
   for (const operation of [
     'append counters-N.log N',
@@ -119,7 +125,7 @@ test('simulated servers sign what they send', async () => {
   expect(sent.filter((text) => simulatedKeyring.verify('request', '', text) === undefined)).toEqual([]);
 });
 
-test('in some seeds servers count alone, under their node ids, until they are registered', async () => {
+test('with some seeds, servers first count alone under their plain node ids, and get random replica ids when they join', async () => {
   const ofNode = new Map<string, Peer>();
   await simulatePeers({ ...drawPeersOptions(2), faults: new Set() }, async (ports) => {
     const peer = await shippedPeer(ports);
@@ -134,14 +140,14 @@ test('in some seeds servers count alone, under their node ids, until they are re
   for (const nodeId of ofNode.keys()) expect(names).toContain(nodeId);
 });
 
-test('a server that does not start is a problem', async () => {
+test('the simulation reports a server that fails to start as a problem', async () => {
   const { problems } = await simulatePeers({ ...drawPeersOptions(1), faults: new Set() }, (ports) =>
     ports.nodeId === 'n0' ? Promise.reject(new Error('the snapshot is damaged')) : shippedPeer(ports),
   );
   expect(problems[0]).toBe('n0 does not start: the snapshot is damaged');
 });
 
-test('so is a store that becomes read-only', async () => {
+test('the simulation reports a server whose disk fails with a write error as a problem', async () => {
   const { problems } = await simulatePeers({ ...drawPeersOptions(1), faults: new Set() }, async (ports) => {
     let isBroken = false;
     const open = ports.files.open.bind(ports.files);

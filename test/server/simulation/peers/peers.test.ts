@@ -1,4 +1,4 @@
-/** Simulated clusters of peers, whatever happens to them. */
+/** Runs simulated clusters of peers under random faults, and checks that they count correctly. */
 import { expect, test } from 'vitest';
 import { drawPeersOptions, peersFaults } from '../../../../src/server/simulation/peers/options.ts';
 import { shippedPeer } from '../../../../src/server/simulation/peers/peer.ts';
@@ -7,21 +7,21 @@ import { namesOf } from '../../../../src/common/sim/faults/fault.ts';
 import type { ServerRunResults } from '../../../../src/server/simulation/server-run.ts';
 import { bySuite } from '../../../support/suite.ts';
 
-/** The program simulates a hundred in `.ci/run`. */
+/** Few seeds are enough here, because `.ci/run` simulates more with the workbench. */
 const SEEDS = bySuite({ test: 1, soak: 5 });
 const HARD_SEEDS = bySuite({ test: 1, soak: 10 });
 
 const simulated = (seed: number): Promise<ServerRunResults> =>
   simulatePeers(drawPeersOptions(seed), shippedPeer);
 
-test(`the shipped server survives ${SEEDS} seeds of every fault`, async () => {
+test(`a simulated cluster counts correctly under random faults, for ${SEEDS} seeds`, async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const { problems } = await simulated(seed);
     expect(problems.map((problem) => `seed ${seed}: ${problem}`)).toEqual([]);
   }
 });
 
-test('so does a cluster under all faults at once, with clocks that are wrong', async () => {
+test('a simulated cluster counts correctly with all kinds of faults enabled at once and with skewed clocks', async () => {
   const faults = new Set(namesOf(peersFaults));
   for (let seed = 1; seed <= HARD_SEEDS; seed++) {
     const options = { ...drawPeersOptions(seed), faults, nemesisIntervalMs: 2000, clockSkew: 0.3 };
@@ -30,7 +30,7 @@ test('so does a cluster under all faults at once, with clocks that are wrong', a
   }
 });
 
-test('one seed gives the same run, another does not', async () => {
+test('the simulation is deterministic: the same seed gives the same results, and another seed gives different ones', async () => {
   const first = await simulated(8);
   expect(await simulated(8)).toEqual(first);
   expect(await simulated(18)).not.toEqual(first);

@@ -1,4 +1,4 @@
-/** Every planted bug in clusters of peers is found, and a run that fails is shrunk. */
+/** Checks that the cluster simulation finds every planted bug, and that a failing run can be shrunk. */
 import { expect, test } from 'vitest';
 import {
   drawPeersOptions,
@@ -11,7 +11,7 @@ import { shrink } from '../../../../src/workbench/commands/seed-search.ts';
 import { peersMutants } from '../../../mutants/peers.ts';
 import { eachIsFound } from '../../../support/workbench/planted-bugs.ts';
 
-/** Most are found at once in the run of seed 17, which is short. */
+/** The seed at which the search for each bug starts. Most bugs show up with seed 17, whose run is short. */
 const firstSeeds = {
   ...Object.fromEntries(Object.keys(peersMutants).map((name) => [name, 17])),
   'scalar-maximum': 8,
@@ -25,7 +25,7 @@ eachIsFound(
   async (seed, createPeer) => !(await simulatePeers(drawPeersOptions(seed), createPeer)).valid,
 );
 
-test('a failure is shrunk to a run with less in it that still fails', async () => {
+test('shrinking reduces a failing run to two servers and no faults, and the run still fails', async () => {
   const createPeer = peersMutants['scalar-maximum'] ?? shippedPeer;
   const fails = async (options: PeersOptions): Promise<boolean> =>
     !(await simulatePeers(options, createPeer)).valid;
