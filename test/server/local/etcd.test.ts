@@ -1,4 +1,4 @@
-/** Servers on an etcd of this machine, started and stopped together. */
+/** Tests g-counter-etcd, the launcher that starts and stops a local etcd together with two servers. */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
@@ -9,7 +9,7 @@ import { Program, run, temporaryDirectory } from '../../support/process/program.
 
 const PROGRAM = 'dist/g-counter-etcd.cjs';
 
-describe.skipIf(!hasEtcd)(`servers on etcd${etcdSuffix}`, () => {
+describe.skipIf(!hasEtcd)(`the launcher of two servers on a local etcd${etcdSuffix}`, () => {
   const started = async (port: number, dataDir: string, counters: number): Promise<Program> => {
     const args = [PROGRAM, '--base-port', `${port}`, '--data-dir', dataDir];
     const cluster = new Program('node', args, { stdin: 'pipe', isGroup: true });
@@ -24,7 +24,7 @@ describe.skipIf(!hasEtcd)(`servers on etcd${etcdSuffix}`, () => {
     return numberFrom(objectFrom(await answer.json())['count']);
   }
 
-  /** Kills what was last started under an id. */
+  /** Kills the latest process that the launcher has started under this id, and waits until the launcher reports it. */
   async function kill(cluster: Program, id: string): Promise<void> {
     const start = cluster.lines.findLast((line) => line.startsWith(`${id} | started as process `));
     process.kill(Number(start?.split(' ').at(-1)), 'SIGKILL');
@@ -34,7 +34,7 @@ describe.skipIf(!hasEtcd)(`servers on etcd${etcdSuffix}`, () => {
   const starts = (cluster: Program, id: string): number =>
     cluster.lines.filter((line) => line.startsWith(`${id} | started`)).length;
 
-  test('count together while a member and a server are killed, which come back with Enter', async () => {
+  test('keeps the count while an etcd member and a server are killed, restarts them on Enter, and stops cleanly on Ctrl-C', async () => {
     const port = await freeBasePort(8);
     const dataDir = join(temporaryDirectory(), 'data');
     const cluster = await started(port, dataDir, 0);
@@ -49,7 +49,7 @@ describe.skipIf(!hasEtcd)(`servers on etcd${etcdSuffix}`, () => {
 
     await kill(cluster, 'etcd-2');
     await kill(cluster, 'server-2');
-    // The one that was asked may be the one that has ended, and was the leader.
+    // The request may fail at first, because the killed member may be the one that the server uses, or the leader.
     await until(() => request(port, 'increment', 'POST').catch(() => undefined));
     cluster.child.stdin?.write('\n');
     await eventually(() => expect(['etcd-2', 'server-2'].map((id) => starts(cluster, id))).toEqual([2, 2]));
@@ -60,14 +60,14 @@ describe.skipIf(!hasEtcd)(`servers on etcd${etcdSuffix}`, () => {
     const again = await started(port, dataDir, 1);
     expect(await request(port, 'count')).toBe(count);
     expect((await again.kill('SIGINT')).status).toBe(0);
-    // The servers have ended before etcd, so they have freed their slots.
+    // There are no warnings, because the servers stop before etcd and can therefore release their slots.
     expect(again.lines.filter((line) => /stopped|error|warning/.test(line)).toSorted()).toEqual(
       [1, 2].map((i) => `server-${i} | stopped (reason SIGTERM, counters 1)`),
     );
   });
 });
 
-test('without etcd, one line says what to install', async () => {
+test('if etcd is not installed, the launcher exits with status 1 and one line that says how to install it', async () => {
   expect(await run(process.execPath, [PROGRAM], { env: { PATH: temporaryDirectory() } })).toEqual({
     status: 1,
     stdout: '',
@@ -78,7 +78,7 @@ test('without etcd, one line says what to install', async () => {
 });
 
 test.each([[['--base-port', '65529'], "--base-port takes a whole number from 1 to 65528, not '65529'"]])(
-  '%j fails with one line and status 2',
+  'the launcher rejects the arguments %j with a one-line error and status 2',
   async (args, complaint) => {
     const stderr = `g-counter-etcd: ${complaint}; see --help\n`;
     expect(await run('node', [PROGRAM, ...args])).toEqual({ status: 2, stdout: '', stderr });

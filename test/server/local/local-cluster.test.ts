@@ -1,4 +1,4 @@
-/** Several servers on this machine, started and stopped together. */
+/** Tests g-counter-cluster, the launcher that starts and stops three local servers together. */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { type Server, connect, createServer } from 'node:net';
 import { join } from 'node:path';
@@ -38,13 +38,16 @@ async function countOn(port: number): Promise<number> {
   return numberFrom(objectFrom(await answer.json())['count']);
 }
 
-/** How many peers have all that this server has, as far as it knows. If they stop earlier, it warns of what they lack. */
+/**
+ * Returns how many peers have all counts of the server on this port, as far as that server knows. If the cluster stops
+ * before all peers do, the server warns about the counts that they lack.
+ */
 async function inSyncWith(port: number): Promise<number> {
   const answer = await fetch(`http://127.0.0.1:${port}/discovery`);
   return (await answer.text()).match(/"lag_ms":0\b/g)?.length ?? 0;
 }
 
-test('increments on one server are seen on the others, and Ctrl-C ends them all', async () => {
+test('the launcher starts three servers that replicate increments, and Ctrl-C stops all of them cleanly', async () => {
   const { cluster, port } = await start();
   await cluster.says(...serving(port, 1, 2, 3));
   expect(cluster.lines.slice(0, 3).join('\n')).toMatch(
@@ -62,7 +65,7 @@ test('increments on one server are seen on the others, and Ctrl-C ends them all'
   );
 });
 
-test('a server that ends unexpectedly is reported, the others go on, and the exit status is 1', async () => {
+test('if a server exits unexpectedly, the launcher reports it, keeps the others running, and later exits with status 1', async () => {
   const dataDir = temporaryDirectory();
   mkdirSync(dataDir, { recursive: true });
   writeFileSync(join(dataDir, 'node-2'), 'no directory');
@@ -73,7 +76,7 @@ test('a server that ends unexpectedly is reported, the others go on, and the exi
   expect((await cluster.kill('SIGTERM')).status).toBe(1);
 });
 
-test('a server that was killed is started again with Enter, and then nothing has failed', async () => {
+test('pressing Enter restarts the servers that were killed, and the launcher then exits with status 0', async () => {
   const dataDir = temporaryDirectory();
   const { cluster, port } = await start(dataDir, 'pipe');
   await cluster.says(...serving(port, 1, 2, 3));
@@ -89,13 +92,13 @@ test('a server that was killed is started again with Enter, and then nothing has
     `node-${node} | serving http://127.0.0.1:${port + node - 1} (counters 1)`;
   await cluster.says(again(2), again(3));
   expect(await countOn(port + 2)).toBe(1);
-  // There is nothing to start any more.
+  // All servers are running, so this Enter starts nothing.
   cluster.child.stdin?.write('\n');
   expect((await cluster.kill('SIGINT')).status).toBe(0);
   expect(cluster.lines.filter((line) => line.includes('serving'))).toHaveLength(5);
 });
 
-test('a server that was killed and not started again is a failure', async () => {
+test('the launcher exits with status 1 if a server was killed and not restarted', async () => {
   const dataDir = temporaryDirectory();
   const { cluster, port } = await start(dataDir, 'pipe');
   await cluster.says(...serving(port, 1, 2, 3));
@@ -105,7 +108,7 @@ test('a server that was killed and not started again is a failure', async () => 
   expect((await cluster.kill('SIGTERM')).status).toBe(1);
 });
 
-test('a cluster without any server left ends', async () => {
+test('the launcher exits with status 1 when all of its servers have been killed', async () => {
   const dataDir = temporaryDirectory();
   const { cluster, port } = await start(dataDir, 'pipe');
   await cluster.says(...serving(port, 1, 2, 3));
@@ -113,10 +116,10 @@ test('a cluster without any server left ends', async () => {
   expect((await cluster.exit).status).toBe(1);
 });
 
-test('a second Ctrl-C does not wait for open requests', async () => {
+test('a second Ctrl-C kills a server that is still waiting for an open request', async () => {
   const { cluster, port } = await start();
   await cluster.says(...serving(port, 1, 2, 3));
-  // A request whose rest never comes.
+  // Start a request whose body is never completed.
   const client = connect(port, '127.0.0.1');
   const isGone = new Promise((resolve) => client.once('close', resolve));
   client.on('error', () => {});
@@ -137,7 +140,7 @@ test('a second Ctrl-C does not wait for open requests', async () => {
   expect(cluster.lines.filter((line) => line.startsWith('node-1 | stopped'))).toEqual([]);
 });
 
-test('ports that are in use are named', async () => {
+test('the launcher lists the ports that are already in use, and exits with status 1', async () => {
   const port = await freeBasePort(3);
   const taken = await Promise.all(
     [port, port + 2].map(
@@ -156,7 +159,7 @@ test('ports that are in use are named', async () => {
   ]);
 });
 
-test('a port that leaves no room for the others fails with one line and status 2', async () => {
+test('a --base-port that is too high for three servers fails with a one-line error and status 2', async () => {
   const args = [PROGRAM, '--base-port', '65534'];
   const { status, stdout, stderr } = await run('node', args);
   const complaint = "--base-port takes a whole number from 1 to 65533, not '65534'; see --help";

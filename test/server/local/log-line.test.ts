@@ -1,4 +1,4 @@
-/** What the local launchers show of the logs of their processes. */
+/** Tests how the local launchers show the log lines of their processes. */
 import { expect, test } from 'vitest';
 import { readableLogLine } from '../../../src/server/local/supervisor.ts';
 
@@ -8,11 +8,11 @@ test.each([
   ['{"level":"error","msg":"no disk","caller":"etcd"}', 'error: no disk'],
   ['not JSON', 'not JSON'],
   ['WARNING: no disk', 'WARNING: no disk'],
-])('%s is shown as %s', (line, shown) => {
+])('the launcher shows the log line %s as %s', (line, shown) => {
   expect(readableLogLine(line)).toBe(shown);
 });
 
-test('that gRPC in etcd cannot reach another member is not shown: it would be, as long as that is down', () => {
+test('the launcher hides the gRPC warning that etcd repeats for as long as another member is down', () => {
   const line =
     'WARNING: 2026/12/01 07:04:15 [core] grpc: addrConn.createTransport failed to connect to {127.0.0.1:25497 ' +
     '127.0.0.1:25497 <nil> 0 <nil>}. Err: connection error: desc = "transport: Error while dialing dial tcp ' +

@@ -1,15 +1,17 @@
-/** Docker builds from what .dockerignore lets through: enough to make the bundles of, which are then those of here. */
+/**
+ * Checks that .dockerignore lets through enough files to build the server, and that the result equals the local build.
+ */
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { temporaryDirectory } from '../../../support/process/program.ts';
 
-test('the server that is built from the files that Docker is given is the one that is built here', () => {
+test('building from only the files that .dockerignore allows gives the same server bundle as the local build', () => {
   const context = temporaryDirectory();
   const lines = readFileSync('.dockerignore', 'utf8').split('\n');
   expect(lines).toContain('*');
-  // What is in dist/ would save the build.
+  // Leave out dist/, because existing bundles would make the build unnecessary.
   const taken = lines
     .filter((line) => line.startsWith('!') && !line.startsWith('!dist/'))
     .map((line) => line.slice(1));

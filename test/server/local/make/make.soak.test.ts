@@ -1,4 +1,7 @@
-/** The make targets on local processes, and what they say about servers that do wrong. Containers have a suite of their own. */
+/**
+ * Tests the make targets on local processes, and what they report about faulty servers. test/containers/ tests them on
+ * containers.
+ */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
@@ -9,7 +12,7 @@ import { type Exit, run, temporaryDirectory } from '../../../support/process/pro
 
 const PROGRAM = resolve('dist/g-counter-make.cjs');
 
-/** Runs one target in a directory of its own, as make would. */
+/** Runs one target in the directory `cwd`, as make would. */
 const runTarget = (args: readonly string[], cwd: string, settings: NodeJS.ProcessEnv): Promise<Exit> =>
   run(process.execPath, [PROGRAM, ...args], { cwd, env: { PATH: process.env['PATH'], ...settings } });
 
@@ -20,7 +23,7 @@ afterEach(async () => {
   for (const stop of toStop.splice(0)) await stop();
 });
 
-/** Where a cluster of processes may be started, which ends with the test. */
+/** Prepares a directory and ports for a cluster of local processes, which is stopped when the test ends. */
 async function place() {
   const cwd = temporaryDirectory();
   const settings = { ON: 'processes', BASE_PORT: `${await freeBasePort(5)}` };
@@ -31,7 +34,7 @@ async function place() {
 
 type Answers = (request: string, port: number) => { readonly status?: number; readonly json: unknown };
 
-/** Three servers that answer as they are told, and where make finds them. */
+/** Starts three fake servers that respond as `answers` says, and returns a function that runs make against them. */
 async function fakes(answers: Answers) {
   const { make, port } = await place();
   for (const each of [port, port + 1, port + 2]) {
@@ -48,7 +51,7 @@ async function fakes(answers: Answers) {
 
 const lastLine = (text: string): string | undefined => text.trimEnd().split('\n').at(-1);
 
-test('a test starts three processes and leaves them running, make stop ends them, and their counts stay', async () => {
+test('make test-increment starts three servers and leaves them running, make stop ends them, and their counts survive', async () => {
   const { make, port } = await place();
   const first = await make('test-increment');
   expect(first).toEqual({
@@ -68,7 +71,7 @@ test('a test starts three processes and leaves them running, make stop ends them
   expect((await make('test-increment')).stdout).toContain('42 + 1 + 1 + 40 = 84');
 });
 
-test('test-full runs each test, in lines of at most 80 columns, and can be repeated', async () => {
+test('make test-full runs all eight test targets, prints at most 80 columns, and can be repeated', async () => {
   const { make } = await place();
   for (const _ of [1, 2]) {
     const { status, stdout } = await make('test-full');
@@ -89,7 +92,7 @@ test('test-full runs each test, in lines of at most 80 columns, and can be repea
   }
 });
 
-test('a server that is read-only fails test-health', async () => {
+test('make test-health fails if a server is read-only', async () => {
   const make = await fakes((_, server) =>
     server === 1 ? { status: 503, json: { status: 'read-only' } } : { json: { status: 'ok' } },
   );
@@ -100,7 +103,7 @@ test('a server that is read-only fails test-health', async () => {
   ]);
 });
 
-test('a server that counts an increment twice fails test-increment, and with it test-full', async () => {
+test('make test-increment fails if a server counts increments twice', async () => {
   let count = 0;
   const make = await fakes((request, server) => {
     if (request === 'POST /increment') count += 14;
@@ -113,7 +116,7 @@ test('a server that counts an increment twice fails test-increment, and with it 
   ]);
 });
 
-test('servers that close every connection at once fail a test', async () => {
+test('make test-health reports a port in use if whatever listens there closes every connection', async () => {
   const { make, port } = await place();
   for (const each of [port, port + 1, port + 2]) {
     const server = createTcpServer((socket) =>
@@ -132,7 +135,7 @@ test('servers that close every connection at once fail a test', async () => {
   ]);
 });
 
-test('processes that cannot run fail at once, with what they have said', async () => {
+test('make start fails and shows the errors of the servers if they exit at once', async () => {
   const { make, cwd } = await place();
   mkdirSync(join(cwd, 'data'));
   writeFileSync(join(cwd, 'data/cluster'), 'no directory');
@@ -141,25 +144,25 @@ test('processes that cannot run fail at once, with what they have said', async (
   expect(stdout).toMatch(/^ {2}node-1 \| error: .*data\/cluster/m);
 });
 
-test('make stop ends nothing that it has not started', async () => {
+test('make stop does not stop servers that make has not started', async () => {
   const make = await fakes(() => ({ json: {} }));
   const { status, stdout } = await make('stop');
   expect([status, stdout]).toEqual([0, expect.stringContaining('did not start what listens')]);
   expect(await fetch(`http://127.0.0.1:${/on port (\d+)/.exec(stdout)?.[1]}/`)).toMatchObject({ ok: true });
 });
 
-test('make stop says that nothing runs', async () => {
+test('make stop succeeds and says so if nothing is running', async () => {
   const { make } = await place();
   expect(lastLine((await make('stop')).stdout)).toBe('PASS  stop: nothing was running');
 });
 
-test('make logs needs servers that make has started', async () => {
+test('make logs fails if make has not started any servers', async () => {
   const { make } = await place();
   const { status, stdout } = await make('logs');
   expect([status, lastLine(stdout)]).toEqual([1, expect.stringMatching(/^FAIL {2}logs: no servers started/)]);
 });
 
-test('where there is no Docker, containers are refused, and processes are chosen with a reason', async () => {
+test('without Docker, ON=containers fails, and by default make uses local processes and says why', async () => {
   const cwd = temporaryDirectory();
   const settings = { PATH: cwd, BASE_PORT: `${await freeBasePort(5)}` };
   const refused = await runTarget(['stop'], cwd, { ...settings, ON: 'containers' });
@@ -180,12 +183,15 @@ test.each([
   [['stop', 'start'], {}, "takes one target, not 'stop start'"],
   [['stop'], { ON: 'docker' }, "ON takes containers or processes, not 'docker'"],
   [['stop'], { BASE_PORT: '65533' }, "BASE_PORT takes a whole number from 1 to 65531, not '65533'"],
-])('%j with %j fails with one line and status 2', async (args, settings, complaint) => {
-  const { status, stdout, stderr } = await runTarget(args, '.', settings);
-  expect([status, stdout, stderr]).toEqual([2, '', `make: ${complaint}; see make help\n`]);
-});
+])(
+  'make with the arguments %j and the variables %j fails with a one-line error and status 2',
+  async (args, settings, complaint) => {
+    const { status, stdout, stderr } = await runTarget(args, '.', settings);
+    expect([status, stdout, stderr]).toEqual([2, '', `make: ${complaint}; see make help\n`]);
+  },
+);
 
-test('the help has every target of the Makefile, and no line of more than 80 columns', async () => {
+test('make help lists every target of the Makefile, in lines of at most 80 columns', async () => {
   const { status, stdout } = await runTarget(['help'], '.', {});
   const [, list = ''] = /^TARGETS := ((?:.*\\\n)*.*)$/m.exec(readFileSync('Makefile', 'utf8')) ?? [];
   const explained = [...stdout.matchAll(/^ {2}([a-z-]+) {2,}/gm)].map(([, target]) => target);
