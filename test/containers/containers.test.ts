@@ -214,7 +214,7 @@ describe.skipIf(missing !== undefined)(`three servers in Docker containers${suff
     await eventually(async () => expect(await a.peers()).toEqual(addressesOf([b])));
     await load.more(20);
     expect(await c.addWithin('cut', 1_000_000)).toBe(within + 1_000_000);
-    expect(await a.value('cut')).toBeLessThan(1_400_000);
+    expect(await a.value('cut')).toBeLessThan(1_000_000);
     await c.setLink('up');
     await load.more(20);
     await allHave('cut', 2_000_000 + (await load.end()));
