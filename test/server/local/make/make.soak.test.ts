@@ -92,7 +92,7 @@ test('make test-full runs all eight test targets, prints at most 80 columns, and
   }
 });
 
-test('make test-health fails if a server is read-only', async () => {
+test('make test-health fails if a server is read-only, and so does make test-full', async () => {
   const make = await fakes((_, server) =>
     server === 1 ? { status: 503, json: { status: 'read-only' } } : { json: { status: 'ok' } },
   );
@@ -100,6 +100,11 @@ test('make test-health fails if a server is read-only', async () => {
   expect([status, lastLine(stdout)]).toEqual([
     1,
     'FAIL  test-health: node-2 refuses GET /health: 503 {"status":"read-only"}',
+  ]);
+  const full = await make('test-full');
+  expect([full.status, full.stdout]).toEqual([
+    1,
+    expect.stringMatching(/^FAIL {2}test-full: [^]*\btest-health\b/m),
   ]);
 });
 
