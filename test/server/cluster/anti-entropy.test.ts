@@ -417,14 +417,24 @@ describe('an exchange with a faulty peer', () => {
   ];
 
   test.each(answers)('ends instead of looping forever if the peer %s', async (_what, lie) => {
-    const honest = new Side(new MemoryReplica('node-2'));
-    let asked = 0;
-    const run = differing().antiEntropy.run((body) => {
-      if (++asked > MOST) return Promise.reject(new Error('there is no end to it'));
-      const lied = lie(body);
-      return lied === undefined ? honest.answer(body) : Promise.resolve(lied);
-    });
-    await run.catch(() => {});
-    expect(asked).toBeLessThanOrEqual(MOST);
+    let lies = 0;
+    // Without equal counters, the replicas exchange whole pages. With many, they compare leaf by leaf.
+    for (const equal of [0, 200]) {
+      const [ours, honest] = [differing(), new Side(new MemoryReplica('node-2'))];
+      for (const { replica } of [ours, honest]) {
+        for (let number = 0; number < equal; number++) replica.restore(`equal-${number}`, totalOf(1));
+      }
+      let asked = 0;
+      const run = ours.antiEntropy.run((body) => {
+        if (++asked > MOST) return Promise.reject(new Error('there is no end to it'));
+        const lied = lie(body);
+        if (lied === undefined) return honest.answer(body);
+        lies++;
+        return Promise.resolve(lied);
+      });
+      await run.catch(() => {});
+      expect(asked).toBeLessThanOrEqual(MOST);
+    }
+    expect(lies).toBeGreaterThan(0);
   });
 });

@@ -95,6 +95,8 @@ describe('a contacted server', () => {
     await sim.pass(300_000);
     expect(a.stateOf(b)).toBe('stranger');
     expect(sim.requests.length).toBeLessThan(30);
+    // On the wire, an `identify` request has the type `hello`.
+    expect(sim.requests.filter(({ text }) => !text.includes('"type":"hello"'))).toEqual([]);
   });
 
   test('with another cluster key becomes a peer once the two share a key, even if that key is not its first', async () => {
@@ -298,6 +300,8 @@ describe('the saved list of peers', () => {
     expect(remembered).toMatchObject({ peers: [at(all, 1).address] });
     at(all, 1).die();
     const again = at(all, 0).restart({ remembered });
+    await sim.pass(120_000);
+    await again.cluster.save();
     expect(again.remembered.peers).toEqual(remembered.peers);
   });
 });

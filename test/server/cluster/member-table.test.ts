@@ -19,12 +19,12 @@ describe('the member table', () => {
     const [a, b] = [sim.start({ maxPeers: 5 }), sim.start()];
     b.cluster.addConfiguredPeer(a.address);
     await sim.pass(5000);
-    for (let number = 0; number < 500; number++) {
+    for (let number = 0; number < 1100; number++) {
       a.cluster.hear(
         new Keyring([KEY]).sign('beacon', '', beaconOf(number)),
         `10.1.${number >> 8}.${number & 255}`,
       );
-      if (number % 10 === 0) await sim.pass(1000);
+      if (number % 20 === 0) await sim.pass(1000);
       expect([...a.cluster.members].length).toBeLessThanOrEqual(20);
     }
     await sim.pass(60_000);

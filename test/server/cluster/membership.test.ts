@@ -1,5 +1,6 @@
 /** Tests how simulated servers detect failures, resolve duplicate node ids, and remove and register peers. */
 import { describe, expect, test } from 'vitest';
+import { MemoryReplica } from '../../support/cluster/memory-replica.ts';
 import { type SimServer, SimCluster, everybodyElse, peersOf } from '../../support/cluster/sim-cluster.ts';
 
 /** Starts a cluster of `count` servers. `one` returns the server with a given index. */
@@ -106,9 +107,10 @@ describe('a server that restarts', () => {
 
   test('with another node id at the same address becomes a peer under the new node id', async () => {
     const { sim, one } = await clusterOf(2);
-    const other = one(1).restart({ nodeId: 'node-7' });
+    const other = one(1).restart({ replica: new MemoryReplica('node-7') });
     await sim.pass(30_000);
     expect(one(0).peers).toEqual([other.address]);
+    expect(one(0).cluster.expected.map(({ process }) => process?.id)).toEqual(['node-7']);
   });
 });
 

@@ -132,11 +132,14 @@ describe('an incoming request', () => {
     expect(listener.heard).toHaveLength(2);
   });
 
+  /** A request that would be accepted if it had the right signature. */
+  const unsigned = encodeRequest({ from: SENDER, to: 'here', seq: 1, body: PING });
+
   test.each<readonly [string, string]>([
-    ['has no signature', encodeRequest({ from: SENDER, to: 'here', seq: 1, body: PING })],
-    ['is signed with another key', new Keyring(['another key of 16']).sign('request', '', '{}')],
-    ['is signed as a response', keyring.sign('reply', '', '{}')],
-    ['is signed as a beacon', keyring.sign('beacon', '', '{}')],
+    ['has no signature', unsigned],
+    ['is signed with another key', new Keyring(['another key of 16']).sign('request', '', unsigned)],
+    ['is signed as a response', keyring.sign('reply', '', unsigned)],
+    ['is signed as a beacon', keyring.sign('beacon', '', unsigned)],
     ['has a valid signature but malformed content', keyring.sign('request', '', '{}')],
     ['is empty', ''],
     ['is binary garbage', '\u0000\ufffd'.repeat(1000)],
@@ -215,4 +218,7 @@ test('sequence numbers are tracked for a limited number of senders, and the olde
   for (const bootId of bootIds) await listener.receive(signedRequest(1, 'here', PING, bootId));
   for (const bootId of bootIds.slice(-4000)) await listener.receive(signedRequest(1, 'here', PING, bootId));
   expect(listener.heard).toHaveLength(5000);
+  // The first sender has been forgotten, so its request is accepted again.
+  await listener.receive(signedRequest(1, 'here', PING, 'boot0'));
+  expect(listener.heard).toHaveLength(5001);
 });

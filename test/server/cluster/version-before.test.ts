@@ -18,6 +18,7 @@ import { parseJson } from '../../../src/common/runtime/json.ts';
 import { listFrom, objectFrom, textFrom } from '../../support/json.ts';
 import { MemoryFiles } from '../../support/store/memory-files.ts';
 import { SENDER } from '../../support/cluster/memory-replica.ts';
+import { SimCluster } from '../../support/cluster/sim-cluster.ts';
 
 const recorded = objectFrom(parseJson(readFileSync('test/fixtures/peer-messages-7c94479.json', 'utf8')));
 const keyring = new Keyring([textFrom(recorded['key'])]);
@@ -64,6 +65,10 @@ describe('a peer message with a format version', () => {
   const request = encodeRequest({ from: SENDER, to: '', seq: 1, body: { type: 'identify' } });
   const response = encodeResponse({ from: SENDER, body: { type: 'identity' } });
   const newer = (text: string): string => text.replace('{', '{"version":2,"more":true,');
+  const newerResponseTo = (signed: string): Promise<string> => {
+    const { from, to, seq } = decodeRequest(keyring.verify('request', '', signed) ?? '');
+    return Promise.resolve(keyring.sign('reply', `${from.bootId} ${to} ${seq}`, newer(response)));
+  };
 
   test('that is newer is rejected with an error about the version, even if it has unknown fields', () => {
     expect(() => decodeRequest(newer(request))).toThrow(NewerVersionError);
@@ -81,16 +86,21 @@ describe('a peer message with a format version', () => {
     const rpc = new PeerRpc({
       self: () => SENDER,
       keyring,
-      transport: {
-        send: (_, text) => {
-          const { from, to, seq } = decodeRequest(keyring.verify('request', '', text) ?? '');
-          return Promise.resolve(keyring.sign('reply', `${from.bootId} ${to} ${seq}`, newer(response)));
-        },
-      },
+      transport: { send: (_, text) => newerResponseTo(text) },
     });
     await expect(rpc.ask('10.0.0.1:8080', '', { type: 'identify' }, 1000)).rejects.toThrow(
       UntrustedPeerError,
     );
+  });
+
+  test('that is newer causes only one warning, however often its sender is contacted', async () => {
+    const sim = new SimCluster();
+    const [a, b] = [sim.start({ keys: keyring.keys }), sim.start()];
+    b.cluster.receive = (text) => newerResponseTo(text);
+    a.cluster.addConfiguredPeer(b.address);
+    await sim.pass(60_000);
+    expect(sim.requests.length).toBeGreaterThan(1);
+    expect(a.warnings).toEqual([expect.stringContaining('is refused: the message has format version 2')]);
   });
 });
 
