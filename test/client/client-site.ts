@@ -1,6 +1,6 @@
 /**
- * Where clients are tried: real servers, each behind a proxy that loses answers and doubles requests, which can be killed one
- * after the other.
+ * The servers that the client's scenarios run against. They are real processes, each behind a proxy that can lose
+ * responses and duplicate requests. A test can kill and restart the servers one after the other.
  */
 import type { Random } from '../../src/common/runtime/random.ts';
 import { streams } from '../../src/common/sim/random.ts';
@@ -11,13 +11,13 @@ import { Proxy } from '../support/http/proxy.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { addressOf, freePort } from '../support/process/servers.ts';
 
-/** On one disk; a cluster of three; or two servers on etcd. */
+/** The kinds of deployment: one server with a disk, a cluster of three servers, or two servers on etcd. */
 export type Kind = 'one server' | 'a cluster of three' | 'two servers on etcd';
 
 interface Setup {
   readonly servers: number;
   readonly canRun: boolean;
-  /** What to add to the name of a test, to say why it is skipped. */
+  /** The text that is appended to the name of a test, to say why the test is skipped. */
   readonly suffix: string;
 }
 
@@ -29,11 +29,11 @@ export const setups: Readonly<Record<Kind, Setup>> = {
 
 export const kinds: readonly Kind[] = ['one server', 'a cluster of three', 'two servers on etcd'];
 
-/** The share of answers that are lost, and that of requests that come twice. */
+/** The share of responses that are lost, and also the share of requests that are duplicated. */
 const SHARE = 0.05;
 
 export class ClientSite implements Outside {
-  /** How many requests have met which fate. */
+  /** How many requests the proxies have passed on normally, left without a response, or duplicated. */
   readonly fates = { whole: 0, 'no answer': 0, twice: 0 };
   readonly #proxies: Proxy[] = [];
   readonly #servers: ServerProcess[];
@@ -41,7 +41,7 @@ export class ClientSite implements Outside {
   #isLossy = false;
   #kills = 0;
 
-  /** `origin` is that of pages that may use the servers. */
+  /** Starts the servers and their proxies. The servers accept requests from pages of `origin`. */
   static async open(kind: Kind, origin?: string): Promise<ClientSite> {
     const etcd = kind === 'two servers on etcd' ? await EtcdCluster.start(1) : undefined;
     const ports: number[] = [];

@@ -1,4 +1,7 @@
-/** The client in a page of Chromium, whose origin is not that of the servers: the scenarios, and what only pages have. */
+/**
+ * Tests the client in a Chromium page whose origin differs from that of the servers. Runs the shared scenarios, and
+ * then tests the behaviour that only exists in a browser.
+ */
 import { build } from 'esbuild';
 import type { Browser, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -37,19 +40,19 @@ testScenarios({
       (method: Exclude<keyof Outside, 'endpoints' | 'fetch'>, argument: never) => site[method](argument),
     );
     return async (claim) => {
-      // Ends what an earlier one may have left.
+      // Reloading the page stops anything that an earlier scenario has left running.
       await page.goto(origin);
       await page.evaluate(`run(${JSON.stringify([claim, site.endpoints])})`);
     };
   },
 });
 
-describe.skipIf(!hasChromium)(`a page${chromiumSuffix}`, () => {
+describe.skipIf(!hasChromium)(`the client in a browser page${chromiumSuffix}`, () => {
   let site: ClientSite;
 
   beforeAll(async () => void (site = await ClientSite.open('one server', origin)));
 
-  /** Opens a page that has a client of the servers. */
+  /** Opens a page with a global `client` that is connected to the servers. */
   async function openClient(from = origin): Promise<Page> {
     const page = await browser.newPage();
     await page.goto(from);
@@ -61,21 +64,24 @@ describe.skipIf(!hasChromium)(`a page${chromiumSuffix}`, () => {
   const other = (): string => `${origin}/other`;
 
   test.each([
-    ['has counted nothing before', ''],
-    ['has counted before', "await client.increment('before');"],
-  ])('delivers what waits when it is left, if it %s', async (name, before) => {
-    const page = await openClient();
-    const key = `left, ${name}`;
-    await page.evaluate(
-      `(async () => { ${before} client.increment('${key}', 3); location.href = '/other'; })()`,
-    );
-    await page.waitForURL(other());
-    await expect(site.shows([[key, 3]])).resolves.toBeUndefined();
-    await page.close();
-  });
+    ['has sent no increment before', ''],
+    ['has already sent an increment', "await client.increment('before');"],
+  ])(
+    'delivers a queued increment when the visitor leaves the page, if the client %s',
+    async (name, before) => {
+      const page = await openClient();
+      const key = `left, ${name}`;
+      await page.evaluate(
+        `(async () => { ${before} client.increment('${key}', 3); location.href = '/other'; })()`,
+      );
+      await page.waitForURL(other());
+      await expect(site.shows([[key, 3]])).resolves.toBeUndefined();
+      await page.close();
+    },
+  );
 
   test.each(['pagehide', 'visibilitychange'])(
-    'delivers what it counts as it is left, at %s',
+    'delivers an increment that a %s listener makes while the visitor leaves the page',
     async (event) => {
       const page = await openClient();
       const key = `at ${event}`;
@@ -87,7 +93,7 @@ describe.skipIf(!hasChromium)(`a page${chromiumSuffix}`, () => {
     },
   );
 
-  test('that comes back as it was left, while no server answered, counts once', async () => {
+  test('counts an increment once if the page is left while the server restarts, and is then restored from the back/forward cache', async () => {
     const page = await openClient();
     await page.evaluate("client.increment('kept')");
     const killed = site.kill();
@@ -95,14 +101,14 @@ describe.skipIf(!hasChromium)(`a page${chromiumSuffix}`, () => {
     await page.waitForURL(other());
     await killed;
     await page.evaluate('history.back()');
-    // A page that comes back does not load.
+    // A page that is restored from the back/forward cache does not fire `load`.
     await page.waitForURL(`${origin}/`, { waitUntil: 'commit' });
     expect(await page.evaluate('outcome')).toBe(3);
     await site.shows([['kept', 3]]);
     await page.close();
   });
 
-  test('whose origin is not allowed can neither count nor read', async () => {
+  test('can neither increment nor read if the server does not allow the origin of the page', async () => {
     const stranger = await servePages(documents);
     const page = await openClient(stranger);
     const codes = await page.evaluate(`(async () => {

@@ -1,4 +1,7 @@
-/** The client in Node: what it promises, on real servers behind proxies, and what it refuses to begin with. */
+/**
+ * Tests the client in Node.js. Runs the shared scenarios against real servers behind proxies, and tests how the client
+ * validates its options.
+ */
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type ClientOptions, CounterClient } from '../../src/client/client.ts';
 import { nodeFetch } from '../../src/client/node.ts';
@@ -9,16 +12,16 @@ testScenarios({
   canRun: true,
   suffix: '',
   async runOn(site) {
-    // With others, clients use fetch.
+    // The scenarios use `nodeFetch` for the cluster, and the global `fetch` for the other deployments.
     if (site.endpoints.length === 3) site.fetch = nodeFetch;
     return async (claim) => scenarios[claim]?.(site);
   },
 });
 
-/** A client as a program without types may make one. */
+/** Creates a client from unchecked options, as a program in plain JavaScript can. */
 const clientOf = (options?: unknown): CounterClient => Reflect.construct(CounterClient, [options]);
 
-/** Where a client sends a read of the counter `a`. */
+/** Returns the URL that a client with these endpoints requests to read the counter `a`. */
 async function askedBy(endpoints: ClientOptions['endpoints']): Promise<string> {
   let asked = '';
   const client = new CounterClient({
@@ -32,7 +35,7 @@ async function askedBy(endpoints: ClientOptions['endpoints']): Promise<string> {
   return asked;
 }
 
-describe('an endpoint', () => {
+describe('the URL of an endpoint', () => {
   afterEach(() => void vi.unstubAllGlobals());
 
   const refused = [
@@ -47,16 +50,19 @@ describe('an endpoint', () => {
     'http://a,http://b',
     'http://',
   ];
-  test.each(refused)('%j is refused with what to write, in Node and in a page', (endpoint) => {
-    const create = (): CounterClient => new CounterClient({ endpoints: ['http://localhost', endpoint] });
-    const said = `such as http://localhost:8080, not ${JSON.stringify(endpoint)}`;
-    expect(create).toThrow(TypeError);
-    expect(create).toThrow(said);
-    vi.stubGlobal('location', { href: 'https://www.example/posts/1?from=feed#top' });
-    expect(create).toThrow(said);
-  });
+  test.each(refused)(
+    '%j is rejected with a TypeError that shows a valid URL, both in Node.js and in a browser',
+    (endpoint) => {
+      const create = (): CounterClient => new CounterClient({ endpoints: ['http://localhost', endpoint] });
+      const said = `such as http://localhost:8080, not ${JSON.stringify(endpoint)}`;
+      expect(create).toThrow(TypeError);
+      expect(create).toThrow(said);
+      vi.stubGlobal('location', { href: 'https://www.example/posts/1?from=feed#top' });
+      expect(create).toThrow(said);
+    },
+  );
 
-  test('with a password is refused, and the message does not have it', () => {
+  test('is rejected if it contains a password, and the error message does not reveal the password', () => {
     const create = (): CounterClient => new CounterClient({ endpoints: 'http://me:secret@localhost:8080' });
     expect(create).toThrow(TypeError);
     expect(create).toThrow('@localhost:8080');
@@ -67,7 +73,7 @@ describe('an endpoint', () => {
     ['http://localhost:8080', 'http://localhost:8080/counter/a'],
     [['https://count.example/api//'], 'https://count.example/api/counter/a'],
     ['HTTP://[::1]:8080', 'http://[::1]:8080/counter/a'],
-  ])('%j is one', async (endpoints, url) => {
+  ])('%j is accepted, and a read requests %s', async (endpoints, url) => {
     expect(await askedBy(endpoints)).toBe(url);
   });
 
@@ -77,7 +83,7 @@ describe('an endpoint', () => {
     ['..', 'https://www.example/counter/a'],
     ['//count.example:8080', 'https://count.example:8080/counter/a'],
     ['', 'https://www.example/posts/1/counter/a'],
-  ])('%j is relative to its page', async (endpoint, url) => {
+  ])('%j is resolved relative to the page in a browser, so a read requests %s', async (endpoint, url) => {
     vi.stubGlobal('location', { href: 'https://www.example/posts/1?from=feed#top' });
     expect(await askedBy([endpoint])).toBe(url);
   });
@@ -93,12 +99,12 @@ test.each([
   { endpoints: 8080 },
   { endpoints: [undefined] },
   { endpoints: { url: 'http://localhost:8080' } },
-])('the options %j are refused with what to pass', (options) => {
+])('the constructor throws a TypeError that shows a valid endpoint if the options are %j', (options) => {
   expect(() => clientOf(options)).toThrow(TypeError);
   expect(() => clientOf(options)).toThrow('endpoints must be URLs such as http://localhost:8080');
 });
 
-test('a token that cannot be sent is refused, and a line end after one does no harm', async () => {
+test('the constructor rejects a token that is invalid in an HTTP header, but strips a trailing newline', async () => {
   const endpoints = 'http://localhost:8080';
   for (const token of ['geheim…', 'a\nb']) {
     expect(() => new CounterClient({ endpoints, token })).toThrow('the token has a character');
@@ -116,7 +122,7 @@ test('a token that cannot be sent is refused, and a line end after one does no h
   expect(sent).toEqual({ authorization: 'Bearer secret' });
 });
 
-test('many values are read one by one from a server that has no path for it', async () => {
+test('readMany reads the counters one at a time if the server does not have /counters/values', async () => {
   const client = new CounterClient({
     endpoints: 'http://localhost:8080',
     fetch: async (url) =>
@@ -132,13 +138,16 @@ test('many values are read one by one from a server that has no path for it', as
   );
 });
 
-test.each([0, -1, Number.NaN, '5000', null])('%j is no timeoutMs', async (timeoutMs) => {
-  const endpoints = 'http://localhost:8080';
-  expect(() => clientOf({ endpoints, timeoutMs })).toThrow(TypeError);
-  const client = new CounterClient({ endpoints });
-  const options = Object({ timeoutMs });
-  await expect(client.increment('a', 1, options)).rejects.toThrow(TypeError);
-  await expect(client.read('a', options)).rejects.toThrow(TypeError);
-  await expect((async () => client.list('', options).next())()).rejects.toThrow(TypeError);
-  await expect((async () => client.watch('', options).next())()).rejects.toThrow(TypeError);
-});
+test.each([0, -1, Number.NaN, '5000', null])(
+  'the constructor and the methods reject the invalid timeoutMs %j with a TypeError',
+  async (timeoutMs) => {
+    const endpoints = 'http://localhost:8080';
+    expect(() => clientOf({ endpoints, timeoutMs })).toThrow(TypeError);
+    const client = new CounterClient({ endpoints });
+    const options = Object({ timeoutMs });
+    await expect(client.increment('a', 1, options)).rejects.toThrow(TypeError);
+    await expect(client.read('a', options)).rejects.toThrow(TypeError);
+    await expect((async () => client.list('', options).next())()).rejects.toThrow(TypeError);
+    await expect((async () => client.watch('', options).next())()).rejects.toThrow(TypeError);
+  },
+);

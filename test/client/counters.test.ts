@@ -1,4 +1,4 @@
-/** Counters as values: the laws that their doc comments promise. */
+/** Tests the immutable `GCounter` and `PNCounter` classes against the laws that their doc comments promise. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { GCounter } from '../../src/client/g-counter.ts';
@@ -29,7 +29,7 @@ function describeCounter<Self extends Counter<Self>>(
     all.reduce((sum, [at, amount]) => sum.increment(at, amount), zero),
   );
   const law = (claim: string, holds: (a: Self, b: Self, c: Self) => void): void =>
-    test(`for all: ${claim}`, () => {
+    test(`for any counters, ${claim}`, () => {
       const check = fc.property(counter, counter, counter, (a, b, c) => {
         holds(a, b, c);
       });
@@ -40,52 +40,61 @@ function describeCounter<Self extends Counter<Self>>(
     expect(a.toJSON()).toEqual(b.toJSON());
   };
 
-  describe(`${name} as a value`, () => {
-    law('merging is commutative, associative and idempotent, and zero adds nothing', (a, b, c) => {
-      same(a.merge(b), b.merge(a));
-      same(a.merge(b).merge(c), a.merge(b.merge(c)));
-      same(a.merge(a), a);
-      same(zero.merge(a), a);
-    });
+  describe(`${name}`, () => {
+    law(
+      'merge is commutative, associative and idempotent, and the empty counter is its identity',
+      (a, b, c) => {
+        same(a.merge(b), b.merge(a));
+        same(a.merge(b).merge(c), a.merge(b.merge(c)));
+        same(a.merge(a), a);
+        same(zero.merge(a), a);
+      },
+    );
 
-    law('a merged counter is the least that is before neither', (a, b, c) => {
+    law('merge returns the least upper bound of the two counters', (a, b, c) => {
       const merged = a.merge(b);
       const includes = (one: Self, other: Self): boolean => ['equal', 'after'].includes(one.compare(other));
       expect(includes(merged, a) && includes(merged, b)).toBe(true);
       if (includes(c, a) && includes(c, b)) expect(includes(c, merged)).toBe(true);
     });
 
-    law('the other way round, the order is the opposite', (a, b) => {
+    law('swapping the operands of compare reverses the result', (a, b) => {
       const opposite = { before: 'after', after: 'before', equal: 'equal', concurrent: 'concurrent' };
       expect(b.compare(a)).toBe(opposite[a.compare(b)]);
     });
 
-    law('an increment is after what was there, and changes the value by its amount', (a, b) => {
-      const incremented = a.increment('b', 3);
-      expect(incremented.compare(a)).toBe('after');
-      expect(incremented.value).toBe(a.value + 3);
-      expect(b.merge(a).merge(incremented).merge(a).compare(b.merge(incremented))).toBe('equal');
-    });
+    law(
+      'increment returns a counter that compares as after the original, and whose value is larger by the amount',
+      (a, b) => {
+        const incremented = a.increment('b', 3);
+        expect(incremented.compare(a)).toBe('after');
+        expect(incremented.value).toBe(a.value + 3);
+        expect(b.merge(a).merge(incremented).merge(a).compare(b.merge(incremented))).toBe('equal');
+      },
+    );
 
-    law('a counter never changes', (a, b) => {
+    law('increment and merge do not modify the original counter', (a, b) => {
       const before = JSON.stringify(a);
       a.increment('a');
       a.merge(b);
       expect(JSON.stringify(a)).toBe(before);
     });
 
-    law('JSON keeps all', (a) => same(fromJSON(parseJson(JSON.stringify(a))), a));
+    law('a round trip through JSON gives an equal counter', (a) =>
+      same(fromJSON(parseJson(JSON.stringify(a))), a),
+    );
 
     test.each([null, undefined, 5, 'a', [], [1], { a: '1' }, { a: -1 }, { a: 1.5 }, { a: [1] }])(
-      '%j is no counter in JSON',
+      'fromJSON throws a TypeError for %j',
       (json) => expect(() => fromJSON(json)).toThrow(TypeError),
     );
 
-    test.each([0.5, Number.NaN, MOST + 1, Infinity])('%j is no amount', (amount) =>
-      expect(() => zero.increment('a', amount)).toThrow(TypeError),
+    test.each([0.5, Number.NaN, MOST + 1, Infinity])(
+      'increment throws a TypeError for the amount %s, which is not a safe integer',
+      (amount) => expect(() => zero.increment('a', amount)).toThrow(TypeError),
     );
 
-    test('what no number holds exactly is refused', () => {
+    test('throws a RangeError if an increment or the value of a merged counter exceeds 2^53 - 1', () => {
       const full = zero.increment('a', MOST);
       expect(() => full.increment('a')).toThrow(RangeError);
       expect(() => full.increment('b')).toThrow(RangeError);
@@ -99,12 +108,12 @@ function describeCounter<Self extends Counter<Self>>(
 describeCounter('a G-Counter', new GCounter(), (json) => GCounter.fromJSON(json), 0);
 describeCounter('a PN-Counter', new PNCounter(), (json) => PNCounter.fromJSON(json), -5);
 
-test('a G-Counter does not count down, a PN-Counter does', () => {
+test('a G-Counter rejects a negative amount, and a PN-Counter subtracts it', () => {
   expect(() => new GCounter().increment('a', -1)).toThrow(TypeError);
   expect(new PNCounter().increment('a', 2).increment('a', -5).value).toBe(-3);
 });
 
-test('a G-Counter takes the nodes of a counter on a server', () => {
+test('GCounter.fromJSON accepts the totals by replica id that a server returns as nodes', () => {
   const counter = GCounter.fromJSON({ 'node-1': 5, 'node-2~k3f9qz': 3 });
   expect([counter.value, counter.increment('node-1').value]).toEqual([8, 9]);
 });
@@ -112,10 +121,10 @@ test('a G-Counter takes the nodes of a counter on a server', () => {
 describe.each([
   ['GCounter', GCounter, new GCounter().increment('a', 2)],
   ['PNCounter', PNCounter, new PNCounter().increment('a', 2)],
-] as const)('another %s that merges', (name, Class, other) => {
+] as const)('the argument of merge and compare of a %s', (name, Class, other) => {
   const counter = new Class().increment('b');
 
-  test('may be of another copy of the package, as import and require load one each', () => {
+  test('may be a counter from another copy of the package, because import and require each load their own copy', () => {
     const foreign = Object({ toJSON: () => other.toJSON() });
     expect(counter.merge(foreign).value).toBe(3);
     expect(counter.compare(foreign)).toBe('concurrent');
@@ -124,9 +133,9 @@ describe.each([
   test.each([
     ['plain JSON', other.toJSON()],
     ['a structuredClone', structuredClone(other)],
-    ['nothing', undefined],
-    ['a text', 'a'],
-  ])('is no %s, and the error says what to do', (_, json) => {
+    ['an empty object', undefined],
+    ['a string', 'a'],
+  ])('is rejected with a TypeError that suggests fromJSON if it is %s', (_, json) => {
     const wrong = Object(json);
     expect(() => counter.merge(wrong)).toThrow(`${name}.fromJSON`);
     expect(() => counter.compare(wrong)).toThrow(TypeError);

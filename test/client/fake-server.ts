@@ -1,6 +1,6 @@
 /**
- * Servers as the client sees them, in virtual time: they count by idempotency key as the real ones do, and each request meets
- * the fate that a test has for it.
+ * Fake servers for tests of the client in virtual time. Like real servers, they count each idempotency key once. A test
+ * chooses the fate of each request.
  */
 import type { HttpResponse, Platform } from '../../src/client/platform.ts';
 import { parseJson } from '../../src/common/runtime/json.ts';
@@ -9,21 +9,27 @@ import type { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 import { listFrom, numberFrom, objectFrom, textFrom } from '../support/json.ts';
 
 /**
- * What becomes of a request: it is answered; it is done and its answer is lost; it never arrives; nothing listens, as Node
- * says it; it is done and never answered; or it is answered like this.
+ * What happens to a request:
+ *
+ * - `whole`: the server carries it out and responds.
+ * - `no answer`: the server carries it out, but the response is lost.
+ * - `no request`: it never reaches the server.
+ * - `no connection`: the connection is refused, with the error that Node.js reports for that.
+ * - `silence`: the server carries it out, and never responds.
+ * - a `Refusal`: the server does not carry it out, and sends this response.
  */
 export type Fate = 'whole' | 'no answer' | 'no request' | 'no connection' | 'silence' | Refusal;
 
 export interface Refusal {
   readonly status: number;
-  /** None for what no such server sends. */
+  /** The error code. Without a code, the body is not JSON, like a response that does not come from g-counter. */
   readonly code?: string;
   readonly message?: string;
-  /** In seconds, or a date, of which the virtual clock begins with the first of 1970. */
+  /** The header `Retry-After`, in seconds or as a date. The virtual clock starts on 1 January 1970. */
   readonly retryAfterS?: number | string;
 }
 
-/** A request to increment. */
+/** The record of one increment request. */
 export interface Asked {
   readonly atMs: number;
   readonly id: string;
@@ -33,20 +39,23 @@ export interface Asked {
 
 export interface FakeSettings {
   readonly scope?: 'server' | 'store';
-  /** NaN if it does not say. */
+  /** The idempotency window. With NaN, the server does not report its window. */
   readonly windowS?: number;
-  /** What idempotency keys call it, twelve characters. */
+  /** The name of the server in idempotency keys, which has twelve characters. */
   readonly name?: string;
-  /** Whether it says that it frees the records of numbered requests. */
+  /** Whether the server reports that it frees the idempotency records of numbered requests once they are done. */
   readonly isNumbered?: boolean;
-  /** The most that a request may add to a counter, which it says unless it is of an earlier version. */
+  /**
+   * The most that one request may add to a counter. The server reports this limit in `/health`, unless
+   * `isSilentOnAmounts` makes it behave like an older version.
+   */
   readonly maxAmount?: number;
   readonly isSilentOnAmounts?: boolean;
-  /** Those with the same store count together. */
+  /** Servers with the same store share their counters and idempotency records. */
   readonly store?: FakeStore;
 }
 
-/** Counters, and the answers under idempotency keys. */
+/** Holds the counters, the visitors, and the response to each idempotency key. */
 export class FakeStore {
   readonly values = new Map<string, number>();
   readonly visitors = new Set<string>();
@@ -56,13 +65,13 @@ export class FakeStore {
 export class FakeServer {
   readonly url: string;
   readonly store: FakeStore;
-  /** All requests to increment, done or not. */
+  /** All increment requests, including those that were not carried out. */
   readonly asked: Asked[] = [];
-  /** Health is as this says: another one can mean that the server is away, too. */
+  /** The fate of every health check. A test can set it to make the server look unhealthy or unreachable. */
   health: Fate = 'whole';
-  /** Of the next requests to increment; those after them are answered. */
+  /** The fates of the next increment requests. Once the list is empty, requests succeed. */
   readonly fates: Fate[] = [];
-  /** The server that the next request to its address reaches: it can stand for several. */
+  /** Returns the server that gets the next request to this address. Tests replace it to simulate a load balancer. */
   reached: () => FakeServer = () => this;
   readonly #clock: VirtualClock;
   readonly #settings: FakeSettings;
@@ -155,10 +164,10 @@ export class FakeServer {
   }
 }
 
-/** The platform of a client that reaches these servers. */
+/** A `Platform` in virtual time, which passes the client's requests to fake servers. */
 export class FakePlatform implements Platform {
   hasPreflights = false;
-  /** Called when the page goes. */
+  /** A test calls this to simulate that the visitor leaves the page. */
   pageHide: () => void = () => {};
   readonly #clock: VirtualClock;
   readonly #servers: readonly FakeServer[];
@@ -184,7 +193,7 @@ export class FakePlatform implements Platform {
   }
 
   after(delayMs: number, task: () => void): () => void {
-    // As the real one: neither Infinity nor NaN ever comes.
+    // As on the real platform, a timer with a delay of Infinity or NaN never fires.
     const timer = delayMs < 2 ** 31 ? this.#clock.after(delayMs, task) : undefined;
     return () => timer?.cancel();
   }
@@ -232,7 +241,7 @@ const response = (status: number, text: string, headers: Record<string, string> 
   text: async () => text,
 });
 
-/** Rejects when the client gives up. */
+/** Rejects when the client aborts the request. */
 const aborted = (signal: AbortSignal | null | undefined): Promise<never> =>
   new Promise((_, reject) => {
     signal?.addEventListener('abort', () => reject(new TypeError('aborted')));

@@ -1,4 +1,4 @@
-/** The package as a user installs it, into an empty folder outside the checkout. */
+/** Tests the package as a user installs it, in an empty folder outside the checkout. */
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -12,12 +12,12 @@ const directory = temporaryDirectory();
 const repository = join(directory, 'repository');
 
 async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
-  // What npm tells its scripts is not for the npm that runs here.
+  // Remove the variables that npm sets for its scripts, because they would affect the npm that this test runs.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_/i.test(name)));
   return (await promisify(execFile)(command, args, { cwd, env, encoding: 'utf8' })).stdout;
 }
 
-/** A repository with the files of this checkout as they are, committed or not. */
+/** Creates a git repository with the current files of this checkout, including uncommitted changes. */
 beforeAll(async () => {
   const left = new Set(['.git', 'dist', 'node_modules']);
   cpSync('.', repository, { recursive: true, filter: (path) => !left.has(path) });
@@ -38,7 +38,7 @@ const sources: readonly (readonly [string, () => Promise<string>])[] = [
   ],
 ];
 
-describe.each(sources)('installed from %s', (name, makeSource) => {
+describe.each(sources)('the package, installed from %s', (name, makeSource) => {
   const project = join(directory, `from ${name}`);
   const installed = (program: string): string => join(project, 'node_modules/.bin', program);
 
@@ -48,7 +48,7 @@ describe.each(sources)('installed from %s', (name, makeSource) => {
     await run(project, 'npm', 'install', '--no-audit', '--no-fund', await makeSource());
   });
 
-  test('the workbench tests a node', async () => {
+  test('g-counter-workbench tests the installed node, and reports it as valid', async () => {
     const flags = ['-w', 'g-counter', '--node-count', '1', '--time-limit', '1', '--recovery-time', '0'];
     const printed = await run(
       project,
@@ -61,7 +61,7 @@ describe.each(sources)('installed from %s', (name, makeSource) => {
     expect(printed).toMatch(/^Maelstrom's check +VALID/m);
   });
 
-  test('explain finds a mistake, and points to a page that is there', async () => {
+  test('explain finds the bug in the example node, and links to a page that exists in the installation', async () => {
     const program = 'node_modules/g-counter/docs/swap-first.mjs';
     const args = ['explain', program, '--challenge', '4'];
     const { status, stdout } = await new Program(installed('g-counter'), args, { cwd: project }).exit;
@@ -70,7 +70,7 @@ describe.each(sources)('installed from %s', (name, makeSource) => {
     expect(readFileSync(resolve(project, page), 'utf8')).toContain('### stale-read');
   });
 
-  test('programs count through the client, and their types check', async () => {
+  test('an ES module and a CommonJS module both increment a counter through the client, and pass the type check', async () => {
     const { port } = await startServer({ launcher: installed('g-counter-server') });
     const program = (imported: string): string => `${imported}
 const client = new CounterClient({ endpoints: ['http://127.0.0.1:${port}'] });

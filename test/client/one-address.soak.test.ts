@@ -1,4 +1,7 @@
-/** Several servers with disks of their own behind one address, such as that of a Kubernetes Service, while they are killed. */
+/**
+ * Tests the client against several servers behind one address, such as that of a Kubernetes Service. Each server has
+ * its own disk, and the servers are killed in turn.
+ */
 import { type Socket, connect, createServer } from 'node:net';
 import { setTimeout as pass } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -13,7 +16,7 @@ import { freePort } from '../support/process/servers.ts';
 const KILLS = 20;
 const CLIENTS = 8;
 
-/** Leads each connection to a random one of the servers that are ready. */
+/** Starts a load balancer that forwards each connection to a random ready server. Resolves with its address. */
 function balancer(ready: () => readonly ServerProcess[]): Promise<string> {
   const server = createServer((socket) => {
     const end = (one: Socket, other: Socket): void =>
@@ -28,7 +31,7 @@ function balancer(ready: () => readonly ServerProcess[]): Promise<string> {
   return listen(server);
 }
 
-test('while servers behind one address are killed, what is acknowledged counts once, and only what was in flight is unknown', async () => {
+test('while servers behind a load balancer are killed, every acknowledged increment counts once, and only increments in flight have an unknown outcome', async () => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const peers = ports.map((port) => `127.0.0.1:${port}`).join();
   const servers = await Promise.all(
@@ -77,7 +80,7 @@ test('while servers behind one address are killed, what is acknowledged counts o
     expect(values[0]).toBeGreaterThanOrEqual(acknowledged);
     expect(values[0]).toBeLessThanOrEqual(acknowledged + unknown);
   });
-  // The client has at most four requests in flight, each of all that waits.
+  // A kill can only affect the increments in flight, and each of the CLIENTS loops has one at a time.
   expect(unknown).toBeLessThanOrEqual(KILLS * CLIENTS);
   expect(acknowledged).toBeGreaterThan(1000);
 });

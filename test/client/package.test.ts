@@ -1,6 +1,6 @@
 /**
- * The package as npm packs it: what is in it, how large the client is, and that an empty project can import it, whether it is
- * written in TypeScript, as ECMAScript modules or in CommonJS.
+ * Tests the package that `npm pack` creates: which files it contains, how large the client is, and that an empty
+ * project can import it from TypeScript, from ES modules and from CommonJS.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -28,7 +28,7 @@ const write = (name: string, text: string): void => writeFileSync(join(project, 
 
 beforeAll(async () => {
   mkdirSync(project);
-  // dist/ is built already, and is what other tests are using.
+  // Skip the scripts that would build dist/, because it is already built and other tests are using it.
   const packed = await run(
     'npm',
     ['pack', '--json', '--ignore-scripts', '--pack-destination', directory],
@@ -42,7 +42,7 @@ beforeAll(async () => {
   await run('npm', ['install', ...offline, packageFile], project);
 });
 
-test('it has the programs, the entry points with their types, the manual with its files, and nothing else', () => {
+test('the package contains exactly the programs, the entry points with their types, the manual, the deployment files and the sources of the node', () => {
   const programs = ['g-counter', 'g-counter-server', 'g-counter-workbench'];
   const types = [
     'balance',
@@ -64,7 +64,7 @@ test('it has the programs, the entry points with their types, the manual with it
     ...[...filesBelow('docs'), ...filesBelow('deploy')].filter(
       (path) => !/^(?:deploy\/secrets|docs\/images$)/.test(path),
     ),
-    // The README links the sources of the node, which import from src/common.
+    // The README links to the sources of the node, which import from src/common.
     ...[...filesBelow('src/node'), ...filesBelow('src/common')].filter((path) => path.endsWith('.ts')),
     'bin/launch.js',
     'bin/package.json',
@@ -75,13 +75,13 @@ test('it has the programs, the entry points with their types, the manual with it
   expect(files.toSorted()).toEqual(expected.toSorted());
 });
 
-test('it has every file of docs/ and deploy/ that the manual names', () => {
+test('the package contains every file in docs/ and deploy/ that the manual mentions', () => {
   const named = [...allText.matchAll(/(?<![\w./-])(?:docs|deploy)\/[\w./-]*\.\w+/g)].map(String);
   expect(named).toContain('docs/likes.js');
   expect(named.filter((path) => !files.includes(path))).toEqual([]);
 });
 
-test('it has every file that the manual links', () => {
+test('the package contains every file that the manual links to', () => {
   const linked = [...documents].flatMap(([path, text]) =>
     linksOf(text)
       .filter((link) => !/^(?:https?:|#)/.test(link))
@@ -91,14 +91,14 @@ test('it has every file that the manual links', () => {
   expect(linked.filter((path) => !files.includes(path))).toEqual([]);
 });
 
-test('the sources in it import only files that it has', () => {
+test('the source files in the package only import files that are in the package too', () => {
   const sources = files.filter((path) => path.startsWith('src/'));
   const imported = sources.flatMap((path) => filesImportedBy({ path, text: readFileSync(path, 'utf8') }));
   expect(imported).toContain('src/common/message.ts');
   expect(imported.filter((path) => !files.includes(path))).toEqual([]);
 });
 
-test('it leaves out the secrets that the manual puts into deploy/', async () => {
+test('the package leaves out the secrets that the manual tells users to create in deploy/', async () => {
   const clone = temporaryDirectory();
   cpSync('package.json', join(clone, 'package.json'));
   mkdirSync(join(clone, 'deploy/secrets'), { recursive: true });
@@ -108,7 +108,7 @@ test('it leaves out the secrets that the manual puts into deploy/', async () => 
   expect(packed.match(/deploy\/[^"]*/g)).toEqual(['deploy/compose.yaml']);
 });
 
-test('it depends on nothing', () => {
+test('the package has no runtime dependencies', () => {
   const manifest = objectFrom(parseJson(readFileSync('package.json', 'utf8')));
   expect(manifest['dependencies']).toBeUndefined();
 });
@@ -137,7 +137,7 @@ import { type ClientOptions, type Counter, CounterClient, CounterError } from 'g
 import { nodeFetch } from 'g-counter/node';
 `;
 
-describe('types', () => {
+describe('the type declarations', () => {
   const check = async (
     module: string,
     moduleResolution: string,
@@ -146,7 +146,7 @@ describe('types', () => {
   ): Promise<string> => {
     const name = `tsconfig-${moduleResolution}-${file}.json`;
     write(file, text);
-    // The libraries are those that TypeScript takes by itself: those of a browser.
+    // `lib` is not set, so TypeScript uses its default libraries, which are those of a browser.
     const compilerOptions = {
       strict: true,
       noEmit: true,
@@ -166,9 +166,12 @@ describe('types', () => {
     ['esnext', 'bundler', 'use.ts'],
     ['node16', 'node16', 'use.mts'],
     ['node16', 'node16', 'use.cts'],
-  ])('check under strict with module %s, resolution %s, in %s', async (module, resolution, file) => {
-    expect(await check(module, resolution, file, IMPORTS + USE)).toBe('');
-  });
+  ])(
+    'pass a strict type check of a program that uses them, with module %s and moduleResolution %s, in %s',
+    async (module, resolution, file) => {
+      expect(await check(module, resolution, file, IMPORTS + USE)).toBe('');
+    },
+  );
 });
 
 test.each([
@@ -180,27 +183,30 @@ test.each([
     'run.cjs',
     "const { GCounter, PNCounter } = require('g-counter'); const { CounterClient, CounterError } = require('g-counter/client'); const { nodeFetch } = require('g-counter/node');",
   ],
-])('%s runs', async (file, imports) => {
-  write(
-    file,
-    `${imports}
+])(
+  '%s can load and use all three entry points, and they share one copy of the client',
+  async (file, imports) => {
+    write(
+      file,
+      `${imports}
 const all = ${file.endsWith('mjs') ? "await import('g-counter')" : "require('g-counter')"};
 if (all.CounterClient !== CounterClient || all.CounterError !== CounterError) throw new Error('there are two clients');
 const value = new GCounter().increment('a', 2).merge(new GCounter().increment('b')).value + new PNCounter().increment('a', -1).value;
 new CounterClient({ endpoints: ['http://127.0.0.1:1'], fetch: nodeFetch }).increment('a', 0).catch((error) => {
   console.log(value, error instanceof CounterError, error.code);
 });`,
-  );
-  expect(await run(process.execPath, [file], project)).toBe('2 true invalid_amount\n');
-});
+    );
+    expect(await run(process.execPath, [file], project)).toBe('2 true invalid_amount\n');
+  },
+);
 
-test('its programs can be found, to be started by another', async () => {
+test('another program can locate g-counter-server with require.resolve and run it', async () => {
   const find = "console.log(require.resolve('g-counter/bin/g-counter-server'))";
   const found = await run(process.execPath, ['-e', find], project);
   expect(await run(found.trim(), ['--version'], project)).toMatch(/^\d+\.\d+\.\d+\n$/);
 });
 
-test('npx explains a node with the installed package, and with its file alone, and says how to repeat that', async () => {
+test('explain runs through npx, from the installed package or from the tarball, and prints the matching npx command to run it again', async () => {
   const node = resolve('docs/swap-first.mjs');
   const cache = ['--yes', '--offline', '--cache', join(directory, 'cache')];
   const again = async (cwd: string, name: string): Promise<string | undefined> => {
@@ -211,7 +217,7 @@ test('npx explains a node with the installed package, and with its file alone, a
   expect(await again(directory, `./${basename(packageFile)}`)).toBe(`npx ./${basename(packageFile)}`);
 });
 
-/** What a bundler makes of a module for a page. */
+/** Returns the minified bundle that esbuild creates from this module for a browser. */
 async function bundled(text: string): Promise<string> {
   const { outputFiles } = await build({
     stdin: { contents: text, resolveDir: project },
@@ -225,16 +231,16 @@ async function bundled(text: string): Promise<string> {
   return outputFiles.map((file) => file.text).join('');
 }
 
-test('the client, minified and compressed, has the size that its page says', async () => {
+test('the minified and compressed client has the sizes that docs/client.md states, within 100 bytes', async () => {
   const text = await bundled("export { CounterClient } from 'g-counter/client';");
   const said = [...textOf('docs/client.md').matchAll(/([\d.]+) kB/g)].map(([, kB]) => 1000 * Number(kB));
   const sizes = [brotliCompressSync(text), gzipSync(text)].map(({ length }) => length);
   expect(said).toHaveLength(sizes.length);
-  // Another version of Node.js or esbuild may need some bytes more.
+  // The sizes can differ by a few bytes with another version of Node.js or esbuild.
   for (const [index, size] of sizes.entries()) expect(Math.abs(size - (said[index] ?? 0))).toBeLessThan(100);
 });
 
-test('what is not used, a bundler leaves out', async () => {
+test('a bundler can remove the unused exports of the package (tree shaking)', async () => {
   expect(await bundled("import 'g-counter'; import 'g-counter/client';")).toBe('');
   const one = await bundled("export { GCounter } from 'g-counter';");
   expect(one).not.toContain('decrement');
@@ -251,8 +257,8 @@ describe('a clone without the development tools', () => {
   test.each([
     ['build', ['run', '--silent', 'build']],
     ['pack', ['pack', '--silent']],
-  ])('does not %s, and says in a line what to do', async (_, args) => {
-    // What npm tells its scripts is not for the npm that runs here.
+  ])('fails to %s, and prints one line that says how to install the tools', async (_, args) => {
+    // Remove the variables that npm sets for its scripts, because they would affect the npm that this test runs.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_/i.test(name)));
     const { status, stderr } = spawnSync('npm', args, { cwd: clone, env, encoding: 'utf8' });
     expect([status, stderr]).toEqual([
@@ -262,7 +268,7 @@ describe('a clone without the development tools', () => {
   });
 });
 
-test('a copy without permissions to execute runs', () => {
+test('npm start and maelstrom.sh work in a copy whose files in bin/ are not executable', () => {
   const copy = join(directory, 'copy');
   for (const path of ['src', 'bin', 'dist', 'package.json', 'package-lock.json', 'maelstrom.sh'])
     cpSync(path, join(copy, path), { recursive: true });
@@ -275,7 +281,7 @@ test('a copy without permissions to execute runs', () => {
   expect(runCopy('sh', 'maelstrom.sh', 'explain', '--help')).toContain('Usage: ');
 });
 
-test('a clone with the settings of Git for Windows has scripts that run in WSL', () => {
+test('scripts are checked out with LF line endings under the settings of Git for Windows, so that they run in WSL', () => {
   const clone = join(directory, 'windows/');
   const scripts = ['maelstrom.sh', 'Makefile', ...readdirSync('bin').map((name) => `bin/${name}`)];
   const windows = ['-c', 'core.autocrlf=true', '-c', 'core.eol=crlf'];
@@ -284,13 +290,13 @@ test('a clone with the settings of Git for Windows has scripts that run in WSL',
   expect(scripts.filter((name) => readFileSync(join(clone, name), 'utf8').includes('\r'))).toEqual([]);
 });
 
-test('an installed package has no script that npm would warn of', () => {
+test('the package has no install or prepare script, which npm would warn about', () => {
   const { scripts } = objectFrom(parseJson(readFileSync('package.json', 'utf8')));
   const names = Object.keys(objectFrom(scripts));
   for (const name of ['preinstall', 'install', 'postinstall', 'prepare']) expect(names).not.toContain(name);
 });
 
-test('old settings of TypeScript, which do not read exports, find the types too', () => {
+test('package.json has types and typesVersions that point to packed files, for TypeScript settings that ignore exports', () => {
   const manifest = objectFrom(parseJson(readFileSync('package.json', 'utf8')));
   const versions = objectFrom(objectFrom(manifest['typesVersions'])['*']);
   const types = [manifest['types'], ...Object.values(versions).flat()].map((path) => textFrom(path).slice(2));

@@ -1,9 +1,12 @@
-/** What the page of client.browser.test.ts loads: the client, and the scenarios with a world outside that the test lends them. */
+/**
+ * The script of the page in client.browser.test.ts. It exposes the client and the scenarios. The scenarios control the
+ * servers and proxies through a function that the test provides.
+ */
 import { CounterClient } from '../../src/client/client.ts';
 import type { Outside } from '../support/process/outside.ts';
 import { scenarios } from './scenarios.ts';
 
-/** Exposed by the test. */
+/** Calls a method of the test's `ClientSite`. The test exposes this function to the page. */
 declare const ask: (method: string, ...args: readonly unknown[]) => Promise<void>;
 
 const outside = (endpoints: readonly string[]): Outside => ({

@@ -1,4 +1,4 @@
-/** What browsers, frameworks and programs without types do with the client. */
+/** Tests that the client copes with the quirks of browsers and frameworks, and with callers in plain JavaScript. */
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { CounterClient, type ClientOptions } from '../../src/client/client.ts';
@@ -21,7 +21,7 @@ function answerOf(url: string, { body }: RequestInit): Response {
   return new Response(JSON.stringify(url.endsWith('/health') ? health : counter));
 }
 
-/** A server that answers every increment with 1, and a client of it. */
+/** Creates a client. By default, its `fetch` records the requests and answers every increment with the value 1. */
 function begin(fetch?: Fetch, token = 'secret'): { client: CounterClient; asked: Asked[] } {
   const asked: Asked[] = [];
   const usual: Fetch = async (url, init) => {
@@ -37,7 +37,7 @@ function begin(fetch?: Fetch, token = 'secret'): { client: CounterClient; asked:
   return { client, asked };
 }
 
-test('`window.fetch` works, which insists on being called without a receiver', async () => {
+test('calls the option fetch without a receiver, as `window.fetch` requires', async () => {
   const { asked, client: usual } = begin();
   const { client } = begin(function (this: unknown, url, init) {
     if (this !== undefined) throw new TypeError('Illegal invocation');
@@ -48,7 +48,7 @@ test('`window.fetch` works, which insists on being called without a receiver', a
   await Promise.all([client.close(), usual.close()]);
 });
 
-test('no framework keeps a response', async () => {
+test('sets cache to no-store on every request, so that no framework caches a response', async () => {
   const { client, asked } = begin();
   await client.read('a');
   await client.read('a/b');
@@ -58,7 +58,7 @@ test('no framework keeps a response', async () => {
   expect(new Set(asked.map(({ init }) => objectFrom(init)['cache']))).toEqual(new Set(['no-store']));
 });
 
-test('what a framework throws to end a build reaches it, at once', async () => {
+test('reads rethrow, unchanged, the error with a digest that Next.js throws from fetch to stop a static build', async () => {
   const reason = Object.assign(new Error('Dynamic server usage'), { digest: 'DYNAMIC_SERVER_USAGE' });
   const { client } = begin(() => Promise.reject(reason));
   await expect(client.read('a')).rejects.toBe(reason);
@@ -67,7 +67,7 @@ test('what a framework throws to end a build reaches it, at once', async () => {
 });
 
 test.each([undefined, null, {}, [], Number.NaN, 1.5, Infinity, true, Symbol('a')])(
-  'the key %s is refused, as of a post without a slug',
+  'rejects the key %s with invalid_key and sends no request, because it is neither a string nor an integer',
   async (key) => {
     const { client, asked } = begin();
     const given: { slug?: string } = Object({ slug: key });
@@ -85,14 +85,14 @@ test.each([undefined, null, {}, [], Number.NaN, 1.5, Infinity, true, Symbol('a')
   },
 );
 
-test('a number is a key, as it has always been', async () => {
+test('accepts an integer as a key, and converts it to a string', async () => {
   const { client, asked } = begin();
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- programs without types do this
   expect(await client.increment(17 as unknown as string)).toBe(1);
   expect(asked.at(-1)?.url).toBe('http://counters.example/counter/incr/17');
 });
 
-test('one signal for many calls has one listener, and Safari 16 has what the client needs', async () => {
+test('adds only one listener to a signal that many calls share, and works without AbortSignal.any, which Safari 16 lacks', async () => {
   const { signal } = new AbortController();
   let listeners = 0;
   const listen = signal.addEventListener.bind(signal);
@@ -115,7 +115,7 @@ test('one signal for many calls has one listener, and Safari 16 has what the cli
   }
 });
 
-test('a task that was cancelled does not run when the signal is aborted', () => {
+test('onAbort does not run a cancelled task when the signal is aborted', () => {
   const controller = new AbortController();
   const ran: string[] = [];
   onAbort(controller.signal, () => ran.push('a'));
@@ -124,13 +124,13 @@ test('a task that was cancelled does not run when the signal is aborted', () => 
   expect(ran).toEqual(['a']);
 });
 
-test('in a Cloudflare Worker, the client of each request counts before the Worker ends it', async () => {
+test('the example for Cloudflare Workers in docs/client.md sends the increment of each request before the Worker ends that request', async () => {
   const [, script = ''] = /Cloudflare Workers[^`]*`([^`]+)`/.exec(textOf('docs/client.md')) ?? [];
   const counted: string[] = [];
   for (const request of ['first', 'second', 'third']) {
     let isOver = false;
     const { client } = begin(async (url, init) => {
-      // A promise of another request never settles there.
+      // In a Worker, a promise that belongs to a finished request never settles.
       if (isOver) return new Promise(() => {});
       if (init.method === 'POST') counted.push(request);
       return answerOf(url, init);
@@ -147,7 +147,7 @@ test('in a Cloudflare Worker, the client of each request counts before the Worke
   expect(counted).toEqual(['first', 'second', 'third']);
 });
 
-test('a token that was read from a file may have a byte-order mark and a line feed', async () => {
+test('strips a byte order mark and a line ending from the token, which may have been read from a file', async () => {
   const { client, asked } = begin(undefined, '\ufeffsecret\r\n');
   await client.read('a');
   expect(asked.map(({ init }) => objectFrom(init.headers)['authorization'])).toEqual(['Bearer secret']);

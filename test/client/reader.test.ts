@@ -1,4 +1,4 @@
-/** Reads, lists and watches within a time, on servers that are silent, in virtual time. */
+/** Tests the timeouts of reads, lists and watches against servers that never respond, in virtual time. */
 import { expect, test } from 'vitest';
 import type { HttpResponse } from '../../src/client/platform.ts';
 import { Pool } from '../../src/client/pool.ts';
@@ -9,7 +9,7 @@ import { FakePlatform } from './fake-server.ts';
 
 const TEXT = JSON.stringify({ counters: [{ key: 'a', value: 1 }], next_cursor: null });
 
-/** A client of some servers, which are silent but for the last one, if that is well. */
+/** Creates a pool of servers that never respond, except that the last server responds while `last.isWell` is true. */
 function begin(servers: number, isWell: boolean) {
   const clock = new VirtualClock();
   const platform = new FakePlatform(clock, []);
@@ -33,7 +33,7 @@ const calls: [name: string, call: (pool: Pool, timeoutMs: number) => Promise<unk
   ['a watch', (pool, timeoutMs) => watchCounters(pool, '', { timeoutMs }).next()],
 ];
 
-test.each(calls)('%s ends in time where servers are silent', async (_, call) => {
+test.each(calls)('%s rejects with unavailable within its timeout if no server responds', async (_, call) => {
   for (const servers of [1, 3]) {
     const { clock, pool } = begin(servers, false);
     await expect(clock.run(call(pool, 5000))).rejects.toMatchObject({ code: 'unavailable' });
@@ -42,13 +42,16 @@ test.each(calls)('%s ends in time where servers are silent', async (_, call) => 
   }
 });
 
-test.each(calls)('%s has an answer in time if one of three servers gives it', async (_, call) => {
-  const { clock, pool } = begin(3, true);
-  await expect(clock.run(call(pool, 5000))).resolves.toBeDefined();
-  expect(clock.nowMs()).toBeLessThan(5000);
-});
+test.each(calls)(
+  '%s succeeds within its timeout if only the last of three servers responds',
+  async (_, call) => {
+    const { clock, pool } = begin(3, true);
+    await expect(clock.run(call(pool, 5000))).resolves.toBeDefined();
+    expect(clock.nowMs()).toBeLessThan(5000);
+  },
+);
 
-test('a watch that has begun goes on, however long no server answers', async () => {
+test('a watch that has received its first event outlasts its timeout, and resumes after an outage of ten minutes', async () => {
   const { clock, last, pool } = begin(1, true);
   const watch = watchCounters(pool, '', { timeoutMs: 500 });
   await clock.run(watch.next());

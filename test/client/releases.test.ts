@@ -1,4 +1,7 @@
-/** Clients and servers of different releases: every increment counts once, or its client says that it may not. */
+/**
+ * Tests clients against servers of other releases. Every increment must count once, unless the client reports that its
+ * outcome is unknown.
+ */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { type Counter, CounterClient } from '../../src/client/client.ts';
 import { until } from '../support/eventually.ts';
@@ -21,7 +24,7 @@ type Version = Release | 'today';
 
 const VERSIONS: readonly Version[] = [...RELEASES, 'today'];
 
-/** Texts that a path, a query, JSON or an object could take for something else. */
+/** Keys that could have a special meaning in a path, in a query, in JSON, or as a property of an object. */
 const KEYS = [
   ...'a a/b:c-d .. / constructor ä // . ... incr % %2F %zz ?amount=7 # & + "\\ 🎲 __proto__ toString null 0'.split(
     ' ',
@@ -45,14 +48,17 @@ function open(version: ClientVersion, proxies: readonly Proxy[]): CounterClient 
   return client;
 }
 
-/** Of ten requests, loses one and the answer to one, and doubles one. Health is always told. */
+/**
+ * Returns a fault schedule for a proxy. Of every ten requests, it loses one, loses the response to another, and
+ * duplicates a third. Health checks always get through.
+ */
 function losses(): (asked: Asked) => Fate {
   const fates: readonly Fate[] = ['whole', 'no answer', 'whole', 'twice', 'whole', 'no request'];
   let asked = 0;
   return ({ path }) => (path === '/health' ? 'whole' : (fates[asked++ % 10] ?? 'whole'));
 }
 
-/** The sums over all servers. */
+/** Returns the value of each counter, summed over all servers. */
 async function valuesOf(servers: readonly ServerProcess[]): Promise<Map<string, number>> {
   const sums = new Map<string, number>();
   for (const server of servers) {
@@ -64,7 +70,10 @@ async function valuesOf(servers: readonly ServerProcess[]): Promise<Map<string, 
   return sums;
 }
 
-/** Counts in all ways, and expects the servers to have it all. Resolves with the number of unknown outcomes. */
+/**
+ * Makes sequential and concurrent increments with all kinds of keys and amounts, and checks that the servers have
+ * counted each acknowledged increment once. Resolves with the number of increments whose outcome is unknown.
+ */
 async function expectExact(client: CounterClient, servers: readonly ServerProcess[]): Promise<number> {
   const least = await valuesOf(servers);
   const most = new Map(least);
@@ -104,19 +113,22 @@ describe.skipIf(!hasReleases)(`clients and servers of different releases${releas
       ['0d50b57', [version]],
       ['today', [version]],
     ]),
-    // Its amounts are in the query, which earlier servers ignore.
+    // This client sends amounts in the query string, which earlier servers ignore.
     ['d001218', ['today']],
     ['today', ['0d50b57', 'today']],
-  ])('the client of %s is exact at %j, whatever is lost or comes twice', async (mine, versions) => {
-    const targets = serversOf(...versions);
-    const proxies = await Promise.all(targets.map(({ port }) => Proxy.open(port, losses())));
-    const unknown = await expectExact(open(mine, proxies), targets);
-    // The first release does not say how long it remembers a request, so nothing is repeated there.
-    expect(unknown > 0).toBe(versions.includes('7c94479'));
-  });
+  ])(
+    'the client of version %s counts exactly on servers of the versions %j, although messages are lost and duplicated',
+    async (mine, versions) => {
+      const targets = serversOf(...versions);
+      const proxies = await Promise.all(targets.map(({ port }) => Proxy.open(port, losses())));
+      const unknown = await expectExact(open(mine, proxies), targets);
+      // The first release does not report its idempotency window, so the client never retries there.
+      expect(unknown > 0).toBe(versions.includes('7c94479'));
+    },
+  );
 
   test.each<ClientVersion>(['0d50b57', 'today'])(
-    'the client of %s is exact if each request meets a server of another release',
+    'the client of version %s counts exactly if successive requests reach servers of different releases',
     async (mine) => {
       let asked = 0;
       const proxy = await Proxy.open(undefined, () => {
@@ -127,7 +139,7 @@ describe.skipIf(!hasReleases)(`clients and servers of different releases${releas
     },
   );
 
-  test('increments whose answers are lost count once while their server is upgraded', async () => {
+  test('increments whose responses are lost count once, although their server is upgraded before the retry succeeds', async () => {
     let fate: Fate = 'whole';
     const proxy = await Proxy.open(undefined, ({ path }) => (path === '/health' ? 'whole' : fate));
     const client = open('today', [proxy]);
@@ -145,7 +157,7 @@ describe.skipIf(!hasReleases)(`clients and servers of different releases${releas
     }
   });
 
-  test('a visitor counts once, or is refused by a server that cannot do this, whatever was there before', async () => {
+  test('an increment with the option once counts once, or rejects with not_supported, as servers of different releases replace each other at one address', async () => {
     const proxy = await Proxy.open(undefined, () => 'whole');
     const client = open('today', [proxy]);
     const like = (): Promise<unknown> =>
@@ -159,20 +171,23 @@ describe.skipIf(!hasReleases)(`clients and servers of different releases${releas
     expect(found).toEqual([refused, [1, 1, 1], refused, [1, 1, 1]]);
   });
 
-  test.each(VERSIONS)('a client reads, lists and watches all that a server of %s has', async (version) => {
-    const [server] = serversOf(version);
-    const client = open('today', [await Proxy.open(server?.port, () => 'whole')]);
-    await Promise.all(KEYS.map((key, index) => client.increment(key, index + 1)));
-    const values = await client.readMany(KEYS);
-    for (const key of KEYS) expect((await server?.read(key))?.value).toBe(values.get(key));
-    const found = async (counters: AsyncIterable<Counter>): Promise<ReadonlyMap<string, number>> => {
-      const all = new Map<string, number>();
-      for await (const { key, value } of counters) {
-        if (KEYS.includes(key) && all.set(key, value).size === KEYS.length) break;
-      }
-      return all;
-    };
-    expect(await found(client.list())).toEqual(values);
-    expect(await found(client.watch())).toEqual(values);
-  });
+  test.each(VERSIONS)(
+    'the current client reads, lists and watches counters with unusual keys on a server of version %s',
+    async (version) => {
+      const [server] = serversOf(version);
+      const client = open('today', [await Proxy.open(server?.port, () => 'whole')]);
+      await Promise.all(KEYS.map((key, index) => client.increment(key, index + 1)));
+      const values = await client.readMany(KEYS);
+      for (const key of KEYS) expect((await server?.read(key))?.value).toBe(values.get(key));
+      const found = async (counters: AsyncIterable<Counter>): Promise<ReadonlyMap<string, number>> => {
+        const all = new Map<string, number>();
+        for await (const { key, value } of counters) {
+          if (KEYS.includes(key) && all.set(key, value).size === KEYS.length) break;
+        }
+        return all;
+      };
+      expect(await found(client.list())).toEqual(values);
+      expect(await found(client.watch())).toEqual(values);
+    },
+  );
 });

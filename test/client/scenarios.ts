@@ -1,33 +1,40 @@
 /**
- * What the client promises, as programs that run in Node and in a page: client.test.ts and client.browser.test.ts run them on
- * each kind of servers. Each rejects where its claim does not hold. They share the servers, so each has keys of its own.
+ * The client's guarantees, written as scenarios that can run both in Node.js and in a browser. client.test.ts and
+ * client.browser.test.ts run them on each kind of deployment. A scenario rejects if the claim in its name does not
+ * hold. The scenarios share the servers, so each one uses its own keys.
  */
 import { type Counter, CounterClient, CounterError } from '../../src/client/client.ts';
 import { until } from '../support/eventually.ts';
 import { type Outside, TOKEN } from '../support/process/outside.ts';
 
 export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<void>>> = {
-  'each increment counts once, whatever is lost or comes twice while servers are killed': (outside) =>
+  'each increment counts once, although responses are lost, requests are duplicated and servers are killed': (
+    outside,
+  ) =>
     countsOnce(outside, {
       increments: 500,
       kills: 2,
       keys: Array.from({ length: 20 }, (_, n) => `once/${n}`),
-      // Few, so that there are many requests.
+      // Low concurrency keeps the batches small, so that there are many requests.
       atOnce: 15,
     }),
 
-  async 'a value is read, 0 for a key that nobody has incremented'(outside) {
+  async 'read returns the value of a counter, or 0 if it was never incremented, even for keys that are special in a URL'(
+    outside,
+  ) {
     const client = clientOf(outside);
     same(await client.increment('read/ä b', 2), 2);
     same([await client.read('read/ä b'), await client.read('read/none')], [2, 0]);
-    // As segments of a path, these would lead elsewhere.
+    // As segments of a URL path, these keys would change the path.
     same([await client.read('.'), await client.read('..')], [0, 0]);
     await client.increment('..', 3);
     same([await client.read('.'), await client.read('..')], [0, 3]);
     await client.close();
   },
 
-  async 'what was counted can be taken back, once for each visitor and time'(outside) {
+  async 'a balance goes up and down, even below zero, and is stored as the two counters KEY and KEY/undone'(
+    outside,
+  ) {
     const client = clientOf(outside);
     const likes = client.balance('balance/likes');
     same([await likes.increment(5), await likes.decrement(2), await likes.read()], [5, 3, 3]);
@@ -36,7 +43,9 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'many values are read at once'(outside) {
+  async 'readMany returns the values of hundreds of keys, including long, unusual and repeated keys'(
+    outside,
+  ) {
     const client = clientOf(outside);
     const keys = [
       '.',
@@ -54,7 +63,7 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'a list has all counters with a prefix, over all pages, in the order of their keys'(outside) {
+  async 'list yields all counters with a prefix, sorted by key, across several pages'(outside) {
     const client = clientOf(outside);
     const keys = Array.from({ length: 1100 }, (_, n) => `list/${String(n).padStart(4, '0')}`);
     await Promise.all(keys.map((key) => client.increment(key)));
@@ -65,7 +74,7 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'a watch begins with what there is, and never misses the last value over broken connections'(
+  async 'watch first yields the existing counters with a prefix, and never misses the latest value when connections break'(
     outside,
   ) {
     const client = clientOf(outside);
@@ -76,7 +85,7 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
       await outside.cut();
       await Promise.all(['a', 'b', 'c'].map((key) => client.increment(`watch/${key}`)));
       await client.increment('other');
-      // Every other time, the connection breaks while there is something to tell.
+      // In odd rounds, do not wait, so that the next cut happens while the server still has changes to send.
       await until(() => round % 2 === 1 || values.get('watch/a') === round);
     }
     await until(() => ['a', 'b', 'c'].every((key) => values.get(`watch/${key}`) === 10));
@@ -84,7 +93,9 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'a watch goes on when servers were killed and have counted on without it'(outside) {
+  async 'watch resumes after each server is killed and restarted, and yields the increments that it missed meanwhile'(
+    outside,
+  ) {
     const client = clientOf(outside);
     const { values } = follow(client, 'killed/');
     await client.increment('killed/a');
@@ -96,7 +107,9 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'a watch ends when the client is closed, and throws the reason when it is aborted'(outside) {
+  async 'watch ends when the client is closed, and throws the reason of its signal when it is aborted'(
+    outside,
+  ) {
     const client = clientOf(outside);
     await client.increment('end/a');
     const closed = follow(client, 'end/');
@@ -124,7 +137,7 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'the outcome of an increment that is aborted after it was sent is unknown'(outside) {
+  async 'an increment that is aborted after it was sent rejects with unknown'(outside) {
     const abort = new AbortController();
     const client = new CounterClient({
       endpoints: outside.endpoints,
@@ -138,7 +151,9 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'closing sends what waits, and waits for its outcome'(outside) {
+  async 'close sends the queued increments and waits for their results, and later increments reject with closed'(
+    outside,
+  ) {
     const client = clientOf(outside);
     const calls = Promise.all([client.increment('close'), client.increment('close', 2)]);
     await client.close();
@@ -146,21 +161,23 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     same(await failureOf(client.increment('close')), 'closed');
   },
 
-  async 'an endpoint where nobody answers is passed over'(outside) {
+  async 'increments and reads skip an unreachable endpoint and use the next one'(outside) {
     const client = clientOf({ ...outside, endpoints: ['http://127.0.0.1:9', ...outside.endpoints] });
     same([await client.increment('passed'), await client.increment('passed')], [1, 2]);
     same(await client.read('passed'), 2);
     await client.close();
   },
 
-  async 'without the token nothing counts'({ endpoints }) {
+  async 'an increment without the token rejects with unauthorized, and does not count'({ endpoints }) {
     const client = new CounterClient({ endpoints });
     same(await failureOf(client.increment('token')), 'unauthorized');
     same(await client.read('token'), 0);
     await client.close();
   },
 
-  async 'reading and watching throw what the server says'({ endpoints: [endpoint = ''] }) {
+  async 'read and watch throw the error code of the server, such as not_found for an endpoint with a wrong path'({
+    endpoints: [endpoint = ''],
+  }) {
     const client = new CounterClient({ endpoints: [`${endpoint}/nowhere`] });
     same(await failureOf(client.read('a')), 'not_found');
     same(await failureOf(follow(client, '').end), 'not_found');
@@ -170,14 +187,14 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
 
 interface Work {
   readonly increments: number;
-  /** How many servers are killed meanwhile, one after the other. */
+  /** How many times a server is killed during the increments. The servers take turns. */
   readonly kills: number;
   readonly keys: readonly string[];
-  /** How many increments wait at a time. */
+  /** How many increments are pending at a time. */
   readonly atOnce: number;
 }
 
-/** A client that knows all servers, beginning with the n-th. */
+/** Creates a client for all servers, whose list of endpoints starts with the n-th server. */
 function clientOf({ endpoints, fetch }: Outside, n = 0): CounterClient {
   const first = n % endpoints.length;
   return new CounterClient({
@@ -188,8 +205,9 @@ function clientOf({ endpoints, fetch }: Outside, n = 0): CounterClient {
 }
 
 /**
- * Makes increments, of 1 to 3 each, through three clients, while answers are lost, requests come twice, and servers are killed.
- * Rejects if one of them is refused or unknown, resolves with a value that is too small, or has not counted once.
+ * Makes increments of 1 to 3 through three clients, while responses are lost, requests are duplicated and servers are
+ * killed. Rejects if an increment fails, has an unknown outcome, resolves with a value that is too small, or is not
+ * counted exactly once.
  */
 export async function countsOnce(outside: Outside, work: Work): Promise<void> {
   const { increments, kills, keys, atOnce } = work;
@@ -222,7 +240,7 @@ export async function countsOnce(outside: Outside, work: Work): Promise<void> {
   await outside.shows([...sums]);
 }
 
-/** What a watch has yielded last, by key. */
+/** Starts a watch. `values` holds the latest value that it has yielded for each key, and `end` settles when it ends. */
 function follow(client: CounterClient, prefix: string, signal?: AbortSignal) {
   const values = new Map<string, number>();
   const end = (async () => {
@@ -233,7 +251,7 @@ function follow(client: CounterClient, prefix: string, signal?: AbortSignal) {
   return { values, end };
 }
 
-/** The code of the CounterError that something rejects with, or what else it is. */
+/** Resolves with the code of the CounterError that `work` rejects with, or with a description of any other outcome. */
 const failureOf = (work: Promise<unknown>): Promise<string> =>
   work.then(
     (value) => `resolved with ${JSON.stringify(value)}`,

@@ -1,4 +1,7 @@
-/** How increments are carried to servers, in virtual time: each counts once, or it is said that this is not known. */
+/**
+ * Tests how `Sender` delivers increments to fake servers, in virtual time. Each increment counts once, unless its call
+ * rejects with an error which says that it was not counted, or that its outcome is unknown.
+ */
 import { describe, expect, test } from 'vitest';
 import { CounterError } from '../../src/client/counter-error.ts';
 import { type Limits, Pool } from '../../src/client/pool.ts';
@@ -11,11 +14,11 @@ interface Options {
   readonly servers?: readonly FakeSettings[];
   readonly maxWaiting?: number;
   readonly timeoutMs?: number;
-  /** Whether it is the client of a page, with a token. */
+  /** Whether the client runs in a browser page, and has a token. */
   readonly isPage?: boolean;
 }
 
-/** A client of servers that exist in virtual time. */
+/** Creates a `Sender` and its fake servers, which run in virtual time. */
 function begin({
   servers: settings = [{}],
   maxWaiting = 1000,
@@ -32,7 +35,7 @@ function begin({
   const [server = new FakeServer('none', clock), other = server] = servers;
   const pass = (durationMs: number): Promise<void> =>
     clock.run(new Promise((resolve) => void clock.after(durationMs, resolve)));
-  /** What an increment comes to: a value, or the code of its error. */
+  /** Resolves with the result of an increment: the counter's value, or the code of the error. */
   const outcome = (work: Promise<number>): Promise<number | string> =>
     work.catch((error: unknown) => (error instanceof CounterError ? error.code : String(error)));
   const add = (key: string, amount = 1, limits: Limits = {}): Promise<number | string> =>
@@ -40,7 +43,7 @@ function begin({
   return { clock, pool, platform, sender, server, other, pass, outcome, add };
 }
 
-test('an increment leaves at once, and what comes meanwhile makes the next request', async () => {
+test('sends increments without delay if no request is in flight, and batches the calls of concurrent callers', async () => {
   const { clock, server, add } = begin({ servers: [{ isNumbered: true }] });
   await clock.run(add('a'));
   const startMs = clock.nowMs();
@@ -48,13 +51,13 @@ test('an increment leaves at once, and what comes meanwhile makes the next reque
     for (let n = 0; n < 5; n++) await add('a');
   };
   await clock.run(Promise.all([oneByOne(), oneByOne()]));
-  // A request takes a millisecond.
+  // Each request takes one millisecond.
   expect(server.asked.slice(1).map(({ atMs }) => atMs - startMs)).toEqual([0, 1, 2, 3, 4]);
   expect(server.value('a')).toBe(11);
 });
 
-describe('an increment with an idempotency key of the caller', () => {
-  test('counts once, however often it is called, and beside others', async () => {
+describe('an increment with the option idempotencyKey', () => {
+  test('counts once if it is repeated with the same key, and does not affect concurrent increments', async () => {
     const { clock, sender, server, add } = begin({ servers: [{ isNumbered: true }] });
     const order = (idempotencyKey: string): Promise<number> => sender.increment('m', 5, { idempotencyKey });
     await clock.run(Promise.all([order('order-17'), add('m'), order('order-18')]));
@@ -68,22 +71,25 @@ describe('an increment with an idempotency key of the caller', () => {
     { idempotencyKey: 'a\nb' },
     { idempotency_key: 'order-17' },
     { 'Idempotency-Key': 'order-17' },
-  ])('is refused with %j', async (options) => {
-    const { clock, sender, outcome } = begin();
-    expect(await clock.run(outcome(sender.increment('m', 5, Object(options))))).toBe(
-      'invalid_idempotency_key',
-    );
-  });
+  ])(
+    'rejects with invalid_idempotency_key if the key is invalid or the option is misspelled: %j',
+    async (options) => {
+      const { clock, sender, outcome } = begin();
+      expect(await clock.run(outcome(sender.increment('m', 5, Object(options))))).toBe(
+        'invalid_idempotency_key',
+      );
+    },
+  );
 });
 
-test('a server that keeps a record of every request gets one each 3 ms at most', async () => {
+test('sends at most one request every 3 ms to a server that cannot free its idempotency records early', async () => {
   const { clock, server, add } = begin();
   for (let n = 0; n < 5; n++) await clock.run(add('a'));
   const times = server.asked.map(({ atMs }) => atMs - (server.asked[0]?.atMs ?? 0));
   expect(times).toEqual([0, 3, 6, 9, 12]);
 });
 
-test('calls one after another never need more than two idempotency keys', async () => {
+test('1,000 sequential increments never need more than two idempotency records on the server at a time', async () => {
   const { clock, server, add } = begin({ servers: [{ isNumbered: true }] });
   for (let n = 0; n < 1000; n++) await clock.run(add('a'));
   const records = new IdempotencyRecords({ windowMs: Infinity, maxIdempotencyRecords: 2 });
@@ -94,7 +100,7 @@ test('calls one after another never need more than two idempotency keys', async 
   expect(server.asked).toHaveLength(1000);
 });
 
-test('the client never repeats a request after it has called it done', async () => {
+test('never retries a batch after an idempotency key has reported that batch as done', async () => {
   const { clock, server, add } = begin({ servers: [{ isNumbered: true }] });
   const fates: readonly Fate[] = [
     'no answer',
@@ -115,14 +121,17 @@ test('the client never repeats a request after it has called it done', async () 
   expect(done).toBeGreaterThan(50);
 });
 
-test.each([true, false])('any key is counted, from a page: %s', async (hasPreflights) => {
-  const { clock, platform, server, add } = begin();
-  platform.hasPreflights = hasPreflights;
-  for (const key of ['a/b', '..', '?', 'ä', '%2F']) expect(await clock.run(add(key, 2))).toBe(2);
-  expect([...server.store.values]).toEqual(['a/b', '..', '?', 'ä', '%2F'].map((key) => [key, 2]));
-});
+test.each([true, false])(
+  'counts keys that contain characters with a special meaning in URLs (in a browser: %s)',
+  async (hasPreflights) => {
+    const { clock, platform, server, add } = begin();
+    platform.hasPreflights = hasPreflights;
+    for (const key of ['a/b', '..', '?', 'ä', '%2F']) expect(await clock.run(add(key, 2))).toBe(2);
+    expect([...server.store.values]).toEqual(['a/b', '..', '?', 'ä', '%2F'].map((key) => [key, 2]));
+  },
+);
 
-test('visitors count once, in requests of their own, also when answers are lost', async () => {
+test('sends increments with the option once in a separate request without an idempotency key, and counts each visitor once even if responses are lost', async () => {
   const { clock, server, sender, add } = begin({ servers: [{ isNumbered: true }] });
   server.fates.push('no answer', 'no answer', 'no answer');
   const likes = ['ann', 'bob', 'ann'].map((once) => sender.increment('likes', 1, { once }));
@@ -132,33 +141,33 @@ test('visitors count once, in requests of their own, also when answers are lost'
   );
 });
 
-/** What a page sends if it is left before it has any answer, or while the first is on its way. */
+/** The visitor leaves the page before any request is sent, while the first request is in flight, or later. */
 describe.each([
-  ['at once', 0],
-  ['before the first answer', 1.5],
-  ['later', 10],
-])('a page that is left %s', (_, afterMs) => {
+  ['immediately', 0],
+  ['before the first response', 1.5],
+  ['after the first responses', 10],
+])('when the visitor leaves the page %s', (_, afterMs) => {
   const clicks: Readonly<Record<string, readonly [key: string, amount: number, once?: string][]>> = {
     'a double click': [
       ['a', 1, 'ann'],
       ['a', 1, 'ann'],
     ],
-    'two visitors': [
+    'likes from two visitors': [
       ['a', 1, 'ann'],
       ['a', 1, 'bob'],
     ],
-    'claps without a visitor': [
+    'three increments without the option once': [
       ['a', 1],
       ['a', 1],
       ['a', 1],
     ],
-    'likes of two posts, both doubled': [
+    'double clicks on the likes of two posts': [
       ['a', 1, 'ann'],
       ['b', 1, 'ann'],
       ['a', 1, 'ann'],
       ['b', 1, 'ann'],
     ],
-    'a like beside a view': [
+    'likes mixed with page views': [
       ['a', 1, 'ann'],
       ['views', 1],
       ['a', 1, 'ann'],
@@ -170,7 +179,7 @@ describe.each([
       [true, false].map((isSilent) => [name, isSilent, calls] as const),
     ),
   )(
-    'asks for nothing that its token does not permit: %s, at a server that does not tell the limit: %s',
+    'counts %s without a retry, because no request exceeds the maximum amount of the token (the server does not report that maximum: %s)',
     async (_name, isSilentOnAmounts, calls) => {
       const { clock, server, sender, platform, pass, outcome } = begin({
         servers: [{ maxAmount: 1, isSilentOnAmounts, isNumbered: true }],
@@ -183,7 +192,7 @@ describe.each([
       platform.pageHide();
       const { length } = server.asked;
       expect((await clock.run(Promise.all(all))).every(Number.isSafeInteger)).toBe(true);
-      // Nothing had to be sent again, which a page that is gone cannot do.
+      // No request needed a retry. A page that has been left could not send one.
       expect(server.asked).toHaveLength(length);
       const visits = new Set(calls.map(([key, , once], index) => `${key} ${once ?? index}`));
       expect([...server.store.values.values()].reduce((sum, value) => sum + value)).toBe(visits.size);
@@ -191,7 +200,7 @@ describe.each([
   );
 });
 
-test('what is refused when the page is left takes no other increment with it', async () => {
+test('sends the last increments in separate requests when the page is left, so that a rejected increment does not fail the others', async () => {
   const { server, sender, platform, pass, outcome } = begin({ isPage: true });
   server.fates.push({ status: 403, code: 'forbidden' }, { status: 409, code: 'too_many_counters' });
   for (const key of ['spam', 'new', 'a', 'b']) void outcome(sender.increment(key, 1, { once: 'ann' }));
@@ -200,14 +209,14 @@ test('what is refused when the page is left takes no other increment with it', a
   expect(['spam', 'new', 'a', 'b'].map((key) => server.value(key))).toEqual([0, 0, 1, 1]);
 });
 
-test('what a token permits is summed up to that', async () => {
+test('sums the increments of a counter only up to the maximum amount that the token permits in one request', async () => {
   const { clock, server, add } = begin({ servers: [{ maxAmount: 5 }], isPage: true });
   await clock.run(Promise.all([add('a', 2), add('a', 2), add('a', 2), add('a', 5), add('b', 5)]));
   expect([server.value('a'), server.value('b')]).toEqual([11, 5]);
   expect(server.asked).toHaveLength(3);
 });
 
-test('of two calls for one visitor, one can be given up', async () => {
+test('aborting one of two calls for the same visitor does not stop the other call from counting', async () => {
   const { clock, server, sender, outcome } = begin();
   const { signal, abort } = withAbort();
   const first = sender.increment('a', 1, { once: 'ann', signal }).catch(() => 'given up');
@@ -221,7 +230,7 @@ test.each([
   { status: 501, code: 'not_supported' },
   { status: 400, code: 'invalid_body', message: 'an increment has an unknown member "once"' },
 ])(
-  'a server that cannot count once for each visitor is asked each time, since it can be replaced',
+  'rejects with not_supported if the server does not support the option once, but tries again on the next call, because the server may have been upgraded: %j',
   async (refusal) => {
     const { clock, server, sender, outcome } = begin();
     const like = (once: string): Promise<number | string> => outcome(sender.increment('likes', 1, { once }));
@@ -233,14 +242,14 @@ test.each([
   },
 );
 
-test('calls of one turn are one request, with a sum for each counter', async () => {
+test('sends the calls from one turn of the event loop in one request, with one sum for each counter', async () => {
   const { clock, server, add } = begin();
   const values = await clock.run(Promise.all([add('a'), add('b', 5), add('a', 2)]));
   expect(values).toEqual([3, 5, 3]);
   expect(server.asked.map(({ keys }) => keys)).toEqual([['a', 'b']]);
 });
 
-test('a batch has at most 60 counters, and at most four are under way', async () => {
+test('puts at most 60 counters in a batch, and has at most four batches in flight', async () => {
   const { clock, server, add } = begin();
   const keys = Array.from({ length: 500 }, (_, n) => `key-${n}`);
   expect(await clock.run(Promise.all(keys.map((key) => add(key))))).toEqual(keys.map(() => 1));
@@ -259,17 +268,20 @@ test.each([
   { status: 429, code: 'too_many_requests', retryAfterS: 1 },
   { status: 500, code: 'internal' },
   { status: 200 },
-] satisfies Fate[])('after %j the same batch is sent again, and counts once', async (fate) => {
-  const { clock, server, add } = begin();
-  server.fates.push(fate, fate);
-  expect(await clock.run(add('a'))).toBe(1);
-  expect(new Set(server.asked.map(({ id }) => id)).size).toBe(1);
-  expect(server.asked).toHaveLength(3);
-  expect(server.value('a')).toBe(1);
-});
+] satisfies Fate[])(
+  'retries a batch with the same idempotency key, and counts it once, after the failure %j',
+  async (fate) => {
+    const { clock, server, add } = begin();
+    server.fates.push(fate, fate);
+    expect(await clock.run(add('a'))).toBe(1);
+    expect(new Set(server.asked.map(({ id }) => id)).size).toBe(1);
+    expect(server.asked).toHaveLength(3);
+    expect(server.value('a')).toBe(1);
+  },
+);
 
 test.each([30, 'Thu, 01 Jan 1970 00:00:40 GMT'])(
-  'attempts are further apart each time, and no sooner than Retry-After: %s',
+  'retries with exponential backoff, and waits at least as long as the header Retry-After says: %s',
   async (retryAfterS) => {
     const { clock, server, add } = begin();
     server.fates.push(...Array.from({ length: 6 }, (): Fate => 'no answer'));
@@ -290,52 +302,55 @@ test.each([
   [{ status: 404 }, 'http_404'],
   [{ status: 0 }, 'http_0'],
   [{ status: 501, code: 'not_supported' }, 'not_supported'],
-] satisfies [Fate, string][])('a refusal for good, %j, is told', async (fate, code) => {
-  const { clock, server, add } = begin();
-  server.fates.push(fate);
-  expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual([code, code]);
-  expect(server.asked).toHaveLength(1);
-});
+] satisfies [Fate, string][])(
+  'rejects all calls of a batch with the error code, and does not retry, after the permanent error %j',
+  async (fate, code) => {
+    const { clock, server, add } = begin();
+    server.fates.push(fate);
+    expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual([code, code]);
+    expect(server.asked).toHaveLength(1);
+  },
+);
 
-test('a refusal says nothing of an earlier attempt, so it is tried on', async () => {
+test('keeps retrying after a 401 if an earlier attempt, whose response was lost, may have been counted', async () => {
   const { clock, server, add } = begin();
   server.fates.push('no answer', { status: 401, code: 'unauthorized' });
   expect(await clock.run(add('a'))).toBe(1);
   expect(server.value('a')).toBe(1);
 });
 
-test('one counter that is refused takes no other with it', async () => {
+test('splits a batch that is rejected for an overflow, so that only the increment of the overflowing counter fails', async () => {
   const { clock, server, add } = begin();
   const overflow = { status: 409, code: 'overflow' };
   const keys = ['a', 'b', 'c', 'd'];
-  // All four, then a and b, then c and d, then c.
+  // The requests hold all four counters (rejected), then a and b, then c and d (rejected), then c (rejected), then d.
   server.fates.push(overflow, 'whole', overflow, overflow);
   expect(await clock.run(Promise.all(keys.map((key) => add(key))))).toEqual([1, 1, 'overflow', 1]);
   expect(keys.map((key) => server.value(key))).toEqual([1, 1, 0, 1]);
 });
 
-test('one counter that the token does not permit takes no other with it', async () => {
+test('splits a batch that is rejected with 403, so that only the increment of the forbidden counter fails', async () => {
   const { clock, server, add } = begin();
   const forbidden = { status: 403, code: 'forbidden' };
   server.fates.push(forbidden, 'whole', forbidden);
   expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual([1, 'forbidden']);
 });
 
-test('of calls for one counter, those that fit are counted', async () => {
+test('splits the summed calls for one counter after an overflow, so that the calls that fit are counted', async () => {
   const { clock, server, add } = begin();
   const overflow = { status: 409, code: 'overflow' };
   server.fates.push(overflow, 'whole', overflow);
   expect(await clock.run(Promise.all([add('a', 1), add('a', 2)]))).toEqual([1, 'overflow']);
 });
 
-test('amounts whose sum is no exact number go apart', async () => {
+test('sends increments in separate requests if their sum would exceed 2^53 - 1', async () => {
   const { clock, server, add } = begin();
   server.fates.push('whole', { status: 409, code: 'overflow' });
   const most = Number.MAX_SAFE_INTEGER;
   expect(await clock.run(Promise.all([add('a', most), add('a', 1)]))).toEqual([most, 'overflow']);
 });
 
-test('when the window has passed, the outcome is unknown', async () => {
+test('stops retrying before the idempotency window ends, and rejects with unknown if every response was lost', async () => {
   const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
   server.fates.push(...Array.from({ length: 100 }, (): Fate => 'no answer'));
   expect(await clock.run(add('a'))).toBe('unknown');
@@ -344,24 +359,24 @@ test('when the window has passed, the outcome is unknown', async () => {
   expect(server.value('a')).toBe(1);
 });
 
-test('when the window has passed while the machine slept, nothing is sent again', async () => {
+test('does not retry, and rejects with unknown, if the idempotency window has ended while the machine was asleep', async () => {
   const { clock, server, platform, add } = begin();
   server.fates.push('no answer');
   const outcome = add('a');
-  // Woken 10 minutes later.
+  // The machine sleeps for 10 minutes after the first attempt.
   platform.nowMs = () => clock.nowMs() + (server.asked.length > 0 ? 600_000 : 0);
   expect(await clock.run(outcome)).toBe('unknown');
   expect(server.asked).toHaveLength(1);
 });
 
-test('what was refused for now again and again is refused, not unknown', async () => {
+test('rejects with the error of the server, not with unknown, if every attempt in the idempotency window gets a temporary refusal', async () => {
   const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
   server.fates.push(...Array.from({ length: 100 }, (): Fate => ({ status: 503, code: 'no_space' })));
   expect(await clock.run(add('a'))).toBe('no_space');
   expect(server.value('a')).toBe(0);
 });
 
-test('what was sent to a server that alone knows its keys stays there, and what comes later goes elsewhere', async () => {
+test('if servers do not share idempotency keys, retries a batch only at its first server, but sends later increments to a healthy server', async () => {
   const { clock, server, other, pass, add } = begin({ servers: [{}, {}] });
   const away = Array.from({ length: 8 }, (): Fate => 'no request');
   server.fates.push(...away);
@@ -374,14 +389,14 @@ test('what was sent to a server that alone knows its keys stays there, and what 
   expect(server.asked).toHaveLength(9);
 });
 
-test('even a refusal for now keeps a batch where it was sent: it may arrive once more', async () => {
+test('retries a batch at the same server even after a temporary refusal, because a delayed copy could still be counted there', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}] });
   server.fates.push({ status: 503, code: 'starting', retryAfterS: 1 });
   expect(await clock.run(add('a'))).toBe(1);
   expect([server.value('a'), other.value('a')]).toEqual([1, 0]);
 });
 
-test('where servers share a store, a batch goes on at another', async () => {
+test('retries a batch at another server, and counts it once, if the servers share a store', async () => {
   const store = new FakeStore();
   const { clock, server, other, add } = begin({
     servers: [
@@ -393,7 +408,7 @@ test('where servers share a store, a batch goes on at another', async () => {
   server.fates.push(...Array.from({ length: 50 }, (): Fate => 'no answer'));
   server.health = 'no request';
   const open = add('a');
-  // The client looks for another server when it has something new to send.
+  // The client only looks for another server when it has a new increment to send.
   clock.after(500, () => void add('b'));
   expect(await clock.run(open)).toBe(2);
   expect(other.asked.some(({ keys }) => keys.includes('a'))).toBe(true);
@@ -402,14 +417,16 @@ test('where servers share a store, a batch goes on at another', async () => {
 
 const NAMED = [{ name: 'first-server' }, { name: 'other-server' }];
 
-/** Lets a test choose which server its address leads to. */
+/**
+ * Simulates a load balancer at the address of `server`. Returns a function that chooses which server gets the requests.
+ */
 function behindOneAddress(server: FakeServer): (next: FakeServer) => void {
   let next = server;
   server.reached = () => next;
   return (each) => (next = each);
 }
 
-test('behind one address, another server does not count what the first may have counted', async () => {
+test('behind a load balancer, a retry after a lost response is not counted by another server, and succeeds when it reaches the first server again', async () => {
   const { clock, server, other, pass, add } = begin({ servers: NAMED });
   const reach = behindOneAddress(server);
   await clock.run(add('a'));
@@ -423,7 +440,7 @@ test('behind one address, another server does not count what the first may have 
   expect(await clock.run(open)).toBe(2);
 });
 
-test('if the first server does not come back, the outcome is unknown soon', async () => {
+test('behind a load balancer, rejects with unknown within 30 s if a response is lost and the retries only reach another server', async () => {
   const { clock, server, other, add } = begin({ servers: NAMED });
   const reach = behindOneAddress(server);
   await clock.run(add('a'));
@@ -434,7 +451,7 @@ test('if the first server does not come back, the outcome is unknown soon', asyn
   expect([server.value('a'), other.value('a')]).toEqual([2, 0]);
 });
 
-test('where several servers answer in turn, each increment counts once, and a lost answer is unknown', async () => {
+test('behind a round-robin load balancer, counts each increment once, and rejects with unknown after a lost response', async () => {
   const { clock, server, other, add } = begin({ servers: NAMED });
   let turn = 0;
   server.reached = () => (turn++ % 2 === 0 ? server : other);
@@ -446,25 +463,25 @@ test('where several servers answer in turn, each increment counts once, and a lo
   expect(server.value('a') + other.value('a')).toBe(11);
 });
 
-test('a server that has been removed gets nothing more, and what it has not counted goes to another', async () => {
+test('sends a batch to another server if its first server responds that it has been removed from the cluster', async () => {
   const { clock, server, other, add } = begin({ servers: NAMED });
   await clock.run(add('a'));
   const removed = { status: 503, code: 'removed' };
   server.health = removed;
-  // The first attempt was lost on its way.
+  // The first attempt never reaches the server.
   server.fates.push('no request', removed, removed);
   expect(await clock.run(add('a'))).toBe(1);
   expect([server.value('a'), other.value('a')]).toEqual([1, 1]);
 });
 
-test('nothing is sent to a server that is not well', async () => {
+test('sends no increments to a server whose health check fails, and uses the next server', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}] });
   server.health = { status: 503 };
   expect(await clock.run(add('a'))).toBe(1);
   expect([server.asked.length, other.asked.length]).toEqual([0, 1]);
 });
 
-test('what waits is sent when a server comes back', async () => {
+test('queues increments while the server is unreachable, and sends them when the server is back', async () => {
   const { clock, server, pass, add } = begin();
   server.health = 'no request';
   const waiting = Promise.all([add('a'), add('a')]);
@@ -474,7 +491,7 @@ test('what waits is sent when a server comes back', async () => {
   expect(await clock.run(waiting)).toEqual([2, 2]);
 });
 
-test('where no server is one of counters, what waits is refused, and later calls are tried anew', async () => {
+test('rejects the queued calls if the health check returns 404, and checks the server again on the next call', async () => {
   const { clock, server, add } = begin();
   server.health = { status: 404 };
   expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual(['http_404', 'http_404']);
@@ -482,7 +499,7 @@ test('where no server is one of counters, what waits is refused, and later calls
   expect(await clock.run(add('a'))).toBe(1);
 });
 
-test('a server that does not tell its window gets nothing twice', async () => {
+test('does not retry after a lost response if the server does not report its idempotency window', async () => {
   const { clock, server, add } = begin({ servers: [{ windowS: Number.NaN }] });
   expect(await clock.run(add('a'))).toBe(1);
   server.fates.push('no answer');
@@ -490,7 +507,7 @@ test('a server that does not tell its window gets nothing twice', async () => {
   expect(server.asked).toHaveLength(2);
 });
 
-test('only so many increments wait', async () => {
+test('rejects with too_many_waiting while maxWaiting increments are pending, and accepts calls again afterwards', async () => {
   const { clock, server, pass, add } = begin({ maxWaiting: 3 });
   server.health = 'no request';
   const waiting = Promise.all([add('a'), add('a'), add('b')]);
@@ -501,7 +518,7 @@ test('only so many increments wait', async () => {
   expect(await clock.run(add('c'))).toBe(1);
 });
 
-test('an increment that is aborted before it was sent does not count', async () => {
+test('an increment that is aborted before it is sent rejects with the reason of the signal, and does not count', async () => {
   const { clock, server, pass, add } = begin();
   server.health = 'no request';
   const [one, two] = [new AbortController(), new AbortController()];
@@ -515,7 +532,7 @@ test('an increment that is aborted before it was sent does not count', async () 
   expect(await add('a', 1, one)).toBe('Error: enough');
 });
 
-test('an increment that is aborted after it was sent is unknown, and goes on', async () => {
+test('an increment that is aborted after it was sent rejects with unknown, but its batch is still retried and counted', async () => {
   const { clock, server, pass, add } = begin();
   server.fates.push('no request', 'no request');
   const { signal, abort } = withAbort();
@@ -526,7 +543,7 @@ test('an increment that is aborted after it was sent is unknown, and goes on', a
   expect(await clock.run(other)).toBe(6);
 });
 
-test('what a stopped server cannot have received goes to the next one', async () => {
+test('sends a batch to the next server without delay if the first server refuses the connection', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}], timeoutMs: 3000 });
   await clock.run(add('a'));
   server.health = 'no connection';
@@ -537,7 +554,7 @@ test('what a stopped server cannot have received goes to the next one', async ()
   expect([other.value('a'), other.value('b')]).toEqual([1, 2]);
 });
 
-test('what may have been received stays with its server, though that has stopped', async () => {
+test('does not send a batch to another server after a lost response, even if the first server then refuses connections', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}], timeoutMs: 3000 });
   await clock.run(add('a'));
   server.health = 'no connection';
@@ -546,7 +563,7 @@ test('what may have been received stays with its server, though that has stopped
   expect(other.value('a')).toBe(0);
 });
 
-test('an increment that no server takes in time does not count, and says why', async () => {
+test('an increment that times out before it is sent rejects with unavailable and the cause, and never counts', async () => {
   const { clock, server, sender, pass, add } = begin();
   server.health = 'no request';
   const waiting = add('a');
@@ -563,7 +580,7 @@ test('an increment that no server takes in time does not count, and says why', a
   expect(server.value('a')).toBe(1);
 });
 
-test('an increment that was sent and is not answered in time is unknown, and goes on', async () => {
+test('an increment that times out after it was sent rejects with unknown, but is still retried and counts once', async () => {
   const { clock, server, pass, add } = begin();
   server.fates.push('no request', 'silence');
   expect(await clock.run(add('a', 5, { timeoutMs: 500 }))).toBe('unknown');
@@ -575,22 +592,25 @@ test('an increment that was sent and is not answered in time is unknown, and goe
 });
 
 test.each([
-  ['come back', 3, 1],
-  ['stay away', 100, 0],
-])('closing goes on with what was given up, and ends in time, should servers %s', async (_, lost, value) => {
-  const { clock, pool, sender, server, pass, add } = begin({ timeoutMs: 500 });
-  server.fates.push(...Array.from({ length: lost }, (): Fate => 'no request'));
-  expect(await clock.run(add('a', 1, { timeoutMs: 100 }))).toBe('unknown');
-  pool.closing.abort();
-  await clock.run(sender.flush());
-  expect(clock.nowMs()).toBeLessThanOrEqual(600);
-  expect(server.value('a')).toBe(value);
-  const { length } = server.asked;
-  await pass(60_000);
-  expect(server.asked).toHaveLength(length);
-});
+  ['comes back', 3, 1],
+  ['stays unreachable', 100, 0],
+])(
+  'closing keeps retrying the batch of a call that has timed out, ends within the timeout of the client, and sends nothing afterwards, if the server %s',
+  async (_, lost, value) => {
+    const { clock, pool, sender, server, pass, add } = begin({ timeoutMs: 500 });
+    server.fates.push(...Array.from({ length: lost }, (): Fate => 'no request'));
+    expect(await clock.run(add('a', 1, { timeoutMs: 100 }))).toBe('unknown');
+    pool.closing.abort();
+    await clock.run(sender.flush());
+    expect(clock.nowMs()).toBeLessThanOrEqual(600);
+    expect(server.value('a')).toBe(value);
+    const { length } = server.asked;
+    await pass(60_000);
+    expect(server.asked).toHaveLength(length);
+  },
+);
 
-test('closing leaves increments the time that they have', async () => {
+test('closing waits for the timeout of a pending increment, even if that is longer than the timeout of the client', async () => {
   const { clock, pool, sender, server, add } = begin({ timeoutMs: 500 });
   server.health = 'no request';
   const outcome = add('a', 1, { timeoutMs: 900 });
@@ -600,11 +620,11 @@ test('closing leaves increments the time that they have', async () => {
   expect([clock.nowMs(), await outcome]).toEqual([900, 'unavailable']);
 });
 
-test('when every increment was given up, servers are left alone', async () => {
+test('eventually stops all requests, including health checks, after every increment has timed out', async () => {
   const { clock, server, platform, pass, add } = begin();
   await clock.run(add('a'));
   server.health = 'no request';
-  // Two batches: the first is split, and then there is no server to send its halves to.
+  // There are two batches. The first is rejected and split, and then no healthy server is left for its halves.
   server.fates.push(
     { status: 409, code: 'overflow' },
     ...Array.from({ length: 999 }, (): Fate => 'no request'),
@@ -619,12 +639,12 @@ test('when every increment was given up, servers are left alone', async () => {
   expect(requests).toBe(0);
 });
 
-test('closing also ends what was refused, given up and not sent again', async () => {
+test('closing finishes, and sends nothing afterwards, if the halves of a rejected batch are still queued and their calls have timed out', async () => {
   const { clock, server, pool, sender, pass, add } = begin({ timeoutMs: 2000 });
   await clock.run(add('a'));
   server.health = 'no request';
   const starting = { status: 503, code: 'starting', retryAfterS: 1 };
-  // Of two batches, the first is split when the server is about to go.
+  // There are two batches. The first is rejected and split just before the server becomes unreachable.
   const away = Array.from({ length: 999 }, (): Fate => 'no request');
   server.fates.push(starting, starting, { status: 409, code: 'overflow' }, ...away);
   const all = Array.from({ length: 61 }, (_, n) => add(`key-${n}`, 1, { timeoutMs: 500 }));
@@ -637,14 +657,14 @@ test('closing also ends what was refused, given up and not sent again', async ()
   expect(server.asked.at(-1)?.atMs).toBeLessThanOrEqual(closedMs);
 });
 
-test('100,000 increments of one counter are given up at once', async () => {
+test('100,000 queued increments of one counter can time out at the same moment, and all reject with unavailable', async () => {
   const { clock, server, add } = begin({ maxWaiting: 100_000 });
   server.health = 'no request';
   const all = Array.from({ length: 100_000 }, () => add('a', 1, { timeoutMs: 500 }));
   expect(new Set(await clock.run(Promise.all(all)))).toEqual(new Set(['unavailable']));
 });
 
-test('when all is flushed, the outcome of all is known', async () => {
+test('closing retries the pending increments until they are counted, and later calls reject with closed', async () => {
   const { clock, pool, sender, server, add } = begin();
   server.fates.push('no answer', 'no request');
   let settled = 0;
@@ -657,7 +677,7 @@ test('when all is flushed, the outcome of all is known', async () => {
   expect(await add('a')).toBe('closed');
 });
 
-test('when the page goes, what waits is sent at once, to be delivered without it', async () => {
+test('when the page is left, sends queued increments and pending retries immediately, with keepalive', async () => {
   const { clock, server, platform, pass, add } = begin();
   await clock.run(add('a'));
   server.fates.push('no request');
@@ -673,7 +693,7 @@ test('when the page goes, what waits is sent at once, to be delivered without it
   expect(last.every(({ isKeptAlive }) => isKeptAlive)).toBe(true);
 });
 
-test('what is called after the page has begun to go is sent at once, and when it has come back, calls are one request again', async () => {
+test('sends calls immediately while the page is being left, and batches calls again once the page is restored', async () => {
   const { clock, server, platform, pass, add } = begin();
   await clock.run(add('a'));
   const calls = [add('b')];

@@ -1,7 +1,8 @@
 /**
- * Increments through proxies that lose 5 % of the answers and double 5 % of the requests, while servers are killed again and
- * again: `npm run prove -- client [INCREMENTS] [KILLS]`, 100,000 and 50 by default, on one server, on a cluster, and on etcd if
- * it is installed. Exits with 0 if every counter is exact, and with 1 as soon as one is not.
+ * A soak test of the client: `npm run prove -- client [INCREMENTS] [KILLS]`, with 100,000 increments and 50 kills by
+ * default. The increments pass through proxies that lose 5% of the responses and duplicate 5% of the requests, while
+ * servers are killed repeatedly. It runs on one server, on a cluster, and on etcd if etcd is installed. Exits with 0 if
+ * every counter is exact, and with 1 as soon as a counter is wrong.
  */
 import { ClientSite, type Kind, kinds, setups } from './client-site.ts';
 import { countsOnce } from './scenarios.ts';
