@@ -1,4 +1,4 @@
-/** The first message, spoken with the real binary. */
+/** Tests the `init` message against the real binary. */
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
 import { LinearizableKv } from '../../src/workbench/run/services.ts';
@@ -15,8 +15,8 @@ import {
   toNode,
 } from '../support/process/node-process.ts';
 
-describe('init', () => {
-  test('gets a reply with nothing but what the protocol allows', async () => {
+describe('the init message', () => {
+  test('is answered with an init_ok that has no extra fields', async () => {
     expect(await converse(init())).toEqual([initOk]);
   });
 
@@ -24,13 +24,13 @@ describe('init', () => {
     ['\ufeff ', '\n'],
     ['\n\ufeff', '\r\n'],
   ])(
-    'may begin with a byte-order mark, as a file of an editor may: %j, and end with %j',
+    'is accepted with a byte order mark and whitespace around it: %j before and %j after',
     async (before, after) => {
       expect(await converse(`${before}${JSON.stringify(init())}${after}`)).toEqual([initOk]);
     },
   );
 
-  test('a second one gets a reply, too, and changes nothing', async () => {
+  test('is acknowledged again if it is repeated, and does not reset the counter', async () => {
     const again = toNode({ type: 'init', msg_id: 3, node_id: 'n1', node_ids: ['n1'] });
     const lines = await converse(init(), add(2, 7), again, read(4));
     expect(lines).toHaveLength(4);
@@ -38,14 +38,14 @@ describe('init', () => {
     expect(lines).toContain(readOk(4, 7));
   });
 
-  test('a second one under another id fails with 12', async () => {
+  test('fails with error 12 (malformed request) if it is repeated with a different node id', async () => {
     const other = toNode({ type: 'init', msg_id: 3, node_id: 'n2', node_ids: ['n1', 'n2'] });
     const lines = await converse(init(), other, read(4));
     expect(errorCode(lines[1])).toBe(12);
     expect(lines[2]).toBe(readOk(4, 0));
   });
 
-  test('bad ones fail with 12, and a good one works afterwards', async () => {
+  test('fails with error 12 (malformed request) if node_id or node_ids is invalid, and a valid init still works afterwards', async () => {
     const bad = [
       {},
       { node_id: 'n1' },
@@ -64,7 +64,7 @@ describe('init', () => {
     expect(lines.slice(bad.length)).toEqual([initOk, readOk(2, 0)]);
   });
 
-  test('a request before it fails with 11', async () => {
+  test('must come first: an earlier request fails with error 11 (temporarily unavailable) and has no effect', async () => {
     const lines = await converse(add(5, 1), init(), read(2));
     expect(errorCode(lines[0])).toBe(11);
     expect(parseJson(lines[0] ?? '')).toMatchObject({ src: 'n1', dest: 'c1', body: { in_reply_to: 5 } });
@@ -72,7 +72,7 @@ describe('init', () => {
   });
 
   test.each(['', '__proto__', `ノード🦀 with "quotes" and \\${'a'.repeat(1000)}`])(
-    'any string is a node id: %j',
+    'accepts any string as the node id, and the node then adds and reads correctly: %j',
     async (nodeId) => {
       const node = startNode();
       const store = new LinearizableKv();

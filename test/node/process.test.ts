@@ -1,10 +1,10 @@
-/** How the node starts, ends and complains, with the real binary. */
+/** Tests how the real binary starts, exits and reports errors. */
 import { expect, test } from 'vitest';
 import { LinearizableKv } from '../../src/workbench/run/services.ts';
 import { Program } from '../support/process/program.ts';
 import { add, errorCode, init, messageFrom, read, startNode } from '../support/process/node-process.ts';
 
-test('when stdin ends, open requests fail and it exits with 0, long before any deadline', async () => {
+test('when stdin ends, the node fails its open requests and exits with status 0, without waiting for their deadlines', async () => {
   const node = startNode('--rpc-timeout-ms', '1000000', '--deadline-ms', '1000000');
   const store = new LinearizableKv();
   node.send(init(), add(2, 1));
@@ -26,16 +26,19 @@ test('when stdin ends, open requests fail and it exits with 0, long before any d
   );
 });
 
-test.each(['SIGTERM', 'SIGINT'] as const)('%s ends it the same way', async (signal) => {
-  const node = startNode();
-  node.send(init(), add(2, 1));
-  await node.next();
-  await node.next();
-  expect((await node.kill(signal)).status).toBe(0);
-  expect(node.unread.map(errorCode)).toEqual([11]);
-});
+test.each(['SIGTERM', 'SIGINT'] as const)(
+  'on %s, the node fails its open requests and exits with status 0',
+  async (signal) => {
+    const node = startNode();
+    node.send(init(), add(2, 1));
+    await node.next();
+    await node.next();
+    expect((await node.kill(signal)).status).toBe(0);
+    expect(node.unread.map(errorCode)).toEqual([11]);
+  },
+);
 
-test('it ends quietly when its reader goes away', async () => {
+test('the node exits with status 0 and prints no error when the reader of its stdout closes the pipe', async () => {
   const node = startNode('--store', 'memory');
   node.send(init());
   await node.next();
@@ -50,12 +53,12 @@ test.each([
   [['--rpc-timeout-ms', '0'], "--rpc-timeout-ms takes a number from 1 to 1000000, not '0'"],
   [['--frobnicate'], "Unknown option '--frobnicate'"],
   [['extra'], "Unexpected argument 'extra'"],
-])('%j fails with one line and status 2', async (args, complaint) => {
+])('the invalid arguments %j print a one-line error and exit with status 2', async (args, complaint) => {
   const { status, stdout, stderr } = await startNode(...args).end();
   expect([status, stdout, stderr]).toEqual([2, '', `g-counter: ${complaint}; see --help\n`]);
 });
 
-test('with a command of the workbench, it is the workbench, also in the threads of a search', async () => {
+test('g-counter runs every subcommand of the workbench, including a search of seeds in worker threads', async () => {
   const { stdout: help } = await new Program('bin/g-counter-workbench', ['--help']).exit;
   const commands = [...help.matchAll(/^ {2}([a-z]+) {2}/gm)].map(([, command = '']) => command);
   expect(commands.length).toBeGreaterThan(5);
@@ -70,7 +73,7 @@ test('with a command of the workbench, it is the workbench, also in the threads 
   expect(stdout).toContain('VALID: 2 seeds');
 });
 
-test('--help names every option and --version the version', async () => {
+test('--help lists the options, and --version prints the version', async () => {
   const { stdout } = await startNode('--help').end();
   for (const flag of ['--store', '--rpc-timeout-ms', '--deadline-ms', '--verbose', '--version', '--help']) {
     expect(stdout).toContain(flag);
@@ -78,7 +81,7 @@ test('--help names every option and --version the version', async () => {
   expect((await startNode('--version').end()).stdout).toMatch(/^\d+\.\d+\.\d+\n$/);
 });
 
-test('--verbose logs problems to stderr', async () => {
+test('--verbose logs a dropped input line to stderr', async () => {
   const node = startNode('--store', 'memory', '--verbose');
   node.send(init(), 'garbage\n');
   expect((await node.end()).stderr).toContain('dropped a line that is not a message: garbage\n');

@@ -1,4 +1,4 @@
-/** What the real binary says on stderr about a file that is piped into it. */
+/** Tests the warnings that the real binary prints on stderr about a file that is piped into it. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import {
@@ -45,26 +45,26 @@ describe('a line that is not a message', () => {
     ['only a body', '{"type":"add","delta":5}', /needs the strings "src" and "dest"/],
     ['a number', '17', /this JSON is not a message/],
     ['terminal escapes', '\u001b[31mred', /^\P{Cc}*$/u],
-  ])('is reported with its number and the cause: %s', async (_, line, cause) => {
+  ])('is skipped, with a warning that gives its line number and the cause: %s', async (_, line, cause) => {
     const { replies, warnings } = await replay(`${initLine}\r\n\r\n${line}\r\n${readLine}`);
     expect(replies).toEqual([initOk, readOk(3, 0)]);
     expect(warnings).toEqual([expect.stringMatching(/^g-counter: ignored line 3: /)]);
     expect(warnings[0]).toMatch(cause);
   });
 
-  test('does not hide a later one by leaving a bracket open', async () => {
+  test('does not suppress the warning for a later invalid line, even if it leaves a bracket open', async () => {
     const { warnings } = await replay(`{\n${initLine}\noops\n`);
     expect(warnings).toEqual([expect.stringContaining('line 1: '), expect.stringContaining('line 3: ')]);
   });
 
-  test('is only counted after the first five', async () => {
+  test('gets its own warning only the first five times, and a final warning gives the total', async () => {
     const { replies, warnings } = await replay(`${'oops\n'.repeat(100_000)}${plain}`);
     expect(replies).toEqual([initOk, addOk(2), readOk(3, 5)]);
     expect(warnings).toHaveLength(6);
     expect(warnings.at(-1)).toContain('ignored 100000 lines in total');
   });
 
-  test('does not stop the node if nobody reads stderr', async () => {
+  test('does not crash the node if stderr is closed', async () => {
     const node = startNode('--store', 'memory');
     node.child.stderr?.destroy();
     node.send('oops\n', ...messages);
@@ -73,7 +73,7 @@ describe('a line that is not a message', () => {
   });
 });
 
-test('message ids in quotes, which get no reply, are reported once', async () => {
+test('requests whose msg_id is a string get no reply, and cause a single warning', async () => {
   expect(await replay(plain.replaceAll(/"msg_id":(\d)/g, '"msg_id":"$1"'))).toEqual({
     replies: [],
     warnings: [expect.stringContaining('line 1: msg_id must be an integer')],
@@ -119,41 +119,50 @@ test.each([
   ['on one line', JSON.stringify(messages)],
   ['with a message on each line', `[\n${lines.join(',\n')}\n]\n`],
   ['pretty-printed', JSON.stringify(messages, undefined, 2)],
-])('a JSON array is named as the cause: %s', async (_, input) => {
-  const { warnings } = await replay(input);
-  expect(warnings[0]).toMatch(/line 1: .*JSON array/);
-  expect(warnings.filter((warning) => !/JSON array|in total/.test(warning))).toEqual([]);
-});
+])(
+  'input that is a JSON array gets a warning that says so, and no misleading warnings: %s',
+  async (_, input) => {
+    const { warnings } = await replay(input);
+    expect(warnings[0]).toMatch(/line 1: .*JSON array/);
+    expect(warnings.filter((warning) => !/JSON array|in total/.test(warning))).toEqual([]);
+  },
+);
 
 test.each([
   ['little-endian', Buffer.from(`\ufeff${plain}`, 'utf16le')],
   ['little-endian with CRLF', Buffer.from(`\ufeff${plain.replaceAll('\n', '\r\n')}`, 'utf16le')],
   ['big-endian', Buffer.from(`\ufeff${plain}`, 'utf16le').swap16()],
   ['without a byte order mark', Buffer.from(plain, 'utf16le')],
-])('UTF-16 is named once as the cause: %s', async (_, input) => {
-  expect((await replay(input)).warnings).toEqual([
-    expect.stringMatching(/line 1: the input is UTF-16/),
-    expect.stringContaining('ignored 3 lines in total'),
-  ]);
-});
+])(
+  'input in UTF-16 gets a single warning that names the encoding, and a count of the ignored lines: %s',
+  async (_, input) => {
+    expect((await replay(input)).warnings).toEqual([
+      expect.stringMatching(/line 1: the input is UTF-16/),
+      expect.stringContaining('ignored 3 lines in total'),
+    ]);
+  },
+);
 
 describe('at the end of stdin', () => {
   test.each([
     [[], 'seq-kv'],
     [['--store', 'lin-kv'], 'lin-kv'],
     [['--counter', 'combined'], 'seq-kv'],
-  ])('with %j, one line says that %s never answered, and what to use instead', async (args, store) => {
-    expect((await replay(plain, args)).warnings).toEqual([
-      expect.stringMatching(`${store} never answered.*--store memory.*g-counter-workbench replay`),
-    ]);
-  });
+  ])(
+    'with the arguments %j, one warning says that %s never answered, and suggests --store memory or the replay command',
+    async (args, store) => {
+      expect((await replay(plain, args)).warnings).toEqual([
+        expect.stringMatching(`${store} never answered.*--store memory.*g-counter-workbench replay`),
+      ]);
+    },
+  );
 
-  test("recorded replies of the store are no answer, because they do not have this process's ids", async () => {
+  test('the warning that seq-kv never answered also appears if the input has recorded replies, whose ids belong to another process', async () => {
     const { warnings } = await replay(readFileSync('test/fixtures/restart.jsonl'), []);
     expect(warnings).toEqual([expect.stringContaining('seq-kv never answered')]);
   });
 
-  test('nothing is said about a store that was never asked', async () => {
+  test('there is no warning about the store if the node never sent it a request', async () => {
     expect(await replay(`${initLine}\n`, [])).toEqual({ replies: [initOk], warnings: [] });
   });
 });

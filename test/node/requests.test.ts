@@ -1,4 +1,4 @@
-/** Requests and other lines, with the real binary. */
+/** Tests how the real binary handles requests, and input that is not a valid request. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { isDefinite } from '../../src/common/error-codes.ts';
@@ -26,7 +26,7 @@ describe('requests', () => {
     expect(await node.nextLine()).toBe(readOk(3, 123));
   });
 
-  test('0 is a message id like any other', async () => {
+  test('a request whose msg_id is 0 gets a reply', async () => {
     expect(await converse(init(), read(0))).toEqual([initOk, readOk(0, 0)]);
   });
 
@@ -35,13 +35,13 @@ describe('requests', () => {
     expect(await converse(init(), silentAdd, read(2))).toEqual([initOk, readOk(2, 4)]);
   });
 
-  test('unknown types are refused with 10', async () => {
+  test('a request of an unknown type fails with error 10 (not supported)', async () => {
     const types = ['echo', 'constructor', '__proto__', 'toString', 'hasOwnProperty', ''];
     const lines = await converse(init(), ...types.map((type, n) => toNode({ type, msg_id: n + 2 })));
     expect(lines.slice(1).map(told)).toEqual(types.map((_, n) => [n + 2, 10]));
   });
 
-  test('without a proper type, one is refused with 12', async () => {
+  test('a request whose type is missing or not a string fails with error 12 (malformed request)', async () => {
     const improper = [{}, { type: 7 }, { type: null }];
     const lines = await converse(
       init(),
@@ -50,7 +50,7 @@ describe('requests', () => {
     expect(lines.slice(1).map(told)).toEqual(improper.map((_, n) => [n + 2, 12]));
   });
 
-  test('a delta that is no whole number from 0 to 2^53 - 1 is refused with 12 and changes nothing', async () => {
+  test('an add whose delta is not an integer from 0 to 2^53 - 1 fails with error 12 (malformed request), and changes nothing', async () => {
     const deltas = [
       '-1',
       '1.5',
@@ -78,7 +78,7 @@ describe('requests', () => {
     expect(await converse(init(), add(2, 0), read(3))).toEqual([initOk, addOk(2), readOk(3, 0)]);
   });
 
-  test('a sum past 2^53 - 1 fails for good, and changes nothing', async () => {
+  test('an add that would take the counter past 2^53 - 1 fails with a definite error, and changes nothing', async () => {
     const lines = await converse(init(), add(2, Number.MAX_SAFE_INTEGER), add(3, 1), read(4));
     expect(lines).toHaveLength(4);
     expect(lines).toContain(addOk(2));
@@ -89,7 +89,7 @@ describe('requests', () => {
 });
 
 describe('input', () => {
-  test('what is no message is survived', async () => {
+  test('lines that are not valid requests are ignored, and the node keeps answering', async () => {
     const garbage = [
       'hello',
       '',
@@ -114,17 +114,17 @@ describe('input', () => {
     expect(node.unread).toEqual([initOk, ...garbage.map((_, n) => readOk(n + 2, 0))]);
   });
 
-  test('lines may end in CRLF, and the last one without a newline', async () => {
+  test('lines may end in CRLF, and the last line needs no newline', async () => {
     const text = `${JSON.stringify(init())}\r\n\r\n${JSON.stringify(read(2))}`;
     expect(await converse(text)).toEqual([initOk, readOk(2, 0)]);
   });
 
-  test('a line may be cut anywhere, even within a character', async () => {
+  test('a line may arrive in chunks that are split anywhere, even within a UTF-8 character', async () => {
     const node = startNode('--store', 'memory');
     const bytes = Buffer.from(`${JSON.stringify(init('nœud🦀'))}\n`);
     for (const byte of bytes) {
       node.child.stdin?.write(Buffer.of(byte));
-      // Each byte should arrive alone, or at least not always together with the next.
+      // Yield to the event loop, so that at least some of the bytes arrive in separate chunks.
       await new Promise(setImmediate);
     }
     expect((await node.next()).src).toBe('nœud🦀');
@@ -137,7 +137,7 @@ describe('input', () => {
     expect(lines).toHaveLength(5001);
   });
 
-  test('a line may have 4 MB', async () => {
+  test('a line of 4 MB is processed', async () => {
     const padded = toNode({ type: 'add', delta: 5, msg_id: 2, padding: 'x'.repeat(4_000_000) });
     expect(await converse(init(), padded, read(3))).toEqual([initOk, addOk(2), readOk(3, 5)]);
   });
@@ -147,7 +147,7 @@ describe('input', () => {
     expect(await converse(init(), odd, read(3))).toEqual([initOk, addOk(2), readOk(3, 5)]);
   });
 
-  test('each request that a real Maelstrom sent gets exactly one reply', async () => {
+  test('each client request in a recording of a real Maelstrom run gets exactly one reply', async () => {
     const text = readFileSync('test/fixtures/maelstrom-run.jsonl', 'utf8');
     const requests = text
       .trim()

@@ -1,4 +1,4 @@
-/** The node between its clients and `seq-kv`, with the real binary. */
+/** Tests the real binary's messages to and from `seq-kv`. The tests act as both the clients and the store. */
 import { expect, test } from 'vitest';
 import { nodeFlags } from '../../src/node/options.ts';
 import type { Message } from '../../src/common/message.ts';
@@ -15,7 +15,7 @@ import {
   toNode,
 } from '../support/process/node-process.ts';
 
-test('replies delivered twice change nothing', async () => {
+test('adds and reads stay correct if every reply of the store is delivered twice', async () => {
   const node = startNode();
   const store = new LinearizableKv();
   node.send(init('n1', ['n1', 'n2']));
@@ -28,7 +28,7 @@ test('replies delivered twice change nothing', async () => {
   }
 });
 
-test('late, repeated, forged and unknown replies are ignored', async () => {
+test('the node ignores replies that are repeated, come from the wrong sender, or match no open request', async () => {
   const node = startNode();
   const store = new LinearizableKv();
   node.send(
@@ -49,7 +49,7 @@ test('late, repeated, forged and unknown replies are ignored', async () => {
   expect((await node.next()).body['type']).toBe('write');
 });
 
-test('message ids of its own are integers and never repeat, not even after a restart', async () => {
+test('the msg_ids that the node sends are integers and never repeat, even across restarts', async () => {
   const ids: unknown[] = [];
   for (let incarnation = 0; incarnation < 3; incarnation++) {
     const node = startNode();
@@ -72,7 +72,7 @@ test('message ids of its own are integers and never repeat, not even after a res
   expect(new Set(ids).size).toBe(ids.length);
 });
 
-test('while the store is silent, requests fail; once it is back, they succeed', async () => {
+test('requests fail while the store does not respond, and succeed once it responds again', async () => {
   const node = startNode('--rpc-timeout-ms', '100', '--deadline-ms', '2000');
   const store = new LinearizableKv();
   node.send(init());
@@ -88,11 +88,11 @@ test('while the store is silent, requests fail; once it is back, they succeed', 
   expect((await node.nextToClient(store)).body).toEqual({ type: 'add_ok', in_reply_to: 4 });
 });
 
-test('a request fails before a client of Maelstrom gives up, unless a flag says otherwise', () => {
+test('the default deadline of a request is shorter than the 5 s after which a Maelstrom client gives up', () => {
   expect(nodeFlags.deadlineMs.absent).toBeLessThan(5000);
 });
 
-test('a late reply still counts, and stderr stays quiet', async () => {
+test('the node accepts a reply that arrives after it has retried the request, and prints nothing to stderr', async () => {
   const node = startNode('--rpc-timeout-ms', '20');
   node.send(init('n1', ['n1', 'n2']), read(2));
   await node.next();
@@ -105,7 +105,7 @@ test('a late reply still counts, and stderr stays quiet', async () => {
   expect((await node.end()).stderr).toBe('');
 });
 
-test('an add that was sent and not confirmed fails indefinitely, and is counted at most once', async () => {
+test('an add whose compare-and-swap gets no reply fails with the indefinite error 0, and counts at most once', async () => {
   for (const happened of [true, false]) {
     const node = startNode('--deadline-ms', '1500', '--rpc-timeout-ms', '50');
     const store = new LinearizableKv();
@@ -123,13 +123,13 @@ test('an add that was sent and not confirmed fails indefinitely, and is counted 
     node.send(add(4, 10));
     expect((await node.nextToClient(store)).body).toEqual({ type: 'add_ok', in_reply_to: 4 });
     node.send(read(5));
-    // The unconfirmed add may still happen, since the node repeats its swap.
+    // The unconfirmed add may still take effect, because the node retries its CAS.
     const { value } = (await node.nextToClient(store)).body;
     expect(happened ? [16] : [11, 16]).toContain(value);
   }
 });
 
-test('a key whose value is not a total gives an error, not a number', async () => {
+test('adds and reads fail, and leave the key unchanged, if the key of the node holds something other than a total', async () => {
   for (const junk of ['banana', -1, 2 ** 53]) {
     const node = startNode();
     const store = new LinearizableKv();
@@ -144,7 +144,7 @@ test('a key whose value is not a total gives an error, not a number', async () =
   }
 });
 
-test('the total of an earlier incarnation is kept', async () => {
+test('a restarted node continues from the total that it stored before the restart', async () => {
   const store = new LinearizableKv();
   for (let incarnation = 1; incarnation <= 2; incarnation++) {
     const node = startNode();
@@ -156,7 +156,7 @@ test('the total of an earlier incarnation is kept', async () => {
   }
 });
 
-test('--store lin-kv talks to lin-kv', async () => {
+test('with --store lin-kv, the node sends its requests to lin-kv', async () => {
   const node = startNode('--store', 'lin-kv');
   node.send(init(), read(2));
   await node.next();

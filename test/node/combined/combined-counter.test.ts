@@ -14,15 +14,18 @@ import type { Counter } from '../../../src/node/message-loop.ts';
 const DEADLINE_MS = 4000;
 const ROUND_TRIP_MS = 50;
 
-/** Nodes that are as far from each other as from the store. */
+/**
+ * Creates a cluster of combined counters in virtual time. The first node, n0, is the combiner that the other nodes ask
+ * first. A round trip between two nodes takes two thirds of a round trip to the store.
+ */
 function setUp(nodeIds = ['n0', 'n1', 'n2']) {
   const clock = new VirtualClock();
   const store = new DistantStore(clock);
   store.roundTripMs = ROUND_TRIP_MS;
   const random = streams(1);
-  /** What a node does with the requests of others. */
+  /** The nodes that can exchange messages with other nodes. Every node can always reach the store. */
   const reachable = new Set(nodeIds);
-  /** How much longer than the others a node waits for the store. */
+  /** The extra delay of the store's replies to a node. */
   const extraMs = new Map<string, number>();
   const storeOf = (nodeId: string): KeyValueStore => {
     const late = <T>(reply: Promise<T>): Promise<T> =>
@@ -60,7 +63,7 @@ function setUp(nodeIds = ['n0', 'n1', 'n2']) {
   const counterOf = (nodeId: string): CombinedCounter<number> => counters.get(nodeId) ?? start(nodeId);
   const pass = (durationMs: number): Promise<void> =>
     new Promise((resolve) => void clock.after(durationMs, resolve));
-  /** Runs `work` and resolves with the requests that were sent meanwhile, without values. */
+  /** Runs `work`, and resolves with the requests that were sent meanwhile, without their values. */
   const requestsDuring = async (work: () => Promise<unknown>): Promise<string[]> => {
     store.requests.length = 0;
     await clock.run(work());
@@ -91,14 +94,14 @@ const errorKind = (promise: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => (error instanceof RequestError ? error.kind : error),
   );
 
-describe('cost', () => {
-  test('an operation of the first node is one swap', async () => {
+describe('the number of requests per operation', () => {
+  test('an add or a read on the first node, which is the combiner, costs one compare-and-swap', async () => {
     const { first, requestsDuring } = setUp();
     expect(await requestsDuring(() => first.add(1))).toEqual(['cas totals']);
     expect(await requestsDuring(() => first.read())).toEqual(['cas totals']);
   });
 
-  test('an operation of another node is a request to the first, and a swap there', async () => {
+  test('an add or a read on another node costs one request to the combiner and one compare-and-swap', async () => {
     const { second, third, requestsDuring } = setUp();
     expect(await requestsDuring(() => second.add(1))).toEqual(['n1 asks n0', 'cas totals']);
     expect(await requestsDuring(() => third.read())).toEqual(['n2 asks n0', 'cas totals']);
@@ -109,7 +112,7 @@ describe('cost', () => {
     expect(await requestsDuring(() => first.add(0))).toEqual([]);
   });
 
-  test('what many nodes ask while a swap is in flight shares the next one', async () => {
+  test('operations from several nodes that arrive during a compare-and-swap share the next one', async () => {
     const { first, second, third, requestsDuring } = setUp();
     const work = (): Promise<unknown> =>
       Promise.all([first.add(1), first.add(2), first.read(), second.add(3), third.add(4), third.read()]);
@@ -119,19 +122,19 @@ describe('cost', () => {
   });
 });
 
-describe('without a combiner', () => {
-  test('a node that is cut off counts by itself, and all is counted', async () => {
+describe('a node that cannot reach a combiner', () => {
+  test('adds and reads directly in the store, and all nodes read the full sum', async () => {
     const { clock, first, third, reachable, requestsDuring } = setUp();
     await clock.run(Promise.all([first.add(1), third.add(10)]));
     reachable.delete('n2');
     await clock.run(third.add(100));
     expect(await clock.run(first.read())).toBe(111);
-    // The first has swapped meanwhile, so a read writes and reads.
+    // The first node has changed the vector in the meantime, so a read costs a barrier and a read of the key.
     expect(await requestsDuring(() => third.read())).toEqual(['write barrier-n2', 'read totals']);
     expect(await clock.run(third.read())).toBe(111);
   });
 
-  test('a combiner that answers again is asked again', async () => {
+  test('sends its adds to the combiner again once the partition has healed', async () => {
     const { clock, third, reachable, pass, requestsDuring } = setUp();
     reachable.delete('n2');
     await clock.run(third.add(1));
@@ -142,7 +145,7 @@ describe('without a combiner', () => {
     expect(await requestsDuring(() => third.add(1))).toEqual(['n2 asks n0', 'cas totals']);
   });
 
-  test('a node that others get ahead of twice asks all combiners again', async () => {
+  test('asks all combiners again after losing two compare-and-swaps in a row to other writers', async () => {
     const { clock, store, first, third, reachable, requestsDuring } = setUp();
     await clock.run(first.add(1));
     reachable.delete('n2');
@@ -170,7 +173,7 @@ describe('without a combiner', () => {
   });
 });
 
-describe('while a node swaps without a pause', () => {
+describe('while the combiner continuously updates the shared key', () => {
   const keepBusy = (
     first: Counter,
     clients: number,
@@ -185,16 +188,19 @@ describe('while a node swaps without a pause', () => {
     return Promise.all(Array.from({ length: clients }, client));
   };
 
-  test.each([1, 2])('an add of one that is cut off is stored (%i clients)', async (clients) => {
-    const { clock, first, third, reachable } = setUp();
-    reachable.delete('n2');
-    const busy = keepBusy(first, clients);
-    await clock.run(third.add(1));
-    await clock.run(busy);
-    expect(await clock.run(first.read())).toBe(1);
-  });
+  test.each([1, 2])(
+    'an add on a node that cannot reach the combiner is still stored (%i clients keep the combiner busy)',
+    async (clients) => {
+      const { clock, first, third, reachable } = setUp();
+      reachable.delete('n2');
+      const busy = keepBusy(first, clients);
+      await clock.run(third.add(1));
+      await clock.run(busy);
+      expect(await clock.run(first.read())).toBe(1);
+    },
+  );
 
-  test('an add of one that is cut off and farther from the store is stored', async () => {
+  test('an add on a node that cannot reach the combiner is still stored, even if that node has a slower link to the store', async () => {
     const { clock, store, first, third, reachable, extraMs, pass } = setUp();
     store.roundTripMs = 10;
     extraMs.set('n2', 40);
@@ -205,7 +211,7 @@ describe('while a node swaps without a pause', () => {
     expect(await clock.run(first.read())).toBe(1);
   });
 
-  test('a stream of adds of one that is cut off is acknowledged, and its reads do not wait for that', async () => {
+  test('a node that cannot reach the combiner acknowledges a stream of adds, and its reads do not wait for those adds', async () => {
     const { clock, first, third, reachable, pass } = setUp();
     reachable.delete('n2');
     const busy = keepBusy(first, 1);
@@ -216,13 +222,14 @@ describe('while a node swaps without a pause', () => {
     }
     const startedMs = clock.nowMs();
     await clock.run(third.read());
-    // The look that is under way, and the next, each with a barrier.
+    // The read waits for at most two fetches of the vector: the one in flight, and its own. Each fetch takes two round
+    // trips, because it starts with a barrier.
     expect(clock.nowMs() - startedMs).toBeLessThanOrEqual(4 * ROUND_TRIP_MS + MAX_GATHER_MS);
     await clock.run(Promise.all([busy, ...adds]));
     expect(await clock.run(first.read())).toBe(200);
   });
 
-  test('the adds of many that are cut off are stored', async () => {
+  test('concurrent adds on twelve nodes that cannot reach the combiner are all stored', async () => {
     const nodeIds = Array.from({ length: 15 }, (_, index) => `n${index}`);
     const { clock, first, others, reachable } = setUp(nodeIds);
     const addAll = (): Promise<unknown> => Promise.all(others.map((node) => node.add(1)));
@@ -235,7 +242,7 @@ describe('while a node swaps without a pause', () => {
   });
 });
 
-test('a swap whose reply was lost costs as much each time', async () => {
+test('recovering from a lost reply to a compare-and-swap takes the same three requests each time it happens', async () => {
   const { clock, store, first, pass, requestsDuring } = setUp();
   await clock.run(first.add(1));
   for (let hours = 0; hours < 3; hours++) {
@@ -247,7 +254,7 @@ test('a swap whose reply was lost costs as much each time', async () => {
 });
 
 describe('after a restart', () => {
-  test('a node counts on, and what it sent before still counts once', async () => {
+  test('a node accepts new adds, and its adds from before the restart still count once', async () => {
     const { clock, first, second, restart } = setUp();
     await clock.run(Promise.all([first.add(1), second.add(10)]));
     await clock.run(restart('n1').add(100));
@@ -257,7 +264,7 @@ describe('after a restart', () => {
 });
 
 describe('errors', () => {
-  test('an add that was sent fails indefinitely, a read definitely', async () => {
+  test('if the store does not respond, an add that was sent fails with an indefinite error, and a read with a definite error', async () => {
     const { clock, store, first } = setUp();
     store.behave = () => 'deaf';
     expect(await clock.run(Promise.all([first.add(1), first.read()].map(errorKind)))).toEqual([
@@ -266,26 +273,26 @@ describe('errors', () => {
     ]);
   });
 
-  test('an add that would pass 2^53 - 1 fails for good, and the others do not', async () => {
+  test('an add that would take the total past 2^53 - 1 fails with abort, and concurrent adds that fit succeed', async () => {
     const { clock, first } = setUp();
     const adds = [Number.MAX_SAFE_INTEGER - 1, 2, 1].map((delta) => errorKind(first.add(delta)));
     expect(await clock.run(Promise.all(adds))).toEqual(['no error', 'abort', 'no error']);
     expect(await clock.run(first.read())).toBe(Number.MAX_SAFE_INTEGER);
   });
 
-  test('a value past 2^53 - 1 is an error, not a wrong number', async () => {
+  test('a read fails with abort if the sum of all totals exceeds 2^53 - 1', async () => {
     const { clock, first, second } = setUp();
     await clock.run(Promise.all([first.add(Number.MAX_SAFE_INTEGER), second.add(1)]));
     expect(await clock.run(errorKind(first.read()))).toBe('abort');
   });
 
-  test('a key that holds something else is an error', async () => {
+  test('a read fails with abort if the shared key does not hold a vector of totals', async () => {
     const { clock, store, first } = setUp();
     await store.values.write('totals', 7);
     expect(await clock.run(errorKind(first.read()))).toBe('abort');
   });
 
-  test('close fails all open requests at once', async () => {
+  test('close fails all open requests immediately, with an indefinite error only for the add that was already sent', async () => {
     const { clock, first } = setUp();
     const open = [first.add(1), first.add(1), first.read()].map(errorKind);
     first.close();

@@ -16,18 +16,18 @@ const vector: fc.Arbitrary<Vector<number>> = fc.record({
   totals,
 });
 
-test('a vector survives JSON', () => {
+test('a vector of totals is unchanged by a round trip through JSON', () => {
   fc.assert(
     fc.property(vector, (original) => {
       const json: unknown = JSON.parse(JSON.stringify(encodeVector(original)));
       expect(decodeVector(gTotal, json)).toEqual(original);
-      // What comes out of the store is what a swap expects there.
+      // A decoded vector must encode to the same JSON, because the next compare-and-swap sends it as `from`.
       expect(encodeVector(decodeVector(gTotal, json) ?? original)).toEqual(json);
     }),
   );
 });
 
-test('totals include claims if merging these changes nothing', () => {
+test('includes(totals, claims) is true exactly if merging the claims into the totals changes nothing', () => {
   fc.assert(
     fc.property(totals, totals, (all, claims) => {
       const merged = merge(all, claims);
@@ -49,10 +49,13 @@ test.each([
   { version: 1, totals: [] },
   { version: 1, totals: { n0: -1 } },
   { version: 1, totals: { n0: '1' } },
-])('%j is not a vector', (json) => {
+])('decodeVector returns undefined for the invalid input %j', (json) => {
   expect(decodeVector(gTotal, json)).toBeUndefined();
 });
 
-test.each([undefined, null, 'n0', [], { n0: 0.5 }, { n0: [1, 2] }])('%j are not totals', (json) => {
-  expect(decodeTotals(gTotal, json)).toBeUndefined();
-});
+test.each([undefined, null, 'n0', [], { n0: 0.5 }, { n0: [1, 2] }])(
+  'decodeTotals returns undefined for the invalid input %j',
+  (json) => {
+    expect(decodeTotals(gTotal, json)).toBeUndefined();
+  },
+);

@@ -38,7 +38,7 @@ function setUp(nodeIds = ['n0', 'n1', 'n2']) {
     await clock.run(work());
     return clock.nowMs() - startedMs;
   };
-  /** Lets time pass. */
+  /** Advances virtual time. */
   const pass = (durationMs: number): Promise<void> =>
     clock.run(new Promise<void>((resolve) => clock.after(durationMs, resolve)));
   return { clock, store, counter: counterOf('n0'), other: counterOf('n1'), requestsDuring, elapsedMs, pass };
@@ -50,15 +50,15 @@ const errorKind = (promise: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => (error instanceof RequestError ? error.kind : error),
   );
 
-describe('cost', () => {
-  test('an add is one swap and one round trip, once the total is known', async () => {
+describe('requests to the store', () => {
+  test('an add costs one compare-and-swap and one round trip, once the node knows its own total', async () => {
     const { counter, requestsDuring, elapsedMs } = setUp();
     await requestsDuring(() => counter.add(1));
     expect(await requestsDuring(() => counter.add(2))).toEqual(['cas counter-n0 1 3']);
     expect(await elapsedMs(() => counter.add(2))).toBe(ROUND_TRIP_MS);
   });
 
-  test('a read is a barrier and one parallel read of the others: two round trips', async () => {
+  test('a read takes two round trips: a barrier write, and then parallel reads of the totals of the other nodes', async () => {
     const { counter, requestsDuring, elapsedMs } = setUp();
     await requestsDuring(() => counter.add(1));
     expect(await requestsDuring(() => counter.read())).toEqual([
@@ -69,7 +69,7 @@ describe('cost', () => {
     expect(await elapsedMs(() => counter.read())).toBe(2 * ROUND_TRIP_MS);
   });
 
-  test('a node that has added nothing yet also reads its own key, in the same two round trips', async () => {
+  test('a read on a node that has not added anything also fetches its own total, and still takes two round trips', async () => {
     const { counter, requestsDuring, elapsedMs } = setUp();
     expect(await requestsDuring(() => counter.read())).toContain('read counter-n0');
     expect(await elapsedMs(() => counter.read())).toBe(2 * ROUND_TRIP_MS);
@@ -81,14 +81,14 @@ describe('cost', () => {
     expect(await elapsedMs(() => counter.add(0))).toBe(0);
   });
 
-  test('adds that arrive while a swap is in flight share the next one', async () => {
+  test('adds that arrive while a compare-and-swap is in flight are summed into the next one', async () => {
     const { counter, requestsDuring } = setUp();
     await requestsDuring(() => counter.add(1));
     const adds = (): Promise<unknown> => Promise.all([1, 2, 3, 4].map((delta) => counter.add(delta)));
     expect(await requestsDuring(adds)).toEqual(['cas counter-n0 1 2', 'cas counter-n0 2 11']);
   });
 
-  test('a confirmed swap that was sent after a read arrived is its barrier', async () => {
+  test('a read needs no barrier write if a successful compare-and-swap was sent after the read arrived', async () => {
     const { counter, requestsDuring } = setUp();
     await requestsDuring(() => counter.add(1));
     const requests = await requestsDuring(() =>
@@ -102,15 +102,15 @@ describe('cost', () => {
     ]);
   });
 
-  test('reads that wait together share a sweep', async () => {
+  test('reads that are waiting at the same time share one barrier write and one fetch of the totals', async () => {
     const { counter, requestsDuring } = setUp();
     await requestsDuring(() => counter.add(1));
     const reads = (): Promise<unknown> => Promise.all(Array.from({ length: 10 }, () => counter.read()));
-    // The first leaves at once; the nine that arrive while its barrier is in flight wait for the next.
+    // The first read starts at once. The other nine arrive while its barrier is in flight, and share the next barrier.
     expect(await requestsDuring(reads)).toHaveLength(6);
   });
 
-  test('a client that adds again as soon as it is answered is in time for the next swap', async () => {
+  test('the node pauses briefly between writes, so that an add which closely follows a reply joins the next compare-and-swap', async () => {
     const { clock, counter, requestsDuring } = setUp();
     await clock.run(counter.add(1));
     const addTwice = async (): Promise<void> => {
@@ -124,7 +124,7 @@ describe('cost', () => {
     ]);
   });
 
-  test('over a store in memory, no request waits for others, however slow the machine is', async () => {
+  test('with a store in memory, the node never pauses between writes, even if the machine is slow', async () => {
     let nowMs = 0;
     const counter = new PerNodeCounter({
       arithmetic: gTotal,
@@ -143,7 +143,7 @@ describe('cost', () => {
     expect(await counter.read()).toBe(6);
   });
 
-  test('a read does not join a sweep that began before it arrived', async () => {
+  test('a read does not reuse a fetch of the totals that started before the read arrived', async () => {
     const { clock, counter, other } = setUp();
     await clock.run(Promise.all([counter.add(1), other.add(1)]));
     const late = new Promise<number>((resolve) => {
@@ -153,8 +153,8 @@ describe('cost', () => {
   });
 });
 
-describe('lost replies', () => {
-  test('an add survives a lost reply to its swap, and is counted once', async () => {
+describe('lost and late messages', () => {
+  test('an add succeeds and counts once if the reply to its compare-and-swap is lost', async () => {
     const { clock, store, counter, other, requestsDuring } = setUp();
     await clock.run(counter.add(1));
     let lost = 0;
@@ -168,7 +168,7 @@ describe('lost replies', () => {
     expect(await clock.run(Promise.all([counter.read(), other.read()]))).toEqual([5, 5]);
   });
 
-  test('an add survives a swap that never arrived', async () => {
+  test('an add is retried and succeeds if its compare-and-swap is lost on the way to the store', async () => {
     const { clock, store, counter, other } = setUp();
     await clock.run(counter.add(1));
     let lost = 0;
@@ -177,7 +177,7 @@ describe('lost replies', () => {
     expect(await clock.run(other.read())).toBe(5);
   });
 
-  test('adds that arrive while the outcome of a swap is unknown do not change what is sent again', async () => {
+  test('a compare-and-swap is retried with the same values, even if more adds have arrived in the meantime', async () => {
     const { clock, store, counter } = setUp();
     await clock.run(counter.add(1));
     store.requests.length = 0;
@@ -188,7 +188,7 @@ describe('lost replies', () => {
     expect(store.requests).toEqual(['cas counter-n0 1 5', 'cas counter-n0 1 5', 'cas counter-n0 5 7']);
   });
 
-  test('each attempt at a barrier writes another value', async () => {
+  test('each retry of a barrier writes a different value', async () => {
     const { clock, store, counter } = setUp();
     const values: unknown[] = [];
     const write = store.write.bind(store);
@@ -202,7 +202,7 @@ describe('lost replies', () => {
     expect(new Set(values).size).toBe(3);
   });
 
-  test('a swap of an earlier incarnation that lands between reading the total and swapping it is not counted twice', async () => {
+  test('if a delayed compare-and-swap from before a restart changes the total just after the node has read it, both adds count once', async () => {
     const { clock, store, counter, other } = setUp();
     await store.values.write('counter-n0', 5);
     store.behave = (request) => {
@@ -215,7 +215,7 @@ describe('lost replies', () => {
     expect(await clock.run(Promise.all([counter.read(), other.read()]))).toEqual([10, 10]);
   });
 
-  test('a swap of an earlier incarnation with the same effect as ours is not taken for ours', async () => {
+  test('adds fail with an indefinite error if a delayed compare-and-swap from before a restart may have written the same total', async () => {
     const { clock, store, counter, other } = setUp();
     await store.values.write('counter-n0', 5);
     const learnt = new Promise<void>((resolve) => {
@@ -226,7 +226,8 @@ describe('lost replies', () => {
     });
     const adds = [counter.add(1), counter.add(2)].map(errorKind);
     await clock.run(learnt);
-    // While the node reads 5, a forgotten swap makes it 8, and a read on another node includes that.
+    // After the node has read 5, a CAS from before the restart changes the total to 8. The node's own CAS also goes
+    // from 5 to 8, so the node cannot tell which of the two was applied.
     store.behave = (request) => {
       if (request === 'cas counter-n0 5 8') void store.values.compareAndSwap('counter-n0', 5, 8, false);
       return 'answer';
@@ -236,13 +237,13 @@ describe('lost replies', () => {
     expect(await clock.run(other.read())).toBe(9);
   });
 
-  test('a reply to the first attempt counts, however many followed', async () => {
+  test('a late reply to the first attempt is accepted, even though the request has been retried since', async () => {
     const { store, counter, elapsedMs } = setUp();
     store.roundTripMs = 1.5 * RETRY_MS;
     expect(await elapsedMs(() => counter.read())).toBe(2 * store.roundTripMs);
   });
 
-  test('a swap of an earlier incarnation that lands between two reads is seen by the second', async () => {
+  test('if a delayed compare-and-swap from before a restart is applied between two reads, the second read includes it', async () => {
     const { clock, store, counter, other } = setUp();
     expect(await clock.run(Promise.all([counter.read(), other.read()]))).toEqual([0, 0]);
     await store.values.compareAndSwap('counter-n0', 0, 8, true);
@@ -251,7 +252,7 @@ describe('lost replies', () => {
 });
 
 describe('deadlines', () => {
-  test('an add that was never sent fails definitely, and is never sent', async () => {
+  test('an add that was not sent before its deadline fails with a definite error, and is not sent later', async () => {
     const { clock, store, counter, elapsedMs, pass } = setUp();
     store.behave = () => 'deaf';
     const add = counter.add(5);
@@ -263,7 +264,7 @@ describe('deadlines', () => {
     expect(store.requests.some((request) => request.startsWith('cas'))).toBe(false);
   });
 
-  test('an add that was sent fails indefinitely', async () => {
+  test('at the deadline, an add that was sent fails with an indefinite error, and an add that is still queued with a definite error', async () => {
     const { clock, store, counter } = setUp();
     await clock.run(counter.add(1));
     store.behave = () => 'deaf';
@@ -288,7 +289,7 @@ describe('deadlines', () => {
     expect(await clock.run(Promise.all(durations))).toEqual(durations.map(() => DEADLINE_MS));
   });
 
-  test('a request whose deadline passes while it is being opened fails with an ordinary error', async () => {
+  test('a request fails with temporarily-unavailable even if its deadline passes while it is still being registered', async () => {
     const clock = new VirtualClock();
     let stalledMs = 0;
     const counter = new PerNodeCounter({
@@ -307,7 +308,7 @@ describe('deadlines', () => {
     expect(await clock.run(errorKind(counter.read()))).toBe('temporarily-unavailable');
   });
 
-  test('an add that has failed definitely is left out of the swap that it was waiting for', async () => {
+  test('an add that has failed with a definite error is left out of the compare-and-swap that it was waiting for', async () => {
     const { clock, store, counter, other, pass } = setUp();
     store.behave = () => 'deaf';
     const early = errorKind(counter.add(100));
@@ -319,7 +320,7 @@ describe('deadlines', () => {
     expect(await clock.run(other.read())).toBe(1);
   });
 
-  test('no request goes to the store once no client is waiting', async () => {
+  test('the node stops retrying requests to the store once no client is waiting', async () => {
     const { clock, store, counter, pass } = setUp();
     store.behave = () => 'deaf';
     await clock.run(Promise.all([counter.add(5), counter.read()].map(errorKind)));
@@ -329,7 +330,7 @@ describe('deadlines', () => {
     expect(store.requests).toEqual([]);
   });
 
-  test('a read that has failed by its deadline is told nothing more when the store fails later', async () => {
+  test('if the stored total turns out to be invalid after some requests have timed out, the add that is still waiting fails with abort', async () => {
     const { clock, store, counter, pass } = setUp();
     store.behave = () => 'deaf';
     const early = [counter.read(), counter.add(1)].map(errorKind);
@@ -344,7 +345,7 @@ describe('deadlines', () => {
     expect(await clock.run(late)).toBe('abort');
   });
 
-  test('after silence, the total is read again and service goes on', async () => {
+  test('after an add has timed out although the store applied it, the next add succeeds and both count once', async () => {
     const { clock, store, counter, other } = setUp();
     await clock.run(counter.add(1));
     store.behave = (request) => (request.startsWith('cas') ? 'mute' : 'deaf');
@@ -354,7 +355,7 @@ describe('deadlines', () => {
     expect(await clock.run(other.read())).toBe(16);
   });
 
-  test('close fails all open requests at once', async () => {
+  test('close fails all open requests immediately, with an indefinite error only for the add that was already sent', async () => {
     const { clock, counter, elapsedMs } = setUp();
     await clock.run(counter.add(1));
     const open = [counter.add(1), counter.add(1), counter.read()].map(errorKind);
@@ -368,8 +369,8 @@ describe('deadlines', () => {
   });
 });
 
-describe('bounds', () => {
-  test('an add that would pass 2^53 - 1 fails for good, and the rest of its batch does not', async () => {
+describe('limits', () => {
+  test('an add that would take the total past 2^53 - 1 fails with abort, and the adds in its batch that fit succeed', async () => {
     const { clock, counter } = setUp();
     await clock.run(counter.add(Number.MAX_SAFE_INTEGER - 10));
     const outcomes = [5, 6, 5, 1].map((delta) => errorKind(counter.add(delta)));
@@ -378,13 +379,13 @@ describe('bounds', () => {
     expect(await clock.run(counter.read())).toBe(Number.MAX_SAFE_INTEGER);
   });
 
-  test('a value past 2^53 - 1 is an error, not a wrong number', async () => {
+  test('a read fails with abort if the sum of all totals exceeds 2^53 - 1', async () => {
     const { clock, counter, other } = setUp();
     await clock.run(Promise.all([counter.add(Number.MAX_SAFE_INTEGER), other.add(1)]));
     expect(await clock.run(errorKind(counter.read()))).toBe('abort');
   });
 
-  test('the number of waiting requests is bounded', async () => {
+  test('a request fails immediately with temporarily-unavailable if the maximum number of requests are already waiting', async () => {
     const { clock, store, counter } = setUp();
     store.behave = () => 'deaf';
     for (let i = 0; i < MAX_OPEN_REQUESTS; i++) void errorKind(counter.read());
@@ -393,7 +394,7 @@ describe('bounds', () => {
     expect(clock.nowMs()).toBe(startedMs);
   });
 
-  test('at most 16 groups of reads fetch totals at once, and the others follow', async () => {
+  test('at most 16 groups of reads fetch the totals at the same time, and further reads wait and then succeed', async () => {
     const { clock, store, counter, pass } = setUp(['n0']);
     store.roundTripMs = 2;
     store.behave = (request) => (request.startsWith('read') ? 'deaf' : 'answer');
@@ -407,7 +408,7 @@ describe('bounds', () => {
     expect(await clock.run(Promise.all(reads))).toEqual(reads.map(() => 0));
   });
 
-  test('adds fail, and the key is left alone, if the store refuses a swap and shows a smaller total', async () => {
+  test('adds fail, and do not overwrite the key, if the stored total has become smaller than the total that the node wrote', async () => {
     const { clock, store, counter } = setUp();
     await clock.run(counter.add(5));
     await store.values.write('counter-n0', 3);

@@ -4,11 +4,11 @@ import type { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 
 export const ROUND_TRIP_MS = 100;
 
-/** A linearizable store 50 ms away, which records requests and can lose them or their replies. */
+/** A linearizable store with a latency of 50 ms each way, which records requests and can lose them or their replies. */
 export class DistantStore implements KeyValueStore {
   readonly values = new MemoryKeyValueStore();
   readonly requests: string[] = [];
-  /** Called for each request: `deaf` loses it, `mute` performs it and loses the reply. */
+  /** Decides the fate of each request: `deaf` loses the request, and `mute` performs it but loses the reply. */
   behave: (request: string) => 'answer' | 'deaf' | 'mute' = () => 'answer';
   roundTripMs = ROUND_TRIP_MS;
   readonly #clock: VirtualClock;

@@ -1,4 +1,7 @@
-/** What the counter needs of a key-value store, checked for every implementation; and the requests of KeyValueClient. */
+/**
+ * Checks that every implementation of `KeyValueStore` behaves as the counter requires, and tests the messages that
+ * `KeyValueClient` sends and accepts.
+ */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MemoryKeyValueStore } from '../../../src/node/memory-store.ts';
@@ -9,7 +12,7 @@ import { streams } from '../../../src/common/sim/random.ts';
 
 const overTheWire = (body: Body): Body => JSON.parse(JSON.stringify(body));
 
-/** The only client of `service`, which so sees everything that it wrote, even through seq-kv. */
+/** Creates the only client of `service`. A single client always sees its own writes, even on seq-kv. */
 function onlyClientOf(service: Service): KeyValueStore {
   return new KeyValueClient('kv', async (_, body) => {
     const reply = service.handle('n0', overTheWire(body));
@@ -19,9 +22,9 @@ function onlyClientOf(service: Service): KeyValueStore {
 }
 
 const stores: Record<string, () => KeyValueStore> = {
-  'a store in memory': () => new MemoryKeyValueStore(),
-  'a store over lin-kv': () => onlyClientOf(new LinearizableKv()),
-  'a store over seq-kv': () => onlyClientOf(new SequentialKv(streams(1)('seq-kv'))),
+  MemoryKeyValueStore: () => new MemoryKeyValueStore(),
+  'KeyValueClient on lin-kv': () => onlyClientOf(new LinearizableKv()),
+  'KeyValueClient on seq-kv': () => onlyClientOf(new SequentialKv(streams(1)('seq-kv'))),
 };
 
 const values = [0, 1, -1.5, null, false, '', '0', [], [0, [1]], {}, { a: { b: [1] } }];
@@ -41,7 +44,7 @@ function perform(store: KeyValueStore, { kind, key, from, to }: StoreOperation):
   return store.compareAndSwap(key, from, to, kind === 'swap or create');
 }
 
-/** A model: a map whose values are texts. Each of `values` has a text of its own. */
+/** Performs an operation on the reference model, a map from keys to JSON texts. All `values` have different texts. */
 function performOn(texts: Map<string, string>, { kind, key, from, to }: StoreOperation): unknown {
   const text = texts.get(key);
   if (kind === 'read') return text === undefined ? undefined : JSON.parse(text);
@@ -58,7 +61,7 @@ describe.each(Object.entries(stores))('%s', (_, create) => {
     for (const key of keys) expect(await store.read(key)).toBeUndefined();
   });
 
-  test('reads what was written last', async () => {
+  test('returns the value that was written last', async () => {
     const store = create();
     for (const value of values) {
       await store.write('key', value);
@@ -73,14 +76,14 @@ describe.each(Object.entries(stores))('%s', (_, create) => {
     expect(await store.compareAndSwap('key', 0, 1, true)).toBe('mismatch');
   });
 
-  test('swaps a value that is as expected', async () => {
+  test('compareAndSwap replaces the value if it equals the expected value', async () => {
     const store = create();
     await store.write('key', 1);
     expect(await store.compareAndSwap('key', 1, 2, false)).toBe('ok');
     expect(await store.read('key')).toBe(2);
   });
 
-  test('does not swap another value, whether it may create the key or not', async () => {
+  test('compareAndSwap returns mismatch and changes nothing if the value differs, with or without createIfNotExists', async () => {
     const store = create();
     await store.write('key', 1);
     for (const createIfNotExists of [false, true]) {
@@ -89,19 +92,22 @@ describe.each(Object.entries(stores))('%s', (_, create) => {
     expect(await store.read('key')).toBe(1);
   });
 
-  test('does not swap a missing key', async () => {
+  test('compareAndSwap returns missing for a key that does not exist, and does not create it', async () => {
     const store = create();
     expect(await store.compareAndSwap('key', 0, 1, false)).toBe('missing');
     expect(await store.read('key')).toBeUndefined();
   });
 
-  test.each(values)('creates a missing key if told to, with a from of %j', async (from) => {
-    const store = create();
-    expect(await store.compareAndSwap('key', from, 'new', true)).toBe('ok');
-    expect(await store.read('key')).toBe('new');
-  });
+  test.each(values)(
+    'compareAndSwap with createIfNotExists creates a missing key, whatever the expected value is: %j',
+    async (from) => {
+      const store = create();
+      expect(await store.compareAndSwap('key', from, 'new', true)).toBe('ok');
+      expect(await store.read('key')).toBe('new');
+    },
+  );
 
-  test('compares values as JSON: deeply, and in any order of keys', async () => {
+  test('compareAndSwap compares values deeply, and ignores the order of object keys', async () => {
     const store = create();
     await store.write('key', { a: [1, { b: null }], c: 'd' });
     expect(await store.compareAndSwap('key', { a: [1, {}], c: 'd' }, 0, false)).toBe('mismatch');
@@ -110,7 +116,7 @@ describe.each(Object.entries(stores))('%s', (_, create) => {
     expect(await store.compareAndSwap('key', '0', 1, false)).toBe('mismatch');
   });
 
-  test('any string is a key, different from all others', async () => {
+  test('keeps unusual keys, such as the empty string and __proto__, apart from each other', async () => {
     const store = create();
     for (const [index, key] of keys.entries()) await store.write(key, index);
     for (const [index, key] of keys.entries()) {
@@ -119,7 +125,7 @@ describe.each(Object.entries(stores))('%s', (_, create) => {
     for (const [index, key] of keys.entries()) expect(await store.read(key)).toBe(index + 100);
   });
 
-  test('behaves like a map', async () => {
+  test('behaves like a map for random sequences of operations', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(operation, { maxLength: 60, size: 'max' }), async (operations) => {
         const store = create();
@@ -132,7 +138,7 @@ describe.each(Object.entries(stores))('%s', (_, create) => {
   });
 });
 
-/** A store whose requests are recorded and get `reply`. */
+/** Creates a `KeyValueClient` whose requests are recorded, and all answered with `reply`. */
 function replying(reply: Body) {
   const requests: [service: string, body: OutgoingBody][] = [];
   const store = new KeyValueClient('seq-kv', async (service, body) => {
@@ -142,7 +148,7 @@ function replying(reply: Body) {
   return { store, requests };
 }
 
-describe('a store over a service', () => {
+describe('KeyValueClient', () => {
   test('sends a read with the key and nothing else', async () => {
     const { store, requests } = replying({ type: 'read_ok', value: 7 });
     expect(await store.read('key')).toBe(7);
@@ -155,7 +161,7 @@ describe('a store over a service', () => {
     expect(requests).toStrictEqual([['seq-kv', { type: 'write', key: 'key', value: [7] }]]);
   });
 
-  test('sends a swap with from and to, and create_if_not_exists only if it is true', async () => {
+  test('sends a cas with from and to, and includes create_if_not_exists only if it is true', async () => {
     const { store, requests } = replying({ type: 'cas_ok' });
     await store.compareAndSwap('key', 1, 2, false);
     await store.compareAndSwap('key', 0, 3, true);
@@ -165,27 +171,33 @@ describe('a store over a service', () => {
     ]);
   });
 
-  test.each([20, 22])('returns error %i of a swap as its outcome', async (code) => {
-    const { store } = replying({ type: 'error', code });
-    expect(await store.compareAndSwap('key', 0, 1, false)).toBe(code === 20 ? 'missing' : 'mismatch');
-  });
+  test.each([20, 22])(
+    'resolves compareAndSwap with missing or mismatch, instead of rejecting, on error %i',
+    async (code) => {
+      const { store } = replying({ type: 'error', code });
+      expect(await store.compareAndSwap('key', 0, 1, false)).toBe(code === 20 ? 'missing' : 'mismatch');
+    },
+  );
 
-  test('takes error 20 for a result of a read, but not of a write', async () => {
+  test('resolves a read with undefined on error 20 (key does not exist), but rejects a write', async () => {
     const { store } = replying({ type: 'error', code: 20 });
     expect(await store.read('key')).toBeUndefined();
     await expect(store.write('key', 1)).rejects.toThrow('seq-kv replied to write with');
   });
 
-  test.each([0, 1, 10, 11, 12, 13, 14, 21, 30, 1000])('rejects on error %i, and shows it', async (code) => {
-    const { store, requests } = replying({ type: 'error', code, text: 'no luck' });
-    const shown = `with {"type":"error","code":${code},"text":"no luck"}`;
-    await expect(store.read('key')).rejects.toThrow(`seq-kv replied to read ${shown}`);
-    await expect(store.write('key', 1)).rejects.toThrow(`seq-kv replied to write ${shown}`);
-    await expect(store.compareAndSwap('key', 0, 1, true)).rejects.toThrow(`seq-kv replied to cas ${shown}`);
-    expect(requests).toHaveLength(3);
-  });
+  test.each([0, 1, 10, 11, 12, 13, 14, 21, 30, 1000])(
+    'rejects every operation on the unexpected error %i, and quotes the reply in the message',
+    async (code) => {
+      const { store, requests } = replying({ type: 'error', code, text: 'no luck' });
+      const shown = `with {"type":"error","code":${code},"text":"no luck"}`;
+      await expect(store.read('key')).rejects.toThrow(`seq-kv replied to read ${shown}`);
+      await expect(store.write('key', 1)).rejects.toThrow(`seq-kv replied to write ${shown}`);
+      await expect(store.compareAndSwap('key', 0, 1, true)).rejects.toThrow(`seq-kv replied to cas ${shown}`);
+      expect(requests).toHaveLength(3);
+    },
+  );
 
-  test('rejects a failed precondition of a request that has none', async () => {
+  test('rejects a read or a write on error 22 (precondition failed), which only a cas can expect', async () => {
     const { store } = replying({ type: 'error', code: 22 });
     await expect(store.read('key')).rejects.toThrow('seq-kv replied to read with');
     await expect(store.write('key', 1)).rejects.toThrow('seq-kv replied to write with');
