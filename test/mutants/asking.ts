@@ -1,6 +1,7 @@
 /**
- * Nodes that talk to each other: a read asks all others for their totals and waits for all of them. Right under every
- * fault; a read fails while a node is down or cut off. The planted bugs over it are in what nodes say to each other.
+ * A counter whose nodes talk to each other: a read asks every other node for its total, and waits for all replies. It
+ * is correct under every fault, although reads fail while a node is down or unreachable. The planted bugs in this file
+ * change the messages between the nodes.
  */
 import { RequestError } from '../../src/node/requests.ts';
 import type { Body, OutgoingBody } from '../../src/common/message.ts';
@@ -25,7 +26,10 @@ export class AskingCounter extends RetryingCounter implements MutantCounter {
     this.#call = options.call;
   }
 
-  /** Adds that wait share a swap. Adding 0 would swap a total for itself, which a state that is long gone confirms. */
+  /**
+   * Waiting adds share one CAS. An add of 0 is skipped, because its CAS would not change the total, and `seq-kv` may
+   * confirm such a CAS against a stale state.
+   */
   override add(delta: number): Promise<void> {
     if (delta === 0) return Promise.resolve();
     this.#waiting += delta;
@@ -55,17 +59,17 @@ export class AskingCounter extends RetryingCounter implements MutantCounter {
     return this.#known.get(this.nodeId) ?? this.learnt(this.nodeId, await this.learn());
   }
 
-  /** What this node tells one that asks. */
+  /** Returns this node's reply to a node that asks for its total. */
   protected async tell(_asker: string): Promise<Omit<OutgoingBody, 'type'>> {
     return { total: await this.ownTotal() };
   }
 
-  /** Returns the total of a node after its answer. */
+  /** Processes the reply of a node, and returns that node's total. */
   protected hear(nodeId: string, { total }: Body): number {
     return this.learnt(nodeId, Number(total));
   }
 
-  /** Asks until there is an answer. */
+  /** Asks a node for its total, and retries until it replies. Rejects at the deadline. */
   protected async totalOf(nodeId: string, deadlineMs: number): Promise<number> {
     while (this.clock.nowMs() < deadlineMs) {
       const total = await this.ask(nodeId).catch(() => undefined);
@@ -81,7 +85,7 @@ export class AskingCounter extends RetryingCounter implements MutantCounter {
     return this.hear(nodeId, answer);
   }
 
-  /** The largest total of a node that has been learnt, 0 if none has. */
+  /** Returns the largest known total of a node, or 0 if none is known. */
   protected known(nodeId: string): number {
     return this.#known.get(nodeId) ?? 0;
   }
@@ -93,7 +97,7 @@ export class AskingCounter extends RetryingCounter implements MutantCounter {
   }
 }
 
-/** Tells each node what has been added since it last asked, once, as if every answer arrived. */
+/** Replies with the increase since the node last asked, instead of the total. A lost reply loses that increase. */
 class TellIncrements extends AskingCounter {
   readonly #told = new Map<string, number>();
 
@@ -109,7 +113,10 @@ class TellIncrements extends AskingCounter {
   }
 }
 
-/** Numbers its answers from 1 in every incarnation, and takes one with a number that it has seen for an old one. */
+/**
+ * Numbers its replies, and ignores a reply whose number is not higher than the last one from that node. The numbers
+ * start from 1 again after a restart, so new replies are mistaken for old ones.
+ */
 class NumberAnswers extends AskingCounter {
   #answers = 0;
   readonly #latest = new Map<string, number>();

@@ -1,6 +1,6 @@
 /**
- * Planted bugs in the shipped combined counter: each takes away, in what it says to the store and to other nodes, one of the
- * things that it relies on.
+ * Planted bugs in the real combined counter. Each one changes the counter's messages to the store or to other nodes, so
+ * that an assumption of the algorithm does not hold.
  */
 import { CombinedCounter, type CombinedCounterOptions } from '../../src/node/combined/combined-counter.ts';
 import {
@@ -18,7 +18,7 @@ import { isObject } from '../../src/common/runtime/json.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { MutantKind, MutantOptions } from './plain.ts';
 
-/** The combined counter as it is shipped. */
+/** The real combined counter, with options that a planted bug can replace. */
 class Combined extends CombinedCounter<number> {
   constructor(options: MutantOptions, changes: Partial<CombinedCounterOptions<number>> = {}) {
     const ask = askToCombine(gTotal, options.call);
@@ -26,7 +26,7 @@ class Combined extends CombinedCounter<number> {
   }
 }
 
-/** Counts under the same name after a restart, and from zero again. */
+/** Reuses the name of its incarnation after a restart, although its total starts from zero again. */
 class KeepName extends Combined {
   constructor(options: MutantOptions) {
     let isFirst = true;
@@ -46,7 +46,10 @@ const changedStore = (store: KeyValueStore, changes: Partial<KeyValueStore>): Ke
   ...changes,
 });
 
-/** Stores no version: a swap that adds nothing changes nothing, and is confirmed from any state. */
+/**
+ * Does not store the vector's version. A CAS that adds nothing then leaves the value unchanged, so `seq-kv` may confirm
+ * it against a stale state.
+ */
 class ForgetVersion extends Combined {
   constructor({ store, ...options }: MutantOptions) {
     let version = 0;
@@ -65,14 +68,14 @@ class ForgetVersion extends Combined {
   }
 }
 
-/** Writes the same value before each read, which changes nothing and so proves nothing. */
+/** Writes the same value for every barrier. Such a write does not change the store, so the next read may be stale. */
 class RepeatBarrier extends Combined {
   constructor({ store, ...options }: MutantOptions) {
     super({ ...options, store: changedStore(store, { write: (key) => store.write(key, 1) }) });
   }
 }
 
-/** Sends a combiner what has been added since the last time, and not all that has. */
+/** Sends the combiner the increase since its last message, instead of its total. */
 class SendIncrements extends Combined {
   #received: GCounter = new Map();
 
@@ -97,7 +100,7 @@ class SendIncrements extends Combined {
   }
 }
 
-/** A combiner that answers reads with the totals that it last saw. */
+/** As a combiner, answers reads with the totals that it saw last, without going to the store. */
 class AnswerFromMemory extends Combined {
   #seen: Totals<number> = new Map();
 
@@ -109,7 +112,7 @@ class AnswerFromMemory extends Combined {
   }
 }
 
-/** A combiner that answers before it has stored the claims. */
+/** As a combiner, replies before it has stored the claims. */
 class AnswerFirst extends Combined {
   override async combine(claims: Totals<number>, isRead: boolean) {
     super.combine(claims, false).catch(() => {});
@@ -117,7 +120,7 @@ class AnswerFirst extends Combined {
   }
 }
 
-/** Leaves its claims for others whenever a swap is refused, and takes them for stored. */
+/** Writes its claims to the key `late-claims` whenever a CAS is refused, and then treats them as stored. */
 class TrustLateClaims extends Combined {
   constructor({ store, ...options }: MutantOptions) {
     let left: Totals<number> = new Map();

@@ -1,5 +1,6 @@
 /**
- * Eight programs to judge by both checks: what people write for the challenge, right or wrong, and the shipped node.
+ * Eight programs on which to compare Maelstrom's check with the strict check: the real node, and seven correct or
+ * incorrect solutions of the kind that people write for the challenge.
  */
 import type { CreateNode } from '../../src/workbench/hosts/host.ts';
 import type { RunOptions } from '../../src/workbench/run/options.ts';
@@ -12,7 +13,7 @@ import { type MutantOptions, PlainCounter } from './plain.ts';
 const LATE_SHARE = 1 / 50;
 const LATE_MS = 6000;
 
-/** Is right, but answers one request in fifty so late that the client has gone. */
+/** Counts correctly, but answers one request in fifty after the client has timed out. */
 class AnswerLate extends PlainCounter {
   readonly #random: MutantOptions['random'];
 
@@ -38,7 +39,7 @@ class AnswerLate extends PlainCounter {
   }
 }
 
-/** The designs that are no planted bugs. */
+/** The designs that are not planted bugs. */
 export const designNodes: Readonly<Record<string, CreateNode>> = {
   'gossip-totals': nodeWith(GossipTotals),
   'ask-nodes': nodeWith(AskNodes),
@@ -46,7 +47,7 @@ export const designNodes: Readonly<Record<string, CreateNode>> = {
   'answer-late': nodeWith(AnswerLate),
 };
 
-/** All eight, by name. */
+/** All eight programs, by name. */
 export const designs: Readonly<Record<string, CreateNode>> = {
   'no-barrier': mutantNamed('no-barrier'),
   'shared-key': mutantNamed('shared-key'),
@@ -57,21 +58,24 @@ export const designs: Readonly<Record<string, CreateNode>> = {
 
 const calm = { timeLimitMs: 3000, recoveryTimeMs: 1000, faults: new Set<never>() };
 
-/** In which they are judged: short runs without faults, and the challenge. */
+/** The runs in which the programs are judged: short runs without faults, and the challenge itself. */
 export const situations: Readonly<Record<string, RunOptions>> = {
   '3 nodes': { ...challenge(3), ...calm },
   '5 nodes': { ...challenge(5), ...calm },
   '3 nodes, partitions': challenge(3),
 };
 
-/** How many runs pass each check. A pass is vacuous if Maelstrom's check says why it proves little. */
+/**
+ * How many runs pass each check. A pass of Maelstrom's check is vacuous if it comes with a warning that the run proves
+ * little.
+ */
 export interface Passes {
   readonly maelstrom: number;
   readonly vacuous: number;
   readonly strict: number;
 }
 
-/** Judges the runs of the seeds from 1 to `runs`. */
+/** Simulates the seeds from 1 to `runs`, and counts the passes. */
 export async function passes(options: RunOptions, createNode: CreateNode, runs: number): Promise<Passes> {
   const passed = { maelstrom: 0, vacuous: 0, strict: 0 };
   for (let seed = 1; seed <= runs; seed++) {

@@ -78,7 +78,7 @@ const oneLogin: CreateFrontEnd = (ports) =>
     etcd: { ...asking(ports.etcd, (txn, ask) => ask(txn)), logIn: async () => {} },
   });
 
-/** Keeps a token whose requests get no answer. */
+/** Keeps using its token even if requests with that token get no response. */
 const keepsToken: CreateFrontEnd = (ports) =>
   shippedFrontEnd({
     ...ports,
@@ -113,7 +113,7 @@ const unknownIsRefused = withIncrement(
     }),
 );
 
-/** Repeats a request that has taken long, and relies on a record that can have expired. */
+/** Repeats a slow request, and relies on an idempotency record that may have expired. */
 const repeatsLate: CreateFrontEnd = (ports) =>
   withIncrement((increment) => async (increments, idempotency) => {
     const startMs = ports.clock.nowMs();
@@ -122,7 +122,7 @@ const repeatsLate: CreateFrontEnd = (ports) =>
     return increment(increments, idempotency).catch(() => counted);
   })(ports);
 
-/** Keeps idempotency keys apart by server. */
+/** Keeps separate idempotency keys for each server, so a retry at another server counts again. */
 const keysOfItsOwn = withIncrement(
   (increment, store) => (increments, idempotency) =>
     increment(increments, idempotency && { ...idempotency, id: `${store.nodeId} ${idempotency.id}` }),

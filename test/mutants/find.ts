@@ -1,12 +1,16 @@
 /**
- * Looks for every planted bug and prints how soon each is found: `npm run prove -- mutants`.
- *   - simulated: how many seeds `simulate --seeds` needs;
- *   - the same six seconds of `test` in virtual time: how many of 40 seeds find it, with each fault on its own and with
- *     the adversary of `--nemesis all`;
- *   - these in real time, with processes: how many runs it takes.
- * The shipped node goes through the same and must never fail; how many of the operations that were due it completed is
- * printed too. Takes about a quarter of an hour. Arguments after `--` are the names of some, and `--virtual` for no
- * runs in real time.
+ * Searches for every planted bug, and prints how soon each one is found: `npm run prove -- mutants`. The columns show:
+ *
+ * - how many seeds `simulate --seeds` needs to find the bug;
+ * - how many of 40 seeds find it in a six-second run of `test` in virtual time, first with independent faults and then
+ *   with the adversary of `--nemesis all`;
+ * - how many runs with the adversary it takes with real processes, in real time.
+ *
+ * The real node goes through the same searches and must never fail. The script also prints the share of the scheduled
+ * operations that the real node completed.
+ *
+ * It takes about a quarter of an hour. The arguments after `--` select bugs by name, and `--virtual` skips the runs in
+ * real time.
  */
 import { maelstromOptions } from '../../src/workbench/commands/maelstrom-flags.ts';
 import type { Workload } from '../../src/node/options.ts';
@@ -31,7 +35,7 @@ const SEEDS = 40;
 const MOST_RUNS = 10;
 const RUNS_AT_ONCE = 2;
 
-/** Six seconds of all faults: in the hands of the adversary, and each on its own. */
+/** The flags for six seconds with all faults, which are either coordinated by the adversary or independent. */
 const adversary = { nemesis: 'all', 'time-limit': '6' };
 const independent = {
   nemesis: namesOf(nodesFaults).join(','),
@@ -40,7 +44,7 @@ const independent = {
   'nemesis-interval': '1',
 };
 
-/** What is tested: as code for the simulation, and as a program. */
+/** A node under test, both as code for the simulation and as a program. */
 interface Candidate {
   readonly name: string;
   readonly workload: Workload;
@@ -50,7 +54,7 @@ interface Candidate {
   readonly isRight: boolean;
 }
 
-/** The first seed of `simulate --seeds` that fails, if any does. */
+/** Returns the first seed of `simulate --seeds` that fails, or undefined if none fails. */
 async function firstSeed({ createNode, workload }: Candidate): Promise<number | undefined> {
   for (let seed = 1; seed <= MOST_SEEDS; seed++) {
     const { results } = await simulate({ ...drawOptions(seed), workload }, createNode);
@@ -59,7 +63,10 @@ async function firstSeed({ createNode, workload }: Candidate): Promise<number | 
   return undefined;
 }
 
-/** How many of the first seeds fail, and the share of operations due that succeeded, of all and in the worst run. */
+/**
+ * Returns how many of the first SEEDS seeds fail, and the share of the scheduled operations that succeeded, on average
+ * and in the worst run.
+ */
 async function failingSeeds({ createNode, workload }: Candidate, flags: object) {
   let failing = 0;
   const shares: number[] = [];
@@ -76,7 +83,7 @@ async function failingSeeds({ createNode, workload }: Candidate, flags: object) 
 
 const percent = (share: number): string => `${(100 * share).toFixed(0)} %`;
 
-/** One run in real time; resolves with whether it failed. */
+/** Runs the candidate once in real time, and resolves with whether the run failed. */
 async function fails({ workload, bin, nodeArguments }: Candidate, seed: number): Promise<boolean> {
   const common = ['test', '-w', workload, '--bin', bin, '--check', 'strict', '--seed', `${seed}`];
   const flags = Object.entries(adversary).flatMap(([flag, value]) => [`--${flag}`, value]);
@@ -86,13 +93,16 @@ async function fails({ workload, bin, nodeArguments }: Candidate, seed: number):
   return status === 1;
 }
 
-/** The first run that fails, if any does. */
+/** Returns the number of the first run in real time that fails, or undefined if none fails. */
 async function firstRun(candidate: Candidate): Promise<number | undefined> {
   for (let run = 1; run <= MOST_RUNS; run++) if (await fails(candidate, run)) return run;
   return undefined;
 }
 
-/** Tests a candidate, prints its row, and resolves with whether the outcome is as it should be. */
+/**
+ * Tests a candidate and prints its row. Resolves with true if every search finds a planted bug, or if no search fails a
+ * correct node.
+ */
 async function row(candidate: Candidate, isVirtual: boolean): Promise<boolean> {
   const { name, isRight } = candidate;
   const seed = await firstSeed(candidate);
@@ -128,7 +138,10 @@ const shippedCandidate = (workload: Workload, createNode: CreateNode, counter = 
   isRight: true,
 });
 
-/** Finds the first seed that fails with servers, if any does, and prints its row. Resolves as `row` does. */
+/**
+ * Searches for the first failing seed of a simulation of servers, and prints its row. Resolves with true if a planted
+ * bug is found, or if a correct server passes every seed.
+ */
 async function serversRow(
   name: string,
   simulateSeed: (seed: number) => Promise<{ readonly valid: boolean }>,

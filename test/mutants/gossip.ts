@@ -1,6 +1,6 @@
 /**
- * Designs in which every node ends up with the same value, but reads may be stale for a while: what Maelstrom's check
- * passes and the strict one does not. Nodes that gossip are the usual solution of this kind.
+ * Eventually consistent designs: all nodes converge on the same value, but reads may be stale for a while. They pass
+ * Maelstrom's check and fail the strict check. Gossip is the most common solution of this kind.
  */
 import type { Body } from '../../src/common/message.ts';
 import type { Cluster, Handler } from '../../src/node/message-loop.ts';
@@ -13,7 +13,7 @@ import type { MutantCounter, MutantOptions } from './plain.ts';
 const GOSSIP_MS = 200;
 const RETRY_MS = 500;
 
-/** Keeps all totals in memory, and sends them to all other nodes every so often, which take the larger ones. */
+/** Keeps all totals in memory and periodically sends them to the other nodes, which merge them by maximum. */
 export class GossipTotals implements MutantCounter {
   readonly handlers = new Map<string, Handler>([['totals', (body) => this.#hear(body)]]);
   readonly #options: MutantOptions;
@@ -53,14 +53,14 @@ export class GossipTotals implements MutantCounter {
   }
 }
 
-/** Asks the other nodes in every read, and takes the last that it heard from those that do not answer. */
+/** Asks the other nodes on every read, and uses the last known total of any node that does not reply. */
 export class AskNodes extends AskingCounter {
   protected override totalOf(nodeId: string): Promise<number> {
     return this.ask(nodeId).catch(() => this.known(nodeId));
   }
 }
 
-/** Tells all other nodes of each add, again until they have acknowledged it, and counts each that it hears of once. */
+/** Sends each add to all other nodes, and retries until they acknowledge it. The receivers ignore duplicates. */
 export class BroadcastAdds implements MutantCounter {
   readonly handlers = new Map<string, Handler>([['added', (body) => this.#hear(body)]]);
   readonly #options: MutantOptions;

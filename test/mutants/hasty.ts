@@ -1,27 +1,27 @@
 /**
- * Planted bugs over the shipped counter: it is right and fast in all else, so that only the moment of the mistake shows
- * them, and only where messages overtake each other or a node dies just then.
+ * Planted bugs in the real counter. The counter is otherwise correct and fast, so each bug only shows in a short
+ * window, and only if messages are reordered or a node crashes at that moment.
  */
 import { PerNodeCounter } from '../../src/node/counter.ts';
 import { gTotal } from '../../src/common/crdt/g-counter.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { MutantKind, MutantOptions } from './plain.ts';
 
-/** The shipped counter, as a design to plant bugs in. */
+/** The real counter, as a base class for planted bugs. */
 export class ShippedCounter extends PerNodeCounter<number> {
   constructor(options: MutantOptions) {
     super({ ...options, arithmetic: gTotal, retryMs: 1000, deadlineMs: 4000, log: silent });
   }
 }
 
-/** Acknowledges before its swap, which it then makes and repeats as it should. */
+/** Acknowledges an add before its CAS, and then sends and retries the CAS as usual. */
 class AcknowledgeBeforeSwap extends ShippedCounter {
   override async add(delta: number): Promise<void> {
     super.add(delta).catch(() => {});
   }
 }
 
-/** Lets reads join a sweep that runs already. */
+/** Lets a read reuse a fetch of the totals that started before the read arrived. */
 class ShareRunningSweep extends ShippedCounter {
   #sweep: Promise<number> | undefined;
 

@@ -1,7 +1,7 @@
 /**
- * Judges eight programs (designs.ts) by both checks, in simulated runs of the challenge on Maelstrom's network, and prints
- * how many of them each passes: `npm run prove -- designs`. Seeds decide everything, so the same code gives the same figures
- * on any machine. Names after `--` select some.
+ * Judges the eight programs of designs.ts with both checks, and prints how many runs each program passes: `npm run
+ * prove -- designs`. The runs simulate the challenge on Maelstrom's network. They are deterministic, so the same code
+ * gives the same figures on any machine. The arguments after `--` select programs by name.
  */
 import { designs, passes, situations } from './designs.ts';
 

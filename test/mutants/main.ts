@@ -1,4 +1,4 @@
-/** Runs one planted bug, or one design to judge, as a node, on stdin and stdout. */
+/** Runs a planted bug, or a design from designs.ts, as a node on stdin and stdout. */
 import { LineWriter } from '../../src/common/runtime/lines.ts';
 import { systemClock, systemRandom } from '../../src/common/runtime/system.ts';
 import { runMessageLoop } from '../../src/node/message-loop.ts';

@@ -12,7 +12,7 @@ import { CountEveryReply, MisattributeLateAnswer, OneTotal, retryingMutants } fr
 
 type Ports = Parameters<CreateNode>[0];
 
-/** The options of a node whose counter `create` makes. */
+/** Returns the options for a node whose counter is created by `create`. */
 const nodeOptions = (
   ports: Ports,
   create: (options: MutantOptions) => MutantCounter,
@@ -26,12 +26,12 @@ const nodeOptions = (
     create({ ...ports, ...cluster, store: new KeyValueClient('seq-kv', cluster.call) }),
 });
 
-/** A node with the given kind of counter. */
+/** Returns a factory for nodes with the given class of counter. */
 export function nodeWith(Kind: MutantKind, replyTimeoutMs?: number): CreateNode {
   return (ports) => new MaelstromNode(nodeOptions(ports, (options) => new Kind(options), replyTimeoutMs));
 }
 
-/** Does not match replies with requests, and so counts a swap as often as its reply arrives. */
+/** Does not match replies to requests, so it counts a CAS again each time a duplicate of its reply arrives. */
 class CountEveryReplyNode extends MaelstromNode {
   readonly #counters: CountEveryReply[];
   readonly #seen = new Set<unknown>();
@@ -63,19 +63,19 @@ export const mutants: Readonly<Record<string, CreateNode>> = {
       nodeWith(Kind),
     ]),
   ),
-  // As long as the shipped node waits.
+  // These bugs are planted in the real counters, so they get the reply timeout of the real node.
   ...Object.fromEntries(
     Object.entries({ ...hastyMutants, ...combinedMutants }).map(([name, Kind]) => [
       name,
       nodeWith(Kind, 4000),
     ]),
   ),
-  // Requests stay open for long, so that a reply still reaches a counter that has given up on it.
+  // The reply timeout is long, so that a reply still reaches a counter that has stopped waiting for it.
   'misattribute-late-answer': nodeWith(MisattributeLateAnswer, 6000),
   'count-every-reply': (ports) => new CountEveryReplyNode(ports),
 };
 
-/** A bug that only a counter that can also count down can have. */
+/** The bugs that only a counter with decrements can have. */
 export const pnMutants: Readonly<Record<string, CreateNode>> = { 'one-total': nodeWith(OneTotal) };
 
 export function mutantNamed(name: string): CreateNode {

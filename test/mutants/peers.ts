@@ -1,6 +1,6 @@
 /**
- * Planted bugs in clusters of peers: designs that have been built and believed in. Each is the shipped server with one
- * thing done in another way.
+ * Plausible but incorrect designs for a cluster of peers, which the simulation must detect. Each one is the real server
+ * with one behavior changed.
  */
 import {
   decodeRequest,
@@ -29,7 +29,7 @@ import {
   simulatedKeyring,
 } from '../../src/server/simulation/peers/peer.ts';
 
-/** A server whose store is changed before its cluster sees it. */
+/** Creates a server whose store is modified before the cluster uses it. */
 const withStore =
   (change: (store: DiskStore) => void): CreatePeer =>
   async (ports) => {
@@ -40,7 +40,7 @@ const withStore =
 
 type Merge = Replica['merge'];
 
-/** A server that treats in another way what it is sent. */
+/** Creates a server that merges the totals from its peers in a different way. */
 const merging =
   (mergeIn: (store: DiskStore, merge: Merge) => Merge): CreatePeer =>
   async (ports) => {
@@ -53,13 +53,16 @@ const merging =
 const mapped = (totals: Totals, change: (key: string, parts: GCounter) => GCounter): Totals =>
   new Map([...totals].map(([key, parts]) => [key, change(key, parts)]));
 
-/** One number for all: a server takes any larger one that it hears of. Two that count from 0 to 1 at the same time end at 1. */
+/**
+ * Keeps one number per counter, and adopts any larger number from a peer. If two servers count from 0 to 1 at the same
+ * time, both end at 1.
+ */
 const scalarMaximum = merging((store) => async (totals) => {
   await Promise.all([...totals].map(([key, parts]) => store.raiseTo(key, Math.max(...parts.values()))));
   return true;
 });
 
-/** Adds what it receives to what it has, instead of taking the larger. */
+/** Adds the totals that it receives to the totals that it has, instead of taking the maximum. */
 const addingIncrements = merging((store, merge) => {
   let last: Promise<unknown> = Promise.resolve();
   const sum = (key: string, shown: GCounter): GCounter => {
@@ -67,14 +70,17 @@ const addingIncrements = merging((store, merge) => {
     return new Map([...shown].map(([name, increment]) => [name, (others?.get(name) ?? 0) + increment]));
   };
   return (totals) => {
-    // One at a time, so that nothing is taken twice for what it had before.
+    // Merge one message at a time, so that two merges do not start from the same earlier total.
     const done = last.then(() => merge(mapped(totals, sum)));
     last = done;
     return done;
   };
 });
 
-/** Sends what has been added since the last acknowledgement, again until it is acknowledged, and never compares. */
+/**
+ * Sends the increase since the last acknowledged update instead of the total, and resends it until it is acknowledged.
+ * It never runs anti-entropy.
+ */
 function incrementsOver(transport: Transport): Transport {
   const answered = new Map<string, number>();
   return {
@@ -105,7 +111,7 @@ function incrementsOver(transport: Transport): Transport {
 const incrementsResent: CreatePeer = (ports) =>
   addingIncrements({ ...ports, transport: incrementsOver(ports.transport) });
 
-/** Where all counters are exchanged, each server tells only what it has counted itself, as when it pushes its changes. */
+/** In anti-entropy, sends only the totals that it has counted itself, just as when it pushes its changes. */
 const bulkLacksOthers: CreatePeer = (ports) => {
   const countedBy = (nodeId: string, totals: Totals): Totals =>
     mapped(totals, (_, parts) => new Map([...parts].filter(([name]) => name.startsWith(`${nodeId}~`))));
@@ -129,7 +135,7 @@ const bulkLacksOthers: CreatePeer = (ports) => {
   return shippedPeer({ ...ports, transport: { send } });
 };
 
-/** Forgets what a node has counted when the node is removed. */
+/** Drops the totals of a node when that node is removed from the cluster. */
 const removalDropsTotals: CreatePeer = async (ports) => {
   const peer = await shippedPeer(ports);
   const { cluster, store } = peer;
@@ -151,7 +157,7 @@ function forget(counters: Counters, nodeId: string): void {
   }
 }
 
-/** A counter without some of the others' totals. */
+/** Returns the state of a counter without some of the totals of other replicas. */
 function without(
   state: CounterState,
   isLeftOut: (total: readonly [string, number]) => boolean,
@@ -161,7 +167,7 @@ function without(
   return { own, suffix, others, lowerBound, value: Math.max(own + (valueOf(others) ?? 0), lowerBound) };
 }
 
-/** Counts under its node id, also with a new disk. */
+/** Counts under the same replica id even after its disk has been replaced. */
 const reusedName: CreatePeer = async (ports) => {
   const store = await openStore(ports);
   const replica = new DiskReplica(store, silent);
@@ -175,7 +181,7 @@ const reusedName: CreatePeer = async (ports) => {
   return openPeer(ports, store, replica);
 };
 
-/** Leaves one of the counters out of all that is compared with peers. */
+/** Leaves the counter `views` out of everything that it compares with its peers. */
 const missesKey = withStore(({ counters }) => {
   const observe = counters.observe.bind(counters);
   const list = counters.list.bind(counters);
@@ -190,7 +196,7 @@ const missesKey = withStore(({ counters }) => {
     });
 });
 
-/** Registers every server whose beacon it hears. */
+/** Registers every server whose beacon it receives, even a server that has been removed. */
 const beaconsUndoRemoval: CreatePeer = async (ports) => {
   const peer = await shippedPeer(ports);
   const { cluster } = peer;
@@ -202,7 +208,7 @@ const beaconsUndoRemoval: CreatePeer = async (ports) => {
   return peer;
 };
 
-/** Increments a counter by what it lacks to a lower bound. */
+/** Implements a lower bound by incrementing the counter by the difference. */
 const lowerBoundAsTotal = withStore((store) => {
   store.raiseTo = async (key, lowerBound) => {
     const lacking = lowerBound - (store.counters.get(key)?.value ?? 0);
@@ -211,14 +217,14 @@ const lowerBoundAsTotal = withStore((store) => {
   };
 });
 
-/** Forgets over a restart which requests it has answered. */
+/** Loses its idempotency records in a restart. */
 const recoveryForgetsAnswers: CreatePeer = (ports) =>
   shippedPeer({
     ...ports,
     files: rewritten(ports.files, (record) => ({ ...record, idempotencyRecords: new Map() })),
   });
 
-/** Recovers what the snapshot and all segments of the log but the last have counted. */
+/** Ignores the totals in the last segment of the log when it recovers. */
 const recoveryDropsSegment: CreatePeer = (ports) =>
   shippedPeer({
     ...ports,
@@ -227,14 +233,17 @@ const recoveryDropsSegment: CreatePeer = (ports) =>
     ),
   });
 
-/** The head of a segment does not say what the one before contained, which is rewritten too. */
+/**
+ * Removes the description of the previous segment from a segment's header. That description would not match, because
+ * the previous segment is rewritten too.
+ */
 function withoutOrigin({ segment, ...record }: LogRecord): LogRecord {
   if (segment === undefined) return record;
   const { format, number, file, snapshots } = segment;
   return { ...record, segment: { format, number, file, snapshots } };
 }
 
-/** Files whose log reads as if it had other records. */
+/** Wraps `files` so that each record of the log passes through `rewrite` when it is read. */
 function rewritten(files: Files, rewrite: (record: LogRecord, isLast: boolean) => LogRecord): Files {
   const read = async (name: string): Promise<Buffer> => {
     const bytes = await files.read(name);
@@ -261,9 +270,9 @@ function rewritten(files: Files, rewrite: (record: LogRecord, isLast: boolean) =
   };
 }
 
-/** Leaves out of the snapshot what each counter has under one replica id of others. */
+/** Leaves the total of one other replica out of each counter in a snapshot. */
 const snapshotForgetsReplica = withStore(({ counters }) => {
-  // Only the snapshot lists the counters of a simulated server.
+  // In a simulated server, only the snapshot lists the counters.
   const list = counters.list.bind(counters);
   counters.list = function* (prefix, after) {
     for (const counter of list(prefix, after)) yield withoutOne(counter);

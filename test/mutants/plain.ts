@@ -1,6 +1,6 @@
 /**
- * Planted bugs over the plainest counter that is right. Each is a design that has been built and believed in. A workbench
- * that lets one of them pass is not yet a workbench.
+ * Planted bugs in the simplest correct counter. Each one is a plausible design that people have really built, and the
+ * workbench must detect all of them.
  */
 import type { KeyValueStore } from '../../src/node/seq-kv-client.ts';
 import type { Cluster, Counter } from '../../src/node/message-loop.ts';
@@ -17,7 +17,10 @@ export type MutantCounter = Counter;
 
 export type MutantKind = new (options: MutantOptions) => MutantCounter;
 
-/** Right while no message is lost and no node restarts, and slow: nothing is shared or cached. */
+/**
+ * A counter that is correct as long as no message is lost and no node restarts. It is slow, because it neither batches
+ * nor caches anything.
+ */
 export class PlainCounter implements MutantCounter {
   protected readonly store: KeyValueStore;
   protected readonly nodeId: string;
@@ -45,7 +48,7 @@ export class PlainCounter implements MutantCounter {
 
   close(): void {}
 
-  /** Runs `add` after all earlier ones. */
+  /** Runs `add` after all earlier adds have finished. */
   protected enqueue(add: () => Promise<void>): Promise<void> {
     const done = this.#lastAdd.then(add);
     this.#lastAdd = done.catch(() => {});
@@ -79,7 +82,7 @@ class NoBarrier extends PlainCounter {
   protected override async barrier(): Promise<void> {}
 }
 
-/** One key for all nodes, swapped by all. */
+/** Keeps the whole counter under one key, which all nodes update with a CAS. */
 class SharedKey extends NoBarrier {
   override read(): Promise<number> {
     return this.sum(['counter']);
@@ -90,7 +93,10 @@ class SharedKey extends NoBarrier {
   }
 }
 
-/** Swaps its total for itself, which looks like a write, but changes nothing and so proves nothing. */
+/**
+ * Uses a CAS from its total to the same total as a barrier. That looks like a write, but it does not change the store,
+ * so the next read may be stale.
+ */
 class SwapSameValue extends PlainCounter {
   protected override async barrier(): Promise<void> {
     const key = this.key(this.nodeId);
@@ -99,14 +105,14 @@ class SwapSameValue extends PlainCounter {
   }
 }
 
-/** Acknowledges before the swap is confirmed. */
+/** Acknowledges an add before its CAS is confirmed. */
 class AcknowledgeEarly extends PlainCounter {
   override async add(delta: number): Promise<void> {
     void super.add(delta);
   }
 }
 
-/** Lets a read share a sweep that was already under way when it arrived. */
+/** Lets a read reuse a fetch of the totals that started before the read arrived. */
 class JoinRunningSweep extends PlainCounter {
   #sweep: Promise<number> | undefined;
 

@@ -1,14 +1,16 @@
 /**
- * Planted bugs that show only when messages are lost, late or duplicated, or when nodes restart, over a counter that
- * survives all of that.
+ * Planted bugs that only show when messages are lost, late or duplicated, or when nodes restart. They are planted in a
+ * counter that tolerates all of these faults.
  */
 import { RequestError } from '../../src/node/requests.ts';
 import { type MutantKind, PlainCounter } from './plain.ts';
 
-/** How long a request may take: less than a client waits. */
+/** How long a request may take. It is shorter than the timeout of a client. */
 export const DEADLINE_MS = 4000;
 
-/** Right under every fault, and slow: one add at a time, and every read reads every key. */
+/**
+ * A counter that is correct under every fault. It is slow: it runs one add at a time, and every read fetches every key.
+ */
 export class RetryingCounter extends PlainCounter {
   protected total: number | undefined;
 
@@ -25,7 +27,7 @@ export class RetryingCounter extends PlainCounter {
     return this.inTime(super.read());
   }
 
-  /** Gives up before a client does: one that has gone must not be answered. */
+  /** Rejects before the client times out, because a client that has given up must not get a reply. */
   protected inTime<T>(work: Promise<T>): Promise<T> {
     const tooLate = new Promise<never>((_, reject) => {
       const timer = this.clock.after(DEADLINE_MS, () => reject(new RequestError('timeout', 'too late')));
@@ -57,7 +59,7 @@ export class RetryingCounter extends PlainCounter {
     return (await this.store.compareAndSwap(this.key(this.nodeId), from, to, from === 0)) === 'ok';
   }
 
-  /** Returns the value to expect in the key in the next attempt, after a swap from `from` got no reply. */
+  /** Called after a CAS from `from` got no reply. Returns the `from` of the next attempt. */
   protected async afterTimeout(from: number): Promise<number | 'give up'> {
     return from;
   }
@@ -87,28 +89,28 @@ export class RetryingCounter extends PlainCounter {
   }
 }
 
-/** Takes silence for "it did not happen", and adds again on top of what it finds. */
+/** Assumes that a CAS without a reply was not applied, so it reads the total and adds the delta again. */
 class AddAgainOnTimeout extends RetryingCounter {
   protected override afterTimeout(): Promise<number> {
     return this.learn();
   }
 }
 
-/** Acknowledges an add whose swap got no reply, and forgets it. */
+/** Acknowledges an add whose CAS got no reply, and does not retry it. */
 class DropOnTimeout extends RetryingCounter {
   protected override async afterTimeout(): Promise<'give up'> {
     return 'give up';
   }
 }
 
-/** Takes silence for "it will never happen", and reports so. */
+/** Assumes that a CAS without a reply will never be applied, and reports a definite error. */
 class DefiniteErrorOnTimeout extends RetryingCounter {
   protected override async afterTimeout(): Promise<never> {
     throw new RequestError('abort', 'the store did not answer');
   }
 }
 
-/** Makes sure that its key exists, by writing 0. */
+/** Writes 0 to its key after each start, to make sure that the key exists. */
 class WriteZeroAtStart extends RetryingCounter {
   #started: Promise<void> | undefined;
 
@@ -128,7 +130,7 @@ class RepeatBarriers extends RetryingCounter {
   }
 }
 
-/** Acknowledges waiting adds along with the swap that is in flight. */
+/** Acknowledges waiting adds as soon as the CAS in flight succeeds, although that CAS does not include them. */
 class AcknowledgeWaiting extends RetryingCounter {
   #running: Promise<void> | undefined;
 
@@ -141,7 +143,7 @@ class AcknowledgeWaiting extends RetryingCounter {
   }
 }
 
-/** Every second read returns what the one before it found. */
+/** Answers every second read with the result of the previous read. */
 class CacheReads extends RetryingCounter {
   #cached: number | undefined;
 
@@ -152,7 +154,7 @@ class CacheReads extends RetryingCounter {
   }
 }
 
-/** Takes any reply to a swap for the reply that it is waiting for. */
+/** Mistakes a late reply to an earlier CAS for the reply to the current CAS. */
 export class MisattributeLateAnswer extends RetryingCounter {
   #answer: ((ok: boolean) => void) | undefined;
 
@@ -176,14 +178,17 @@ export class MisattributeLateAnswer extends RetryingCounter {
   }
 }
 
-/** For pn-counter: one total that rises and falls, so that a repeated swap can find its old value again. */
+/** For pn-counter: keeps a single total that rises and falls, so a repeated CAS can match its old value again. */
 export class OneTotal extends RetryingCounter {
   protected override async swap(from: number, to: number): Promise<boolean> {
     return (await this.store.compareAndSwap(this.key(this.nodeId), from, to, true)) === 'ok';
   }
 }
 
-/** Adds up what replies to swaps confirm, including repeated ones, of which CountEveryReplyNode tells it. */
+/**
+ * Adds the delta to its own total for every reply that confirms a CAS, including the duplicates that
+ * `CountEveryReplyNode` reports.
+ */
 export class CountEveryReply extends RetryingCounter {
   #own: number | undefined;
   #latestDelta = 0;
