@@ -1,4 +1,7 @@
-/** Data directories whose names were meant for a shell, and other settings that came with their quotes. */
+/**
+ * Tests settings that contain syntax which a shell would have removed or expanded, but an env file keeps: a tilde or a
+ * variable in the data directory, quotes, comments and white space.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -18,7 +21,7 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-/** Makes a directory that somebody has counted in. */
+/** Creates a data directory that already holds counters. */
 function counted(...path: readonly string[]): string {
   const directory = join(here, ...path);
   mkdirSync(directory, { recursive: true });
@@ -29,7 +32,7 @@ function counted(...path: readonly string[]): string {
 const warningsOf = (environment: Readonly<Record<string, string>>): readonly string[] =>
   serverOptionsFrom([], environment).warnings;
 
-describe('a data directory whose name was meant for a shell', () => {
+describe('a DATA_DIR with unexpanded shell syntax, such as ~, $HOME or quotes', () => {
   const names = (): (readonly [name: string, meant: string])[] => [
     ['~/d', join(here, 'home/d')],
     ['$HOME/d', join(here, 'home/d')],
@@ -40,7 +43,7 @@ describe('a data directory whose name was meant for a shell', () => {
     ['d\r', 'd'],
   ];
 
-  test('is refused when it is new, with the path that was meant', () => {
+  test('is rejected if the directory does not exist, and the error suggests the intended path', () => {
     for (const [name, meant] of names()) {
       expect(() => warningsOf({ DATA_DIR: name })).toThrow(/^DATA_DIR would create the directory [^\r\n]*$/);
       expect(() => warningsOf({ DATA_DIR: name })).toThrow(`; use ${meant} instead`);
@@ -50,15 +53,15 @@ describe('a data directory whose name was meant for a shell', () => {
   });
 
   test.each([
-    ['is free', () => {}, ''],
+    ['does not exist', () => {}, ''],
     [
       'is an empty directory, such as a volume',
       (target: string) => mkdirSync(target, { recursive: true }),
       '',
     ],
-    ['has counters too', (target: string) => counted(target.slice(here.length)), '-moved'],
+    ['already has counters too', (target: string) => counted(target.slice(here.length)), '-moved'],
   ])(
-    'is used when it exists, and moved by the command of the warning where the place %s',
+    'is accepted if the directory exists, with a warning whose shell command moves the counters safely when the intended directory %s',
     (_, prepare, end) => {
       for (const [index] of names().entries()) {
         enterNewDirectory();
@@ -68,7 +71,7 @@ describe('a data directory whose name was meant for a shell', () => {
         counted(name);
         const [warning = '', ...more] = warningsOf({ DATA_DIR: name });
         expect(more).toEqual([]);
-        // As it is in the log, without decoding the JSON.
+        // Take the command as it appears in the JSON log, because a user copies it from there without decoding it.
         const command = /`(.*)`/.exec(JSON.stringify(warning))?.[1] ?? '';
         expect(spawnSync('sh', ['-c', command], { encoding: 'utf8' }).stderr).toBe('');
         expect(readdirSync(`${target}${end}`)).toEqual(['counters.json']);
@@ -77,58 +80,67 @@ describe('a data directory whose name was meant for a shell', () => {
     },
   );
 
-  test.each(['d', '/srv/my data', 'a~', 'cash$', 'it"s'])('%s was not', (name) => {
-    expect(warningsOf({ DATA_DIR: name })).toEqual([]);
-  });
+  test.each(['d', '/srv/my data', 'a~', 'cash$', 'it"s'])(
+    'is not suspected in the ordinary path %s, which causes no warning',
+    (name) => {
+      expect(warningsOf({ DATA_DIR: name })).toEqual([]);
+    },
+  );
 });
 
-describe('a setting that came with its quotes', () => {
+describe('an environment variable with quotes around its value', () => {
   const settings = [{ TOKEN: '"secret"' }, { NODE_ID: "'web'" }];
 
-  test.each(settings)('is refused at the first start: %j', (setting) => {
+  test.each(settings)('is rejected if the data directory is new: %j', (setting) => {
     expect(() => warningsOf({ ...setting, DATA_DIR: 'd' })).toThrow(
       `${Object.keys(setting)[0]} has quotes around it, which would become part of the value: set the variable to the bare value`,
     );
   });
 
-  test.each(settings)('is used, with a warning, where somebody has counted with it: %j', (setting) => {
-    counted('d');
-    expect(warningsOf({ ...setting, DATA_DIR: join(here, 'd') })).toEqual([
-      `${Object.keys(setting)[0]} has quotes around it, which is treated as part of the value: before you correct it, check whether clients, peers or stored counters depend on the current value`,
-    ]);
-  });
+  test.each(settings)(
+    'is accepted with a warning if the data directory already has counters: %j',
+    (setting) => {
+      counted('d');
+      expect(warningsOf({ ...setting, DATA_DIR: join(here, 'd') })).toEqual([
+        `${Object.keys(setting)[0]} has quotes around it, which is treated as part of the value: before you correct it, check whether clients, peers or stored counters depend on the current value`,
+      ]);
+    },
+  );
 
   test.each([
     { CLUSTER: '"shop"' },
     { CLUSTER_KEY: '"a key of the cluster"' },
     { STORE: 'etcd://a', TOKEN: '"t"' },
-  ])('is used, with a warning, by a new server among others, which may use it: %j', (setting) => {
-    expect(warningsOf(setting)).toEqual([expect.stringMatching(/^[A-Z_]+ has quotes around it, which is/)]);
-  });
+  ])(
+    'is accepted with a warning by a new server in a cluster or on etcd, because other servers may use the same value: %j',
+    (setting) => {
+      expect(warningsOf(setting)).toEqual([expect.stringMatching(/^[A-Z_]+ has quotes around it, which is/)]);
+    },
+  );
 });
 
-describe('a comment after a variable, which Docker and systemd keep', () => {
+describe('an environment variable with a trailing # comment, which Docker and systemd keep in the value', () => {
   test.each([
     { NODE_ID: 'web # the shop' },
     { COUNT_VIEWS: 'readme/ # all' },
     { STORE: 'etcd://a/likes # test' },
-  ])('is refused: %j', (setting) => {
+  ])('is rejected: %j', (setting) => {
     expect(() => warningsOf(setting)).toThrow(`${Object.keys(setting)[0]} has a comment after it`);
   });
 
-  test('is named in the log where peers may use it', () => {
+  test('only causes a warning for CLUSTER, because peers may use the same value', () => {
     const setting = { CLUSTER: 'shop # not the blog', TOKEN: 't', CLUSTER_KEY: 'a key of the cluster' };
     expect(warningsOf(setting)).toEqual([expect.stringMatching(/^CLUSTER has a comment after it/)]);
   });
 
-  test('makes no directory', () => {
+  test('is rejected for a DATA_DIR that does not exist, and the error suggests the path without the comment', () => {
     expect(() => warningsOf({ DATA_DIR: 'd # old' })).toThrow(
       'the comment is part of the name; use d instead',
     );
   });
 });
 
-describe('white space around a variable, which nobody sees', () => {
+describe('an environment variable with white space around its value', () => {
   const harmful = [
     { NODE_ID: 'web ' },
     { NODE_ID: ' web' },
@@ -138,7 +150,7 @@ describe('white space around a variable, which nobody sees', () => {
   ];
 
   test.each(harmful.filter((each) => !('CLUSTER' in each)))(
-    'is refused at the first start: %j',
+    'is rejected if the data directory is new: %j',
     (setting) => {
       expect(() => warningsOf({ DATA_DIR: 'd', ...setting })).toThrow(
         `${Object.keys(setting)[0]} has white space around it, which would become part of the value: set the variable to the bare value`,
@@ -146,17 +158,20 @@ describe('white space around a variable, which nobody sees', () => {
     },
   );
 
-  test.each(harmful)('is used, with a warning, where somebody has counted with it: %j', (setting) => {
-    counted('d');
-    expect(warningsOf({ ...setting, DATA_DIR: join(here, 'd') })).toEqual([
-      expect.stringContaining(
-        `${Object.keys(setting)[0]} has white space around it, which is treated as part of the value`,
-      ),
-    ]);
-  });
+  test.each(harmful)(
+    'is accepted with a warning if the data directory already has counters: %j',
+    (setting) => {
+      counted('d');
+      expect(warningsOf({ ...setting, DATA_DIR: join(here, 'd') })).toEqual([
+        expect.stringContaining(
+          `${Object.keys(setting)[0]} has white space around it, which is treated as part of the value`,
+        ),
+      ]);
+    },
+  );
 
   test.each(['etcd://a/likes ', ' etcd://a/likes', 'etcd://a/likes\r', 'disk '])(
-    'does not lead to another store: %j',
+    'is rejected for STORE, so that the server does not use a different store by mistake: %j',
     (STORE) => {
       expect(() => warningsOf({ STORE, TOKEN: 't' })).toThrow('STORE');
     },
@@ -169,7 +184,7 @@ describe('white space around a variable, which nobody sees', () => {
     { ALLOW_HOST: 'count.example.org ' },
     { VERBOSE: 'yes ' },
     { MAX_COUNTERS: ' 10\r' },
-  ])('means nothing elsewhere: %j', (setting) => {
+  ])('is accepted without a warning for settings where it is harmless: %j', (setting) => {
     expect(warningsOf({ DATA_DIR: 'd', ...setting })).toEqual([]);
   });
 });

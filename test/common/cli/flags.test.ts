@@ -1,4 +1,4 @@
-/** One declaration is all that a flag needs. */
+/** Tests that a flag's parsing, environment variable, help and formatting all follow from its one declaration. */
 import { expect, test } from 'vitest';
 import { UsageError } from '../../../src/common/cli/arguments.ts';
 import * as flag from '../../../src/common/cli/flags.ts';
@@ -18,7 +18,7 @@ const flags = {
 const valuesOf = (args: string[], environment = {}) =>
   new Settings(parseOptions(args, [flags]).values, environment).valuesOf(flags);
 
-test('its value comes from the command line, else from its variable, else from its default', () => {
+test('a flag takes its value from the command line, then from its environment variable, and then from its default', () => {
   expect(valuesOf([])).toEqual({ maxCats: 3, napMs: 1500, name: undefined, isLoud: false });
   const environment = { MAX_CATS: '4', NAP: '2', NAME: '', LOUD: 'yes' };
   expect(valuesOf([], environment)).toEqual({ maxCats: 4, napMs: 2000, name: undefined, isLoud: true });
@@ -30,11 +30,14 @@ test.each([
   [[], { MAX_CATS: 'x' }, "MAX_CATS takes a whole number from 1 to 9, not 'x'"],
   [['--max-cat=3'], {}, "Unknown option '--max-cat' (did you mean --max-cats?)"],
   [['--name='], {}, "--name takes a value, not ''"],
-])('%j with %j is refused: %s', (args, environment, message) => {
-  expect(() => valuesOf(args, environment)).toThrow(new UsageError(message));
-});
+])(
+  'the arguments %j with the environment %j are rejected with the message: %s',
+  (args, environment, message) => {
+    expect(() => valuesOf(args, environment)).toThrow(new UsageError(message));
+  },
+);
 
-test('its help has its default, and fits the width', () => {
+test('the help for flags shows their defaults, and is wrapped to the given width', () => {
   expect(`\n${helpOf(flags, 18, 60)}`).toBe(`
   --max-cats N    how many cats there can be (default 3)
   --nap SECONDS   how long they sleep (default 1.5; 0 for
@@ -43,7 +46,7 @@ test('its help has its default, and fits the width', () => {
   --loud          let them purr`);
 });
 
-test('its arguments are written as they are read', () => {
+test('argumentsFor formats values as arguments that parse back to the same values, and omits unset flags', () => {
   const values = { maxCats: 7, napMs: 250, name: 'Tom', isLoud: true };
   const args = argumentsFor(flags, values);
   expect(args).toBe('--max-cats 7 --nap 0.25 --name Tom --loud');

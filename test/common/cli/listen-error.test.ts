@@ -1,4 +1,4 @@
-/** Why a program cannot listen is said in one line, with the flag that mends it. */
+/** Tests the one-line message that says why a program cannot listen, and which flag fixes the problem. */
 import { expect, test } from 'vitest';
 import { listenErrorText } from '../../../src/common/cli/listen-error.ts';
 
@@ -16,6 +16,9 @@ test.each([
   ['ENOTFOUND', /^count\.example cannot be resolved to an address: choose an address with --host$/],
   ['EAI_AGAIN', /^count\.example cannot be resolved to an address: choose an address with --host$/],
   ['EMFILE', /^cannot listen on port 80 of count\.example: listen EMFILE$/],
-])('%s', (code, text) => {
-  expect(textOf(code)).toMatch(text);
-});
+])(
+  'the listen error %s becomes a one-line message with the cause and, if there is one, the flag to change',
+  (code, text) => {
+    expect(textOf(code)).toMatch(text);
+  },
+);

@@ -1,11 +1,11 @@
-/** Stack traces of the built programs lead to the sources. */
+/** Tests that the stack traces of the built programs point to the TypeScript sources. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { temporaryDirectory } from '../../support/process/program.ts';
 
-/** Makes the first write to stdout throw, wherever it is. */
+/** A module that makes every write to stdout throw, so that the program prints a stack trace. */
 const BROKEN_STDOUT = `data:text/javascript,${encodeURIComponent(
   "process.stdout.write = () => { throw new TypeError('broken\\n stdout'); };",
 )}`;

@@ -20,14 +20,14 @@ function stateOf(others: Record<string, number>, own = 0, lowerBound = 0): Count
 const carried = (origin: Origin, state: CounterState): Record<string, number> =>
   Object.fromEntries(carriedOver(origin, state));
 
-describe('what is carried over', () => {
-  test('counts under the random replica id, also what was counted under the plain one, if nobody else has that', () => {
+describe('the totals that a data directory contributes to an import into etcd', () => {
+  test('include the total of the plain node id in the total of the random replica id, but only if the directory had no peers', () => {
     const state = stateOf({ 'node-1': 3, 'node-2': 4, 'node-3~b00000': 5 }, 1);
     expect(carried(alone, state)).toEqual({ [OWN]: 4, 'node-2~1': 4, 'node-3~b00000': 5 });
     expect(carried(member, state)).toEqual({ [OWN]: 1, 'node-1~1': 3, 'node-2~1': 4, 'node-3~b00000': 5 });
   });
 
-  test('has no name that a server may claim as a slot', () => {
+  test('all have a ~ in their names, so that they cannot collide with the node id of a server on etcd', () => {
     const name = fc.stringMatching(/^[a-z]{1,3}(~[0-9a-z]{1,6})?$/);
     fc.assert(
       fc.property(fc.dictionary(name, fc.integer({ min: 1, max: 9 })), fc.boolean(), (others, wasAlone) => {
@@ -37,13 +37,13 @@ describe('what is carried over', () => {
     );
   });
 
-  test('has what the lower bound is ahead of the sum as part of its own total', () => {
+  test('include any excess of the lower bound over the sum, as part of the own total of the directory', () => {
     expect(carried(member, stateOf({}, 5, 10))).toEqual({ [OWN]: 10 });
     expect(carried(member, stateOf({ 'node-2': 20 }, 5, 10))).toEqual({ [OWN]: 5, 'node-2~1': 20 });
     expect(carried(member, zero)).toEqual({});
   });
 
-  test('stays under the first random replica id when the disk takes another', () => {
+  test('keep using the first random replica id of the directory after it has switched to another', () => {
     const later = withSuffix(member.identity, randomSuffix(0.5));
     expect(carriedOverAs(later)).toBe(OWN);
     const state = { ...stateOf({ 'node-1': 3, [OWN]: 2 }, 4), suffix: later.suffix };
@@ -52,7 +52,7 @@ describe('what is carried over', () => {
     expect(value(totals)).toBe(9);
   });
 
-  test('comes to the value of the disk, at whatever moments it is carried over while the disk counts', () => {
+  test('add up to the value of the counter, even if the import is repeated at arbitrary times between increments', () => {
     const step = fc.record({ amount: fc.integer({ min: 1, max: 5 }), isCarried: fc.boolean() });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 20 }), fc.array(step), (lowerBound, steps) => {

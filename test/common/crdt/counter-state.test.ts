@@ -33,7 +33,7 @@ const orThrow = (state: CounterState | undefined): CounterState => {
   return state;
 };
 
-/** A counter and the identity of its server, as a store has them. */
+/** A counter and the identity of its server, as a store keeps them. */
 interface Kept {
   readonly identity: Identity;
   readonly state: CounterState;
@@ -48,7 +48,7 @@ const increment = ({ identity, state }: Kept, amount: number): Kept => ({
 
 let drawn = 0;
 
-/** Merges as a store does: first changes the replica id if it must. */
+/** Merges `shown` as a store does, which first switches to a new replica id if that is necessary. */
 function mergeInto({ identity, state }: Kept, shown: GCounter): Kept {
   const isForgetful = showsMore(identity, state, shown);
   const identityNow = isForgetful
@@ -66,12 +66,12 @@ const foreign = fc
   .dictionary(fc.constantFrom('node-2', 'node-2~2', 'node-10', '__proto__', 'b'), fc.nat(99))
   .map(mapOf);
 
-describe('maps of other nodes', () => {
+describe('merging the totals of other nodes into a counter', () => {
   const kept = fc
     .tuple(foreign, amount)
     .map(([shown, own]) => mergeInto(increment(born('node-1'), own), shown));
 
-  test('merge to the same in any order and any grouping', () => {
+  test('is commutative and associative', () => {
     fc.assert(
       fc.property(kept, foreign, foreign, (before, a, b) => {
         const inOrder = mergeInto(mergeInto(before, a), b);
@@ -82,7 +82,7 @@ describe('maps of other nodes', () => {
     );
   });
 
-  test('change nothing when they come again, or say what is known', () => {
+  test('changes nothing if the totals are repeated, already known or empty', () => {
     fc.assert(
       fc.property(kept, foreign, (before, a) => {
         const once = mergeInto(before, a);
@@ -93,7 +93,7 @@ describe('maps of other nodes', () => {
     );
   });
 
-  test('never lower a total or the value, nor make one up', () => {
+  test('keeps the maximum of each total, and makes the value their sum', () => {
     fc.assert(
       fc.property(kept, foreign, (before, a) => {
         const after = mergeInto(before, a);
@@ -110,7 +110,7 @@ describe('maps of other nodes', () => {
   });
 });
 
-test('whatever two servers count and show each other, nothing is counted twice and nothing lost', () => {
+test('two servers that increment and exchange current or stale totals in any order converge on the exact sum, and keep their replica ids', () => {
   const step = fc.oneof(
     fc.record({ does: fc.constant('count'), first: fc.boolean(), amount }),
     fc.record({ does: fc.constantFrom('show', 'echo'), first: fc.boolean(), amount }),
@@ -141,7 +141,10 @@ test('whatever two servers count and show each other, nothing is counted twice a
 });
 
 describe('a server that has lost its disk', () => {
-  /** Totals of earlier disks are larger than what is counted here, since only a larger one can be told from ours. */
+  /**
+   * The totals of earlier disks. They are larger than anything that the test counts, because a server only recognizes a
+   * total as that of an earlier disk if it exceeds its own.
+   */
   const earlier = fc
     .dictionary(
       fc.constantFrom('node-1', 'node-1~2', 'node-1~3', 'node-2'),
@@ -153,7 +156,7 @@ describe('a server that has lost its disk', () => {
     fc.record({ does: fc.constant('merge'), by: amount, shown: earlier }),
   );
 
-  test('has the largest totals that were shown and all that it has counted, in any order of both', () => {
+  test('ends up with the largest old totals that it receives plus all of its new increments, in any order of merges and increments', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         let kept = born('node-1');
@@ -177,7 +180,7 @@ describe('a server that has lost its disk', () => {
     );
   });
 
-  test('leaves the earlier totals as shown and counts on under a random replica id', () => {
+  test('keeps the larger old total that it receives for its node id, and moves its new increments to a random replica id', () => {
     const kept = mergeInto(increment(born('node-1'), 3), mapOf({ 'node-1': 10, 'node-2': 1 }));
     const own = replicaIdOf('node-1', kept.identity.suffix);
     expect(hasRandomSuffix(kept.identity.suffix)).toBe(true);
@@ -186,14 +189,14 @@ describe('a server that has lost its disk', () => {
   });
 
   test.each(['node-1~2', 'node-1~7', 'node-1~999999', 'node-1~1000000', 'node-1~9007199254740991'])(
-    'takes %s for the replica id of another disk, whatever its number',
+    'treats %s as the replica id of another disk, whatever the number in its suffix',
     (name) => {
       const kept = mergeInto(increment(born('node-1'), 3), mapOf({ 'node-1': 2, [name]: 5 }));
       expect(nodes(increment(kept, 1))).toEqual(mapOf({ 'node-1': 4, [name]: 5 }));
     },
   );
 
-  test('merges what is shown of an earlier replica id as it is', () => {
+  test('merges further totals for its old replica id by maximum, and does not move its increments a second time', () => {
     const kept = mergeInto(increment(born('node-1'), 3), mapOf({ 'node-1': 10 }));
     const own = replicaIdOf('node-1', kept.identity.suffix);
     expect(nodes(mergeInto(kept, mapOf({ 'node-1': 12 })))).toEqual(mapOf({ 'node-1': 12, [own]: 3 }));
@@ -201,7 +204,7 @@ describe('a server that has lost its disk', () => {
   });
 });
 
-test('a server of a cluster whose disk is put back again and again counts nothing twice and loses nothing that its peer has', () => {
+test('a server whose disk is repeatedly restored from a backup counts nothing twice, and loses nothing that its peer has', () => {
   const step = fc.record({ does: fc.constantFrom('count', 'save', 'put back'), by: amount });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
@@ -224,18 +227,18 @@ test('a server of a cluster whose disk is put back again and again counts nothin
   );
 });
 
-test('an own total shown lower, or as it is, changes nothing', () => {
+test('merging a total for the own replica id that is not larger than the own total changes nothing', () => {
   const kept = increment(born('node-1'), 3);
   for (const total of [0, 1, 3]) expect(mergeInto(kept, mapOf({ 'node-1': total }))).toEqual(kept);
 });
 
-test("parts from the server's own disk do not change its replica id", () => {
+test('restoring totals from the disk of the server can raise its own total, never lowers it, and keeps its replica id', () => {
   const state = orThrow(restored(me, zero, mapOf({ 'node-1': 3, 'node-2': 4 })));
   expect(state).toEqual({ own: 3, suffix: 1, others: mapOf({ 'node-2': 4 }), lowerBound: 0, value: 7 });
   expect(restored(me, state, mapOf({ 'node-1': 2 }))).toEqual(state);
 });
 
-test('a state under an earlier name is the same counter under the present one', () => {
+test('after the replica id has changed, an increment goes to the total of the new id, and the total of the old id is kept', () => {
   const state = orThrow(restored(me, zero, mapOf({ 'node-1': 3, 'node-1~2': 4 })));
   const later = { ...me, suffix: 2 };
   const after = orThrow(incremented(later, state, 1));
@@ -243,7 +246,7 @@ test('a state under an earlier name is the same counter under the present one', 
   expect(changedParts(later, state, after)).toEqual(mapOf({ 'node-1~2': 5 }));
 });
 
-test('a value past 2^53 - 1 is undefined, whichever totals it is of', () => {
+test('an increment or a merge returns undefined if the value would exceed 2^53 - 1', () => {
   const most = Number.MAX_SAFE_INTEGER;
   const state = orThrow(incremented(me, zero, most - 1));
   expect(incremented(me, state, 1)?.value).toBe(most);
@@ -254,7 +257,7 @@ test('a value past 2^53 - 1 is undefined, whichever totals it is of', () => {
   expect(merged(me, KEY, zero, mapOf({ a: most, b: most, c: most }))).toBeUndefined();
 });
 
-test('the totals come in the order of their names', () => {
+test('nodesOf returns the totals sorted by replica id', () => {
   const kept = mergeInto(
     increment(born('node-1'), 1),
     mapOf({ 'node-2': 2, a: 3, 'node-0': 4, '\u{1F511}': 5 }),
@@ -262,6 +265,6 @@ test('the totals come in the order of their names', () => {
   expect([...nodes(kept).keys()]).toEqual(['a', 'node-0', 'node-1', 'node-2', '\u{1F511}']);
 });
 
-test('zeros leave no trace', () => {
+test('merging totals of zero leaves the state unchanged', () => {
   expect(mergeInto(born('node-1'), mapOf({ 'node-2': 0, 'node-1': 0 }))).toEqual(born('node-1'));
 });

@@ -11,16 +11,16 @@ const counterOf = (nodes: readonly string[], totals = total): fc.Arbitrary<GCoun
 
 const counter = counterOf(['n0', 'n1', 'n2', '__proto__']);
 
-/** What passes 2^53 − 1 is more than anything that does not. */
+/** Returns the value for comparisons. A value past 2^53 − 1 ranks above every other value. */
 const rank = (candidate: GCounter): number => value(candidate) ?? Infinity;
 
-/** The sum as a bigint, which knows no bound. */
+/** Returns the sum as a bigint, which cannot overflow. */
 const exactSum = (totals: Iterable<number>): bigint =>
   [...totals].reduce((sum, next) => sum + BigInt(next), 0n);
 
 const within = (sum: bigint): number | undefined => (sum < LIMIT ? Number(sum) : undefined);
 
-test('a merge is the same either way round', () => {
+test('merge is commutative', () => {
   fc.assert(
     fc.property(counter, counter, (a, b) => {
       expect(merge(a, b)).toEqual(merge(b, a));
@@ -28,7 +28,7 @@ test('a merge is the same either way round', () => {
   );
 });
 
-test('three counters merge to the same in any grouping', () => {
+test('merge is associative', () => {
   fc.assert(
     fc.property(counter, counter, counter, (a, b, c) => {
       expect(merge(merge(a, b), c)).toEqual(merge(a, merge(b, c)));
@@ -36,7 +36,7 @@ test('three counters merge to the same in any grouping', () => {
   );
 });
 
-test('merging the same thing again changes nothing', () => {
+test('merge is idempotent', () => {
   fc.assert(
     fc.property(counter, counter, (a, b) => {
       expect(merge(a, a)).toEqual(a);
@@ -45,7 +45,7 @@ test('merging the same thing again changes nothing', () => {
   );
 });
 
-test('merging with nothing changes nothing', () => {
+test('merging with an empty counter changes nothing', () => {
   fc.assert(
     fc.property(counter, (a) => {
       expect(merge(a, new Map())).toEqual(a);
@@ -64,7 +64,7 @@ test('a merge never lowers a total or the value', () => {
   );
 });
 
-test('a merge makes nothing up: each of its totals is one of the two', () => {
+test('each total in the result of a merge comes from one of the two counters', () => {
   fc.assert(
     fc.property(counter, counter, (a, b) => {
       for (const [node, merged] of merge(a, b)) expect([a.get(node), b.get(node)]).toContain(merged);
@@ -72,7 +72,7 @@ test('a merge makes nothing up: each of its totals is one of the two', () => {
   );
 });
 
-test('a merge leaves both counters as they were', () => {
+test('merge does not modify its arguments', () => {
   fc.assert(
     fc.property(counter, counter, (a, b) => {
       const before = [[...a], [...b]];
@@ -82,7 +82,7 @@ test('a merge leaves both counters as they were', () => {
   );
 });
 
-test('the value of two counters that share no node is the sum of their values', () => {
+test('merging two counters that have no node in common adds their values', () => {
   const left = counterOf(['n0', 'n1'], fc.nat());
   const right = counterOf(['n2', 'n3'], fc.nat());
   fc.assert(
@@ -101,7 +101,7 @@ test('the value is the exact sum of all totals, or undefined past 2^53 - 1', () 
   expect(value(new Map())).toBe(0);
 });
 
-test('a sum is exact, or undefined past 2^53 - 1', () => {
+test('plus returns the exact sum, or undefined past 2^53 - 1', () => {
   fc.assert(
     fc.property(total, total, (a, b) => {
       expect(plus(a, b)).toBe(within(exactSum([a, b])));
@@ -109,7 +109,7 @@ test('a sum is exact, or undefined past 2^53 - 1', () => {
   );
 });
 
-test('a sum of 2^53 - 1 is the last that is one', () => {
+test('a sum of exactly 2^53 - 1 is allowed, and a sum that is larger by one is undefined', () => {
   fc.assert(
     fc.property(fc.maxSafeNat(), (a) => {
       const rest = Number.MAX_SAFE_INTEGER - a;
@@ -130,7 +130,7 @@ test('a number is a total exactly if it is an integer from 0 to 2^53 - 1', () =>
   expect([0, 1, Number.MAX_SAFE_INTEGER].every(isTotal)).toBe(true);
 });
 
-test('what is not a number is not a total', () => {
+test('isTotal rejects every value that is not a number', () => {
   const other = fc.anything({ withBigInt: true }).filter((thing) => typeof thing !== 'number');
   fc.assert(
     fc.property(other, (thing) => {

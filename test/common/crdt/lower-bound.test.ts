@@ -45,8 +45,8 @@ const state = fc
   .tuple(fc.nat(99), shown)
   .map(([own, parts]) => merge(own === 0 ? zero : increment(zero, own), parts));
 
-describe('counters with lowerBounds', () => {
-  test('merge to the same in any order and any grouping', () => {
+describe('for a counter that may have a lower bound', () => {
+  test('merging is commutative and associative', () => {
     fc.assert(
       fc.property(state, shown, shown, (before, a, b) => {
         const inOrder = merge(merge(before, a), b);
@@ -58,7 +58,7 @@ describe('counters with lowerBounds', () => {
     );
   });
 
-  test('change by nothing that comes again, or that is known', () => {
+  test('merging or restoring totals and lower bounds that are already known changes nothing', () => {
     fc.assert(
       fc.property(state, shown, (before, a) => {
         const once = merge(before, a);
@@ -70,7 +70,7 @@ describe('counters with lowerBounds', () => {
     );
   });
 
-  test('have the value of their totals, or their lowerBound where that is larger', () => {
+  test('a merge keeps the larger lower bound, and the value is the larger of that bound and the sum of the totals', () => {
     fc.assert(
       fc.property(state, shown, (before, a) => {
         const after = merge(before, a);
@@ -80,7 +80,7 @@ describe('counters with lowerBounds', () => {
     );
   });
 
-  test('are the same from their parts, whichever server reads them', () => {
+  test('restoring the saved totals and lower bound gives the same counter, on the same server or on another', () => {
     fc.assert(
       fc.property(state, (before) => {
         const parts = partsOf(me, before);
@@ -91,7 +91,7 @@ describe('counters with lowerBounds', () => {
     );
   });
 
-  test('rise by each increment of ours by as much', () => {
+  test('an increment raises the value by its amount, and raises the lower bound too if that is above the sum of the totals', () => {
     fc.assert(
       fc.property(state, amount, (before, by) => {
         const after = increment(before, by);
@@ -104,7 +104,7 @@ describe('counters with lowerBounds', () => {
     );
   });
 
-  test('never go back, whatever is counted and merged', () => {
+  test('no sequence of increments and merges decreases the value, the lower bound or any total', () => {
     const step = fc.oneof(amount, shown);
     fc.assert(
       fc.property(state, fc.array(step), (before, steps) => {
@@ -122,7 +122,7 @@ describe('counters with lowerBounds', () => {
     );
   });
 
-  test('have every increment in their totals, whatever lower bounds are shown', () => {
+  test('two servers that exchange their state converge, and their totals add up to exactly the increments, whatever lower bounds they receive', () => {
     const step = fc.record({ first: fc.boolean(), by: fc.nat(9), lowerBound: fc.nat(60) });
     fc.assert(
       fc.property(fc.array(step), (steps) => {
@@ -145,8 +145,8 @@ describe('counters with lowerBounds', () => {
   });
 });
 
-describe('a lower bound', () => {
-  test('is never one of the totals', () => {
+describe('the lower bound of a counter', () => {
+  test('is kept apart from the totals: partsOf includes it, and nodesOf does not', () => {
     const after = increment(withLowerBound(10), 3);
     expect(nodesOf(me, after)).toEqual(new Map([['node-1', 3]]));
     expect(partsOf(me, after)).toEqual(
@@ -157,17 +157,17 @@ describe('a lower bound', () => {
     );
   });
 
-  test('that is behind does not rise with increments, and shows in nothing', () => {
+  test('does not affect the value, and does not rise with an increment, if it is below the sum of the totals', () => {
     const after = increment(withLowerBound(2, increment(zero, 5)), 1);
     expect(after).toMatchObject({ own: 6, lowerBound: 2, value: 6 });
   });
 
-  test('that the totals have just reached is not ahead any more', () => {
+  test('does not rise with an increment if it equals the sum of the totals', () => {
     const after = increment(withLowerBound(5, increment(zero, 5)), 1);
     expect(after).toMatchObject({ own: 6, lowerBound: 5, value: 6 });
   });
 
-  test('that is passed within an increment shows all of the increment', () => {
+  test('rises by the full amount of an increment that takes the sum of the totals past it', () => {
     expect(increment(withLowerBound(5, increment(zero, 4)), 3)).toMatchObject({
       own: 7,
       lowerBound: 8,
@@ -175,7 +175,7 @@ describe('a lower bound', () => {
     });
   });
 
-  test('of 2^53 - 1 leaves no room for an increment, and is not a sum that is too large', () => {
+  test('can be as large as 2^53 - 1, but an increment that would take it past that limit is refused', () => {
     const full = withLowerBound(Number.MAX_SAFE_INTEGER, increment(zero, 5));
     expect(full.value).toBe(Number.MAX_SAFE_INTEGER);
     expect(incremented(me, full, 1)).toBeUndefined();
@@ -184,13 +184,13 @@ describe('a lower bound', () => {
     expect(incremented(me, nearly, 2)).toBeUndefined();
   });
 
-  test('is not a reason to change the replica id', () => {
+  test('never makes a server switch to a new replica id', () => {
     for (const identity of [me, { ...me, suffix: randomSuffix(0.5) }]) {
       expect(showsMore(identity, zero, new Map([[LOWER_BOUND, 99]]))).toBe(false);
     }
   });
 
-  test('stays what it is when we count under another name', () => {
+  test('is kept, and still rises with increments, after the server has switched to a new replica id', () => {
     const later = { ...me, suffix: randomSuffix(0.5) };
     const after = increment(withLowerBound(10, increment(zero, 3)), 2, later);
     expect(after).toMatchObject({ own: 2, lowerBound: 12, value: 12 });
@@ -203,18 +203,18 @@ describe('a lower bound', () => {
     );
   });
 
-  test('of zero leaves no trace', () => {
+  test('is not stored if it is zero', () => {
     expect(withLowerBound(0)).toEqual(zero);
     expect(partsOf(me, withLowerBound(0))).toEqual(new Map());
   });
 });
 
-describe('a server with a random replica id', () => {
+describe('when a server merges totals from other servers', () => {
   const suffix = randomSuffix(0.25);
   const living = { ...me, suffix };
   const name = replicaIdOf('node-1', suffix);
 
-  test('takes another when it is shown more under its replica id than it has counted', () => {
+  test('it needs a new replica id only if the total for its current random id is larger than its own', () => {
     const counted = increment(zero, 3, living);
     const isForgetful = (parts: Record<string, number>): boolean =>
       showsMore(living, counted, new Map(Object.entries(parts)));
@@ -222,7 +222,7 @@ describe('a server with a random replica id', () => {
     expect(isForgetful({})).toBe(false);
   });
 
-  test('keeps it when it is shown more under any other, of its node or another', () => {
+  test('it keeps its random replica id if the larger total is for any other id, even one of the same node', () => {
     const names = [
       'node-1',
       'node-1~2',
@@ -236,7 +236,7 @@ describe('a server with a random replica id', () => {
     }
   });
 
-  test('merges what others show under earlier replica ids, without losing its own', () => {
+  test('a larger total for its earlier plain node id is adopted, and its own increments under that id move to its random id', () => {
     const identity = { ...living, earlier: new Map([['node-1', new Set<string>()]]) };
     const before = increment(increment(zero, 3), 2, identity);
     const after = merge(before, new Map([['node-1', 10]]), identity);
@@ -249,7 +249,7 @@ describe('a server with a random replica id', () => {
     expect(after.value).toBe(15);
   });
 
-  test('a plain one is kept when more is shown under others of its node', () => {
+  test('it keeps its plain node id if the larger totals are for other replica ids of the same node', () => {
     expect(showsMore(me, zero, new Map(Object.entries({ [name]: 9, 'node-1~4': 1 })))).toBe(false);
   });
 });

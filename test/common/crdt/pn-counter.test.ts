@@ -7,7 +7,7 @@ const total = fc.tuple(fc.nat(), fc.nat()) satisfies fc.Arbitrary<PnTotal>;
 const includes = (larger: PnTotal, smaller: PnTotal): boolean =>
   pnTotal.equals(pnTotal.merge(larger, smaller), larger);
 
-test('adding changes the value by the delta, and the total only grows', () => {
+test('an increment changes the value by the positive or negative delta, while the underlying pair of counts only grows', () => {
   fc.assert(
     fc.property(total, fc.integer(), (before, delta) => {
       const after = pnTotal.increment(before, delta) ?? before;
@@ -18,7 +18,7 @@ test('adding changes the value by the delta, and the total only grows', () => {
   );
 });
 
-test('merging is commutative, associative and idempotent, and includes both', () => {
+test('merge is commutative, associative and idempotent, and its result is at least as large as its argument', () => {
   fc.assert(
     fc.property(total, total, total, (a, b, c) => {
       expect(pnTotal.merge(a, b)).toEqual(pnTotal.merge(b, a));
@@ -29,7 +29,7 @@ test('merging is commutative, associative and idempotent, and includes both', ()
   );
 });
 
-test('what passes 2^53 - 1 is refused, up and down', () => {
+test('an increment or a value is undefined if the count of increments or of decrements would exceed 2^53 - 1', () => {
   expect(pnTotal.increment([MAX, 0], 1)).toBeUndefined();
   expect(pnTotal.increment([0, MAX], -1)).toBeUndefined();
   expect(pnTotal.increment([MAX, 0], -1)).toEqual([MAX, 1]);
@@ -47,7 +47,7 @@ test('what passes 2^53 - 1 is refused, up and down', () => {
   ).toBeUndefined();
 });
 
-test('a total is a pair of counts, and a delta any safe integer', () => {
+test('isTotal accepts only a pair of non-negative safe integers, and isDelta accepts any safe integer', () => {
   for (const junk of [3, [1], [1, 2, 3], [1, -2], [1, 0.5], ['1', 2], null, {}]) {
     expect(pnTotal.isTotal(junk)).toBe(false);
   }

@@ -5,7 +5,7 @@ import { hasRandomSuffix, randomSuffix, replicaIdOf } from '../../../src/common/
 const nodeId = fc.string({ minLength: 1 }).filter((id) => !id.includes('~'));
 const random = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
-test('the first replica id is the node id; those that an earlier version numbered keep their names', () => {
+test('the suffix 1 gives the plain node id, and the small suffixes from earlier versions give ids such as node-1~2 and are not random', () => {
   expect([1, 2, 10].map((suffix) => replicaIdOf('node-1', suffix))).toEqual([
     'node-1',
     'node-1~2',
@@ -25,12 +25,12 @@ test('a random suffix is six characters, the first of them a letter', () => {
   );
 });
 
-test('the random suffixes are all numbers between the first and the last', () => {
+test('random suffixes range from a00000 to zik0zj', () => {
   expect(replicaIdOf('a', randomSuffix(0))).toBe('a~a00000');
   expect(replicaIdOf('a', randomSuffix(1 - Number.EPSILON / 2))).toBe('a~zik0zj');
 });
 
-test('no two suffixes have one name', () => {
+test('different suffixes give different replica ids for the same node', () => {
   const suffix = fc.oneof(fc.integer({ min: 1, max: 2_000_000 }), random.map(randomSuffix));
   fc.assert(
     fc.property(nodeId, suffix, suffix, (id, a, b) => {

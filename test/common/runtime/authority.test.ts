@@ -1,8 +1,11 @@
-/** Authorities are compared as what they mean, not as they are written. */
+/**
+ * Tests the parsing and comparison of authorities, which are a host with an optional port, as in the Host header.
+ * Different spellings of the same authority must compare as equal.
+ */
 import { describe, expect, test } from 'vitest';
 import { isLocalOrAddress, isOriginOf, parseAuthority } from '../../../src/common/runtime/authority.ts';
 
-describe('an authority', () => {
+describe('parseAuthority', () => {
   test.each([
     ['count.example', 'count.example', undefined],
     ['Count.EXAMPLE.:8080', 'count.example', 8080],
@@ -13,7 +16,7 @@ describe('an authority', () => {
     ['[FE80::1%25eth0]', 'fe80::1%25eth0', undefined],
     ['count.example:', 'count.example', undefined],
     ['', '', undefined],
-  ])('%j is the host %j with the port %j', (text, host, port) => {
+  ])('normalizes %j to the host %j and the port %j', (text, host, port) => {
     expect(parseAuthority(text)).toEqual({ host, port });
   });
 
@@ -35,7 +38,7 @@ describe('an authority', () => {
       ],
       ['a?b', 'a#b', 'a\\b', 'a, b', 'é', '[::1]x'],
     ].flat(),
-  )('%j is none', (text) => {
+  )('returns undefined for %j, which is not a host with an optional port', (text) => {
     expect(parseAuthority(text)).toBeUndefined();
   });
 });
@@ -49,7 +52,7 @@ test.each([
   '::1',
   'fe80::1%25eth0',
   '0.0.0.0',
-])('%s can be nobody else by name', (host) => {
+])('isLocalOrAddress accepts %s, because localhost and IP addresses are safe from DNS rebinding', (host) => {
   expect(isLocalOrAddress(host)).toBe(true);
 });
 
@@ -72,11 +75,11 @@ test.each([
   'evil.example%2f.localhost',
   'evil.example,localhost',
   'localhost;evil.example',
-])('%j can be anybody', (host) => {
+])('isLocalOrAddress rejects %j, which is neither localhost nor a standard IP address', (host) => {
   expect(isLocalOrAddress(host)).toBe(false);
 });
 
-describe('an origin', () => {
+describe('isOriginOf', () => {
   const isSame = (origin: string, host: string): boolean => {
     const authority = parseAuthority(host);
     if (authority === undefined) throw new Error(`${host} is no authority`);
@@ -93,7 +96,7 @@ describe('an origin', () => {
     ['https://count.example', 'COUNT.example.'],
     ['http://localhost:8080', 'localhost:8080'],
     ['http://[::1]:8080', '[0:0:0:0:0:0:0:1]:8080'],
-  ])('%s is that of a server asked as %s', (origin, host) => {
+  ])('finds that the Origin %s matches the Host %s', (origin, host) => {
     expect(isSame(origin, host)).toBe(true);
   });
 
@@ -111,7 +114,7 @@ describe('an origin', () => {
     ['null', 'null'],
     ['http://', ''],
     ['', ''],
-  ])('%j is not that of a server asked as %j', (origin, host) => {
+  ])('finds that the Origin %j does not match the Host %j', (origin, host) => {
     expect(isSame(origin, host)).toBe(false);
   });
 });

@@ -17,7 +17,7 @@ import {
 import { boolean, DecodeError, integer, text } from '../../../src/common/runtime/decode.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 
-/** Is written in another way than `JSON.stringify` does. */
+/** A codec whose output differs from that of `JSON.stringify`: it writes a number as a hexadecimal string. */
 const hex = codec(
   (json) => Number.parseInt(text(json), 16),
   (value) => `"${value.toString(16)}"`,
@@ -27,27 +27,27 @@ const shape = oneOf('shape', {
   line: { ends: pairOf(integer, hex), type: 'line' },
 });
 
-/** A value as JSON, and what is read from that. */
+/** Returns the JSON that a value encodes to, and the value that this JSON decodes to. */
 const bothWays = <T>(of: Codec<T>, value: T): readonly [string, T] => {
   const json = encode(of, value);
   return [json, of(parseJson(json))];
 };
 
-describe('a format reads what it writes', () => {
-  test('with members in the order and under the names that it declares', () => {
+describe('a round trip through a codec', () => {
+  test('writes the members of an object in the declared order, and under their declared JSON names', () => {
     const format = object({ a: text, b: as('B', integer), c: as('C', hex) });
     const value = { c: 10, b: 2, a: '"' };
     expect(bothWays(format, value)).toEqual([String.raw`{"a":"\"","B":2,"C":"a"}`, value]);
   });
 
-  test('and leaves out members that are missing or empty', () => {
+  test('omits optional members that are missing or are empty lists', () => {
     const format = object({ a: optional(integer), b: optional(hex), c: as('C', optional(listOf(text))) });
     expect(bothWays(format, {})).toEqual(['{}', {}]);
     expect(bothWays(format, { b: 0, c: [] })).toEqual(['{"b":"0"}', { b: 0 }]);
     expect(bothWays(format, { a: 0, c: [''] })).toEqual(['{"a":0,"C":[""]}', { a: 0, c: [''] }]);
   });
 
-  test('in lists and maps, and where there is null', () => {
+  test('preserves lists, maps and null', () => {
     const list = [10, null];
     expect(bothWays(listOf(nullable(hex)), list)).toEqual(['["a",null]', list]);
     const map = new Map([
@@ -58,7 +58,7 @@ describe('a format reads what it writes', () => {
     expect(bothWays(mapOf(text, hex), map)).toEqual(['{"b":"a","1":"b","__proto__":"c"}', map]);
   });
 
-  test('and tells kinds and words apart, whatever the code calls them', () => {
+  test('preserves the variants of oneOf and the words of wordOf, even if their JSON names differ from those in the code', () => {
     const circle = { type: 'circle', radius: 3 } as const;
     expect(bothWays(shape, circle)).toEqual(['{"type":"round","radius":3}', circle]);
     const line = { type: 'line', ends: [1, 10] } as const;
@@ -67,7 +67,7 @@ describe('a format reads what it writes', () => {
   });
 });
 
-test('members that a format does not have are ignored, or refused where it is exact', () => {
+test('object ignores unknown members, while exact rejects them unless they are listed as allowed', () => {
   const members = { a: boolean };
   expect(object(members)({ a: true, b: 1 })).toEqual({ a: true });
   expect(exact('it', members, ['b'])({ a: true, b: 1 })).toEqual({ a: true });
@@ -87,6 +87,9 @@ test.each<readonly [Codec<unknown>, unknown, string]>([
   [shape, { type: 'constructor' }, 'there is no such shape'],
   [shape, null, 'there is no such shape'],
   [shape, { type: 'round' }, 'a shape lacks the member "radius"'],
-])('%# anything else is refused, and the message says why', (of, json, message) => {
-  expect(() => of(json)).toThrow(new DecodeError(message));
-});
+])(
+  'a codec rejects JSON of the wrong shape with a DecodeError that gives the reason (case %#)',
+  (of, json, message) => {
+    expect(() => of(json)).toThrow(new DecodeError(message));
+  },
+);

@@ -12,7 +12,7 @@ import {
 
 const thing = (json: unknown): unknown => fields(json, 'a thing', ['a'], ['b']);
 
-describe('what is as it should be is returned as it is', () => {
+describe('a decoder returns valid input unchanged', () => {
   test.each([
     [() => decodeJson('{"a":[1]}'), { a: [1] }],
     [() => thing({ a: 1 }), { a: 1 }],
@@ -34,7 +34,7 @@ describe('what is as it should be is returned as it is', () => {
   });
 });
 
-describe('anything else is refused, and the message says why', () => {
+describe('a decoder rejects invalid input with a DecodeError that gives the reason', () => {
   test.each([
     [() => decodeJson('{"a":}'), 'not JSON'],
     [() => thing([]), 'a thing must be a JSON object'],
@@ -52,7 +52,7 @@ describe('anything else is refused, and the message says why', () => {
     expect(decode).toThrow(new DecodeError(message));
   });
 
-  test.each([-1, 0.5, 2 ** 53, NaN, '1', null, 1n])('the integer %s', (bad) => {
+  test.each([-1, 0.5, 2 ** 53, NaN, '1', null, 1n])('integer rejects %s', (bad) => {
     expect(() => integer(bad)).toThrow(new DecodeError('not an integer from 0 to 2^53 - 1'));
   });
 });

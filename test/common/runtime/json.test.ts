@@ -1,4 +1,4 @@
-/** JSON from outside is read as it was written, whatever was read before it. */
+/** Tests that `parseJson` returns exactly what the text says, whatever was parsed before it. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MAX_DEPTH, parseJson } from '../../../src/common/runtime/json.ts';
@@ -9,14 +9,14 @@ import { bySuite } from '../../support/suite.ts';
 const TEXTS = bySuite({ test: 5000, soak: 100_000 });
 const SEED = Number(process.env['JSON_SEED'] ?? 1);
 
-test('a key with an escape is not read as the key of an object before', () => {
+test('an object key with an escape is not confused with a key of an object that was parsed earlier', () => {
   parseJson(String.raw`{"h":[],"\\":0}`);
   expect(Object.keys(Object(parseJson(String.raw`{"h":1,"\"":2}`)))).toEqual(['h', '"']);
   parseJson(String.raw`{"m":[],"x\\nb":0}`);
   expect(Object.keys(Object(parseJson(String.raw`{"m":1,"x\nbc":2}`)))).toEqual(['m', 'x\nbc']);
 });
 
-/** Names that have escapes, are escapes, or look like them; few, so that one text has what another had. */
+/** Keys that need escapes, or that look like escapes. The set is small, so that different texts share keys. */
 const name = fc.oneof(
   fc.constantFrom(
     'h',
@@ -41,7 +41,7 @@ const record = fc.array(fc.tuple(name, fc.oneof(fc.nat(), fc.constant([]))), { m
 const textOf = (entries: readonly (readonly [string, unknown])[]): string =>
   `{${entries.map(([key, value]) => `${JSON.stringify(key)}:${JSON.stringify(value)}`).join()}}`;
 
-test('for any map of names and any earlier texts, what is read is what was written', () => {
+test('an object with arbitrary keys is parsed correctly, whatever was parsed before it', () => {
   fc.assert(
     fc.property(fc.array(record, { maxLength: 8 }), record, (earlier, entries) => {
       for (const before of earlier) parseJson(textOf(before));
@@ -52,7 +52,7 @@ test('for any map of names and any earlier texts, what is read is what was writt
   );
 });
 
-test(`it reads ${TEXTS} random texts as a correct JSON.parse does, and refuses the same with the same words`, () => {
+test(`parseJson agrees with a reference parser on ${TEXTS} random valid and invalid texts, including the error messages`, () => {
   const random = streams(SEED)('json');
   let [read, refused] = [0, 0];
   for (let n = 0; n < TEXTS; n++) {
@@ -68,14 +68,14 @@ test(`it reads ${TEXTS} random texts as a correct JSON.parse does, and refuses t
 });
 
 test.each(['{"a":1}', String.raw`{"\"":1}`, ' [1]', '1'])(
-  'a byte-order mark before %s is skipped',
+  'a byte order mark before %s is skipped',
   (text) => {
     expect(parseJson(`\ufeff${text}`)).toEqual(parseJson(text));
   },
 );
 
 test.each(['\ufeff', '\ufeff\ufeff1', ' \ufeff1', '1\ufeff', '[\ufeff1]'])(
-  'and anywhere else it is no JSON: %j',
+  'a byte order mark is a syntax error unless it is the first character and is followed by JSON: %j',
   (text) => {
     expect(() => parseJson(text)).toThrow(SyntaxError);
   },
@@ -100,7 +100,7 @@ describe('a number', () => {
         '4.9999999999999999',
       ],
     ].flat(),
-  )('%s, which only rounding makes whole, is read as no number', (token) => {
+  )('%s is parsed as NaN, because it would only become an integer through rounding', (token) => {
     expect(Number.isInteger(Number(token))).toBe(true);
     expect(parseJson(token)).toBeNaN();
     expect(parseJson(`{"a":[${token}]}`)).toEqual({ a: [NaN] });
@@ -113,22 +113,22 @@ describe('a number', () => {
       ['0.00000000000000000000', '9007199254740991.0', '9007199254740991', '5e0', '0.0e-999', '1e3', '1e22'],
       ['1.5', '0.1', '1.2345678901234567', '4.999999999999999', '5e-324', '1e-100', '1e400', '-1e400'],
     ].flat(),
-  )('%s is what it is in JavaScript', (token) => {
+  )('%s is parsed to the same value as in JavaScript', (token) => {
     expect(parseJson(token)).toBe(Number(token));
     expect(parseJson(`["\\n",${token}]`)).toEqual(['\n', Number(token)]);
   });
 
-  test('of any length is read in time that grows with its length alone', () => {
-    // 2^18 digits: looking at each of them for each other one would take minutes.
+  test('with 2^18 digits is parsed without taking quadratic time', () => {
+    // With 2^18 digits, a quadratic algorithm would take minutes.
     expect(parseJson(`1.${'0'.repeat(2 ** 18)}1`)).toBeNaN();
     expect(parseJson(`1.${'0'.repeat(2 ** 18)}`)).toBe(1);
   });
 
-  test('in a string is left alone', () => {
+  test('inside a string is not changed', () => {
     expect(parseJson('{"4.9999999999999999999":"1e-400"}')).toEqual({ '4.9999999999999999999': '1e-400' });
   });
 
-  test('is whole exactly if it is without rounding, however it is written', () => {
+  test('is parsed as an integer exactly if its mathematical value is an integer, with any fraction and exponent', () => {
     const digits = fc.stringMatching(/^(?:0|[1-9]\d{0,19})$/);
     const fraction = fc.stringMatching(/^[09]{0,18}\d{0,2}$/);
     fc.assert(
@@ -144,7 +144,7 @@ describe('a number', () => {
     );
   });
 
-  test('that JavaScript itself writes is always read as it was', () => {
+  test('that JSON.stringify has written is always parsed back to the same value', () => {
     fc.assert(
       fc.property(fc.double({ noDefaultInfinity: true, noNaN: true }), (number) => {
         expect(parseJson(JSON.stringify([number, '\\']))).toEqual([number === 0 ? 0 : number, '\\']);
@@ -154,15 +154,15 @@ describe('a number', () => {
   });
 });
 
-describe('depth', () => {
+describe('nested JSON', () => {
   const nested = (depth: number): string => `${'[{"\\n":'.repeat(depth / 2)}0${'}]'.repeat(depth / 2)}`;
 
-  test(`${MAX_DEPTH} levels are read`, () => {
+  test(`is parsed up to a depth of ${MAX_DEPTH} levels`, () => {
     expect(JSON.stringify(parseJson(nested(MAX_DEPTH)))).toBe(nested(MAX_DEPTH));
   });
 
   test.each([MAX_DEPTH + 2, 1_000_000])(
-    '%i levels with an escape are refused, and no stack overflows',
+    'with %i levels and an escaped key is rejected with a SyntaxError instead of overflowing the stack',
     (depth) => {
       expect(() => parseJson(nested(depth))).toThrow(
         new SyntaxError('JSON nested more than 1000 levels deep'),
@@ -171,7 +171,7 @@ describe('depth', () => {
   );
 });
 
-/** A value with what tells its objects apart: own keys in their order, and -0. */
+/** Describes the result of `parse` or its error as text. The text shows the order of an object's keys, and -0. */
 function outcomeOf(parse: () => unknown): string {
   let json: unknown;
   try {
@@ -191,8 +191,9 @@ function described(json: unknown): string {
 }
 
 /**
- * Oracle: lets V8 read keys as values only. Of each object it makes an array that begins with an empty object, with
- * keys and values in turn. V8 is right about what is JSON.
+ * The reference parser. It uses `JSON.parse`, but never lets V8 parse a string as an object key, because V8 can get
+ * keys with escapes wrong. Each object is rewritten as an array of an empty marker object followed by alternating keys
+ * and values, and is converted back afterwards. V8 is trusted to decide whether a text is valid JSON.
  */
 function correctParse(text: string): unknown {
   JSON.parse(text);
@@ -215,7 +216,7 @@ function objectsAgain(json: unknown): unknown {
 const isMarker = (json: unknown): boolean =>
   typeof json === 'object' && json !== null && !Array.isArray(json);
 
-/** A JSON text, written in every way there is. */
+/** Returns a random valid JSON text, with all kinds of values, escapes and white space. */
 function randomText(random: Random, depth: number): string {
   const kind = below(random, depth > 0 ? 6 : 4);
   const pad = pick(random, ['', '', '', ' ', '\n\t', '\r ']);
@@ -229,7 +230,7 @@ function randomText(random: Random, depth: number): string {
 const randomString = (random: Random): string =>
   `"${Array.from({ length: below(random, 4) }, () => pick(random, PIECES)).join('')}"`;
 
-/** A text with a character removed, put in or replaced. */
+/** Returns `text` with one character removed, inserted or replaced. */
 function spoiled(random: Random, text: string): string {
   const at = below(random, text.length + 1);
   return text.slice(0, at) + pick(random, CHARACTERS) + text.slice(at + below(random, 2));

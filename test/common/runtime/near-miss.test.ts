@@ -11,7 +11,7 @@ test.each([
   ['isolatestore', ' (did you mean isolate-store?)'],
   ['los', ' (did you mean loss?)'],
   ['kil', ' (did you mean kill?)'],
-  // Three edits, or most of a short word, are another word.
+  // A word is not a typo if it needs three edits, or if most of a short word would have to change.
   ['partitioned!', ''],
   ['flood', ''],
   ['hall', ' (did you mean all?)'],
@@ -19,11 +19,11 @@ test.each([
   ['mess', ''],
   ['x', ''],
   ['', ''],
-])('%j: %s', (word, guess) => {
+])('didYouMean suggests a candidate only for a close typo: for %j it returns %j', (word, guess) => {
   expect(didYouMean(word, words)).toBe(guess);
 });
 
-test('the nearest candidate wins, whatever the order', () => {
+test('didYouMean suggests the closest candidate wherever it is in the list, and the first one if there is a tie', () => {
   expect(didYouMean('node', ['nodes', 'mode', 'node'], '--')).toBe(' (did you mean --node?)');
   expect(didYouMean('noded', ['mode', 'nodes', 'node'], '--')).toBe(' (did you mean --nodes?)');
 });

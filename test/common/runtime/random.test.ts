@@ -4,7 +4,7 @@ import { type Random, uniqueIntegers } from '../../../src/common/runtime/random.
 
 const draw = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
-/** Gives out `draws`, and then nothing any more. */
+/** Returns a `Random` that yields `draws` in order, and throws after that. */
 function scripted(...draws: number[]): Random {
   return {
     next() {
@@ -17,7 +17,7 @@ function scripted(...draws: number[]): Random {
 
 const start = (random: number): number => uniqueIntegers(scripted(random))();
 
-test('unique integers increase, and are safe from any start', () => {
+test('uniqueIntegers yields increasing safe integers from any random start', () => {
   fc.assert(
     fc.property(draw, (random) => {
       const next = uniqueIntegers(scripted(random));
@@ -33,11 +33,11 @@ test('unique integers increase, and are safe from any start', () => {
   );
 });
 
-test('even the last possible start leaves 2^52 unique integers', () => {
+test('even the highest random start of uniqueIntegers leaves room for 2^52 safe integers', () => {
   expect(start(1 - 2 ** -53) + 2 ** 52 - 1).toBeLessThanOrEqual(Number.MAX_SAFE_INTEGER);
 });
 
-test('starts are as far apart as the draws they come from, of the whole range up to 2^52', () => {
+test('the start of uniqueIntegers is proportional to the random draw, over the whole range up to 2^52', () => {
   expect(start(0.5) - start(0)).toBe(2 ** 51);
   expect(start(2 ** -52) - start(0)).toBe(1);
 });

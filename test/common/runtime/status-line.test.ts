@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { StatusLine } from '../../../src/common/runtime/status-line.ts';
 import { TestScreen } from '../../support/process/screen.ts';
 
-test('a status takes the place of the one before', () => {
+test('a new status replaces the previous one on the same line', () => {
   const screen = new TestScreen(40);
   const line = new StatusLine(screen);
   line.show('a long status');
@@ -10,7 +10,7 @@ test('a status takes the place of the one before', () => {
   expect(screen.rows).toEqual(['short']);
 });
 
-test('what does not fit is cut, and the cut is shown', () => {
+test('a status that is too wide for the terminal is truncated with an ellipsis', () => {
   const screen = new TestScreen(10);
   const line = new StatusLine(screen);
   line.show('1234567');
@@ -19,7 +19,7 @@ test('what does not fit is cut, and the cut is shown', () => {
   expect(screen.rows).toEqual(['123456…']);
 });
 
-test('the width is that of the terminal at the moment', () => {
+test('a status is truncated to the current width of the terminal after a resize', () => {
   const screen = new TestScreen(10);
   const line = new StatusLine(screen);
   screen.columns = 8;
@@ -30,13 +30,13 @@ test('the width is that of the terminal at the moment', () => {
   expect(screen.rows).toEqual(['1234567890']);
 });
 
-test('a terminal that does not know its width has 80 columns', () => {
+test('a terminal that reports a width of 0 is assumed to have 80 columns', () => {
   const screen = new TestScreen(0);
   new StatusLine(screen).show('x'.repeat(100));
   expect(screen.text).toBe(`\r\x1b[K${'x'.repeat(76)}…`);
 });
 
-test('nothing is left of a status that is erased, nor of the ^C of a terminal', () => {
+test('erase removes the whole status, and also a ^C that the terminal has printed after it', () => {
   const screen = new TestScreen(20);
   const line = new StatusLine(screen);
   line.show('a status that is as wide as the terminal');
@@ -46,7 +46,7 @@ test('nothing is left of a status that is erased, nor of the ^C of a terminal', 
   expect(screen.rows).toEqual(['next', '']);
 });
 
-test('what was never shown is not erased', () => {
+test('erase writes nothing if no status is shown', () => {
   const screen = new TestScreen(20);
   const line = new StatusLine(screen);
   line.erase();

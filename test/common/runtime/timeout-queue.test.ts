@@ -4,10 +4,10 @@ import type { Clock, Timer } from '../../../src/common/runtime/clock.ts';
 import { TimeoutQueue } from '../../../src/common/runtime/timeout-queue.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 
-/** Not a whole number, so that nothing expires at the very moment at which these tests look. */
+/** The timeout is not a whole number, so that no item expires at exactly the time at which a test checks the queue. */
 const TIMEOUT_MS = 10.5;
 
-/** A virtual clock that knows how many timers are set. */
+/** A virtual clock that counts its pending timers. */
 class CountingClock implements Clock {
   readonly #clock = new VirtualClock();
   readonly #set = new Set<symbol>();
@@ -42,7 +42,7 @@ class CountingClock implements Clock {
   }
 }
 
-/** A queue of `T`s that writes down what expired and when. */
+/** Creates a queue that records which items have expired, and when. */
 function observed<T>(onTimeout: (item: T) => void = () => {}) {
   const clock = new CountingClock();
   const expired: [item: T, atMs: number][] = [];
@@ -70,7 +70,7 @@ test('each item expires once, in order, exactly the timeout after it was added',
   ]);
 });
 
-test('an item taken out before its time does not expire, and the others still do', async () => {
+test('an item that is deleted before its timeout does not expire, and the other items still do', async () => {
   const { clock, queue, expired } = observed<string>();
   queue.add('kept');
   await clock.advance(1);
@@ -88,7 +88,7 @@ test('an item taken out before its time does not expire, and the others still do
   ]);
 });
 
-test('an item that has expired is no longer here', async () => {
+test('an item that has expired is removed from the queue', async () => {
   const { clock, queue, expired } = observed<string>();
   const ticket = queue.add('item');
   expect([queue.size, queue.has(ticket)]).toEqual([1, true]);
@@ -98,7 +98,7 @@ test('an item that has expired is no longer here', async () => {
   expect(expired).toHaveLength(1);
 });
 
-test('any number of items needs one timer', async () => {
+test('the queue uses a single timer for any number of items', async () => {
   const { clock, queue, expired } = observed<number>();
   for (let item = 0; item < 100; item++) {
     queue.add(item);
@@ -108,11 +108,11 @@ test('any number of items needs one timer', async () => {
   await clock.advance(100);
   expect(expired).toHaveLength(100);
   expect(clock.timersSet).toBe(0);
-  // The timer that lets this test wait is not one of the clock that counts.
+  // The timer with which this test waits is not included in the count.
   expect(clock.mostSet).toBe(1);
 });
 
-test('draining gives the oldest item first, and nothing expires after', async () => {
+test('drain returns the remaining items, oldest first, and none of them expires afterwards', async () => {
   const { clock, queue, expired } = observed<string>();
   const tickets: number[] = [];
   for (const item of ['first', 'second', 'third']) {
@@ -127,7 +127,7 @@ test('draining gives the oldest item first, and nothing expires after', async ()
   expect(expired).toEqual([]);
 });
 
-test('a drained queue takes items as before', async () => {
+test('an item that is added after drain expires normally', async () => {
   const { clock, queue, expired } = observed<string>();
   queue.add('drained');
   queue.drain();
@@ -137,7 +137,7 @@ test('a drained queue takes items as before', async () => {
   expect(expired).toEqual([['new', 5 + TIMEOUT_MS]]);
 });
 
-test('an item added while another expires gets its full time', async () => {
+test('an item that is added from the timeout callback gets the full timeout', async () => {
   const { clock, queue, expired } = observed<string>((item) => {
     if (item === 'first') queue.add('from within');
   });
@@ -152,7 +152,7 @@ test('an item added while another expires gets its full time', async () => {
   ]);
 });
 
-test('a queue drained while an item expires lets nothing else expire', async () => {
+test('if the timeout callback drains the queue, no other item expires', async () => {
   const { clock, queue, expired } = observed<string>(() => queue.drain());
   queue.add('first');
   queue.add('second');
@@ -175,7 +175,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   ms: fc.nat(15),
 });
 
-/** What a queue is to be, by looking at every item every time. */
+/** The reference model of the queue: a plain list, which is scanned in full for every operation. */
 class ObviousQueue {
   readonly expired: [item: number, atMs: number][] = [];
   #items: [item: number, dueMs: number][] = [];
@@ -207,12 +207,12 @@ class ObviousQueue {
   }
 }
 
-test('after any adding, taking out, draining and waiting, a list of deadlines says the same', async () => {
+test('the queue behaves like a plain list of deadlines for any sequence of adds, deletes, drains and waits', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
       const { clock, queue, expired } = observed<number>();
       const twin = new ObviousQueue();
-      // Items are numbered as tickets are.
+      // Items are numbered in the same way as tickets, so each item equals its ticket.
       let fresh = 0;
       const answersTo = async ({ kind, item, ms }: Step): Promise<readonly [unknown, unknown]> => {
         switch (kind) {
@@ -238,15 +238,18 @@ test('after any adding, taking out, draining and waiting, a list of deadlines sa
   );
 });
 
-test('an item added while another expires does not cost a second timer', async () => {
+test('adding an item from the timeout callback does not start a second timer', async () => {
   const { clock, queue } = observed<number>((item) => queue.add(item + 1));
   queue.add(0);
   await clock.advance(10 * TIMEOUT_MS + 1);
   expect([queue.size, clock.timersSet]).toEqual([1, 1]);
 });
 
-test.each([0.5, NaN, 2 ** 32, -4])('%d is no ticket, though its last bits are those of one', (ticket) => {
-  const queue = new TimeoutQueue<string>(new VirtualClock(), TIMEOUT_MS, () => {});
-  queue.add('first');
-  expect([queue.get(ticket), queue.delete(ticket), queue.size]).toEqual([undefined, false, 1]);
-});
+test.each([0.5, NaN, 2 ** 32, -4])(
+  'get and delete find nothing for the invalid ticket %d, although it maps to the slot of an existing item',
+  (ticket) => {
+    const queue = new TimeoutQueue<string>(new VirtualClock(), TIMEOUT_MS, () => {});
+    queue.add('first');
+    expect([queue.get(ticket), queue.delete(ticket), queue.size]).toEqual([undefined, false, 1]);
+  },
+);

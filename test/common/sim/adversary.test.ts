@@ -1,4 +1,7 @@
-/** What the adversary does to a cluster whose nodes do nothing but start: how much of it, to whom, and that it ends. */
+/**
+ * Tests the adversary, which schedules the faults for `--nemesis all`, on a cluster of stub nodes: how often faults are
+ * active, how many nodes they affect, and that they end.
+ */
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../../src/common/message.ts';
 import { Adversary } from '../../../src/common/sim/adversary.ts';
@@ -9,20 +12,20 @@ import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 
 const INTERVAL_MS = 300;
 
-/** How many nodes were hit, looked at every so often. */
+/** A periodic sample of the cluster's state. */
 interface Sample {
-  /** Nodes that are dead, paused, or without the store. */
+  /** The number of nodes that are dead, paused, or unable to use the store. */
   readonly hit: number;
   readonly active: string;
 }
 
-/** Lets the adversary work for a minute, and every node send a message of each kind all the time. */
+/** Runs the adversary for a minute of virtual time, while every node sends each kind of message every 10 ms. */
 async function watch(seed: number, nodeCount: number) {
   const clock = new VirtualClock();
   const nodeIds = nodeNames(nodeCount);
   const dead = new Set<string>();
   const paused = new Set<string>();
-  /** Those for which the store is paused. */
+  /** The nodes whose requests the store is holding back. */
   const waiting = new Set<string>();
   const samples: Sample[] = [];
   const struck: string[] = [];
@@ -86,35 +89,35 @@ async function watch(seed: number, nodeCount: number) {
 const share = (samples: readonly Sample[], is: (sample: Sample) => boolean): number =>
   samples.filter(is).length / samples.length;
 
-describe.each([3, 5, 9])('of %i nodes', (nodeCount) => {
-  test('a majority is healthy, except for moments', async () => {
+describe.each([3, 5, 9])('the adversary in a cluster of %i nodes', (nodeCount) => {
+  test('leaves a majority of the nodes healthy for more than 95 percent of the time', async () => {
     const { samples } = await watch(1, nodeCount);
     expect(share(samples, ({ hit }) => 2 * hit > nodeCount)).toBeLessThan(0.05);
   });
 });
 
-describe.each([1, 2, 3, 5, 9])('to %i nodes', (nodeCount) => {
-  test('something happens most of the time, and nothing now and then', async () => {
+describe.each([1, 2, 3, 5, 9])('the adversary in a cluster of size %i', (nodeCount) => {
+  test('keeps faults active for much of the time, but also leaves periods without any fault', async () => {
     const { samples } = await watch(2, nodeCount);
     expect(share(samples, ({ active }) => active === '')).toBeGreaterThan(0.05);
     expect(share(samples, ({ active }) => active === '')).toBeLessThan(nodeCount === 1 ? 0.7 : 0.5);
     expect(share(samples, ({ hit }) => hit > 0)).toBeGreaterThan(nodeCount === 1 ? 0.005 : 0.1);
   });
 
-  test('everything heals in the end', async () => {
+  test('ends every fault, and restarts and resumes every node, when heal is called', async () => {
     const { adversary, dead, paused, isBlocked } = await watch(3, nodeCount);
     expect([dead.size, paused.size, isBlocked, adversary.active.description]).toEqual([0, 0, false, '']);
     expect(adversary.active.intervals.every(({ toMs }) => toMs <= 60_000)).toBe(true);
   });
 });
 
-test('nodes are killed over each kind of message that matters', async () => {
+test('the adversary kills nodes at the moment they send an acknowledgement, a write or a read', async () => {
   const { struck } = await watch(7, 3);
   const kinds = new Set(struck.map((message) => message.split(' ')[1]));
   expect(kinds).toEqual(new Set(['add_ok', 'cas', 'read']));
 });
 
-test('a seed decides everything', async () => {
+test('the adversary produces the same faults for the same seed, and different faults for another seed', async () => {
   const trace = async (seed: number) => (await watch(seed, 5)).adversary.active.intervals;
   const first = await trace(5);
   expect(first.length).toBeGreaterThan(50);

@@ -42,7 +42,7 @@ test('uniform latency is spread evenly from 0 to twice the mean', () => {
   }
 });
 
-test('exponential latency is mostly short, finite, and unbounded', () => {
+test('exponential latency follows the exponential distribution, with finite values and a long tail', () => {
   const latencies = draw('exponential');
   expect(Math.min(...latencies)).toBeGreaterThanOrEqual(0);
   expect(latencies.every(Number.isFinite)).toBe(true);
@@ -52,7 +52,7 @@ test('exponential latency is mostly short, finite, and unbounded', () => {
   expect(Math.max(...latencies)).toBeGreaterThan(8 * MEAN_MS);
 });
 
-test.each([0, 1 - 2 ** -53])('exponential latency is finite for a draw of %d, at either end', (drawn) => {
+test.each([0, 1 - 2 ** -53])('exponential latency is finite for the extreme random draw %d', (drawn) => {
   const sample = latencySampler('exponential', MEAN_MS, { next: () => drawn });
   expect(sample()).toBeLessThan(40 * MEAN_MS);
 });

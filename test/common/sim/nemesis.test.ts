@@ -6,7 +6,7 @@ import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 
 const message = { src: 'a', dest: 'b', body: { type: 'any' } };
 
-/** Begins faults one after the other. */
+/** Starts the given faults, in order. */
 function begun(...faults: readonly Omit<ActiveFault, 'description'>[]) {
   const active = new ActiveFaults(new VirtualClock(), streams(1));
   return {
@@ -15,7 +15,7 @@ function begun(...faults: readonly Omit<ActiveFault, 'description'>[]) {
   };
 }
 
-test('a message passes through every active fault, each acting on what the earlier ones left', () => {
+test('active faults change the delays of a message in the order in which they began, and an ended fault has no effect', () => {
   const { active, all } = begun(
     { reroute: (copiesMs) => copiesMs.map((ms) => ms + 100) },
     { reroute: (copiesMs) => copiesMs.flatMap((ms) => [ms, 2 * ms]) },

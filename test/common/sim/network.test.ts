@@ -12,10 +12,15 @@ const message = (src: string, dest: string, note = ''): Message => ({
 
 const withoutId = ({ src, dest, body }: Message): Message => ({ src, dest, body });
 
-/** A network of two nodes, a service and two clients. Its messages take `latenciesMs`, in this order. */
+/**
+ * Creates an ideal network of two nodes, a service and two clients. Successive messages between nodes and services get
+ * the latencies in `latenciesMs`.
+ */
 const connect = (...latenciesMs: number[]) => connectOn('ideal', 0, ...latenciesMs);
 
-/** A fault makes each message take `extraMs` more. */
+/**
+ * Creates the same network with the given model, and with a fault that delays messages between servers by `extraMs`.
+ */
 function connectOn(model: NetworkModel, extraMs: number, ...latenciesMs: number[]) {
   const clock = new VirtualClock();
   const blocked = new Set<string>();
@@ -43,13 +48,13 @@ function connectOn(model: NetworkModel, extraMs: number, ...latenciesMs: number[
   return { clock, network, blocked, sent, deliveries, received, advance };
 }
 
-describe('a message', () => {
+describe('a message on the ideal network', () => {
   test.each([
     ['c0', 'n1'],
     ['n1', 'c0'],
     ['c0', 'seq-kv'],
     ['c0', 'c1'],
-  ])('from %s to %s takes no time', (src, dest) => {
+  ])('from %s to %s arrives immediately, because a client is involved', (src, dest) => {
     const { network, received } = connect();
     network.send(message(src, dest));
     expect(received).toEqual([[0, message(src, dest)]]);
@@ -60,7 +65,7 @@ describe('a message', () => {
     ['n1', 'seq-kv'],
     ['seq-kv', 'n1'],
     ['n1', 'n1'],
-  ])('from %s to %s takes the latency that is drawn', async (src, dest) => {
+  ])('from %s to %s arrives after the latency that was drawn for it', async (src, dest) => {
     const { network, received, advance } = connect(12.5);
     network.send(message(src, dest));
     expect(received).toEqual([]);
@@ -68,13 +73,13 @@ describe('a message', () => {
     expect(received).toEqual([[12.5, message(src, dest)]]);
   });
 
-  test('takes no time between nodes if the latency is 0', () => {
+  test('between nodes arrives immediately if the latency is 0', () => {
     const { network, received } = connect(0);
     network.send(message('n1', 'n2'));
     expect(received).toEqual([[0, message('n1', 'n2')]]);
   });
 
-  test('overtakes one that has drawn a longer latency', async () => {
+  test('overtakes an earlier message that has a longer latency', async () => {
     const { network, received, advance } = connect(30, 10, 20);
     for (const note of ['first', 'second', 'third']) network.send(message('n1', 'n2', note));
     await advance(100);
@@ -85,7 +90,7 @@ describe('a message', () => {
     ]);
   });
 
-  test('comes after one sent before it that has drawn the same latency', async () => {
+  test('does not overtake an earlier message that has the same latency', async () => {
     const { network, received, advance } = connect(10, 10);
     for (const note of ['first', 'second']) network.send(message('n1', 'n2', note));
     await advance(100);
@@ -93,8 +98,8 @@ describe('a message', () => {
   });
 });
 
-describe('a partition', () => {
-  test('blocks one direction of one pair, and no other', async () => {
+describe('a partition on the ideal network', () => {
+  test('blocks only the given direction between the given pair of nodes', async () => {
     const { network, blocked, received, advance } = connect(1, 2, 3);
     blocked.add('n1 n2');
     network.send(message('n1', 'n2'));
@@ -107,7 +112,7 @@ describe('a partition', () => {
     ]);
   });
 
-  test('blocks what was sent before it began and arrives during it', async () => {
+  test('drops a message that was sent before the partition and arrives during it', async () => {
     const { network, blocked, received, advance } = connect(10);
     network.send(message('n1', 'n2'));
     await advance(5);
@@ -116,7 +121,7 @@ describe('a partition', () => {
     expect(received).toEqual([]);
   });
 
-  test('lets through what was sent while it lasted and arrives after', async () => {
+  test('delivers a message that was sent during the partition and arrives after it', async () => {
     const { network, blocked, received, advance } = connect(10);
     blocked.add('n1 n2');
     network.send(message('n1', 'n2'));
@@ -127,8 +132,8 @@ describe('a partition', () => {
   });
 });
 
-describe('a delivery', () => {
-  test('is reported when the message arrives, with its times and a number of its own', async () => {
+describe('the onDelivery callback', () => {
+  test('is called when a message arrives, with its id and the times at which it was sent and received', async () => {
     const { network, deliveries, advance } = connect(10);
     await advance(5);
     network.send(message('n1', 'n2'));
@@ -139,7 +144,7 @@ describe('a delivery', () => {
     expect(deliveries[1]).toEqual({ id: 0, message: message('n1', 'n2'), sentMs: 5, receivedMs: 15 });
   });
 
-  test('is reported as lost if a partition blocked it', async () => {
+  test('reports a message that a partition has blocked as never received', async () => {
     const { network, blocked, deliveries, advance } = connect(10);
     blocked.add('n1 n2');
     network.send(message('n1', 'n2'));
@@ -149,7 +154,7 @@ describe('a delivery', () => {
     ]);
   });
 
-  test('is reported before the receiver acts on it, so that causes come before effects', () => {
+  test('is called before the receiver handles the message, so that a request is reported before its reply', () => {
     const { network, deliveries } = connect();
     network.attach('n1', () => network.send(message('n1', 'c0', 'answer')));
     network.send(message('c0', 'n1', 'question'));
@@ -157,8 +162,8 @@ describe('a delivery', () => {
   });
 });
 
-describe('a client that has left', () => {
-  test('does not get what is sent to it, nor what was under way', async () => {
+describe('a client or node that has been detached from the network', () => {
+  test('receives neither new messages nor those that were in flight', async () => {
     const { network, received, deliveries, advance } = connect(10);
     network.send(message('n1', 'n2'));
     network.detach('n2');
@@ -169,7 +174,7 @@ describe('a client that has left', () => {
     expect(deliveries.map((delivery) => delivery.receivedMs)).toStrictEqual([undefined, undefined]);
   });
 
-  test('is known to have left, and when, unlike one that never existed', async () => {
+  test('has a recorded time of leaving, unlike one that is still attached or never existed', async () => {
     const { network, advance } = connect();
     await advance(7);
     network.detach('c0');
@@ -178,7 +183,7 @@ describe('a client that has left', () => {
   });
 });
 
-test('every message is counted when it is sent, lost or not, by whether a client is involved', () => {
+test('every sent message is counted, even if it is lost, as either a client message or a server message', () => {
   const { network, blocked, sent } = connect(1, 2, 3);
   blocked.add('n1 n2');
   const messages = [
@@ -193,7 +198,7 @@ test('every message is counted when it is sent, lost or not, by whether a client
   expect(sent).toEqual(messages);
 });
 
-test('every message gets an id of its own, which its receiver sees', () => {
+test('the network gives every message a new id, which the receiver sees', () => {
   const { network } = connect();
   const ids: unknown[] = [];
   network.attach('n3', (next) => ids.push('id' in next && next.id));
@@ -201,13 +206,13 @@ test('every message gets an id of its own, which its receiver sees', () => {
   expect(ids).toEqual([0, 1]);
 });
 
-describe("on Maelstrom's network", () => {
+describe('in the network model maelstrom, where each receiver has an inbox that delivers one message at a time', () => {
   const at = async (network: ReturnType<typeof connectOn>, ms: number, src: string, dest: string) => {
     await network.advance(ms - network.clock.nowMs());
     network.network.send(message(src, dest));
   };
 
-  test('a message that is due earlier waits behind the one that its receiver has taken', async () => {
+  test('a message that is due earlier is held up by the message that the inbox is already waiting to deliver', async () => {
     const world = connectOn('maelstrom', 0, 100);
     await at(world, 0, 'seq-kv', 'n1');
     await at(world, 10, 'c0', 'n1');
@@ -218,7 +223,7 @@ describe("on Maelstrom's network", () => {
     ]);
   });
 
-  test('of those that wait, the one that is due first is taken next, and only the rest of its latency waited out', async () => {
+  test('the inbox next takes the queued message that is due first, and waits only for the rest of its latency', async () => {
     const world = connectOn('maelstrom', 0, 50, 120, 30, 70);
     await at(world, 0, 'seq-kv', 'n1');
     await at(world, 10, 'n2', 'n1');
@@ -249,10 +254,10 @@ describe("on Maelstrom's network", () => {
     expect(world.received.map(([atMs]) => atMs)).toEqual([0, 12]);
   });
 
-  test('a partition is judged when a message is taken: one that heals or begins later makes no difference', async () => {
+  test('a partition is checked when the inbox takes a message, not when the message is sent or delivered', async () => {
     const world = connectOn('maelstrom', 0, 100, 30, 100);
     await at(world, 0, 'seq-kv', 'n1');
-    // Waits behind the first until 100, and is then no longer cut off.
+    // This message waits behind the first one until 100 ms. By then, its partition has healed.
     await at(world, 10, 'n2', 'n1');
     world.blocked.add('n2 n1');
     await at(world, 20, 'n1', 'n2');
@@ -267,7 +272,7 @@ describe("on Maelstrom's network", () => {
     ]);
   });
 
-  test('nothing is waited out for a message that a partition takes away', async () => {
+  test('a message that a partition drops does not hold up later messages', async () => {
     const world = connectOn('maelstrom', 0, 100);
     world.blocked.add('n2 n1');
     await at(world, 0, 'n2', 'n1');
@@ -276,7 +281,7 @@ describe("on Maelstrom's network", () => {
     expect(world.deliveries.map(({ receivedMs }) => receivedMs)).toEqual([undefined, 1]);
   });
 
-  test('what a fault adds passes before a message is in the inbox, and holds nobody up', async () => {
+  test('a delay from a fault passes before the message enters the inbox, so it does not hold up other messages', async () => {
     const world = connectOn('maelstrom', 5000, 10);
     await at(world, 0, 'n2', 'n1');
     await at(world, 1, 'c0', 'n1');
@@ -287,7 +292,7 @@ describe("on Maelstrom's network", () => {
     ]);
   });
 
-  test('what is in the inbox of a receiver that leaves is lost, also when it comes back', async () => {
+  test('the messages in the inbox of a detached receiver are lost, even if the receiver is attached again', async () => {
     const world = connectOn('maelstrom', 0, 50, 60, 10);
     await at(world, 0, 'n2', 'n1');
     await at(world, 0, 'seq-kv', 'n1');
@@ -305,7 +310,10 @@ describe("on Maelstrom's network", () => {
     ]);
   });
 
-  /** Sends one message a `gapMs` on average to one receiver, with exponential latency, and returns the mean time they took. */
+  /**
+   * Sends messages with an exponential latency to one receiver, on average one every `gapMs`. Returns their mean time
+   * from sending to delivery.
+   */
   const meanMs = async (gapMs: number): Promise<number> => {
     const random = streams(1)('network test');
     const exponential = (mean: number): number => -Math.log(1 - random.next()) * mean;
@@ -318,12 +326,12 @@ describe("on Maelstrom's network", () => {
     return took.reduce((sum, ms) => sum + ms, 0) / took.length;
   };
 
-  // Measured on Maelstrom v0.2.4: 139 ms at 20 messages a second, 111 ms at 100.
+  // Measured on Maelstrom v0.2.4: 139 ms at 20 messages per second, and 111 ms at 100 messages per second.
   test.each([
     [20, 139],
     [100, 111],
   ])(
-    'an exponential latency of 100 ms takes longer in effect, at %i messages a second %i ms',
+    'queueing raises a mean exponential latency of 100 ms as in the real Maelstrom: at %i messages per second, to about %i ms',
     async (rate, ms) => {
       const mean = await meanMs(1000 / rate);
       expect(Math.abs(mean - ms)).toBeLessThan(0.15 * ms);

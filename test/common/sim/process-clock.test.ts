@@ -5,7 +5,7 @@ import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 const pass = (clock: VirtualClock, durationMs: number): Promise<void> =>
   clock.run(new Promise((resolve) => clock.after(durationMs, resolve)));
 
-test('tasks that fall due in a pause run after it, in order, except those that were cancelled meanwhile', async () => {
+test('timers that become due while a process is paused run in order when it resumes, unless they were cancelled meanwhile', async () => {
   const clock = new VirtualClock();
   const gate = new Gate();
   const own = gate.behind(clock);
@@ -19,7 +19,7 @@ test('tasks that fall due in a pause run after it, in order, except those that w
   expect(ran).toEqual([10, 30]);
 });
 
-test('a task that runs after a pause can still cancel the next one', async () => {
+test('a timer that runs when a paused process resumes can still cancel the next overdue timer', async () => {
   const clock = new VirtualClock();
   const gate = new Gate();
   const own = gate.behind(clock);

@@ -12,8 +12,8 @@ const names = fc.string({ maxLength: 10 });
 const TRIES = 60_000;
 
 /**
- * The largest deviation from an even share in how often each of `choices` is chosen, in standard deviations. NaN if
- * anything else is chosen.
+ * Calls `choose` many times, and returns the largest deviation of any choice's count from a uniform distribution, in
+ * standard deviations. Returns NaN if `choose` returns something that is not in `choices`.
  */
 function unevenness<T>(choices: readonly T[], choose: () => T): number {
   const counts = new Map(choices.map((choice) => [choice, 0]));
@@ -26,7 +26,7 @@ function unevenness<T>(choices: readonly T[], choose: () => T): number {
   return Math.max(...[...counts.values()].map((count) => Math.abs(count - expected) / deviation));
 }
 
-describe('a stream', () => {
+describe('a seeded stream of random numbers', () => {
   test('is the same for the same seed and component', () => {
     fc.assert(
       fc.property(fc.nat(), names, (seed, name) => {
@@ -41,7 +41,7 @@ describe('a stream', () => {
     ]);
   });
 
-  test('differs from that of another seed or component', () => {
+  test('differs for a different seed or component', () => {
     fc.assert(
       fc.property(fc.tuple(fc.nat(), names), fc.tuple(fc.nat(), names), (a, b) => {
         fc.pre(a[0] !== b[0] || a[1] !== b[1]);
@@ -50,13 +50,13 @@ describe('a stream', () => {
     );
   });
 
-  test('of one seed starts independently of that of the next seed', () => {
+  test('starts with a number that is uniformly distributed over consecutive seeds', () => {
     let seed = 0;
     const first = (): number => Math.floor(10 * streams(seed++)('nemesis').next());
     expect(unevenness(tenths, first)).toBeLessThan(4);
   });
 
-  test('is not moved by draws from another stream', () => {
+  test('is not affected by draws from another stream', () => {
     fc.assert(
       fc.property(fc.nat(), fc.array(fc.nat(5), { maxLength: 10 }), (seed, draws) => {
         const split = streams(seed);
@@ -83,12 +83,12 @@ describe('a stream', () => {
     }
   });
 
-  test('draws evenly', () => {
+  test('is uniformly distributed', () => {
     const random = streams(1)('any');
     expect(unevenness(tenths, () => Math.floor(10 * random.next()))).toBeLessThan(4);
   });
 
-  test('draws evenly after any previous draw', () => {
+  test('has uniformly distributed pairs of consecutive numbers', () => {
     const random = streams(1)('any');
     let pair = 0;
     const pairs = Array.from({ length: 100 }, (_, i) => i);
@@ -106,18 +106,18 @@ describe('a stream', () => {
   });
 });
 
-describe('a choice', () => {
-  test('below a bound is an integer from 0 up to the bound, each equally likely', () => {
+describe('random choices', () => {
+  test('below returns each integer from 0 up to but excluding the bound equally often', () => {
     const random = streams(1)('any');
     expect(unevenness([0, 1, 2, 3, 4, 5, 6], () => below(random, 7))).toBeLessThan(4);
   });
 
-  test('among several is one of them, each equally likely', () => {
+  test('pick returns each element of a list equally often', () => {
     const random = streams(1)('any');
     expect(unevenness(['a', 'b', 'c'], () => pick(random, ['a', 'b', 'c']))).toBeLessThan(4);
   });
 
-  test('among none is an error', () => {
+  test('pick throws for an empty list', () => {
     expect(() => pick(streams(1)('any'), [])).toThrow('nothing to pick from');
   });
 });

@@ -4,10 +4,10 @@ import { type Ranges, formatRanges, includes, subsetSums } from '../../../src/co
 
 const base = fc.nat(100);
 
-/** Small ones, which fill gaps, and large ones, which leave gaps. */
+/** Small deltas make the sums contiguous, and large deltas leave gaps between them. */
 const deltas = fc.array(fc.oneof(fc.nat(6), fc.nat(6), fc.nat(1000)), { maxLength: 10, size: 'max' });
 
-/** The sums of all subsets, one after the other. */
+/** Computes the sums of all subsets by brute force. */
 function allSums(start: number, choices: readonly number[]): Set<number> {
   let sums = new Set([start]);
   for (const choice of choices) sums = new Set([...sums, ...[...sums].map((sum) => sum + choice)]);
@@ -17,7 +17,7 @@ function allSums(start: number, choices: readonly number[]): Set<number> {
 const members = (ranges: Ranges): number[] =>
   ranges.flatMap(([low, high]) => Array.from({ length: high - low + 1 }, (_, i) => low + i));
 
-test('subset sums are the sums of all subsets, each once', () => {
+test('subsetSums covers exactly the sums of all subsets of the deltas, each once', () => {
   fc.assert(
     fc.property(base, deltas, (start, choices) => {
       const sums = members(subsetSums(start, choices));
@@ -26,7 +26,7 @@ test('subset sums are the sums of all subsets, each once', () => {
   );
 });
 
-test('ranges ascend, and neither overlap nor touch', () => {
+test('subsetSums returns ascending ranges that neither overlap nor touch', () => {
   fc.assert(
     fc.property(base, deltas, (start, choices) => {
       let end = -Infinity;
@@ -39,7 +39,7 @@ test('ranges ascend, and neither overlap nor touch', () => {
   );
 });
 
-test('a set of ranges includes its members and nothing else', () => {
+test('includes is true for exactly the integers in the ranges', () => {
   fc.assert(
     fc.property(base, deltas, fc.nat(2000), (start, choices, n) => {
       expect(includes(subsetSums(start, choices), n)).toBe(allSums(start, choices).has(n));
@@ -47,12 +47,12 @@ test('a set of ranges includes its members and nothing else', () => {
   );
 });
 
-test('without deltas, there is one sum', () => {
+test('subsetSums returns only the base if there are no deltas, or all deltas are zero', () => {
   expect(subsetSums(7, [])).toEqual([[7, 7]]);
   expect(subsetSums(7, [0, 0])).toEqual([[7, 7]]);
 });
 
-test('adjacent sums are one range, others are several', () => {
+test('subsetSums joins consecutive sums into one range, and starts a new range after a gap', () => {
   expect(subsetSums(0, [1, 1, 1])).toEqual([[0, 3]]);
   expect(subsetSums(10, [5, 1])).toEqual([
     [10, 11],
@@ -60,7 +60,7 @@ test('adjacent sums are one range, others are several', () => {
   ]);
 });
 
-test('many unknown adds of a few sizes stay cheap', () => {
+test('subsetSums handles 5,000 small deltas without an exponential blow-up, and returns a single range', () => {
   const many = Array.from({ length: 5000 }, (_, i) => i % 5);
   expect(subsetSums(3, many)).toEqual([[3, 3 + 10_000]]);
 });

@@ -14,7 +14,7 @@ const delay = fc.oneof(
   fc.nat(100 / TICK_MS).map((ticks) => ticks * TICK_MS),
 );
 
-test('tasks run at their times, and those for the same time in the order in which they were set', async () => {
+test('tasks run at their scheduled times, and tasks for the same time run in the order in which they were scheduled', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(delay, { maxLength: 50, size: 'max' }), async (delays) => {
       const clock = new VirtualClock();
@@ -23,7 +23,7 @@ test('tasks run at their times, and those for the same time in the order in whic
         clock.after(delayMs, () => ran.push([task, clock.nowMs()]));
       }
       await clock.run(sleep(clock, 100));
-      // Sorting is stable, so this keeps the order in which equal ones were set.
+      // The sort is stable, so tasks with equal delays stay in the order in which they were scheduled.
       expect(ran).toEqual([...delays.entries()].toSorted((a, b) => a[1] - b[1]));
     }),
   );
@@ -44,7 +44,7 @@ test('a cancelled task does not run, and the others do', async () => {
   );
 });
 
-test('cancelling a task that has run, or twice, does nothing', async () => {
+test('cancelling a task after it has run, even twice, does not affect other tasks', async () => {
   const clock = new VirtualClock();
   const ran: string[] = [];
   const first = clock.after(1, () => ran.push('first'));
@@ -56,7 +56,7 @@ test('cancelling a task that has run, or twice, does nothing', async () => {
   expect(ran).toEqual(['first', 'second']);
 });
 
-test('a task may set tasks, and cancel others', async () => {
+test('a running task can schedule new tasks and cancel others', async () => {
   const clock = new VirtualClock();
   const ran: [name: string, atMs: number][] = [];
   const note = (name: string) => (): void => void ran.push([name, clock.nowMs()]);
@@ -75,7 +75,7 @@ test('a task may set tasks, and cancel others', async () => {
   ]);
 });
 
-test('no task runs early, or a whole tick late', async () => {
+test('a task never runs early, and runs less than one tick of the clock late', async () => {
   await fc.assert(
     fc.asyncProperty(anyDelay, anyDelay, async (first, second) => {
       const clock = new VirtualClock();
@@ -89,7 +89,7 @@ test('no task runs early, or a whole tick late', async () => {
   );
 });
 
-test('the pieces of a span of time end exactly when the span does', async () => {
+test('sleeping until a deadline in several steps ends within one tick of the deadline, so rounding errors do not add up', async () => {
   await fc.assert(
     fc.asyncProperty(anyDelay, fc.array(anyDelay, { maxLength: 10 }), async (spanMs, cutsMs) => {
       const clock = new VirtualClock();
@@ -110,7 +110,7 @@ test('a negative delay counts as 0, and time never goes back', async () => {
   expect(clock.nowMs()).toBe(10);
 });
 
-test('time stands still while promises are pending that need no timer', async () => {
+test('virtual time does not advance while promises can make progress without a timer', async () => {
   const clock = new VirtualClock();
   const work = async (): Promise<number> => {
     for (let step = 0; step < 1000; step++) await Promise.resolve();
@@ -120,7 +120,7 @@ test('time stands still while promises are pending that need no timer', async ()
   expect(await clock.run(work())).toBe(0);
 });
 
-test('the consequences of a task happen before the next task runs', async () => {
+test('the promise callbacks that a task triggers run before the next task', async () => {
   const clock = new VirtualClock();
   const order: string[] = [];
   const work = sleep(clock, 1).then(async () => {
@@ -132,7 +132,7 @@ test('the consequences of a task happen before the next task runs', async () => 
   expect(order).toEqual(['consequence', 'next task']);
 });
 
-test('a run ends exactly when its work does, and the next one goes on from there', async () => {
+test('run stops the clock as soon as its promise resolves, and the next run continues with the remaining tasks', async () => {
   const clock = new VirtualClock();
   let ran = false;
   clock.after(50, () => (ran = true));
@@ -142,7 +142,7 @@ test('a run ends exactly when its work does, and the next one goes on from there
   expect([clock.nowMs(), ran]).toEqual([60, true]);
 });
 
-test('a run whose work rejects, rejects with the same error', async () => {
+test('run rejects with the same error if its promise rejects', async () => {
   const clock = new VirtualClock();
   const work = sleep(clock, 5).then(() => {
     throw new Error('broken');
@@ -151,13 +151,13 @@ test('a run whose work rejects, rejects with the same error', async () => {
   expect(clock.nowMs()).toBe(5);
 });
 
-test('a run whose work waits for nothing that can happen rejects instead of hanging', async () => {
+test('run rejects instead of hanging if its promise is still pending when no tasks are left', async () => {
   const clock = new VirtualClock();
   clock.after(7, () => {});
   await expect(clock.run(new Promise(() => {}))).rejects.toThrow('nothing is left to happen at 7 ms');
 });
 
-test('a run rejects if a task throws', async () => {
+test('run rejects if a task throws', async () => {
   const clock = new VirtualClock();
   clock.after(1, () => {
     throw new Error('bad task');

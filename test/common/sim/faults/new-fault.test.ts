@@ -1,4 +1,7 @@
-/** A new fault is one line in a table, and moves no other random choice. */
+/**
+ * Tests that adding a kind of fault takes only one entry in a table of faults, and does not change any other random
+ * choice of a seed.
+ */
 import { expect, test } from 'vitest';
 import { shippedFrontEnd } from '../../../../src/server/simulation/etcd/host.ts';
 import {
@@ -37,7 +40,7 @@ interface KindOfRun {
   readonly run: (seed: number) => Promise<{ outcome: unknown; faults: readonly FaultInterval[] }>;
 }
 
-/** Many faults in little time. */
+/** Options for a short run with many faults. */
 const short = { nemesisIntervalMs: 1000, timeLimitMs: 10_000, recoveryTimeMs: 1000 };
 
 const nodes = (adversary: boolean): KindOfRun => {
@@ -75,7 +78,7 @@ const independent: Readonly<Record<string, KindOfRun>> = {
 };
 const all = { ...independent, 'nodes and the adversary': nodes(true) };
 
-/** Does something while the table has one more line. */
+/** Calls `use` while the table has an extra fault named `new`. */
 async function withFault<T>(table: object, kind: FaultKind, use: () => T | Promise<T>): Promise<T> {
   Object.assign(table, { new: kind });
   try {
@@ -89,7 +92,7 @@ const isNew = ({ fault }: FaultInterval): boolean => fault === 'new';
 
 const seeds = Array.from({ length: 100 }, (_, seed) => seed);
 
-/** The first seed that draws the new fault and several others. */
+/** Returns the first seed that enables the new fault and several others. */
 const seedWithNew = ({ table, draw }: KindOfRun): Promise<number> =>
   withFault(table, idle, () => {
     const seed = seeds.map(draw).findIndex(({ faults }) => faults.has('new') && faults.size > 4);
@@ -98,7 +101,7 @@ const seedWithNew = ({ table, draw }: KindOfRun): Promise<number> =>
   });
 
 test.each(Object.entries(all))(
-  'in runs of %s, it takes part in about half, and no other option changes',
+  'in simulations of %s, a newly added kind of fault is enabled for a good share of the seeds, and changes no other option of any seed',
   async (_, { table, draw }) => {
     const before = seeds.map(draw);
     const after = await withFault(table, idle, () => seeds.map(draw));
@@ -112,21 +115,24 @@ test.each(Object.entries(all))(
   },
 );
 
-test.each(Object.entries(all))('in a run of %s, one that does nothing changes nothing', async (_, kind) => {
-  const seed = await seedWithNew(kind);
-  const before = await kind.run(seed);
-  const after = await withFault(kind.table, idle, () => kind.run(seed));
-  expect(after.faults.some(isNew)).toBe(true);
-  expect(after.faults.filter((interval) => !isNew(interval))).toEqual(before.faults);
-  expect(after.outcome).toEqual(before.outcome);
-});
+test.each(Object.entries(all))(
+  'in a simulation of %s, adding a kind of fault that does nothing changes neither the other faults nor the outcome',
+  async (_, kind) => {
+    const seed = await seedWithNew(kind);
+    const before = await kind.run(seed);
+    const after = await withFault(kind.table, idle, () => kind.run(seed));
+    expect(after.faults.some(isNew)).toBe(true);
+    expect(after.faults.filter((interval) => !isNew(interval))).toEqual(before.faults);
+    expect(after.outcome).toEqual(before.outcome);
+  },
+);
 
 test.each(Object.entries(independent))(
-  'in a run of %s, the others begin and end at the same times whatever it does',
+  'in a simulation of %s, adding a kind of fault that loses messages does not change when the other faults begin and end',
   async (_, kind) => {
     const seed = await seedWithNew(kind);
     const { timeLimitMs } = kind.draw(seed);
-    /** When everything heals depends on the last answers. */
+    /** Times are cut off at the time limit, because the time of the final healing depends on the last replies. */
     const timesOf = (faults: readonly FaultInterval[]) =>
       faults
         .filter((interval) => !isNew(interval) && interval.fromMs < timeLimitMs)

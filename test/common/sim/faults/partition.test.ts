@@ -18,7 +18,7 @@ const shapeOf = ({ description }: Partition): string => description.split(':')[0
 const hears = ({ deafTo }: Partition, receiver: string, sender: string): boolean =>
   !(deafTo.get(receiver)?.has(sender) ?? false);
 
-/** The nodes that each of `nodeIds` hears. */
+/** Returns, for each of `nodeIds`, the nodes whose messages it receives. */
 const hearing = (partition: Partition, nodeIds: readonly string[]): string[][] =>
   nodeIds.map((receiver) => nodeIds.filter((sender) => hears(partition, receiver, sender)));
 
@@ -43,7 +43,7 @@ function everyPartition(
 const isMutual = (partition: Partition, nodeIds: readonly string[]): boolean =>
   nodeIds.every((a) => nodeIds.every((b) => hears(partition, a, b) === hears(partition, b, a)));
 
-test('all five shapes occur, about equally often', () => {
+test('all five shapes of partition are drawn, about equally often', () => {
   const occurrences = new Map<string, number>();
   for (let seed = 0; seed < 1000; seed++) {
     const shape = shapeOf(partitionOf(seed, nodesOf(5)));
@@ -59,7 +59,7 @@ test('all five shapes occur, about equally often', () => {
   for (const count of occurrences.values()) expect(count).toBeGreaterThan(150);
 });
 
-test('no node is cut off from itself, and only nodes are cut off', () => {
+test('a partition never cuts a node off from itself, and affects only nodes', () => {
   fc.assert(
     fc.property(fc.nat(), counts, (seed, count) => {
       const nodeIds = nodesOf(count);
@@ -72,7 +72,7 @@ test('no node is cut off from itself, and only nodes are cut off', () => {
   );
 });
 
-test('one node is cut off from all others, which still hear each other', () => {
+test('the shape "one node" isolates one node, while all other nodes can still reach each other', () => {
   everyPartition('one node', (partition, nodeIds) => {
     const alone = nodeIds.length === 2 ? 2 : 1;
     const sizes = hearing(partition, nodeIds).map((heard) => heard.length);
@@ -82,7 +82,7 @@ test('one node is cut off from all others, which still hear each other', () => {
   });
 });
 
-test('halves differ by at most one, and neither hears the other', () => {
+test('the shape "halves" splits the nodes into two isolated groups whose sizes differ by at most one', () => {
   everyPartition('halves', (partition, nodeIds) => {
     const smaller = Math.floor(nodeIds.length / 2);
     for (const heard of hearing(partition, nodeIds)) {
@@ -93,7 +93,7 @@ test('halves differ by at most one, and neither hears the other', () => {
   });
 });
 
-test('a minority third is less than a third, so that up to three nodes have none', () => {
+test('the shape "minority third" isolates fewer than a third of the nodes, which is none in a cluster of up to three', () => {
   everyPartition('minority third', (partition, nodeIds) => {
     const [smallest] = hearing(partition, nodeIds).toSorted((a, b) => a.length - b.length);
     const third = Math.ceil(nodeIds.length / 3) - 1;
@@ -103,7 +103,7 @@ test('a minority third is less than a third, so that up to three nodes have none
   });
 });
 
-test('where Maelstrom is not the measure, every partition of three or more nodes cuts somebody off', () => {
+test('effectivePartition always blocks at least one link in a cluster of three or more nodes', () => {
   const nodes = { kill: () => {}, restart: () => {}, pause: () => {}, resume: () => {} };
   fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 3, max: 9 }), (seed, count) => {
@@ -115,7 +115,7 @@ test('where Maelstrom is not the measure, every partition of three or more nodes
   );
 });
 
-test('one way: half of the nodes hear all others, the other half only each other', () => {
+test('in the shape "one way", half of the nodes receive messages from all nodes, and the other half only from each other', () => {
   everyPartition('one way', (partition, nodeIds) => {
     const deaf = hearing(partition, nodeIds).filter((heard) => heard.length < nodeIds.length);
     expect(deaf).toHaveLength(Math.ceil(nodeIds.length / 2));
@@ -124,7 +124,7 @@ test('one way: half of the nodes hear all others, the other half only each other
   });
 });
 
-test('in a majorities ring, every node hears a majority, and with three or more nodes no two hear the same', () => {
+test('in the shape "majorities ring", every node receives messages from a majority, and these majorities all differ if there are three or more nodes', () => {
   everyPartition('majorities ring', (partition, nodeIds) => {
     const majorities = hearing(partition, nodeIds);
     const size = Math.floor(nodeIds.length / 2) + 1;
@@ -134,7 +134,7 @@ test('in a majorities ring, every node hears a majority, and with three or more 
   });
 });
 
-test('with more than five nodes, there is no ring, but every node still hears a majority, and is heard by it', () => {
+test('the shape "majorities", for more than five nodes, links every node in both directions with a majority, but not with all nodes', () => {
   everyPartition('majorities', (partition, nodeIds) => {
     expect(nodeIds.length).toBeGreaterThan(5);
     expect(isMutual(partition, nodeIds)).toBe(true);
@@ -144,13 +144,13 @@ test('with more than five nodes, there is no ring, but every node still hears a 
   });
 });
 
-test('the node that is cut off alone is drawn at random', () => {
+test('the shape "one node" can isolate any of the nodes', () => {
   const descriptions = Array.from({ length: 500 }, (_, seed) => partitionOf(seed, nodesOf(3)).description);
   const alone = new Set(descriptions.flatMap((text) => /^one node: (\w+)/.exec(text)?.[1] ?? []));
   expect([...alone].toSorted()).toEqual(['n0', 'n1', 'n2']);
 });
 
-test('a description names every node', () => {
+test('the description of a partition names every node', () => {
   fc.assert(
     fc.property(fc.nat(), counts, (seed, count) => {
       const nodeIds = nodesOf(count);
@@ -160,7 +160,7 @@ test('a description names every node', () => {
   );
 });
 
-test('a single node is never cut off', () => {
+test('a partition blocks nothing in a cluster of one node', () => {
   for (let seed = 0; seed < 100; seed++) {
     const { deafTo } = partitionOf(seed, ['n0']);
     expect([...deafTo.values()].every((deaf) => deaf.size === 0)).toBe(true);

@@ -6,7 +6,7 @@ import { shippedNode, standard } from '../../../support/workbench/run-options.ts
 
 const pauses: RunOptions = { ...standard, faults: new Set(['pause-store']) };
 
-test('the store answers each request of a node in order, some up to 2 s late', async () => {
+test('with the fault pause-store, the store still answers every request of a node in order, but up to 2 s late', async () => {
   const requests: { node: string; id: unknown; sentMs: number }[] = [];
   const answers: typeof requests = [];
   await simulate(pauses, shippedNode, {
@@ -25,7 +25,7 @@ test('the store answers each request of a node in order, some up to 2 s late', a
   }
 });
 
-test('a node that takes a time-out for a failure counts twice', async () => {
+test('the fault pause-store exposes a buggy node that adds again after a timeout', async () => {
   const verdicts = new Set<unknown>();
   for (let seed = 1; seed <= 10; seed++) {
     const { results } = await simulate({ ...pauses, seed }, mutantNamed('add-again-on-timeout'));
