@@ -43,6 +43,7 @@ test('the node ignores replies that are repeated, come from the wrong sender, or
   node.send(replyTo(barrier, { type: 'write_ok' }));
   const readOwn = await node.next();
   expect(readOwn.body['type']).toBe('read');
+  node.send({ ...replyTo(readOwn, { type: 'read_ok', value: 7 }), src: 'n2' });
   node.send(replyTo(barrier, { type: 'read_ok', value: 9 }), replyTo(readOwn, { type: 'read_ok', value: 3 }));
   expect(await node.next()).toEqual(parseJson(readOk(2, 3)));
   node.send(replyTo(readOwn, { type: 'read_ok', value: 8 }), read(3));
@@ -98,10 +99,15 @@ test('the node accepts a reply that arrives after it has retried the request, an
   await node.next();
   const [first, second] = [await node.next(), await node.next()];
   expect([first.body['type'], second.body['type']]).toEqual(['write', 'write']);
-  node.send(replyTo(first, { type: 'write_ok' }), replyTo(second, { type: 'write_ok' }));
-  for (let asked = await node.next(); asked.dest !== 'c1'; asked = await node.next()) {
-    if (asked.body['type'] === 'read') node.send(replyTo(asked, { type: 'read_ok', value: 4 }));
+  // Until the read has succeeded, only the first attempt at the barrier gets a reply.
+  node.send(replyTo(first, { type: 'write_ok' }));
+  let message = await node.next();
+  while (message.dest !== 'c1') {
+    if (message.body['type'] === 'read') node.send(replyTo(message, { type: 'read_ok', value: 4 }));
+    message = await node.next();
   }
+  expect(message).toEqual(parseJson(readOk(2, 8)));
+  node.send(replyTo(second, { type: 'write_ok' }));
   expect((await node.end()).stderr).toBe('');
 });
 

@@ -144,10 +144,15 @@ describe('requests to the store', () => {
   });
 
   test('a read does not reuse a fetch of the totals that started before the read arrived', async () => {
-    const { clock, counter, other } = setUp();
+    const { clock, store, counter, other } = setUp();
     await clock.run(Promise.all([counter.add(1), other.add(1)]));
     const late = new Promise<number>((resolve) => {
-      clock.after(1.5 * ROUND_TRIP_MS, () => void other.add(5).then(() => counter.read().then(resolve)));
+      // The store has answered the fetch of the first read, and the replies are still in flight. The store now becomes
+      // so fast that an add is acknowledged, and the second read arrives, before those replies do.
+      clock.after(1.6 * ROUND_TRIP_MS, () => {
+        store.roundTripMs = ROUND_TRIP_MS / 10;
+        void other.add(5).then(() => counter.read().then(resolve));
+      });
     });
     expect(await clock.run(Promise.all([counter.read(), late]))).toEqual([2, 7]);
   });
