@@ -32,7 +32,7 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'a balance goes up and down, even below zero, and is stored as the two counters KEY and KEY/undone'(
+  async 'a balance goes up and down, even below zero, is stored as the counters KEY and KEY/undone, and counts a visitor once in each direction'(
     outside,
   ) {
     const client = clientOf(outside);
@@ -40,6 +40,10 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     same([await likes.increment(5), await likes.decrement(2), await likes.read()], [5, 3, 3]);
     same(await likes.decrement(4), -1);
     same([await client.read('balance/likes'), await client.read('balance/likes/undone')], [5, 6]);
+    const [first, second] = [{ once: 'ann/1' }, { once: 'ann/2' }];
+    same([await likes.increment(1, first), await likes.increment(1, first)], [0, 0]);
+    same([await likes.decrement(1, first), await likes.decrement(1, first)], [-1, -1]);
+    same(await likes.increment(1, second), 0);
     await client.close();
   },
 
