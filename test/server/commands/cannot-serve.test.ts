@@ -1,4 +1,4 @@
-/** What keeps the server from serving is said in one line, with status 1. */
+/** Tests the errors that keep the server from starting. It reports each of them in one line and exits with status 1. */
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process';
 import { chmodSync, chownSync, cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,8 +10,8 @@ import { objectFrom } from '../../support/json.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { startServer, unserved } from '../../support/process/server-process.ts';
 
-describe('what keeps it from serving is said in one line, with status 1', () => {
-  test('a port that is taken', async () => {
+describe('a server that cannot start', () => {
+  test('exits with status 1 and one log line that suggests --port if its port is in use', async () => {
     const first = await startServer();
     const { status, stderr } = await unserved(['--port', `${first.port}`]);
     expect([status, parseJson(stderr)]).toEqual([
@@ -25,9 +25,12 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
     expect(await first.increment('k')).toBe(1);
   });
 
-  describe('the data directory', () => {
+  describe('because of its data directory', () => {
     const isRoot = process.getuid?.() === 0;
-    /** As root, the program is run as another user; anybody else is kept out by what they own. */
+    /**
+     * The user that runs the server. Root ignores permissions, so a test that runs as root starts the server as
+     * `nobody`. Any other user can be denied access by the permissions of its own files.
+     */
     const user = isRoot ? 65_534 : process.getuid?.();
     const runAsUser = (dataDir: string): SpawnSyncReturns<string> => {
       const env = { PATH: process.env['PATH'] };
@@ -41,7 +44,7 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
     };
     const shared = temporaryDirectory();
     chmodSync(shared, 0o755);
-    // Elsewhere than in the checkout, which others may not be able to enter.
+    // Copies the program out of the checkout, which other users may not be able to enter.
     beforeAll(() => {
       for (const part of ['bin', 'dist/g-counter-server.cjs']) {
         cpSync(part, join(shared, 'program', part), { recursive: true });
@@ -52,11 +55,11 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
       return String(objectFrom(parseJson(stderr))['message']);
     };
 
-    // Who is not root owns all that is made here.
+    // These cases require root, because only root can create files that belong to a user other than the server's.
     test.skipIf(!isRoot).each([
-      ['lets nobody read it', 0o000, undefined],
-      ['has closed what is remembered of the cluster', 0o777, 'cluster.json'],
-    ])('of another user, who %s', (name, mode, file) => {
+      ['a directory that nobody may read', 0o000, undefined],
+      ['an unreadable cluster.json', 0o777, 'cluster.json'],
+    ])('exits with status 1 and names the owner if another user owns %s', (name, mode, file) => {
       const path = join(shared, name.replaceAll(' ', '-'));
       mkdirSync(path);
       if (file !== undefined) writeFileSync(join(path, file), '', { mode: 0 });
@@ -67,7 +70,7 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
       chmodSync(path, 0o700);
     });
 
-    test('of its own user, who may not write in it', () => {
+    test('exits with status 1 and blames the permissions if its own user may not write to the directory', () => {
       const path = join(shared, 'own');
       mkdirSync(path);
       if (isRoot) chownSync(path, 65_534, 65_534);
@@ -78,15 +81,18 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
       chmodSync(path, 0o700);
     });
 
-    test.skipIf(!isRoot)('that would have to be made in a directory of another user', () => {
-      const above = join(shared, 'above');
-      mkdirSync(above);
-      chmodSync(above, 0o555);
-      const path = join(above, 'a/b');
-      expect(messageOf(runAsUser(path))).toContain(
-        `cannot be used by user ${user}: ${above} belongs to user`,
-      );
-    });
+    test.skipIf(!isRoot)(
+      'exits with status 1 and names the owner if it would have to create the directory inside a directory of another user',
+      () => {
+        const above = join(shared, 'above');
+        mkdirSync(above);
+        chmodSync(above, 0o555);
+        const path = join(above, 'a/b');
+        expect(messageOf(runAsUser(path))).toContain(
+          `cannot be used by user ${user}: ${above} belongs to user`,
+        );
+      },
+    );
 
     test.each([
       [
@@ -105,21 +111,24 @@ describe('what keeps it from serving is said in one line, with status 1', () => 
         'deep/'.repeat(900),
         'has a name that is too long for the system; choose a shorter one with --data-dir',
       ],
-    ])('%s', async (name, why) => {
-      const directory = temporaryDirectory();
-      writeFileSync(join(directory, 'file'), '');
-      symlinkSync(join(directory, 'nowhere/nothing'), join(directory, 'dangling'));
-      symlinkSync('circle', join(directory, 'circle'));
-      const dataDir = join(directory, name);
-      const error: unknown = await openDirectory(dataDir).catch((failure: unknown) => failure);
-      expect(dataDirError(error, dataDir).message).toBe(`the data directory ${dataDir} ${why}`);
-    });
+    ])(
+      'gets an error message that explains why the path %s is unusable, and suggests --data-dir',
+      async (name, why) => {
+        const directory = temporaryDirectory();
+        writeFileSync(join(directory, 'file'), '');
+        symlinkSync(join(directory, 'nowhere/nothing'), join(directory, 'dangling'));
+        symlinkSync('circle', join(directory, 'circle'));
+        const dataDir = join(directory, name);
+        const error: unknown = await openDirectory(dataDir).catch((failure: unknown) => failure);
+        expect(dataDirError(error, dataDir).message).toBe(`the data directory ${dataDir} ${why}`);
+      },
+    );
   });
 
   test.each([
-    ['in a checkout', 'src/build', (directory: string) => `run \`npm ci && npm run build\` in ${directory}`],
-    ['as a package', 'dist', () => 'install the package again with `--ignore-scripts=false`'],
-  ])('that it is not built, %s', (_, folder, toDo) => {
+    ['a checkout', 'src/build', (directory: string) => `run \`npm ci && npm run build\` in ${directory}`],
+    ['an installed package', 'dist', () => 'install the package again with `--ignore-scripts=false`'],
+  ])('exits with status 1 and says how to build it if it has not been built in %s', (_, folder, toDo) => {
     const directory = temporaryDirectory();
     cpSync('bin', join(directory, 'bin'), { recursive: true });
     mkdirSync(join(directory, folder), { recursive: true });

@@ -1,4 +1,7 @@
-/** The server on etcd as people run it: with users, tokens, certificates, learners and alarms. */
+/**
+ * Tests the server on a real etcd that is set up as in production: with users, tokens, certificates, learners and
+ * alarms.
+ */
 import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -18,7 +21,7 @@ import { tlsFixture } from '../../support/process/tls.ts';
 
 afterEach(endAll);
 
-/** Opens a way to etcd that refuses requests for these paths, as etcd 3.6 does. Resolves with its address. */
+/** Opens a proxy to etcd that refuses the requests for `paths`, as etcd 3.6 does. Resolves with the proxy's address. */
 async function refusing(endpoint: string, paths: readonly string[], status: number, refusal: object) {
   const answer = [status, JSON.stringify({ ...refusal, details: [] })] as const;
   const proxy = await Proxy.open(portOf(endpoint), ({ path }) =>
@@ -36,7 +39,7 @@ const serverOn = (endpoints: readonly string[], ...args: readonly string[]): Ser
 const messagesOf = ({ notes }: ServerProcess, level: string): string[] =>
   notes.filter((note) => note['level'] === level).map(({ message }) => String(message));
 
-/** The status of `/health`, and the reason for it. */
+/** Resolves with the HTTP status of `/health`, and with the fields `status` and `reason` of its body. */
 const healthOf = async (server: ServerProcess): Promise<unknown[]> => {
   const { status, body } = await server.get('/health');
   const health = objectFrom(parseJson(body));
@@ -46,7 +49,7 @@ const healthOf = async (server: ServerProcess): Promise<unknown[]> => {
 const isWell = (server: ServerProcess): Promise<void> =>
   eventually(async () => expect(await healthOf(server)).toEqual([200, 'ok', undefined]));
 
-/** A file with a user, which can be written again. */
+/** A file for `--etcd-user-file`, whose password a test can change. */
 class UserFile {
   readonly path = join(temporaryDirectory(), 'user');
 
@@ -61,7 +64,7 @@ class UserFile {
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-/** Adds a user who may read and write what begins with `counters/`, and asks for users from then on. */
+/** Adds the user `app`, who may only read and write the keys below `counters/`, and enables authentication. */
 async function restrict(endpoint: string): Promise<void> {
   for (const name of ['root', 'app']) {
     await maintain(endpoint, 'auth/user/add', { name, password: 'first' });
@@ -73,7 +76,7 @@ async function restrict(endpoint: string): Promise<void> {
   await maintain(endpoint, 'auth/enable', {});
 }
 
-/** Does what only an administrator may. */
+/** Sends a request to etcd as the user `root`. Rejects if etcd refuses the request. */
 async function asRoot(endpoint: string, path: string, body: object): Promise<void> {
   const answer = await fetch(`http://${endpoint}/v3/auth/authenticate`, {
     method: 'POST',
@@ -86,7 +89,7 @@ async function asRoot(endpoint: string, path: string, body: object): Promise<voi
 }
 
 describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
-  test('needs no rights but to its own keys, even where only administrators get a status', async () => {
+  test('counts and is healthy with permissions for its own keys only, even if etcd denies it status and alarm requests', async () => {
     const etcd = await EtcdCluster.start(1);
     await restrict(etcd.endpoint);
     const paths = ['maintenance/status', 'maintenance/alarm'];
@@ -98,7 +101,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(messagesOf(server, 'warning')).toEqual([]);
   });
 
-  test('logs in again when users change, and when a password does', async () => {
+  test('logs in again when users are added, and after a password change refuses increments until its user file has the new password', async () => {
     const { privateKey, publicKey } = generateKeyPairSync('rsa', {
       modulusLength: 2048,
       privateKeyEncoding: { type: 'pkcs1', format: 'pem' },
@@ -119,7 +122,8 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     await isWell(server);
 
     await asRoot(endpoint, 'auth/user/changepw', { name: 'app', password: 'second' });
-    // On a busy machine, etcd may not refuse in time. No attempt can count: the server has no valid login.
+    // On a busy machine, the request may time out before etcd refuses it, so the test retries. No attempt can count,
+    // because the server has no valid login.
     await eventually(async () => {
       const { status, body } = await server.post('/counter/incr/likes', { amount: 1 });
       expect([status, body]).toEqual([503, expect.stringContaining('--etcd-user-file')]);
@@ -133,7 +137,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(await server.increment('likes')).toBe(6);
   });
 
-  test('goes on telling its watchers when etcd restarts and forgets its logins', async () => {
+  test('keeps sending changes to its watchers after etcd has restarted and forgotten all logins', async () => {
     const etcd = await EtcdCluster.start(1);
     const { endpoint } = etcd;
     await restrict(endpoint);
@@ -155,7 +159,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(last).toBe(2);
   });
 
-  test('asks the next member where one is a learner', async () => {
+  test('uses the next member if a member refuses requests because it is a learner', async () => {
     const { endpoint: member } = await EtcdCluster.start(1);
     const paths = ['maintenance/alarm', 'kv/txn', 'lease/grant', 'lease/keepalive', 'watch'];
     const learner = { code: 9, message: 'etcdserver: rpc not supported for learner' };
@@ -168,7 +172,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     }
   });
 
-  test('tells at once of an alarm that lets etcd only read, and goes on after it', async () => {
+  test('refuses increments and reports the cause during a CORRUPT alarm, still serves reads, and recovers when the alarm ends', async () => {
     const etcd = await EtcdCluster.start(1);
     const { endpoint } = etcd;
     const gateway = new Gateway({});
@@ -190,7 +194,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(await late.increment('likes')).toBe(3);
   });
 
-  test('shows the certificate that etcd asks for, and says so without one', async () => {
+  test('presents its client certificate to etcd, and exits with the flag to check if the certificate is missing or the CA is wrong', async () => {
     const [ca, cert, key] = ['ca.pem', 'first.pem', 'first.key'].map(tlsFixture);
     const args = ['--client-cert-auth', '--trusted-ca-file', ca, '--cert-file', cert, '--key-file', key];
     const [caPem, certPem, keyPem] = [ca, cert, key].map((path) => readFileSync(path ?? '', 'utf8'));
@@ -226,12 +230,12 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
 
 test.each([
   [
-    'without a JSON gateway',
+    'has no JSON gateway',
     'HTTP/1.1 404 Not Found\r\ncontent-length: 19\r\n\r\n404 page not found\n',
     '--enable-grpc-gateway',
   ],
-  ['that speaks gRPC only', '\0\0\x06\x04\0\0\0\0\0\0\x05\0\0\x40\0', '--listen-client-http-urls'],
-])('a server on etcd %s ends, and says what to set', async (_, answer, flag) => {
+  ['only speaks gRPC', '\0\0\x06\x04\0\0\0\0\0\0\x05\0\0\x40\0', '--listen-client-http-urls'],
+])('a server exits with status 1 and names the etcd flag to set if etcd %s', async (_, answer, flag) => {
   const etcd = createServer((socket) => {
     socket.on('error', () => {}).on('data', () => void socket.end(answer, 'latin1'));
   });

@@ -1,4 +1,4 @@
-/** The restore of a real etcd, as docs/etcd.md describes it, and under load. */
+/** Restores a real etcd from a snapshot, as docs/etcd.md describes it, in most tests while clients increment. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
@@ -13,21 +13,22 @@ import { ServerProcess } from '../../support/process/server-process.ts';
 
 afterEach(endAll);
 
-/** How long etcd keeps a token that is not used. */
+/** How long etcd keeps an unused authentication token. */
 const TOKEN_TTL_S = 2;
-/** An outage in which the tokens expire, and which is longer than the timeout of a request. */
+/** The length of an outage. It is long enough for the tokens to expire and for requests to time out. */
 const OUTAGE_MS = 15_000;
 
 const storeOn = ({ endpoints }: EtcdCluster): string[] => ['--store', `etcd://${endpoints.join()}/likes`];
 const start = (...args: readonly string[]): Promise<ServerProcess> =>
   new ServerProcess({ isBare: true, args: ['--port', '0', ...args] }).serving();
 
-/** Resolves with the flags of a server. */
+/** Enables authentication in etcd. Resolves with the flags that a server needs to log in. */
 async function enableUsers({ endpoint }: EtcdCluster): Promise<string[]> {
   await maintain(endpoint, 'auth/user/add', { name: 'root', password: 'secret' });
   await maintain(endpoint, 'auth/role/add', { name: 'root' });
   await maintain(endpoint, 'auth/user/grant', { user: 'root', role: 'root' });
-  // The tokens of the servers are to have a Raft index that the new cluster does not reach by itself.
+  // Advances the Raft index, so that the servers' tokens get an index that the restored cluster does not reach by
+  // itself.
   for (let n = 0; n < 100; n++) await maintain(endpoint, 'kv/put', { key: 'eA==' });
   await maintain(endpoint, 'auth/enable', {});
   const file = join(temporaryDirectory(), 'user');
@@ -35,9 +36,12 @@ async function enableUsers({ endpoint }: EtcdCluster): Promise<string[]> {
   return ['--etcd-user-file', file];
 }
 
-/** Clients whose requests each have a counter of their own. Every other one has a key, and is repeated. */
+/**
+ * Clients that increment a new counter with each request, so that a lost or doubled request is visible. Every second
+ * request has an idempotency key, and is retried until it succeeds.
+ */
 class Clients {
-  /** The counters of acknowledged requests, and when the successful attempt began. */
+  /** Maps the counter of each acknowledged request to the time at which its successful attempt began. */
   readonly acknowledged = new Map<string, number>();
   #requests = 0;
   #isOver = false;
@@ -87,44 +91,49 @@ async function countersAt({ port }: ServerProcess): Promise<Map<string, string>>
   );
 }
 
-describe.skipIf(!hasEtcd)(`a restore of etcd${etcdSuffix}`, () => {
+describe.skipIf(!hasEtcd)(`restoring etcd from a snapshot${etcdSuffix}`, () => {
   test.each([
-    ['without users', false],
-    ['with users', true],
-  ])('%s, under load and with a paused server, loses nothing that follows it', async (_, hasUsers) => {
-    const etcd = await EtcdCluster.start(3, '--bcrypt-cost=4');
-    const flags = [...storeOn(etcd), ...(hasUsers ? await enableUsers(etcd) : [])];
-    const servers = await Promise.all([start(...flags), start(...flags), start(...flags)]);
-    const [paused] = servers;
-    const clients = new Clients(servers);
-    await clients.more(100);
-    const before = [...clients.acknowledged.keys()];
-    const snapshot = join(temporaryDirectory(), 'snapshot');
-    await etcd.members[0]?.save(snapshot, hasUsers ? ['--user=root:secret'] : []);
-    await clients.more(200);
-    process.kill(paused.pid, 'SIGSTOP');
-    await Promise.all(etcd.members.map((member) => member.kill()));
-    const restoreMs = performance.now();
-    await Promise.all(etcd.members.map((member) => member.restore(snapshot)));
-    await clients.more(200);
-    process.kill(paused.pid, 'SIGCONT');
-    await eventually(() => paused.increment('resumed'));
-    await clients.more(200);
-    await clients.end();
-    for (const server of servers)
-      await until(async () => (await server.get('/metrics')).body.includes('etcd_waiting 0'));
+    ['without authentication', false],
+    ['with authentication', true],
+  ])(
+    '%s, under load and with one server paused, keeps every increment from before the snapshot and after the restore exactly once',
+    async (_, hasUsers) => {
+      const etcd = await EtcdCluster.start(3, '--bcrypt-cost=4');
+      const flags = [...storeOn(etcd), ...(hasUsers ? await enableUsers(etcd) : [])];
+      const servers = await Promise.all([start(...flags), start(...flags), start(...flags)]);
+      const [paused] = servers;
+      const clients = new Clients(servers);
+      await clients.more(100);
+      const before = [...clients.acknowledged.keys()];
+      const snapshot = join(temporaryDirectory(), 'snapshot');
+      await etcd.members[0]?.save(snapshot, hasUsers ? ['--user=root:secret'] : []);
+      await clients.more(200);
+      process.kill(paused.pid, 'SIGSTOP');
+      await Promise.all(etcd.members.map((member) => member.kill()));
+      const restoreMs = performance.now();
+      await Promise.all(etcd.members.map((member) => member.restore(snapshot)));
+      await clients.more(200);
+      process.kill(paused.pid, 'SIGCONT');
+      await eventually(() => paused.increment('resumed'));
+      await clients.more(200);
+      await clients.end();
+      for (const server of servers)
+        await until(async () => (await server.get('/metrics')).body.includes('etcd_waiting 0'));
 
-    const counters = await countersAt(await start(...flags));
-    for (const server of servers) expect(await countersAt(server)).toEqual(counters);
-    const after = [...clients.acknowledged].filter(([, startMs]) => startMs > restoreMs).map(([key]) => key);
-    expect(after.length).toBeGreaterThan(300);
-    expect([...before, ...after].filter((key) => !counters.has(key))).toEqual([]);
-    expect(new Set(counters.values())).toEqual(new Set(['1']));
-    expect([...clients.acknowledged.keys()].some((key) => !counters.has(key))).toBe(true);
-    for (const { stderr } of servers) expect(stderr).toContain('etcd has gone back to an earlier state');
-  });
+      const counters = await countersAt(await start(...flags));
+      for (const server of servers) expect(await countersAt(server)).toEqual(counters);
+      const after = [...clients.acknowledged]
+        .filter(([, startMs]) => startMs > restoreMs)
+        .map(([key]) => key);
+      expect(after.length).toBeGreaterThan(300);
+      expect([...before, ...after].filter((key) => !counters.has(key))).toEqual([]);
+      expect(new Set(counters.values())).toEqual(new Set(['1']));
+      expect([...clients.acknowledged.keys()].some((key) => !counters.has(key))).toBe(true);
+      for (const { stderr } of servers) expect(stderr).toContain('etcd has gone back to an earlier state');
+    },
+  );
 
-  test('to one member, with users, makes a server ask for a restart, which works with a shorter --store', async () => {
+  test('as a cluster of one member makes a running server ask for a restart, after which it counts on with only that member in --store', async () => {
     const [etcd, empty] = await Promise.all([EtcdCluster.start(3, '--bcrypt-cost=4'), EtcdCluster.start(1)]);
     const link = await Link.open();
     const store = `etcd://${[...etcd.endpoints.slice(0, 2), link.address].join()}/likes`;
@@ -148,7 +157,7 @@ describe.skipIf(!hasEtcd)(`a restore of etcd${etcdSuffix}`, () => {
     );
   });
 
-  test('that leaves a stale copy at one address loses nothing while a real member is down and the tokens expire', async () => {
+  test('on only one member, which becomes a stale copy, loses no increment even while the real cluster has no leader and the logins expire', async () => {
     const etcd = await EtcdCluster.start(3, '--bcrypt-cost=4', `--auth-token-ttl=${TOKEN_TTL_S}`);
     const [first, , copy] = etcd.members;
     const flags = [...storeOn(etcd), ...(await enableUsers(etcd))];
@@ -178,7 +187,7 @@ describe.skipIf(!hasEtcd)(`a restore of etcd${etcdSuffix}`, () => {
     expect(new Set(counters.values())).toEqual(new Set(['1']));
   });
 
-  test('loses nothing at all if a later export is merged before clients count again', async () => {
+  test('loses no increment if an export that is newer than the snapshot is merged before clients count again', async () => {
     const etcd = await EtcdCluster.start(1);
     const [snapshot = '', exported = ''] = ['snapshot', 'counters.json'].map((name) =>
       join(temporaryDirectory(), name),

@@ -1,4 +1,4 @@
-/** The upgrades from earlier releases, and the ways back, as the manual describes them, on a real etcd. */
+/** Tests upgrades from earlier releases, and rollbacks to them, on a real etcd. The steps are those of the manual. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -20,13 +20,15 @@ import { freePort } from '../../support/process/servers.ts';
 
 const KEYS = ['a', 'b', 'c', 'd'];
 
-describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${releasesSuffix}`, () => {
+describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix}${releasesSuffix}`, () => {
   let etcd: EtcdCluster;
   beforeAll(async () => void (etcd = await EtcdCluster.start(1)));
 
   const storeOf = (prefix: string): string[] => ['--store', `etcd://${etcd.endpoint}/${prefix}`];
 
-  /** A server of a release, or of this version, that may not serve yet. */
+  /**
+   * Starts a server of `release`, or of the current version if `release` is undefined. Does not wait until it serves.
+   */
   const start = (prefix: string, release?: EtcdRelease | Oracle, port = 0): ServerProcess =>
     new ServerProcess({
       isBare: true,
@@ -44,7 +46,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
     eventually(() => server.increment('likes', amount, { 'idempotency-key': id }));
 
   test.each(ETCD_RELEASES)(
-    'from %s under load counts what was acknowledged, and answers retries alike',
+    'from release %s under load counts each acknowledged increment once, and new servers wait until the old ones have stopped',
     async (release) => {
       const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
       const old = await Promise.all(ports.slice(0, 2).map((port) => start(release, release, port).serving()));
@@ -65,7 +67,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
   );
 
   test.each(['a7cf8b44', '4d7a9ba5', '2be8cdb2'] as const)(
-    'from %s and back, one server at a time under load, counts what was acknowledged',
+    'from release %s and rolling back, one server at a time under load, counts each acknowledged increment once',
     async (earlier) => {
       const prefix = `rolling-${earlier}`;
       const ports = [await freePort(), await freePort(), await freePort()];
@@ -78,7 +80,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
         body: JSON.stringify({ increments }),
       } as const;
       for (const release of [undefined, earlier]) {
-        // Enough for a snapshot, which the servers of the other version start from.
+        // Writes enough to cause a snapshot, so that the servers of the other version have to start from it.
         for (let batch = 0; batch < 160; batch++) await ask({ port: ports[0] ?? 0 }, filling, 60_000);
         for (const [index, port] of ports.entries()) {
           await servers[index]?.kill(index === 1 ? 'SIGKILL' : 'SIGTERM');
@@ -95,9 +97,10 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
     },
   );
 
-  // Each step starts a server, or stops the one that runs. `o` is old, `n` and `m` are new.
+  // Each letter names a server, and starts it or, if it is running, stops it. `o` is a server of an old release. `n`
+  // and `m` are servers of the current version, which must wait while `o` is running.
   test.each(['onom', 'nooo', 'oono', 'nnoomo', 'nomoo', 'onnnoo'])(
-    'loses nothing in the order %s',
+    'loses no increment if an old server (o) and new servers (n, m) are started and stopped in the order %s',
     async (steps) => {
       const running = new Map<string, ServerProcess>();
       let acknowledged = 0;
@@ -124,7 +127,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
     },
   );
 
-  test('loses nothing of an old server that starts after its keys were deleted', async () => {
+  test('keeps the increments of an old server that starts again after the keys of the old layout were deleted', async () => {
     const old = await start('deleted', 'ee53c80').serving();
     await add(old, 100);
     await stop(old);
@@ -145,38 +148,43 @@ describe.skipIf(!hasEtcd || !hasReleases)(`the upgrade on etcd${etcdSuffix}${rel
     await stop(fresh);
   });
 
-  test.each(ETCD_RELEASES)('has a way back to %s, and forth again', async (release) => {
-    const prefix = `back-${release}`;
-    const exported = async (): Promise<string> =>
-      (await run('bin/g-counter-server', ['export', ...storeOf(prefix)])).stdout;
-    let old = await start(prefix, release).serving();
-    await add(old, 1);
-    expect(await exported()).toBe('{\n  "likes": {"node-1": 1}\n}\n');
-    await stop(old);
-    let fresh = await start(prefix).serving();
-    await add(fresh, 10);
-    await fresh.increment('a/🧮', 5);
-    await fresh.post('/sync', { count: 7 });
-    await stop(fresh);
-    const file = join(temporaryDirectory(), 'counters.json');
-    writeFileSync(file, await exported());
-    old = await old.restart();
-    for (let times = 0; times < 2; times++) {
-      const merged = await run(process.execPath, [
-        'docs/merge-export.mjs',
-        file,
-        `http://127.0.0.1:${old.port}`,
+  test.each(ETCD_RELEASES)(
+    'keeps all counts through a rollback to release %s, by merging an export, and through a second upgrade',
+    async (release) => {
+      const prefix = `back-${release}`;
+      const exported = async (): Promise<string> =>
+        (await run('bin/g-counter-server', ['export', ...storeOf(prefix)])).stdout;
+      let old = await start(prefix, release).serving();
+      await add(old, 1);
+      expect(await exported()).toBe('{\n  "likes": {"node-1": 1}\n}\n');
+      await stop(old);
+      let fresh = await start(prefix).serving();
+      await add(fresh, 10);
+      await fresh.increment('a/🧮', 5);
+      await fresh.post('/sync', { count: 7 });
+      await stop(fresh);
+      const file = join(temporaryDirectory(), 'counters.json');
+      writeFileSync(file, await exported());
+      old = await old.restart();
+      for (let times = 0; times < 2; times++) {
+        const merged = await run(process.execPath, [
+          'docs/merge-export.mjs',
+          file,
+          `http://127.0.0.1:${old.port}`,
+        ]);
+        expect(merged).toMatchObject({ status: 0, stdout: 'merged 3 counters\n' });
+      }
+      expect([await add(old, 100), await old.increment('a/🧮'), await old.increment('default')]).toEqual([
+        111, 6, 8,
       ]);
-      expect(merged).toMatchObject({ status: 0, stdout: 'merged 3 counters\n' });
-    }
-    expect([await add(old, 100), await old.increment('a/🧮'), await old.increment('default')]).toEqual([
-      111, 6, 8,
-    ]);
-    await stop(old);
-    fresh = await fresh.restart();
-    expect([await add(fresh, 1000), await fresh.increment('a/🧮'), await fresh.increment('default')]).toEqual(
-      [1111, 7, 9],
-    );
-    await stop(fresh);
-  });
+      await stop(old);
+      fresh = await fresh.restart();
+      expect([
+        await add(fresh, 1000),
+        await fresh.increment('a/🧮'),
+        await fresh.increment('default'),
+      ]).toEqual([1111, 7, 9]);
+      await stop(fresh);
+    },
+  );
 });

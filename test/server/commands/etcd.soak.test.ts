@@ -1,4 +1,6 @@
-/** The server on a real etcd that is full, ends, takes leases away, asks for a password, or is not there yet. */
+/**
+ * Tests the server on a real etcd that is full, crashes, revokes a lease, requires a password, or is not running yet.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -15,7 +17,7 @@ const PREFIX = 'counters';
 
 afterEach(endAll);
 
-/** A server on some members of etcd, that may not serve yet. */
+/** Starts a server on the given members of etcd. Does not wait until it serves. */
 const serverOn = (endpoints: readonly string[], ...args: readonly string[]): ServerProcess =>
   new ServerProcess({
     isBare: true,
@@ -24,11 +26,11 @@ const serverOn = (endpoints: readonly string[], ...args: readonly string[]): Ser
 
 const valueOf = async (server: ServerProcess, key: string): Promise<number> => (await server.read(key)).value;
 
-/** What a server has said, of what begins so. */
+/** Returns the server's log messages that start with `beginning`. */
 const saidBy = ({ notes }: ServerProcess, beginning: string): string[] =>
   notes.map(({ message }) => String(message)).filter((message) => message.startsWith(beginning));
 
-/** Increments until that is acknowledged. */
+/** Retries an increment with the idempotency key `id` until it is acknowledged. */
 const incrementOnce = (server: ServerProcess, key: string, id: string, amount = 1): Promise<number> =>
   eventually(() => server.increment(key, amount, { 'idempotency-key': id }));
 
@@ -38,11 +40,11 @@ const statusOf = async (server: ServerProcess): Promise<unknown[]> => {
 };
 
 describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
-  test('says that etcd is full, shows what is counted, and counts again after the commands in the manual', async () => {
+  test('refuses increments but serves reads while etcd is full, and counts again after the commands in the manual have freed space', async () => {
     const etcd = await realEtcdUnderTest({ quotaBytes: 4_000_000 });
     const server = await serverOn([etcd.endpoint]).serving();
     expect(await server.increment('likes', 5)).toBe(5);
-    // What others have put there, again and again.
+    // Fills etcd by overwriting a large value, as another application might.
     const garbage = { put: 'garbage', value: 'x'.repeat(1_000_000) };
     const fill = { compare: [], success: [garbage], failure: [] };
     await until(() =>
@@ -72,7 +74,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     await eventually(async () => expect(await statusOf(server)).toEqual([200, 'ok']));
   });
 
-  test('goes on by itself when all of etcd was killed and runs again, and is exact', async () => {
+  test('recovers without a restart after all etcd members were killed under load, and counts each increment once', async () => {
     const etcd = await EtcdCluster.start(3);
     const server = await serverOn(etcd.endpoints).serving();
     let sent = 0;
@@ -92,7 +94,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     await eventually(async () => expect(await statusOf(server)).toEqual([200, 'ok']));
   });
 
-  test('counts on when it has lost its slot while it stood still, takes another, and says so', async () => {
+  test('takes another slot, logs that, and loses no increment if its lease was revoked while it was paused', async () => {
     const { etcd, endpoint } = await realEtcdUnderTest();
     const server = await serverOn([endpoint]).serving();
     const leaseOf = async (slot: string): Promise<string | undefined> => {
@@ -119,7 +121,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(saidBy(other, 'counting under ')).toEqual(['counting under the name node-1']);
   });
 
-  test('ends at an entry that it cannot decode, and starts after the command that it names', async () => {
+  test('exits at a log entry that it cannot decode, and starts again after the etcdctl command that its error suggests', async () => {
     const { etcd, endpoint } = await realEtcdUnderTest();
     const server = await serverOn([endpoint]).serving();
     await server.increment('likes');
@@ -131,7 +133,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(await (await server.restart()).increment('likes')).toBe(2);
   });
 
-  test('ends with one line where its password is wrong, and serves with the right one', async () => {
+  test('exits with one error if its password is missing or wrong, and serves with the correct password', async () => {
     const { endpoint } = await realEtcdUnderTest();
     await maintain(endpoint, 'auth/user/add', { name: 'root', password: 'secret' });
     await maintain(endpoint, 'auth/role/add', { name: 'root' });
@@ -155,7 +157,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(await statusOf(server)).toEqual([200, 'ok']);
   });
 
-  test('waits for an etcd that is not there, says so once, and stops when it is told to', async () => {
+  test('waits for an unreachable etcd, logs that once, serves when etcd appears, and exits cleanly on SIGTERM while it waits', async () => {
     const link = await Link.open();
     const [server, other] = [serverOn([link.address]), serverOn([link.address])];
     const said = `etcd does not answer at ${link.address} (`;

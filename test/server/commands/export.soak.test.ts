@@ -1,4 +1,4 @@
-/** `g-counter-server export`, from a real etcd. */
+/** Tests `g-counter-server export` on a real etcd. */
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
@@ -20,7 +20,7 @@ describe(`export from etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     `etcd://${etcd.endpoint}/${prefix}`,
   ];
 
-  test('is what the API lists, and the counters.json of an imported directory apart from names', async () => {
+  test('prints the counters and totals of an imported data directory, in the order in which GET /counters lists them', async () => {
     const dataDir = join(temporaryDirectory(), 'data');
     const disk = await startServer({ isBare: true, dataDir, args: ['--port', '0', '--data-dir', dataDir] });
     for (const key of ['b', 'a', 'ß', '\u{1f600}', '\uffee', '"', '__proto__', '10']) {
@@ -50,11 +50,11 @@ describe(`export from etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect(keysInOrder).toEqual(listed.map((counter) => textFrom(objectFrom(counter)['key'])));
   });
 
-  test('of nothing is an empty object', async () => {
+  test('prints an empty JSON object if there are no counters', async () => {
     expect((await run(SERVER, exporting('nothing'))).stdout).toBe('{\n}\n');
   });
 
-  test('says so when etcd has what no server has put there, and what it has printed is no JSON', async () => {
+  test('exits with status 1 and an error, and prints no JSON, if the log has an entry that cannot be decoded', async () => {
     const gateway = new Gateway({});
     const success = [{ put: 'odd/log/00/0000000000000000', value: 'odd' }];
     await gateway.txn(etcd.endpoint, { compare: [], success, failure: [] }, 10_000);
@@ -67,7 +67,7 @@ describe(`export from etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
   });
 });
 
-test('export without a store is refused with one line and status 2', async () => {
+test('export without --store or --url exits with status 2 and a one-line error', async () => {
   const { status, stderr } = await run(SERVER, ['export']);
   expect([status, stderr]).toEqual([
     2,

@@ -1,16 +1,16 @@
-/** A server that the system grants few open files: connections never take those that the store needs. */
+/** Tests a server with a low limit on open files. Connections must never use the descriptors that the store needs. */
 import { connect } from 'node:net';
 import { expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
 import { startServer } from '../../support/process/server-process.ts';
 
 test.each([64, 128])(
-  'with %i, idle connections leave enough to count and to start again',
+  'with a limit of %i open files, the server warns, refuses excess idle connections, and still counts and saves its data',
   async (maxOpenFiles) => {
     const server = await startServer({ maxOpenFiles });
     const note = server.notes.find(({ message }) => String(message).includes('limit on open files'));
     expect(note?.['level']).toBe('warning');
-    // The connection that is asked over stays open.
+    // Opens a keep-alive connection before the idle ones, so that the later requests can use it.
     await server.ask('POST', '/counter/incr/k');
     const idle = Array.from({ length: 2 * maxOpenFiles }, () => connect(server.port, '127.0.0.1'));
     let refused = 0;

@@ -1,4 +1,4 @@
-/** Backups of the real server under load, and `g-counter-server restore`. */
+/** Tests `GET /backup` on a real server, also under load, and `g-counter-server restore`. */
 import { spawn, spawnSync } from 'node:child_process';
 import {
   chmodSync,
@@ -18,14 +18,14 @@ import { Load } from '../../support/http/load.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
-/** The bytes of a backup. */
+/** Downloads a backup from the server. */
 const backup = async (server: ServerProcess): Promise<Buffer> =>
   Buffer.from((await server.get('/backup')).body);
 
 const restore = (directory: string, input: Buffer): ReturnType<typeof spawnSync> & { stderr: unknown } =>
   spawnSync('bin/g-counter-server', ['restore', directory], { input, timeout: 60_000 });
 
-test('a backup under the load of 64 clients is a state that existed, with all that was answered before', async () => {
+test('a backup under the load of 64 clients has every increment that was acknowledged before it, and none that was not sent, and the restored server counts on under a new replica id', async () => {
   const server = await startServer();
   const keys = Array.from({ length: 2000 }, (_, n) => `key-${n}`);
   const load = new Load({ clients: 64, targets: () => [server], keys });
@@ -47,13 +47,13 @@ test('a backup under the load of 64 clients is a state that existed, with all th
   expect((await copy.read('key-0')).nodes.size).toBe(before.nodes.size + 1);
 });
 
-test('a backup needs the token', async () => {
+test('GET /backup requires the token if the server has one', async () => {
   const server = await startServer({ env: { TOKEN: 'secret' } });
   expect((await server.get('/backup')).status).toBe(401);
   expect((await server.get('/backup', { authorization: 'Bearer secret' })).status).toBe(200);
 });
 
-test('a client that goes away in the middle of a backup disturbs nobody', async () => {
+test('the server keeps counting and serving backups after a client has disconnected in the middle of a backup', async () => {
   const server = await startServer();
   const increments = Array.from({ length: 500 }, (_, n) => ({ key: `${n}-${'x'.repeat(200)}` }));
   for (let batch = 0; batch < 20; batch++) {
@@ -73,7 +73,7 @@ test('a client that goes away in the middle of a backup disturbs nobody', async 
   expect((await server.kill('SIGTERM')).status).toBe(0);
 });
 
-describe('restore', async () => {
+describe('the restore command', async () => {
   const usable = async (): Promise<Buffer> => {
     const server = await startServer();
     await server.increment('likes', 5);
@@ -81,7 +81,7 @@ describe('restore', async () => {
   };
   const linesOf = (output: unknown): string[] => String(output).trim().split('\n');
 
-  test('makes a directory that did not exist, or was empty', async () => {
+  test('writes the backup into an empty directory, or creates the directory and its parents', async () => {
     const bytes = await usable();
     const above = temporaryDirectory();
     mkdirSync(join(above, 'empty'));
@@ -95,7 +95,7 @@ describe('restore', async () => {
     }
   });
 
-  test('fills an empty directory behind a link, and the root of a file system', async () => {
+  test('accepts a symbolic link to a directory that contains only lost+found', async () => {
     const bytes = await usable();
     const above = temporaryDirectory();
     mkdirSync(join(above, 'private', 'lost+found'), { recursive: true });
@@ -106,13 +106,13 @@ describe('restore', async () => {
 
   const isRoot = process.getuid?.() === 0;
 
-  test('fills an empty directory whose owner can write only there', async () => {
+  test('works for a user who may write to the target directory but not to its parent', async () => {
     const bytes = await usable();
     const above = temporaryDirectory();
     const data = join(above, 'data');
     mkdirSync(data);
     if (isRoot) chownSync(data, 1000, 1000);
-    // The project itself may be closed to that user.
+    // Copies the program, because that user may not be able to read the checkout.
     const program = join(above, 'g-counter-server.cjs');
     copyFileSync('dist/g-counter-server.cjs', program);
     chmodSync(above, 0o555);
@@ -125,15 +125,18 @@ describe('restore', async () => {
     chmodSync(above, 0o755);
   });
 
-  test.runIf(isRoot)('by root leaves the backup to the owner of the directory', async () => {
-    const data = temporaryDirectory();
-    chownSync(data, 1000, 1001);
-    expect(restore(data, await usable()).status).toBe(0);
-    const { uid, gid } = statSync(join(data, 'counters-000001.log'));
-    expect([uid, gid]).toEqual([1000, 1001]);
-  });
+  test.runIf(isRoot)(
+    'gives the restored file to the owner of the directory when it runs as root',
+    async () => {
+      const data = temporaryDirectory();
+      chownSync(data, 1000, 1001);
+      expect(restore(data, await usable()).status).toBe(0);
+      const { uid, gid } = statSync(join(data, 'counters-000001.log'));
+      expect([uid, gid]).toEqual([1000, 1001]);
+    },
+  );
 
-  test('that is killed leaves nothing that a server counts on, and none starts before', async () => {
+  test('locks the directory against servers while it runs, and leaves no partial counts if it is killed', async () => {
     const bytes = await usable();
     const data = join(temporaryDirectory(), 'data');
     const restoring = spawn('bin/g-counter-server', ['restore', data], {
@@ -155,7 +158,7 @@ describe('restore', async () => {
     expect((await server.read('likes')).value).toBe(0);
   });
 
-  test('refuses what is not a whole backup with one line and status 1, and leaves nothing', async () => {
+  test('refuses a truncated, doubled, invalid or empty backup with status 1 and a one-line error, and leaves no files', async () => {
     const bytes = await usable();
     for (const input of [
       bytes.subarray(0, -1),
@@ -171,7 +174,7 @@ describe('restore', async () => {
     }
   });
 
-  test('refuses a directory that is used, and other arguments, with one line and status 2', () => {
+  test('refuses a target that is not an empty directory, and invalid arguments, with status 2 and a one-line error', () => {
     const used = temporaryDirectory();
     writeFileSync(join(used, 'file'), '');
     for (const args of [[], ['a', 'b'], [used], [join(used, 'file')], ['--data-dir', 'x']]) {

@@ -1,4 +1,4 @@
-/** The flags and variables of the server: what they may say, and what is said of the rest. */
+/** Tests how the server parses its flags and environment variables, and the errors that it gives for invalid values. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ import { temporaryDirectory } from '../../support/process/program.ts';
 
 type Variables = Readonly<Record<string, string>>;
 
-/** What the program says in one line, with status 2. */
+/** Returns the usage error that the server would print before it exits with status 2, or 'nothing' if there is none. */
 function complaintOf(args: readonly string[], environment: Variables = {}): string {
   try {
     serverOptionsFrom([...args], environment);
@@ -23,11 +23,11 @@ function complaintOf(args: readonly string[], environment: Variables = {}): stri
   return 'nothing';
 }
 
-test('the lines of --help fit a terminal', () => {
+test('no line of --help is longer than 120 characters', () => {
   expect(serverHelp.split('\n').filter((line) => line.length > 120)).toEqual([]);
 });
 
-describe('what makes no sense is refused', () => {
+describe('invalid options', () => {
   const missing = join(temporaryDirectory(), 'token');
   const empty = join(temporaryDirectory(), 'token');
   writeFileSync(empty, ' \n');
@@ -130,9 +130,12 @@ describe('what makes no sense is refused', () => {
     cases.push([['--allow-host', host], complaint]);
   }
 
-  test.each(cases)('%j', (args, complaint) => {
-    expect(complaintOf(args)).toBe(complaint);
-  });
+  test.each(cases)(
+    'the arguments %j are refused with a message that says what is wrong',
+    (args, complaint) => {
+      expect(complaintOf(args)).toBe(complaint);
+    },
+  );
 
   test.each([
     ['PORT', 'x', "takes a whole number from 0 to 65535, not 'x'"],
@@ -170,47 +173,53 @@ describe('what makes no sense is refused', () => {
     ['STORE', 'disk\r', "takes disk, or etcd://HOST:PORT,.../PREFIX, not 'disk\\r'"],
     ['STORE', 'here', "takes disk, or etcd://HOST:PORT,.../PREFIX, not 'here'"],
     ['VERBOSE', '2', "takes yes, true, on, 1, no, false, off, 0, not '2'"],
-  ])('in the environment too, under the name of the variable: %s=%s', (variable, value, complaint) => {
-    expect(complaintOf([], { [variable]: value })).toBe(`${variable} ${complaint}`);
-  });
+  ])(
+    'the environment variable %s=%s is refused with a message that names the variable',
+    (variable, value, complaint) => {
+      expect(complaintOf([], { [variable]: value })).toBe(`${variable} ${complaint}`);
+    },
+  );
 
-  test('and so is the user of etcd that is no user and password', () => {
+  test('ETCD_USER is refused unless it has the form USER:PASSWORD', () => {
     expect(complaintOf(['--store', 'etcd://a'], { ETCD_USER: 'root' })).toBe(
       'ETCD_USER must hold a user and a password, as USER:PASSWORD',
     );
   });
 
-  test('a flag is at fault where both are given', () => {
+  test('the error names the flag if an invalid flag and its environment variable are both set', () => {
     expect(complaintOf(['--port', 'x'], { PORT: 'y' })).toContain('--port takes a whole number');
     expect(complaintOf(['--port', '65536'], { PORT: '1' })).toContain('--port takes a whole number');
   });
 
   test.each(['geheim€', 'two\nlines, and blanks', ' blanks in it '])(
-    'and so is the token %j, which no request can present',
+    'TOKEN=%j is refused, because no request could send such a token',
     (token) => {
       expect(complaintOf([], { TOKEN: token })).toContain('TOKEN');
     },
   );
 });
 
-describe('the environment', () => {
+describe('an environment variable', () => {
   test.each([
     ['DISCOVERY_PORT', 'tcp://10.3.0.1:7000', 'discovery-port', 7000],
     ['DISCOVERY_PORT', 'udp://[fd00::1]:7000', 'discovery-port', 7000],
     ['MAX_PEERS', 'TCP://10.3.0.1:1', 'max-peers', 100],
     ['MAX_NODES', 'sctp://10.3.0.1:1', 'max-nodes', 1000],
-  ])('that an orchestrator has set is ignored with a warning: %s=%s', (variable, value, flag, usual) => {
-    expect(serverOptionsFrom([], { [variable]: value }).warnings).toEqual([
-      `${variable}=${value} is ignored, because it is a service address that Kubernetes sets and not a number; using the default of ${usual}, which you can change with --${flag}`,
-    ]);
-  });
+  ])(
+    'is ignored with a warning if it holds a service address from Kubernetes instead of a number: %s=%s',
+    (variable, value, flag, usual) => {
+      expect(serverOptionsFrom([], { [variable]: value }).warnings).toEqual([
+        `${variable}=${value} is ignored, because it is a service address that Kubernetes sets and not a number; using the default of ${usual}, which you can change with --${flag}`,
+      ]);
+    },
+  );
 
-  test('that an orchestrator has set is nothing to warn of where a flag is given', () => {
+  test('that holds a service address from Kubernetes causes no warning if the flag is also given', () => {
     const environment = { DISCOVERY_PORT: 'tcp://10.3.0.1:7000' };
     expect(serverOptionsFrom(['--discovery-port', '7001'], environment).warnings).toEqual([]);
   });
 
-  test('gives way to the command line', () => {
+  test('is overridden by the corresponding flag', () => {
     const environment = { PORT: '1', NODE_ID: 'environment', MAX_COUNTERS: '1' };
     const flags = ['--port', '0', '--node-id', 'flag', '--max-counters', '2'];
     expect(serverOptionsFrom(flags, environment)).toEqual({
@@ -219,7 +228,7 @@ describe('the environment', () => {
     });
   });
 
-  test('that is empty says nothing', () => {
+  test('is treated as unset if it is empty', () => {
     const empty = { NODE_ID: '', TOKEN: '', MAX_COUNTERS: '', ALLOW_ORIGIN: '', TOKEN_FILE: '', VERBOSE: '' };
     expect(serverOptionsFrom([], empty)).toEqual({
       ...serverOptionsFrom([], {}),
@@ -227,12 +236,12 @@ describe('the environment', () => {
     });
   });
 
-  test.each(['0', 'false', 'no', 'off', ' FALSE '])('VERBOSE=%s is not verbose', (word) => {
+  test.each(['0', 'false', 'no', 'off', ' FALSE '])('VERBOSE=%s turns verbose logging off', (word) => {
     expect(serverOptionsFrom([], { VERBOSE: word }).verbose).toBe(false);
   });
 });
 
-describe('a store on etcd', () => {
+describe('the options for etcd', () => {
   const engineOf = (store: string): unknown => serverOptionsFrom(['--store', store], {}).engine;
 
   test.each([
@@ -241,21 +250,24 @@ describe('a store on etcd', () => {
     ['ETCD://A:1,b:2,[::1]:3,b:2/shop', ['a:1', 'b:2', '[::1]:3'], 'shop/'],
     ['etcd://a, b/shop/likes/', ['a:2379', 'b:2379'], 'shop/likes/'],
     ['etcds://10.0.0.7:443/x', ['10.0.0.7:443'], 'x/'],
-  ])('%s', (store, endpoints, prefix) => {
-    expect(engineOf(store)).toMatchObject({ store: 'etcd', endpoints, prefix });
-  });
+  ])(
+    '--store %s is parsed into endpoints and a key prefix, with defaults for missing parts',
+    (store, endpoints, prefix) => {
+      expect(engineOf(store)).toMatchObject({ store: 'etcd', endpoints, prefix });
+    },
+  );
 
   test.each([
     ['--allow-origin', 'https://*.example.org'],
     ['--allow-host', '*.example.org'],
-  ])('%s %s has no effect, which the log says', (name, value) => {
+  ])('%s %s causes a warning that the wildcard has no effect', (name, value) => {
     expect(serverOptionsFrom([name, value], {}).warnings).toEqual([
       expect.stringContaining(`${value} has no effect`),
     ]);
     expect(serverOptionsFrom(['--allow-origin', '*'], {}).warnings).toEqual([]);
   });
 
-  test('is told a user by a file or in the environment', () => {
+  test('the user and password come from --etcd-user-file or from ETCD_USER', () => {
     const path = join(temporaryDirectory(), 'user');
     writeFileSync(path, 'root:a:b\n');
     const user = { name: 'root', password: 'a:b' };
@@ -266,13 +278,14 @@ describe('a store on etcd', () => {
     expect(serverOptionsFrom(args, { ETCD_USER: 'root:a:b' }).engine).toMatchObject({ gateway: { user } });
   });
 
-  test('ignores variables about the disk and its cluster, which may be there for other servers', () => {
+  test('environment variables for the disk engine and its cluster are ignored, because they may be meant for other servers', () => {
     const environment = { STORE: 'etcd://a', DATA_DIR: '/data', PEERS: 'b:1', CLUSTER: 'c' };
     expect(serverOptionsFrom([], environment).engine).toMatchObject({ store: 'etcd' });
   });
 });
 
-// The members of a cluster without a name are those that it is told of: the name that all have by default is no tie.
+// A server without a cluster name or key only joins the peers that it is given. All servers share the default name, so
+// that name is no sign that two servers belong together.
 test.each([
   [[], {}, { isJoining: false, isFinding: false }],
   [['--host', '0.0.0.0', '--insecure'], {}, { isJoining: false, isFinding: false }],
@@ -281,13 +294,13 @@ test.each([
   [['--cluster', 'ours'], {}, { isJoining: true, isFinding: true }],
   [[], { CLUSTER_KEY: 'a-key-of-some-length' }, { isJoining: true, isFinding: true }],
 ])(
-  'a server with %j and %j joins a cluster, and finds others by beacon: %j',
+  'the flags %j and the environment %j decide whether a server joins a cluster, and whether it finds peers by beacon: %j',
   (args, environment, cluster) => {
     expect(serverOptionsFrom(args, environment).engine).toMatchObject({ cluster });
   },
 );
 
-describe('files with secrets', () => {
+describe('tokens and cluster keys', () => {
   const secret = '0123456789abcdef';
   const options = (name: string, content: string | Buffer) => {
     const path = join(temporaryDirectory(), name);
@@ -298,13 +311,13 @@ describe('files with secrets', () => {
   const keysOf = ({ engine }: ServerCliOptions): unknown =>
     'cluster' in engine && engine.cluster.keyring.keys;
 
-  test('may begin with a byte-order mark', () => {
+  test('are read from a file that begins with a byte order mark', () => {
     expect(options('token-file', `\ufeff${secret}\r\n`).tokens).toEqual([secret]);
     const keys = [secret, secret.repeat(2)];
     expect(keysOf(options('cluster-key-file', `\ufeff${keys.join('\r\n')}`))).toEqual(keys);
   });
 
-  test('say the same in the environment', () => {
+  test('can be listed one per line in an environment variable, as in a file', () => {
     expect(serverOptionsFrom([], { TOKEN: 'old\nnew\n' }).tokens).toEqual(['old', 'new']);
     const keys = [secret, secret.repeat(2)];
     const CLUSTER_KEY = `\ufeff${keys.join('\r\n\r\n')}\r\n`;
@@ -313,13 +326,13 @@ describe('files with secrets', () => {
     expect(keysOf(serverOptionsFrom([], { CLUSTER_KEY: secret }))).toEqual([secret]);
   });
 
-  test('may be in UTF-16, as from PowerShell', () => {
+  test('are read from a file in UTF-16, as PowerShell writes it', () => {
     const content = Buffer.from(`\ufeff${secret}\r\n`, 'utf16le');
     expect(options('token-file', content).tokens).toEqual([secret]);
     expect(keysOf(options('cluster-key-file', Buffer.from(content).swap16()))).toEqual([secret]);
   });
 
-  test('in Latin-1 are refused', () => {
+  test('are refused if their file is in Latin-1', () => {
     const content = Buffer.from(`${secret}é`, 'latin1');
     expect(() => options('token-file', content)).toThrow('is not UTF-8');
     expect(() => options('cluster-key-file', content)).toThrow('is not UTF-8');

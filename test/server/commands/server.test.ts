@@ -1,4 +1,4 @@
-/** The command line of the server. */
+/** Tests the server as a process: its command line, its environment variables, signals and its log. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
@@ -13,12 +13,15 @@ import { run, temporaryDirectory } from '../../support/process/program.ts';
 import { ServerProcess, startServer, unserved } from '../../support/process/server-process.ts';
 
 describe('--help and --version', () => {
-  test.each(['--help', '--version'])('%s can be cut short', (flag) => {
-    const { stderr } = spawnSync('sh', ['-c', `bin/g-counter-server ${flag} | true`], { encoding: 'utf8' });
-    expect(stderr).toBe('');
-  });
+  test.each(['--help', '--version'])(
+    '%s prints no error if its output is piped to a program that exits without reading it',
+    (flag) => {
+      const { stderr } = spawnSync('sh', ['-c', `bin/g-counter-server ${flag} | true`], { encoding: 'utf8' });
+      expect(stderr).toBe('');
+    },
+  );
 
-  test('go to stdout', async () => {
+  test('print to stdout and exit with status 0', async () => {
     const { version } = objectFrom(parseJson(readFileSync('package.json', 'utf8')));
     expect(await unserved(['--help'])).toMatchObject({ status: 0, stdout: `${serverHelp}\n`, stderr: '' });
     expect(await unserved(['--version'])).toMatchObject({
@@ -29,17 +32,20 @@ describe('--help and --version', () => {
   });
 });
 
-describe('what makes no sense is refused with one line and status 2', () => {
+describe('an invalid port', () => {
   test.each([
     ['a flag', ['--port', 'x'], {}, '--port'],
-    ['a variable', [], { PORT: 'x' }, 'PORT'],
-  ])('%s', async (_, args, env, name) => {
-    const stderr = `g-counter-server: ${name} takes a whole number from 0 to 65535, not 'x'; see --help\n`;
-    expect(await unserved(args, env)).toMatchObject({ status: 2, stdout: '', stderr });
-  });
+    ['an environment variable', [], { PORT: 'x' }, 'PORT'],
+  ])(
+    'in %s makes the server exit with status 2 and a one-line error that names the option',
+    async (_, args, env, name) => {
+      const stderr = `g-counter-server: ${name} takes a whole number from 0 to 65535, not 'x'; see --help\n`;
+      expect(await unserved(args, env)).toMatchObject({ status: 2, stdout: '', stderr });
+    },
+  );
 });
 
-test('SIGHUP ends no server: not with files to read again, not without, not while it starts or stops', async () => {
+test('SIGHUP does not terminate a server that is starting, serving or stopping, whether or not it has files to reload', async () => {
   const waiting = new ServerProcess({
     isBare: true,
     args: ['--port', '0', '--store', `etcd://${await nobody()}`],
@@ -56,8 +62,8 @@ test('SIGHUP ends no server: not with files to read again, not without, not whil
   }
 });
 
-describe('the environment', () => {
-  test('says what the command line can say', async () => {
+describe('environment variables', () => {
+  test('configure a running server in the same way as flags', async () => {
     const dataDir = join(temporaryDirectory(), 'here');
     const env = {
       PORT: '0',
@@ -84,8 +90,8 @@ describe('the environment', () => {
   });
 });
 
-describe('what it says', () => {
-  test('is one JSON object a line, when it serves and when it has stopped', async () => {
+describe("the server's log", () => {
+  test('has one JSON object per line, and by default only reports the start and the stop', async () => {
     const server = await startServer();
     await server.increment('k');
     await server.kill('SIGTERM');
@@ -105,7 +111,7 @@ describe('what it says', () => {
     ]);
   });
 
-  test('--verbose is every request, whatever its path is', async () => {
+  test('has a line for every request with --verbose, with the path still encoded and without the query', async () => {
     const server = await startServer({ args: ['--verbose'] });
     await server.post('/counter/incr/k%0A"', {});
     await server.get('/nothing?secret=1');
@@ -121,7 +127,7 @@ describe('what it says', () => {
     );
   });
 
-  test('need not be read', async () => {
+  test('can be closed by its reader, and the server keeps counting and stops cleanly', async () => {
     const server = await startServer({ args: ['--verbose'] });
     server.child.stderr?.destroy();
     for (const value of [1, 2, 3]) expect(await server.increment('k')).toBe(value);
@@ -133,12 +139,12 @@ const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === '::1'),
 );
 
-test.skipIf(!hasIpv6)('--host [0:0::1] is ::1, which is written as URLs have it', async () => {
+test.skipIf(!hasIpv6)('--host [0:0::1] is normalized, and logged as http://[::1]', async () => {
   const server = await startServer({ args: ['--host', '[0:0::1]'] });
   expect(server.notes[0]?.['message']).toBe(`serving http://[::1]:${server.port}`);
 });
 
-test('it can be started through a link, from anywhere', async () => {
+test("the server's launcher works through a symbolic link, from another working directory", async () => {
   const link = join(temporaryDirectory(), 'link');
   symlinkSync(resolve('bin/g-counter-server'), link);
   const { status, stdout } = await run(link, ['--version'], { cwd: dirname(link) });

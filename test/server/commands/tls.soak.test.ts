@@ -1,4 +1,4 @@
-/** The server over TLS, as a process: clients, peers, and certificates that are exchanged while it runs. */
+/** Tests a real server over TLS: with clients, with peers, and with certificates that are replaced while it runs. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -21,7 +21,7 @@ async function reload(server: ServerProcess): Promise<void> {
 }
 
 describe('a server with a certificate', () => {
-  test('says https, and serves clients that trust its CA', async () => {
+  test('logs an https URL, and serves clients that trust its CA, while other clients reject its certificate', async () => {
     const server = await startServer({ args: new Certificate('first').args });
     expect(messages(server)).toContain(`serving https://127.0.0.1:${server.port}`);
     const client = new TlsClient();
@@ -33,7 +33,7 @@ describe('a server with a certificate', () => {
     client.close();
   });
 
-  test('closes connections that do not speak TLS, and says nothing of them', async () => {
+  test('closes connections that do not speak TLS, without logging them', async () => {
     const server = await startServer({ args: new Certificate('first').args });
     const said = server.stderr.length;
     for (const text of ['GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n', '\0\0\0\0', 'x'.repeat(10_000)]) {
@@ -47,19 +47,19 @@ describe('a server with a certificate', () => {
     expect(server.stderr.slice(said)).toBe('');
   });
 
-  test('stops without waiting for connections on which no TLS has been agreed on', async () => {
+  test('stops on SIGTERM without waiting for connections that have not completed the TLS handshake', async () => {
     const server = await startServer({ args: new Certificate('first').args });
     const sockets = [1, 2, 3].map(() => connect(server.port, '127.0.0.1'));
     await Promise.all(sockets.map((socket) => once(socket, 'connect')));
     for (const socket of sockets) socket.on('error', () => {});
     const closed = sockets.map((socket) => once(socket.resume(), 'close'));
-    // A request that is answered shows that the connections before it have been accepted.
+    // Once this request is answered, the server must have accepted the earlier connections.
     await new TlsClient('ca.pem', false).ask(server, 'GET', '/health');
     expect(await server.kill('SIGTERM')).toMatchObject({ status: 0 });
     await Promise.all(closed);
   });
 
-  test('answers requests that come at once one after the other', async () => {
+  test('answers pipelined requests in order', async () => {
     const server = await startServer({ args: new Certificate('first').args });
     const socket = connectTls({
       port: server.port,
@@ -77,7 +77,7 @@ describe('a server with a certificate', () => {
     socket.destroy();
   });
 
-  test('shows another certificate after SIGHUP, and no request of its clients fails', async () => {
+  test('presents a new certificate after SIGHUP, and no request fails during the change', async () => {
     const certificate = new Certificate('first');
     const server = await startServer({ args: certificate.args });
     const over = new AbortController();
@@ -107,29 +107,37 @@ describe('a server with a certificate', () => {
   });
 
   test.each([
-    ['of another key', 'second.pem', 'first.key', 'is not the private key for the certificate'],
-    ['that is none', 'make.sh', 'first.key', 'is not a certificate in PEM'],
-    ['without a key', 'first.pem', 'ca.pem', 'is not a private key in PEM'],
-    ['with a passphrase', 'first.pem', 'with-passphrase.key', 'has a passphrase'],
-  ])('keeps its certificate at the sight of one %s, and says why', async (_name, cert, key, why) => {
-    const certificate = new Certificate('first');
-    const server = await startServer({ args: certificate.args });
-    certificate.useFiles(cert, key);
-    await reload(server);
-    expect(messages(server).at(-1)).toMatch(
-      new RegExp(`^the TLS certificate was not reloaded, so the previous one stays in use: .* ${why}`),
-    );
-    expect((await new TlsClient('ca.pem', false).ask(server, 'GET', '/health')).subject).toBe('first');
-    expect(server.isRunning).toBe(true);
-  });
+    [
+      'the certificate does not match the key',
+      'second.pem',
+      'first.key',
+      'is not the private key for the certificate',
+    ],
+    ['the certificate file holds no certificate', 'make.sh', 'first.key', 'is not a certificate in PEM'],
+    ['the key file holds no private key', 'first.pem', 'ca.pem', 'is not a private key in PEM'],
+    ['the key has a passphrase', 'first.pem', 'with-passphrase.key', 'has a passphrase'],
+  ])(
+    'keeps its previous certificate after SIGHUP, and logs the reason, if %s',
+    async (_name, cert, key, why) => {
+      const certificate = new Certificate('first');
+      const server = await startServer({ args: certificate.args });
+      certificate.useFiles(cert, key);
+      await reload(server);
+      expect(messages(server).at(-1)).toMatch(
+        new RegExp(`^the TLS certificate was not reloaded, so the previous one stays in use: .* ${why}`),
+      );
+      expect((await new TlsClient('ca.pem', false).ask(server, 'GET', '/health')).subject).toBe('first');
+      expect(server.isRunning).toBe(true);
+    },
+  );
 
-  test('warns of a certificate whose time has passed', async () => {
+  test('warns at its start if the certificate has expired', async () => {
     const server = await startServer({ args: new Certificate('expired').args });
     expect(messages(server)[0]).toMatch(/^the certificate expired on /);
   });
 });
 
-describe('the server refuses', () => {
+describe('invalid TLS options', () => {
   const [cert, key] = [tlsFixture('first.pem'), tlsFixture('first.key')];
   test.each([
     [['--tls-cert', cert], '--tls-cert requires --tls-key'],
@@ -143,17 +151,17 @@ describe('the server refuses', () => {
     [['--tls-cert', cert, '--tls-key', tlsFixture('with-passphrase.key')], 'has a passphrase'],
     [['--tls-cert', 'nowhere.pem', '--tls-key', key], 'cannot be read: ENOENT'],
     [['--tls-cert', cert, '--tls-key', key, '--tls-ca', key], `--tls-ca ${key} is not a certificate in PEM`],
-  ])('%j', (args, why) => {
+  ])('the flags %j cause a usage error that says what is wrong', (args, why) => {
     const options = serverOptionsFrom(args, {});
     expect(() => tlsFrom(options)).toThrow(why);
     expect(() => tlsFrom(options)).toThrow(UsageError);
   });
 
-  test('a variable by its name', () => {
+  test('the error names the environment variable if the value came from one', () => {
     expect(() => tlsFrom(serverOptionsFrom([], { TLS_CA: cert }))).toThrow('TLS_CA requires --tls-cert');
   });
 
-  test('with one line and status 2 a variable that names no file', async () => {
+  test('the server exits with status 2 and a one-line error if TLS_CERT names a missing file', async () => {
     const { status, stderr } = await unserved([], { TLS_CERT: 'nowhere.pem', TLS_KEY: key });
     expect([status, stderr.trim().split('\n').length]).toEqual([2, 1]);
     expect(stderr).toContain('TLS_CERT nowhere.pem cannot be read');
@@ -172,7 +180,7 @@ describe('peers over TLS', () => {
     (await new TlsClient('ca.pem', false).ask(server, 'GET', '/peers')).body;
   const addressOf = ({ port }: ServerProcess): string => `127.0.0.1:${port}`;
 
-  test('of one CA count together', async () => {
+  test('replicate increments if their certificates are from the same CA', async () => {
     const one = await start('a', new Certificate('first'));
     const two = await start('b', new Certificate('second'), addressOf(one));
     await new TlsClient().ask(one, 'POST', '/counter/incr/likes');
@@ -181,7 +189,7 @@ describe('peers over TLS', () => {
     });
   });
 
-  test('of another CA are refused in one line, and admitted with the right certificate', async () => {
+  test('refuse a server with a certificate from another CA, log that once, and accept it when it has loaded a trusted certificate', async () => {
     const one = await start('a', new Certificate('first'));
     const certificate = new Certificate('other', 'ca.pem');
     const two = await start('b', certificate, addressOf(one));
@@ -195,14 +203,17 @@ describe('peers over TLS', () => {
     ]);
   });
 
-  test.each(['a server without TLS', 'a server with it'])('%s refuses the other kind', async (which) => {
-    const plain = await startServer({ args: ['--node-id', 'a', '--port', String(await freePort())] });
-    const secure = await start('b', new Certificate('first'), addressOf(plain));
-    await until(() => refusals(secure).length > 0);
-    expect(refusals(secure)).toEqual([
-      `${addressOf(plain)} is refused: it does not speak TLS as this server does`,
-    ]);
-    const peers = which === 'a server with it' ? await peersOf(secure) : (await plain.get('/peers')).body;
-    expect(peers).toBe('[]');
-  });
+  test.each(['a server without TLS', 'a server with it'])(
+    'do not mix with plain HTTP: %s gets no peer when a TLS server contacts a plain server, and the refusal is logged',
+    async (which) => {
+      const plain = await startServer({ args: ['--node-id', 'a', '--port', String(await freePort())] });
+      const secure = await start('b', new Certificate('first'), addressOf(plain));
+      await until(() => refusals(secure).length > 0);
+      expect(refusals(secure)).toEqual([
+        `${addressOf(plain)} is refused: it does not speak TLS as this server does`,
+      ]);
+      const peers = which === 'a server with it' ? await peersOf(secure) : (await plain.get('/peers')).body;
+      expect(peers).toBe('[]');
+    },
+  );
 });

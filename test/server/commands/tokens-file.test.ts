@@ -1,4 +1,7 @@
-/** The file of restricted tokens: what is refused at the start, and how a server takes a new one while it runs. */
+/**
+ * Tests `--tokens-file`, which lists the restricted tokens: which files the server refuses at its start, and how it
+ * reloads tokens and cluster keys while it runs.
+ */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +17,7 @@ import { Certificate } from '../../support/process/tls.ts';
 
 const FULL = 'the-token-of-the-server';
 
-/** A file of tokens, with its path. */
+/** A temporary file of tokens or keys, which a test can rewrite. */
 class TokensFile {
   readonly path = join(temporaryDirectory(), 'tokens');
 
@@ -30,7 +33,7 @@ class TokensFile {
 const start = (file: TokensFile, args: readonly string[] = []): Promise<ServerProcess> =>
   startServer({ args: ['--tokens-file', file.path, ...args], env: { TOKEN: FULL } });
 
-/** Has a server read its files again, and resolves with what it says of that, in so many lines. */
+/** Sends SIGHUP, so that the server reloads its files. Waits for `lines` new log lines, and resolves with them. */
 async function reload(server: ServerProcess, lines = 1): Promise<readonly unknown[]> {
   const before = server.notes.length;
   process.kill(server.pid, 'SIGHUP');
@@ -38,7 +41,7 @@ async function reload(server: ServerProcess, lines = 1): Promise<readonly unknow
   return server.notes.slice(before).map(({ level, message }) => `${String(level)}: ${String(message)}`);
 }
 
-/** What an increment with a token is answered with: its status and, if it was refused, the code. */
+/** Increments `key` with `token`. Resolves with the response's status, followed by the error code if it was refused. */
 async function outcome(server: ServerProcess, key: string, token: string): Promise<string> {
   const answer = await server.post(
     `/counter/incr/${encodeURIComponent(key)}`,
@@ -48,14 +51,14 @@ async function outcome(server: ServerProcess, key: string, token: string): Promi
   return answer.status === 200 ? '200' : errorOf(answer);
 }
 
-describe('at SIGHUP', () => {
+describe('reloading the tokens file on SIGHUP', () => {
   const file = new TokensFile('first increment a/');
   let server: ServerProcess;
   beforeAll(async () => {
     server = await start(file);
   });
 
-  test('tokens are added, lose prefixes and are revoked, and the server runs on', async () => {
+  test('adds tokens, changes their prefixes and revokes them, without a restart', async () => {
     file.write('first increment a/', 'second increment b/');
     expect(await reload(server)).toEqual(['info: the list of tokens and keys has been read again']);
     expect(await outcome(server, 'a/x', 'first')).toBe('200');
@@ -69,7 +72,7 @@ describe('at SIGHUP', () => {
     expect(await outcome(server, 'anything', FULL)).toBe('200');
   });
 
-  test('a file with a mistake leaves the tokens as they were, and the log says so', async () => {
+  test('keeps the previous tokens and logs an error if the new file is invalid', async () => {
     file.write('first increment a/');
     await reload(server);
     file.write('second increment b/', 'third increment:0 c/');
@@ -80,14 +83,14 @@ describe('at SIGHUP', () => {
     expect(await outcome(server, 'b/x', 'second')).toBe('401 unauthorized');
   });
 
-  test('a file with nothing but a comment revokes all of them, and not the token of the server', async () => {
+  test('revokes all restricted tokens, but not the main token, if the file has only a comment', async () => {
     file.write('# none at present');
     await reload(server);
     expect(await outcome(server, 'a/x', 'first')).toBe('401 unauthorized');
     expect(await outcome(server, 'a/x', FULL)).toBe('200');
   });
 
-  test('a certificate that cannot be used keeps no tokens from being read, and the other way round', async () => {
+  test('is independent of reloading the TLS certificate: if one of them fails, the other still succeeds', async () => {
     const tokens = new TokensFile('first increment a/');
     const certificate = new Certificate('first');
     const secured = await start(tokens, certificate.args);
@@ -118,7 +121,7 @@ const tokensIn = (
     full.length === 0 ? undefined : full,
   );
 
-test.each(['\n', '\r', '\r\n'])('lines may end with %j', (end) => {
+test.each(['\n', '\r', '\r\n'])('lines of the tokens file may end with %j', (end) => {
   const tokens = tokensIn(
     new TokensFile(`# a comment${end}first increment a/${end}second increment b/`),
     FULL,
@@ -129,7 +132,7 @@ test.each(['\n', '\r', '\r\n'])('lines may end with %j', (end) => {
   ]);
 });
 
-test('the token of the server gives way to the next one at SIGHUP, and no client is refused meanwhile', async () => {
+test('the main token can be rotated with SIGHUP, both tokens work while both are listed, and an empty file is not loaded', async () => {
   const file = new TokensFile('old');
   const secured = await startServer({ args: ['--token-file', file.path] });
   expect([await outcome(secured, 'x', 'old'), await outcome(secured, 'x', 'new')]).toEqual([
@@ -152,7 +155,7 @@ test('the token of the server gives way to the next one at SIGHUP, and no client
   expect(await outcome(secured, 'x', 'new')).toBe('200');
 });
 
-test('the key of a cluster changes at SIGHUP: a server that knows only the new one can join', async () => {
+test('a cluster key that is added with SIGHUP lets a server join that has only the new key', async () => {
   const [old, next] = ['the old key of the cluster', 'the new key of the cluster'];
   const [file, newFile] = [new TokensFile(old), new TokensFile(next)];
   const member = await network();
@@ -164,19 +167,23 @@ test('the key of a cluster changes at SIGHUP: a server that knows only the new o
   expect(await peersOf(a)).toEqual([addressOf(b)]);
 });
 
-describe('what is refused, without showing it:', () => {
+describe('an invalid tokens file', () => {
   test.each([
     [
       'a line without a prefix',
       ['# one', '', 'secret increment'],
       ', line 3: expected TOKEN increment PREFIX',
     ],
-    ['a line with a token alone', ['secret'], ', line 1: expected TOKEN increment PREFIX'],
-    ['another permission', ['secret write likes/'], ', line 1: expected TOKEN increment PREFIX'],
-    ['a limit that is no number', ['secret increment:x likes/'], ', line 1: expected TOKEN increment PREFIX'],
-    ['an empty key', ['secret increment-key '], ', line 1: expected TOKEN increment PREFIX'],
+    ['a line with only a token', ['secret'], ', line 1: expected TOKEN increment PREFIX'],
+    ['an unknown permission', ['secret write likes/'], ', line 1: expected TOKEN increment PREFIX'],
     [
-      'a token of other characters',
+      'a limit that is not a number',
+      ['secret increment:x likes/'],
+      ', line 1: expected TOKEN increment PREFIX',
+    ],
+    ['an empty counter key', ['secret increment-key '], ', line 1: expected TOKEN increment PREFIX'],
+    [
+      'a token with characters outside ASCII',
       ['sécret increment likes/'],
       ', line 1: a token must be 1 to 256 printable ASCII characters',
     ],
@@ -196,18 +203,18 @@ describe('what is refused, without showing it:', () => {
       ', line 1: the prefix has control characters',
     ],
     [
-      'the token of the server',
+      'the main token',
       ['other increment a', `${FULL} increment b`],
       ', line 2: this token is also a main token',
     ],
     [
-      'more tokens than it takes',
+      'more than 1,000 tokens',
       Array<string>(1001).fill('secret increment a'),
       ', line 1001: the file can have at most 1000',
     ],
-    ['an empty file', ['', '  '], ' is empty'],
-    ['a file that is too long', ['#'.repeat(2 ** 20), ''], ' is longer than 1048576 bytes'],
-  ])('%s', (_, lines, why) => {
+    ['only blank lines', ['', '  '], ' is empty'],
+    ['more than 1 MiB of text', ['#'.repeat(2 ** 20), ''], ' is longer than 1048576 bytes'],
+  ])('is refused, without revealing a token in the message, if it has %s', (_, lines, why) => {
     const file = new TokensFile(...lines);
     const refusal = expect.objectContaining({
       message: expect.stringContaining(`--tokens-file ${file.path}${why}`),
@@ -216,11 +223,11 @@ describe('what is refused, without showing it:', () => {
     expect(() => tokensIn(file, FULL)).not.toThrow(/secret|sécret|the-token|likes/);
   });
 
-  test('such a file where everybody may increment anyway', () => {
+  test('is refused if there is no main token, because everybody could then increment anyway', () => {
     expect(() => tokensIn(new TokensFile('secret increment likes/'))).toThrow('requires --token-file');
   });
 
-  test('a file that is not there, named in the environment: the server ends with one line and status 2', () => {
+  test('makes the server exit with status 2 and a one-line error if TOKENS_FILE names a missing file', () => {
     const env = { PATH: process.env['PATH'], TOKEN: FULL, TOKENS_FILE: 'nowhere' };
     const { status, stderr } = spawnSync('bin/g-counter-server', [], { encoding: 'utf8', env });
     expect(status).toBe(2);

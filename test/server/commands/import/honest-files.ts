@@ -1,12 +1,15 @@
-/** Generates the histories of sites that import honest files, with `--source`, while their server counts too. */
+/**
+ * Generates sequences of legitimate imports, which `import` must never refuse. A sequence belongs to one site, which
+ * imports correct files with `--source` while its server also counts increments.
+ */
 import type { Random } from '../../../../src/common/runtime/random.ts';
 import { below, pick } from '../../../../src/common/sim/random.ts';
 
 export interface Step {
-  /** What the server counts itself before this import. */
+  /** The increments that the server receives before this import. */
   readonly increments: ReadonlyMap<string, number>;
   readonly file: string;
-  /** The counts that the file stands for. */
+  /** The counts that `file` contains. */
   readonly counts: ReadonlyMap<string, number>;
   readonly source: string;
   readonly update: boolean;
@@ -19,7 +22,7 @@ const NAMES = ['tea', 'fog', 'ink', 'rain', 'moss', 'all', 'Home', 'green tea', 
 
 const csvOf = (header: string, rows: readonly string[]): string => [header, ...rows, ''].join('\n');
 
-/** The ways in which programs write the same counts. */
+/** The formats in which different programs would write the same counts. */
 const FORMATS: Readonly<Record<string, (counts: Counts) => string>> = {
   csv: (counts) =>
     csvOf(
@@ -51,7 +54,10 @@ const FORMATS: Readonly<Record<string, (counts: Counts) => string>> = {
     ),
 };
 
-/** Returns one import per night, with newer totals, or one per month, each as a new source. */
+/**
+ * Returns either nightly imports, which update one source with newer totals, or monthly imports, each from a new
+ * source.
+ */
 export function historyOf(random: Random, imports: number): Step[] {
   const [format, write] = pick(random, Object.entries(FORMATS));
   const countRows = format === 'one row per like';
@@ -83,7 +89,7 @@ export function historyOf(random: Random, imports: number): Step[] {
   return steps;
 }
 
-/** Returns the values after a history: the increments, plus the largest count that each source has had. */
+/** Returns the expected values after `steps`: the increments, plus the largest count that each source has had. */
 export function valuesAfter(steps: readonly Step[]): Record<string, number> {
   const values: Record<string, number> = {};
   const largest = new Map<string, number>();

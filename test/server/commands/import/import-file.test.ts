@@ -1,4 +1,4 @@
-/** `import --url` and `export --url`, with real servers. */
+/** Tests `import --url` and `export --url` with real servers. */
 import { spawnSync } from 'node:child_process';
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -44,7 +44,7 @@ async function valuesOf(server: ServerProcess): Promise<Record<string, number>> 
 const many = (count: number): Record<string, number> =>
   Object.fromEntries(Array.from({ length: count }, (_, n) => [`/${n}`, n + 1]));
 
-test('a dry run shows what an import does, and a repeat in any format counts nothing twice', async () => {
+test('--dry-run shows the changes without making them, and importing the same counts again in another format adds nothing', async () => {
   const server = await startServer();
   await server.increment('v/a', 2);
   const file = 'path,count\n/a,5\n/a,1\n/b,7\n/c,0\n';
@@ -59,11 +59,11 @@ test('a dry run shows what an import does, and a repeat in any format counts not
     stdout: expect.stringContaining('2 keys imported before\nadded 0 to 0 counters'),
   });
   expect(await valuesOf(server)).toEqual({ 'v/a': 8, 'v/b': 8 });
-  // A later version has to recognise this import by the same name.
+  // The source's name must never change, or a later version would not recognize this import and would count it twice.
   expect([...(await server.sync('v/a')).keys()]).toContain('d7e16e27~imported');
 });
 
-test('a second source is neither swallowed nor doubled: the user says what it is', async () => {
+test('a second file with the same keys is refused until --source says whether it adds to the first import or updates it', async () => {
   const server = await startServer();
   const refusal = async (text: string, ...args: string[]): Promise<string> => {
     const before = await valuesOf(server);
@@ -88,7 +88,7 @@ test('a second source is neither swallowed nor doubled: the user says what it is
   );
 });
 
-/** The flags that a refusal says to add, unless they have a placeholder for a column or a part. */
+/** Returns the flags that a refusal suggests adding, except for suggestions with the placeholder COLUMN or PATH. */
 const proposalsIn = (refusal: string): string[] =>
   [...refusal.matchAll(/\badd ((?: ?--[a-z-]+(?: (?!if |with |--)(?:'.*?'|[\w.]*\w))?)+)/g)]
     .map(([, flags = '']) => flags)
@@ -96,15 +96,15 @@ const proposalsIn = (refusal: string): string[] =>
 
 interface Refused {
   readonly file: string;
-  /** A file that is imported first. */
+  /** A file that is imported before `file`. */
   readonly earlier?: string;
-  /** Counters that the server has counted itself. */
+  /** The increments that the server receives before `file` is imported. */
   readonly counted?: Record<string, number>;
-  /** The counters after each proposal. */
+  /** The expected counters for each suggestion of the refusal, in the order of the suggestions. */
   readonly results: readonly Record<string, number>[];
 }
 
-describe('a refusal writes nothing, and each command that it proposes does what it says', () => {
+describe('a refused import', () => {
   const long = `/${'茶'.repeat(30)}`;
   const cases: readonly Refused[] = [
     { file: 'ID,Titel,Zahl der Aufrufe,url\n812,A,400,/a\n815,B,3,/b\n', results: [{ '/a': 400, '/b': 3 }] },
@@ -157,30 +157,33 @@ describe('a refusal writes nothing, and each command that it proposes does what 
     { counted: { '/a': 9, '/b': 8 }, file: '/a,9\n/b,8\n/c,1\n', results: [{ '/a': 18, '/b': 16, '/c': 1 }] },
   ];
 
-  test.each(cases)('$file', async ({ file, earlier, counted = {}, results }) => {
-    for (const [index, expected] of results.entries()) {
-      const server = await startServer();
-      if (earlier !== undefined) await importing(server, earlier);
-      for (const [key, amount] of Object.entries(counted)) await server.increment(key, amount);
-      const before = await valuesOf(server);
-      const { status, stderr } = await importing(server, file);
-      expect([status, await valuesOf(server)]).toEqual([1, before]);
-      const proposals = proposalsIn(stderr);
-      expect(proposals).toHaveLength(results.length);
-      await run('sh', [
-        '-c',
-        `${SERVER} import --from ${fileOf(file)} --url ${urlOf(server)} ${proposals[index]}`,
-      ]);
-      expect(await valuesOf(server)).toEqual(expected);
-      const [, key, value] = [...stderr.matchAll(/"(.*)" (?:becomes|stays) (\d+):/g)][index] ?? [];
-      const predicted = key === undefined ? {} : { [key]: Number(value) };
-      expect([expected, key !== undefined]).toMatchObject([predicted, earlier !== undefined]);
-      await server.kill('SIGKILL');
-    }
-  });
+  test.each(cases)(
+    'changes nothing, and each set of flags that it suggests gives the expected counts: $file',
+    async ({ file, earlier, counted = {}, results }) => {
+      for (const [index, expected] of results.entries()) {
+        const server = await startServer();
+        if (earlier !== undefined) await importing(server, earlier);
+        for (const [key, amount] of Object.entries(counted)) await server.increment(key, amount);
+        const before = await valuesOf(server);
+        const { status, stderr } = await importing(server, file);
+        expect([status, await valuesOf(server)]).toEqual([1, before]);
+        const proposals = proposalsIn(stderr);
+        expect(proposals).toHaveLength(results.length);
+        await run('sh', [
+          '-c',
+          `${SERVER} import --from ${fileOf(file)} --url ${urlOf(server)} ${proposals[index]}`,
+        ]);
+        expect(await valuesOf(server)).toEqual(expected);
+        const [, key, value] = [...stderr.matchAll(/"(.*)" (?:becomes|stays) (\d+):/g)][index] ?? [];
+        const predicted = key === undefined ? {} : { [key]: Number(value) };
+        expect([expected, key !== undefined]).toMatchObject([predicted, earlier !== undefined]);
+        await server.kill('SIGKILL');
+      }
+    },
+  );
 });
 
-test("the server's own export is not added to it, edited or not", async () => {
+test("import refuses a file that looks like the server's own export, even an edited one, but accepts unrelated counts", async () => {
   const server = await startServer();
   const isRefused = async (text: string, ...args: string[]): Promise<boolean> =>
     (await importing(server, text, '--dry-run', ...args)).stderr.includes('its own export');
@@ -210,7 +213,7 @@ test("the server's own export is not added to it, edited or not", async () => {
 });
 
 test.skipIf(!hasReleases)(
-  `honest files give the same counts as in version 0.2.0${releasesSuffix}`,
+  `random sequences of legitimate imports give the expected counts, both in this version and in 0.2.0${releasesSuffix}`,
   async () => {
     const random = streams(2)('honest files');
     const histories = Array.from({ length: 4 }, () => historyOf(random, 3));
@@ -245,13 +248,13 @@ test.skipIf(!hasReleases)(
   },
 );
 
-test('--from - reads the standard input', async () => {
+test('import --from - reads the file from standard input', async () => {
   const server = await startServer();
   await run('sh', ['-c', `echo /a,5 | ${SERVER} import --from - --url ${urlOf(server)}`]);
   expect(await valuesOf(server)).toEqual({ '/a': 5 });
 });
 
-test('a JSON string with millions of escapes is read', async () => {
+test('import reads a JSON file that has a string with millions of escapes', async () => {
   const server = await startServer();
   await importing(server, `[{"path": "/", "note": "${'a\\n'.repeat(8e6)}", "views": 5}]`);
   expect(await valuesOf(server)).toEqual({ '/': 5 });
@@ -261,7 +264,7 @@ const hasTerminal = spawnSync('script', ['-qec', 'true', '/dev/null']).status ==
 
 const terminalSuffix = hasTerminal ? '' : ' (skipped: script of util-linux is not installed)';
 
-describe.skipIf(!hasTerminal)(`in a terminal${terminalSuffix}`, () => {
+describe.skipIf(!hasTerminal)(`import in a terminal${terminalSuffix}`, () => {
   function start(command: string, server: ServerProcess): Program {
     const line = command
       .replace('IMPORT', `${SERVER} import --url ${urlOf(server)} --from`)
@@ -274,25 +277,31 @@ describe.skipIf(!hasTerminal)(`in a terminal${terminalSuffix}`, () => {
     ['IMPORT FILE', '\n', 1],
     ['IMPORT FILE', '\x04', 1],
     ['IMPORT - < FILE', 'yes\n', 0],
-  ])('%s shows what it will do, and after the answer %j ends with %d', async (command, answer, status) => {
-    const server = await startServer();
-    const program = start(command, server);
-    await program.until(() => program.stdout.includes('[y/N]'));
-    expect(program.stdout).toMatch(/keys from column 1[^]*0 -> 5[^]*warning[^]*would add 5/);
-    expect(await valuesOf(server)).toEqual({});
-    program.child.stdin?.write(answer);
-    expect((await program.exit).status).toBe(status);
-    expect(await valuesOf(server)).toEqual(status === 0 ? { '/a/': 5 } : {});
-  });
+  ])(
+    '%s shows a preview and asks for confirmation, and after the answer %j exits with status %d',
+    async (command, answer, status) => {
+      const server = await startServer();
+      const program = start(command, server);
+      await program.until(() => program.stdout.includes('[y/N]'));
+      expect(program.stdout).toMatch(/keys from column 1[^]*0 -> 5[^]*warning[^]*would add 5/);
+      expect(await valuesOf(server)).toEqual({});
+      program.child.stdin?.write(answer);
+      expect((await program.exit).status).toBe(status);
+      expect(await valuesOf(server)).toEqual(status === 0 ? { '/a/': 5 } : {});
+    },
+  );
 
-  test.each(['IMPORT FILE --yes', 'IMPORT FILE < /dev/null'])('%s does not ask', async (command) => {
-    const server = await startServer();
-    expect((await start(command, server).exit).status).toBe(0);
-    expect(await valuesOf(server)).toEqual({ '/a/': 5 });
-  });
+  test.each(['IMPORT FILE --yes', 'IMPORT FILE < /dev/null'])(
+    '%s imports without asking for confirmation',
+    async (command) => {
+      const server = await startServer();
+      expect((await start(command, server).exit).status).toBe(0);
+      expect(await valuesOf(server)).toEqual({ '/a/': 5 });
+    },
+  );
 });
 
-test('429, 503 and lost answers are waited out, and a failed import is completed by a repeat', async () => {
+test('import retries after 429, 503 and lost responses, fails at a 500, and completes the counts when it is run again', async () => {
   const server = await startServer();
   const fates: Fate[] = [
     'whole',
@@ -314,7 +323,7 @@ test('429, 503 and lost answers are waited out, and a failed import is completed
   expect(await valuesOf(server)).toEqual(many(900));
 });
 
-test('long keys are sent in bodies that the server takes, and an export has all pages or no CSV', async () => {
+test('import splits many long keys into requests that fit, and a CSV export prints either all pages or nothing', async () => {
   const server = await startServer();
   const rows = Array.from({ length: 1200 }, (_, n) => `"${'""'.repeat(250)}${1000 + n}",1\n`).join('');
   expect((await importing(server, rows)).status).toBe(0);
@@ -323,7 +332,7 @@ test('long keys are sent in bodies that the server takes, and an export has all 
   expect(await exporting(proxy, '--format', 'csv')).toMatchObject({ status: 1, stdout: '' });
 });
 
-test('a server with a token takes only that, also in a dry run', async () => {
+test('import, even with --dry-run, and export get 401 from a private server unless --token-file is given', async () => {
   const token = ['--token-file', fileOf('secret\r\n')];
   const server = await startServer({ args: [...token, '--private'] });
   expect((await importing(server, '/a,5', '--dry-run')).stderr).toMatch(/401 .* --token-file/);
@@ -332,7 +341,7 @@ test('a server with a token takes only that, also in a dry run', async () => {
   expect((await exporting(server, '--format', 'csv', ...token)).stdout).toBe('key,value\n/a,5\n');
 });
 
-test('a file past the limit, a missing server and a wrong command line get one line each', async () => {
+test('import prints a one-line error for a file over 64 MiB, an unreachable server, and invalid flags', async () => {
   const [small, large] = [fileOf('/a,5'), fileOf('/a,5')];
   truncateSync(large, 2 ** 26 + 1);
   const url = ['--url', `http://127.0.0.1:${await freePort()}`];
@@ -352,7 +361,7 @@ test('a file past the limit, a missing server and a wrong command line get one l
   }
 });
 
-/** Keys that a path cannot carry, and any others. */
+/** Counters with keys that are hard to put into a URL or a CSV file, and with random keys. */
 const ANY = Object.fromEntries(
   [
     '.',
@@ -372,7 +381,10 @@ const ANY = Object.fromEntries(
     .map((key, n) => [key, n === 0 ? Number.MAX_SAFE_INTEGER : n]),
 );
 
-/** Moves counters with any keys into a server, and from there into another in each format. Resolves with what those have. */
+/**
+ * Imports `ANY` into a server, exports it in each format, and imports each export into a new server. Resolves with the
+ * values on the new servers.
+ */
 async function roundTrips(start: () => Promise<ServerProcess>): Promise<unknown[]> {
   const arrived: unknown[] = [];
   const first = await start();
@@ -388,30 +400,34 @@ async function roundTrips(start: () => Promise<ServerProcess>): Promise<unknown[
   return arrived;
 }
 
-describe('any keys survive an import and an export', () => {
-  test('on a disk', async () => expect(await roundTrips(startServer)).toEqual([ANY, ANY]));
+describe('counters with unusual and random keys', () => {
+  test('survive an import, an export as CSV or JSON, and another import, on the disk engine', async () =>
+    expect(await roundTrips(startServer)).toEqual([ANY, ANY]));
 
-  test.skipIf(!hasEtcd)(`on etcd, where no slot is disturbed${etcdSuffix}`, async () => {
-    const { endpoint } = await EtcdCluster.start(1);
-    let stores = 0;
-    const store = (): string[] => ['--store', `etcd://${endpoint}/${stores}`];
-    const start = (): Promise<ServerProcess> => {
-      stores++;
-      return startServer({ isBare: true, args: ['--port', '0', ...store()] });
-    };
-    expect(await roundTrips(start)).toEqual([ANY, ANY]);
-    const server = await start();
-    await importing(server, '/a,5\n/b,6', '--source', 'node-1');
-    await server.increment('/a');
-    expect([...(await server.sync('/a'))]).toEqual([
-      [expect.stringMatching(/^etcd~\w{6}$/), 1],
-      ['node-1~imported', 5],
-    ]);
-    const { stdout } = await run(SERVER, ['export', ...store(), '--format', 'csv', '--prefix', '/a']);
-    expect(stdout).toBe('key,value\n/a,6\n');
-  });
+  test.skipIf(!hasEtcd)(
+    `survive an import and an export on etcd, where a source named like a node does not affect the servers' own totals${etcdSuffix}`,
+    async () => {
+      const { endpoint } = await EtcdCluster.start(1);
+      let stores = 0;
+      const store = (): string[] => ['--store', `etcd://${endpoint}/${stores}`];
+      const start = (): Promise<ServerProcess> => {
+        stores++;
+        return startServer({ isBare: true, args: ['--port', '0', ...store()] });
+      };
+      expect(await roundTrips(start)).toEqual([ANY, ANY]);
+      const server = await start();
+      await importing(server, '/a,5\n/b,6', '--source', 'node-1');
+      await server.increment('/a');
+      expect([...(await server.sync('/a'))]).toEqual([
+        [expect.stringMatching(/^etcd~\w{6}$/), 1],
+        ['node-1~imported', 5],
+      ]);
+      const { stdout } = await run(SERVER, ['export', ...store(), '--format', 'csv', '--prefix', '/a']);
+      expect(stdout).toBe('key,value\n/a,6\n');
+    },
+  );
 
-  test('in a cluster, also when each member gets the file at the same time', async () => {
+  test('count once in a cluster if the same file is imported into all three servers at the same time', async () => {
     const servers = await trio();
     const file = JSON.stringify(ANY);
     const exits = await Promise.all(servers.map((server) => importing(server, file)));

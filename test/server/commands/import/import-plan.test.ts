@@ -1,4 +1,6 @@
-/** What import decides when it compares a file with a server, whose counters are in memory here. */
+/**
+ * Tests what `import` decides when it compares a file with the counters of a server. The server is an in-memory fake.
+ */
 import { describe, expect, test } from 'vitest';
 import { streams } from '../../../../src/common/sim/random.ts';
 import { countsOf, type ReadOptions } from '../../../../src/server/commands/import/counts/counts.ts';
@@ -60,7 +62,7 @@ class Server {
   }
 }
 
-test('with --source, no honest file is refused, and each source counts once', async () => {
+test('with --source, random sequences of legitimate imports are never refused, and each source counts once', async () => {
   const random = streams(Number(process.env['FUZZ_SEED'] ?? 1))('honest files');
   for (let site = 0; site < 150; site++) {
     const server = new Server();
@@ -73,14 +75,14 @@ test('with --source, no honest file is refused, and each source counts once', as
   }
 });
 
-describe('a second file', () => {
+describe('a second file with keys that were imported before', () => {
   const counters = {
     tea: { 'blog~imported': 120, 'node-1': 2 },
     fog: { 'blog~imported': 12, 'shop~imported': 5 },
   };
 
   test.each([{}, { source: 'blog' }, { source: 'bolg', update: true }])(
-    'with %j is refused with the result of both choices, even if a count has shrunk',
+    'is refused with the options %j, and the message shows the results of updating and of adding, even if a count has shrunk',
     async (options) => {
       const refusal = await new Server(counters).import('tea,141\nfog,11\n', options);
       expect(refusal).toMatch(/"tea" becomes 143:\n {2}add --source blog --update\n/);
@@ -89,7 +91,7 @@ describe('a second file', () => {
     },
   );
 
-  test('is offered as an update of each source that its keys have', async () => {
+  test('is refused with a suggestion of --update for each source that has imported one of its keys', async () => {
     const refusal = await new Server(counters).import('tea,141\nfog,11\n');
     expect(refusal.match(/(?<=--source )\w+(?= --update)/g)).toEqual(['blog', 'shop']);
   });
@@ -106,11 +108,16 @@ describe('an import under a new source', () => {
     ['the same file', 'path,views\ntea,310\nfog,42\n'],
     ['a part of the file', 'tea,310\n'],
     ['the file with a count of 0 added', 'tea,310\nfog,42\nmoss,0\n'],
-  ])('warns, and names the other source, if that source has the counts of %s', async (_, file) => {
-    const server = new Server(counters);
-    expect(await server.import(file, { source: 'ga' })).toBe('');
-    expect(server.warnings).toEqual([expect.stringMatching(/the source blog already has exactly.*doubles/)]);
-  });
+  ])(
+    'warns that it doubles the counts, and names the earlier source, if that source already has the counts of %s',
+    async (_, file) => {
+      const server = new Server(counters);
+      expect(await server.import(file, { source: 'ga' })).toBe('');
+      expect(server.warnings).toEqual([
+        expect.stringMatching(/the source blog already has exactly.*doubles/),
+      ]);
+    },
+  );
 
   test("warns about the server's own CSV export, if the counters hold only counts from several imports", async () => {
     const server = new Server(counters);
@@ -134,7 +141,7 @@ describe('an import under a new source', () => {
   });
 });
 
-describe('a JSON export with --source', () => {
+describe('importing a JSON export with --source', () => {
   const counters = {
     tea: { 'old~imported': 100, 'node-1': 5 },
     fog: { 'old~imported': 30 },
@@ -142,14 +149,22 @@ describe('a JSON export with --source', () => {
   };
 
   test.each([
-    ['all totals of an earlier import', '{"tea": {"old~imported": 100, "node-1": 2}}', 'old~imported'],
-    ['a total of the same random replica id', '{"ink": {"node-1~k3f9qz": 6}}', 'node-1~k3f9qz'],
     [
-      'such a total in a response of the API',
+      'all totals of an earlier import into this server',
+      '{"tea": {"old~imported": 100, "node-1": 2}}',
+      'old~imported',
+    ],
+    [
+      'a total of a random replica id that this server has too',
+      '{"ink": {"node-1~k3f9qz": 6}}',
+      'node-1~k3f9qz',
+    ],
+    [
+      'a total of the same random replica id, in a response of GET /counters',
       '{"counters": [{"key": "ink", "value": 4, "nodes": {"node-1~k3f9qz": 4}}]}',
       'node-1~k3f9qz',
     ],
-  ])('is refused if it has %s, unless it is forced', async (_, file, name) => {
+  ])('is refused, unless it is forced, if the export has %s', async (_, file, name) => {
     const server = new Server(counters);
     const options = { source: 'new', countColumn: file.includes('value') ? 'value' : undefined };
     const refusal = await server.import(file, options);
@@ -159,12 +174,23 @@ describe('a JSON export with --source', () => {
   });
 
   test.each<[string, string, ReadOptions?]>([
-    ['the same plain replica id', '{"tea": {"node-1": 5}}'],
-    ['another import with the same name', '{"tea": {"old~imported": 7}, "fog": {"old~imported": 31}}'],
+    ['a total of a plain node id such as node-1, which this server has too', '{"tea": {"node-1": 5}}'],
+    [
+      'different totals from a source with the same name',
+      '{"tea": {"old~imported": 7}, "fog": {"old~imported": 31}}',
+    ],
     ['a smaller total under the same source name', '{"tea": {"old~imported": 90, "node-1": 2}}'],
-    ['other keys because of --prefix', '{"k": {"node-1~k3f9qz": 4}}', { prefix: 'in' }],
-    ['a chosen total', '{"ink": {"node-1": 3, "node-1~k3f9qz": 4}}', { countColumn: 'node-1' }],
-  ])('is imported if it has %s', async (_, file, options) => {
+    [
+      'a total that this server has too, but under another key because of --prefix',
+      '{"k": {"node-1~k3f9qz": 4}}',
+      { prefix: 'in' },
+    ],
+    [
+      'a total that this server has too, but --count-column selects another total',
+      '{"ink": {"node-1": 3, "node-1~k3f9qz": 4}}',
+      { countColumn: 'node-1' },
+    ],
+  ])('succeeds if the export has %s', async (_, file, options) => {
     expect(await new Server(counters).import(file, { source: 'new', ...options })).toBe('');
   });
 });

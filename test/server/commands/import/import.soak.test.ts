@@ -1,4 +1,4 @@
-/** `g-counter-server import`: real data directories, and a real etcd. */
+/** Tests how `g-counter-server import` moves real data directories into a real etcd. */
 import { cpSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -22,7 +22,7 @@ const onDisk = (dataDir?: string): Promise<ServerProcess> => {
   });
 };
 
-/** Lets a server on the directory, which has had a peer, count. */
+/** Runs a server on `directory` together with a peer, increments `keys` by `amount`, and stops both servers. */
 async function withPeer(directory: string, keys: readonly string[] = [], amount = 1): Promise<string> {
   const start = await network();
   const peer = await start('node-2');
@@ -39,7 +39,7 @@ function copyOf(directory: string): Promise<string> {
   return Promise.resolve(copy);
 }
 
-/** The values of the counters in a directory. */
+/** Resolves with the values of the counters in `directory`. Reads a copy, so that the directory does not change. */
 async function valuesIn(directory: string): Promise<Record<string, number>> {
   const server = await onDisk(await copyOf(directory));
   const { counters } = objectFrom(jsonOf(await server.get('/counters')));
@@ -52,7 +52,7 @@ async function valuesIn(directory: string): Promise<Record<string, number>> {
   );
 }
 
-/** A stopped server's directory, after what `count` has done there. */
+/** Runs `count` against a server, stops the server, and resolves with its data directory. */
 async function directoryOf(
   count: (server: ServerProcess) => Promise<unknown>,
   dataDir?: string,
@@ -68,7 +68,7 @@ const addTo =
   (server: ServerProcess): Promise<unknown> =>
     server.post('/counters/incr', { increments: keys.map((key) => ({ key, amount })) });
 
-describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
+describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
   let etcd: EtcdCluster;
   let store: string;
   let stores = 0;
@@ -76,7 +76,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
   afterEach(() => void stores++);
 
   const storeAt = (endpoint: string): string => (store = `etcd://${endpoint}/import-${stores}`);
-  /** Has the next import go through a proxy that decides about each transaction, counted from 1. */
+  /** Routes the next import through a proxy. `fate` decides what happens to each transaction, numbered from 1. */
   async function proxyTo(fate: (transaction: number) => Fate): Promise<void> {
     let transactions = 0;
     const proxy = await Proxy.open(portOf(etcd.endpoint), ({ path }) =>
@@ -91,7 +91,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
   const onEtcd = (): Promise<ServerProcess> =>
     startServer({ isBare: true, args: ['--port', '0', '--store', storeAt(etcd.endpoint)] });
 
-  /** All counters in etcd. */
+  /** Resolves with the totals of all counters in etcd. */
   async function exported(): Promise<Map<string, Map<string, number>>> {
     const { status, stdout } = await run(SERVER, ['export', '--store', storeAt(etcd.endpoint)]);
     expect(status).toBe(0);
@@ -99,7 +99,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     return new Map(counters.map(([key, nodes]) => [key, new Map(totalsFrom(nodes))]));
   }
 
-  /** Their values. */
+  /** Resolves with the values of all counters in etcd. */
   const values = async (): Promise<Record<string, number>> =>
     Object.fromEntries(
       [...(await exported())].map(([key, nodes]) => [key, [...nodes.values()].reduce((a, b) => a + b, 0)]),
@@ -108,7 +108,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
   const countersOn = async (server: ServerProcess): Promise<number> =>
     numberFrom(objectFrom(jsonOf(await server.get('/health')))['counters']);
 
-  test('is exact, once or repeated, while servers count, and when the directory was counted on', async () => {
+  test('adds its counts to those of a running server, adds nothing when it is repeated, and adds only the new counts after the directory was used again', async () => {
     const front = await onEtcd();
     await addTo(['a', 'z'], 100)(front);
     const directory = await directoryOf(async (server) => {
@@ -134,7 +134,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect(await countersOn(front)).toBe(7);
   });
 
-  test('adds directories of the same node id, and a server of that name goes on', async () => {
+  test('adds up several directories that have the same node id, and a running server with that node id keeps counting', async () => {
     const front = await onEtcd();
     await front.increment('likes', 1);
     const directories = [
@@ -149,7 +149,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect(await front.increment('likes', 1)).toBe(1112);
   });
 
-  test('keeps a copy of a directory apart from what its original counts later', async () => {
+  test('adds up what a directory and a copy of it have each counted after copying, and counts their common part once', async () => {
     storeAt(etcd.endpoint);
     const original = await directoryOf(addTo(['x'], 1));
     await importFrom(original);
@@ -161,10 +161,10 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect(await values()).toEqual({ x: 1, later: 5 });
   });
 
-  /** What may happen to a directory between two imports. */
+  /** The things that can happen to a directory between two imports. Each resolves with the directory to import next. */
   const BETWEEN: Readonly<Record<string, (directory: string) => Promise<string>>> = {
-    'has got a peer': (directory) => withPeer(directory),
-    'has got a peer and counted on': (directory) => withPeer(directory, ['x', 'later'], 2),
+    'has joined a cluster': (directory) => withPeer(directory),
+    'has joined a cluster and counted more': (directory) => withPeer(directory, ['x', 'later'], 2),
     'has changed its replica id': (directory) =>
       directoryOf(async (server) => {
         await addTo(['x'], 1)(server);
@@ -172,7 +172,8 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
         await server.merge('x', new Map([...nodes].map(([name, total]) => [name, total + 1])));
       }, directory),
     'was copied': copyOf,
-    'was copied and counted on': async (directory) => directoryOf(addTo(['x'], 3), await copyOf(directory)),
+    'was copied and has counted more': async (directory) =>
+      directoryOf(addTo(['x'], 3), await copyOf(directory)),
     'was lost and restored from a backup': async (directory) => {
       const server = await onDisk(directory);
       const restored = join(temporaryDirectory(), 'restored');
@@ -181,27 +182,31 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
       await server.kill('SIGKILL');
       return directoryOf(addTo(['x'], 3), restored);
     },
-    'was copied and has got a peer': async (directory) => withPeer(await copyOf(directory), ['later']),
+    'was copied and has joined a cluster': async (directory) => withPeer(await copyOf(directory), ['later']),
   };
 
-  test.each(Object.keys(BETWEEN))('counts a directory once that %s since its first import', async (what) => {
-    storeAt(etcd.endpoint);
-    const directory = await directoryOf(addTo(['x', 'y'], 100));
-    expect((await importFrom(directory)).status).toBe(0);
-    const after = (await BETWEEN[what]?.(directory)) ?? '';
-    const expected = await valuesIn(after);
-    for (let times = 0; times < 2; times++) expect((await importFrom(after)).status).toBe(0);
-    expect(await values()).toEqual(expected);
-  });
+  test.each(Object.keys(BETWEEN))(
+    'counts nothing twice if the directory %s since its first import',
+    async (what) => {
+      storeAt(etcd.endpoint);
+      const directory = await directoryOf(addTo(['x', 'y'], 100));
+      expect((await importFrom(directory)).status).toBe(0);
+      const after = (await BETWEEN[what]?.(directory)) ?? '';
+      const expected = await valuesIn(after);
+      for (let times = 0; times < 2; times++) expect((await importFrom(after)).status).toBe(0);
+      expect(await values()).toEqual(expected);
+    },
+  );
 
   test.each([true, false])(
-    'counts a directory once that an earlier version has imported (before it had a peer: %s)',
+    'counts nothing twice if an earlier version did the first import (the directory had no peers then: %s)',
     async (wasAlone) => {
       storeAt(etcd.endpoint);
       const directory = await directoryOf(addTo(['x', 'y'], 100));
       if (!wasAlone) await withPeer(directory, ['x']);
       const [, name = ''] = /counts there as (.*)\n/.exec((await importFrom(directory)).stdout) ?? [];
-      // Earlier versions do not keep the decision.
+      // Earlier versions do not record in etcd whether the directory had peers at its first import, so delete that
+      // record.
       const gateway = new Gateway(etcd.gateway);
       const forget = { delete: `import-${stores}/imported/${name}` };
       await gateway.txn(etcd.endpoint, { compare: [], success: [forget], failure: [] }, 1000);
@@ -214,7 +219,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     },
   );
 
-  test('takes another replica id if a directory has a larger total under that of etcd', async () => {
+  test('makes the servers on etcd switch to a new replica id if the directory has a larger total under their current one', async () => {
     const front = await onEtcd();
     await front.increment('likes', 3);
     const [own = ''] = (await front.read('likes')).nodes.keys();
@@ -224,14 +229,14 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect((await front.read('likes')).nodes.get(own)).toBe(10);
   });
 
-  /** Enough for several entries of the log. */
+  /** Enough keys to fill several entries of the log. */
   const MANY = Array.from({ length: 2100 }, (_, n) => `key-${n}-${'x'.repeat(150)}`);
   const addMany = async (server: ServerProcess): Promise<void> => {
     for (let at = 0; at < MANY.length; at += 300) await addTo(MANY.slice(at, at + 300), 7)(server);
   };
   const ALL = Object.fromEntries(MANY.map((key) => [key, 7]));
 
-  test('killed before or after any transaction and repeated, counts everything once', async () => {
+  test('counts everything once if the import is killed before or after each of its transactions, and then repeated', async () => {
     const directory = await directoryOf(addMany);
     for (let transaction = 2; transaction <= 8; transaction++) {
       storeAt(etcd.endpoint);
@@ -250,7 +255,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect(await countersOn(await onEtcd())).toBe(MANY.length);
   });
 
-  test('is exact although requests and answers are lost, and servers count the same counters meanwhile', async () => {
+  test('counts everything once although transactions and responses are lost, and a server increments the same counters meanwhile', async () => {
     const directory = await directoryOf(addMany);
     const front = await onEtcd();
     let transactions = 0;
@@ -272,7 +277,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     expect(await countersOn(front)).toBe(MANY.length);
   });
 
-  test('refuses a value that would pass 2^53 - 1, with one line', async () => {
+  test('exits with status 1 and a one-line error if a value would exceed 2^53 - 1', async () => {
     const front = await onEtcd();
     await front.increment('huge', Number.MAX_SAFE_INTEGER - 1);
     const directory = await directoryOf(addTo(['huge'], 2));
@@ -283,7 +288,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
     ]);
   });
 
-  test('refuses a directory that is corrupt, and changes nothing', async () => {
+  test('refuses a corrupt directory, and changes neither the directory nor etcd', async () => {
     storeAt(etcd.endpoint);
     const directory = await directoryOf(addTo(['x'], 1));
     const log = readdirSync(directory).find((name) => name.endsWith('.log')) ?? '';
@@ -300,7 +305,7 @@ describe(`import into etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
 describe('import refuses', () => {
   const STORE = ['--store', 'etcd://127.0.0.1:1/x'];
 
-  test('a directory that a server is running on', async () => {
+  test('a data directory that a running server is using', async () => {
     const server = await onDisk();
     const { status, stderr } = await run(SERVER, ['import', '--from', server.dataDir, ...STORE]);
     expect([status, stderr]).toEqual([
@@ -309,7 +314,7 @@ describe('import refuses', () => {
     ]);
   });
 
-  test('a directory that nobody has counted in', async () => {
+  test('a directory that has no data files, and creates none there', async () => {
     const empty = temporaryDirectory();
     const { status, stderr } = await run(SERVER, ['import', '--from', empty, ...STORE]);
     expect([status, stderr]).toEqual([
@@ -325,7 +330,7 @@ describe('import refuses', () => {
     [['--from', 'src', '--store', 'disk'], 'import takes --store etcd://'],
     [['--from', 'none', ...STORE], '--from none cannot be read'],
     [['--from', 'src', ...STORE, 'more'], "Unexpected argument 'more'"],
-  ])('%j with status 2', async (args, why) => {
+  ])('the invalid arguments %j, with status 2 and a one-line error', async (args, why) => {
     const { status, stderr } = await run(SERVER, ['import', ...args]);
     expect([status, stderr]).toEqual([2, expect.stringContaining(`g-counter-server: ${why}`)]);
     expect(stderr.trim().split('\n')).toHaveLength(1);

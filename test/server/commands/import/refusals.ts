@@ -1,4 +1,6 @@
-/** Reads the table of refusals in docs/moving.md, so that tests can check that it lists each refusal they provoke. */
+/**
+ * Reads the table of refusals in docs/moving.md, so that tests can check that it lists each refusal that they cause.
+ */
 import { textOf } from '../../../support/docs/documents.ts';
 import { rowsOf } from '../../../support/docs/markdown.ts';
 

@@ -1,4 +1,4 @@
-/** Files of counts as people have them, read in memory. */
+/** Tests how `import` parses files of counts, in the many formats that users have. No server is involved. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { nameFault } from '../../../../../src/common/crdt/names.ts';
@@ -9,7 +9,10 @@ import { exportText } from '../../../../../src/server/commands/export.ts';
 import type { NamedCounter } from '../../../../../src/server/store/store.ts';
 import { isListedRefusal } from '../refusals.ts';
 
-/** Returns the counts, or the refusal with its line and its listing. Every refusal must be in the manual's table. */
+/**
+ * Returns the counts in `file`. If the file is refused, returns the line number and the message, followed by any
+ * listing. Throws if the table of refusals in the manual lacks the message.
+ */
 function read(file: string | Buffer, options: ReadOptions = {}, encoding?: string): object | string {
   try {
     return Object.fromEntries(countsOf(textOf(Buffer.from(file), encoding), options).byKey);
@@ -27,54 +30,76 @@ const COUNTS = { '/': 7, '/thé': 1352 };
 const PLAIN = 'path,count\n/,7\n/thé,1352\n';
 
 test.each<Case>([
-  ['commas', PLAIN],
-  ['semicolons', 'Seite;Aufrufe\n/;7\n/thé;1352,0\n'],
-  ['tabs', 'path\tcount\n/\t7\n/thé\t1,352'],
-  ['the line that tells Excel the delimiter', 'sep=;\r\n/;7\r\n/thé;1352\r\n'],
-  ['tabs that align', 'path,\tcount\n/,\t\t7\n/thé,\t1352'],
-  ['bars', '/|7,00\n/thé|1352,00'],
-  ['quotes', '"path","count"\n"/","7"\n"/thé", "1,352" \n'],
-  ['spaces', ' path , count \n / , 7 \n/thé,1 352\n'],
-  ['CRLF and a byte-order mark', `\ufeff${PLAIN.replaceAll('\n', '\r\n')}\x1a`],
-  ['CR', PLAIN.replaceAll('\n', '\r')],
-  ['UTF-16', Buffer.from(`\ufeff${PLAIN}`, 'utf16le')],
-  ['UTF-16 without a mark', Buffer.from(PLAIN, 'utf16le')],
-  ['big-endian UTF-16', Buffer.from(`\ufeff${PLAIN}`, 'utf16le').swap16()],
+  ['commas as delimiters', PLAIN],
+  ['semicolons as delimiters', 'Seite;Aufrufe\n/;7\n/thé;1352,0\n'],
+  ['tabs as delimiters', 'path\tcount\n/\t7\n/thé\t1,352'],
+  ["Excel's sep= line", 'sep=;\r\n/;7\r\n/thé;1352\r\n'],
+  ['tabs that only align the columns', 'path,\tcount\n/,\t\t7\n/thé,\t1352'],
+  ['vertical bars as delimiters', '/|7,00\n/thé|1352,00'],
+  ['quoted cells', '"path","count"\n"/","7"\n"/thé", "1,352" \n'],
+  ['spaces around cells and inside numbers', ' path , count \n / , 7 \n/thé,1 352\n'],
+  ['CRLF line endings and a byte order mark', `\ufeff${PLAIN.replaceAll('\n', '\r\n')}\x1a`],
+  ['CR line endings', PLAIN.replaceAll('\n', '\r')],
+  ['the encoding UTF-16', Buffer.from(`\ufeff${PLAIN}`, 'utf16le')],
+  ['the encoding UTF-16 and no byte order mark', Buffer.from(PLAIN, 'utf16le')],
+  ['the encoding UTF-16BE', Buffer.from(`\ufeff${PLAIN}`, 'utf16le').swap16()],
   ['no header', '/,7\n/thé,1352.0\n'],
-  ['the counts first', '7,/\n1352,/thé\n'],
-  ['comments', '# ----\n# From Jan 5, 2026\n#\n\npath,count\n/,7\n# "tea, of course\n/thé,1352\n'],
-  ['padded titles and empty rows', 'Report,,\n"Views, all time",,\n,,\npath,count,\n/,7,\n,,\n/thé,1352,\n'],
-  ['titles with two cells', 'Page views, all time\nSaved,2026-12-01\npath,count\n/,7\n/thé,1352\n'],
-  ['a title with other delimiters', 'Views; all time\npath,count\n/,7\n/thé,1352\n'],
-  ['several rows for a key', 'date,url,views\n2026-12-01,/thé,1312\n2026-12-01,/,7\n2026-12-02,/thé,40\n'],
-  ['numbered rows', ',path,id,views\n0,/,11,7\n1,/thé,12,1352\n'],
-  ['a title with a line break', 'title,path,views\n"a\n""b""",/,7\nc,/thé,1352\n'],
-  ['a year as a name', 'path,2026\n/,7\n/thé,1352\n'],
-  ['a chosen column', 'Path,Views,Active users\n/,9,7\n/thé,9,1352\n', { countColumn: 'active users' }],
-  ['columns chosen by number', 'a,/,9,7\nb,/thé,9,1352\n', { keyColumn: '2', countColumn: '4' }],
-  ['points for thousands', 'path;count\n/;7,00\n/thé;1.352\n', { thousands: 'point' }],
-  ['rows to leave out', 'path,count\n,1359\n/,7\n/new,\n/thé,1352\n', { skipEmpty: true }],
-  ['an object', '{"/": 7, "/th\\u00e9": "1,352"}'],
-  ['an object with a name twice', '{"/thé": 1312, "/": 7.0, "/thé": 40}'],
-  ['a list of objects', '// saved by hand\n[{"x": "/", "y": 7}, {"y": 1352, "x": "/thé"}]'],
-  ['a list of lists', '[["/", 7], ["/thé", 1352]]'],
-  ['an object a line', '{"url": "/", "views": 7}\n{"url": "/thé", "views": 1352}\n'],
+  ['the counts in the first column', '7,/\n1352,/thé\n'],
+  ['comment lines', '# ----\n# From Jan 5, 2026\n#\n\npath,count\n/,7\n# "tea, of course\n/thé,1352\n'],
   [
-    'a list within objects',
+    'title lines that are padded with commas, and empty rows',
+    'Report,,\n"Views, all time",,\n,,\npath,count,\n/,7,\n,,\n/thé,1352,\n',
+  ],
+  ['title lines that have two cells', 'Page views, all time\nSaved,2026-12-01\npath,count\n/,7\n/thé,1352\n'],
+  ['a title line that contains another delimiter', 'Views; all time\npath,count\n/,7\n/thé,1352\n'],
+  ['several rows for one key', 'date,url,views\n2026-12-01,/thé,1312\n2026-12-01,/,7\n2026-12-02,/thé,40\n'],
+  ['columns of row numbers and ids', ',path,id,views\n0,/,11,7\n1,/thé,12,1352\n'],
+  ['a line break inside a quoted cell', 'title,path,views\n"a\n""b""",/,7\nc,/thé,1352\n'],
+  ['a year as the name of the count column', 'path,2026\n/,7\n/thé,1352\n'],
+  [
+    'a column that --count-column selects by name',
+    'Path,Views,Active users\n/,9,7\n/thé,9,1352\n',
+    { countColumn: 'active users' },
+  ],
+  ['columns that are selected by number', 'a,/,9,7\nb,/thé,9,1352\n', { keyColumn: '2', countColumn: '4' }],
+  ['points as thousands separators', 'path;count\n/;7,00\n/thé;1.352\n', { thousands: 'point' }],
+  ['rows that --skip-empty leaves out', 'path,count\n,1359\n/,7\n/new,\n/thé,1352\n', { skipEmpty: true }],
+  ['a JSON object of counts', '{"/": 7, "/th\\u00e9": "1,352"}'],
+  ['a JSON object that repeats a key', '{"/thé": 1312, "/": 7.0, "/thé": 40}'],
+  ['a JSON array of objects', '// saved by hand\n[{"x": "/", "y": 7}, {"y": 1352, "x": "/thé"}]'],
+  ['a JSON array of pairs', '[["/", 7], ["/thé", 1352]]'],
+  ['one JSON object per line', '{"url": "/", "views": 7}\n{"url": "/thé", "views": 1352}\n'],
+  [
+    'a JSON array that is nested in objects',
     '{"v": 1, "data": {"rows": [{"page": {"path": "/"}, "n": 7}, {"page": {"path": "/thé"}, "n": 1352}]}}',
   ],
-  ['a chosen list', '{"a": [{"x": "y"}], "b": [["/", 7], ["/thé", 1352]]}', { table: 'b' }],
-  ['a chosen object', '{"counts": {"/": 7, "/thé": 1352}}', { table: 'counts' }],
-  ['totals', '{"/": {"": 7, "node-1": 2}, "/thé": {"": 5, "a~k3f9qz": 1312, "old": 40}}'],
-  ['one total each', '{"/": {"old": 7}, "/thé": {"old": 1352}}'],
-  ['totals to add up', '{"/": {"a": 7}, "/thé": {"a": 1312, "b": 40}}', { sumTotals: true }],
-  ['objects by key', '{"/": {"views": 7, "users": 1}, "/thé": {"views": 1352}}', { countColumn: 'views' }],
   [
-    'a page of the API',
+    'a JSON array that --table selects',
+    '{"a": [{"x": "y"}], "b": [["/", 7], ["/thé", 1352]]}',
+    { table: 'b' },
+  ],
+  ['a JSON object that --table selects', '{"counts": {"/": 7, "/thé": 1352}}', { table: 'counts' }],
+  [
+    'the totals and lower bounds of a JSON export',
+    '{"/": {"": 7, "node-1": 2}, "/thé": {"": 5, "a~k3f9qz": 1312, "old": 40}}',
+  ],
+  ['one named total per key', '{"/": {"old": 7}, "/thé": {"old": 1352}}'],
+  [
+    'named totals that --sum-totals adds up',
+    '{"/": {"a": 7}, "/thé": {"a": 1312, "b": 40}}',
+    { sumTotals: true },
+  ],
+  [
+    'one JSON object of figures per key',
+    '{"/": {"views": 7, "users": 1}, "/thé": {"views": 1352}}',
+    { countColumn: 'views' },
+  ],
+  [
+    'a response of GET /counters',
     '{"counters": [{"key": "/", "value": 7, "nodes": {"node-1": 7}}, {"key": "/thé", "value": 1352, "nodes": {}}], "next_cursor": null}',
     { countColumn: 'value' },
   ],
-])('a file with %s is read', (_, file, options) => {
+])('reads the correct keys and counts from a file with %s', (_, file, options) => {
   expect(read(file, options)).toEqual(COUNTS);
 });
 
@@ -87,7 +112,7 @@ test.each([
   ["'tis,5\n'=A1,6\n", { "'tis": 5, '=A1': 6 }],
   ['{"url": "/", "views": 7}', { '/': 7 }],
   ['path,count\n', {}],
-])('the keys of %j are taken as they are', (file, counts) => {
+])('reads the keys of %j without mistaking any for a header, comment, delimiter or total', (file, counts) => {
   expect(read(file)).toEqual(counts);
 });
 
@@ -102,7 +127,7 @@ test.each([
   ['1.352E+03', 1352],
   ['+007', 7],
   ['9007199254740991', Number.MAX_SAFE_INTEGER],
-])('%j is %d', (text, count) => {
+])('parses the count %j as %d', (text, count) => {
   expect(read(`path,count\n/,"${text}"`)).toEqual({ '/': count });
 });
 
@@ -118,13 +143,16 @@ test.each([
   '0x10',
   'n/a',
   '9007199254740992',
-])('%j is no count, in the first row or a later one, with or without a header', (text) => {
-  const [bad, good] = [`tea,"${text}"\n`, 'fog,5\nink,6\n'];
-  const files = [bad + good, `name,count\n${bad}${good}`, good + bad];
-  expect(files.map((file) => read(file))).toEqual(
-    [1, 2, 3].map((line) => expect.stringContaining(`${line}: "${text}" is not a count`)),
-  );
-});
+])(
+  'refuses %j as a count and names its line, in the first row or a later one, with or without a header',
+  (text) => {
+    const [bad, good] = [`tea,"${text}"\n`, 'fog,5\nink,6\n'];
+    const files = [bad + good, `name,count\n${bad}${good}`, good + bad];
+    expect(files.map((file) => read(file))).toEqual(
+      [1, 2, 3].map((line) => expect.stringContaining(`${line}: "${text}" is not a count`)),
+    );
+  },
+);
 
 test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
   ['/a,5\n/b,1.352\n', /^2: "1.352" is ambiguous: add --thousands point if it is 1352$/],
@@ -178,7 +206,7 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
   [Buffer.from('\x7fELF\x02\x01\x01\x00\xff', 'latin1'), /^-: it is a binary file[^\n]*$/],
   ['PK\x03\x04', /save the sheet as CSV/],
   ['\n\n', /the file has no rows/],
-])('%j is refused with %s', (file, refusal, options) => {
+])('refuses the file %j with a message that matches %s', (file, refusal, options) => {
   expect(read(file, options)).toMatch(refusal);
 });
 
@@ -193,30 +221,36 @@ test.each([
   ['windows-1250', '2fb3b96b61', '/łąka'],
   ['windows-1252', '2f7468e9', '/thé'],
   ['macintosh', '2f74688e', '/thé'],
-])('a file in %s is refused with its line in that encoding, among few others', (encoding, hex, key) => {
-  const file = Buffer.concat([Buffer.from('path,views\n'), Buffer.from(hex, 'hex'), Buffer.from(',5\n')]);
-  const refusal = read(file);
-  expect(refusal).toMatch(new RegExp(`^ .*${encoding}.*: "${key},5"$`, 'm'));
-  expect(refusal).not.toMatch(/(?:\n.*){14}/);
-  expect(read(file, {}, encoding)).toEqual({ [key]: 5 });
-});
+])(
+  'refuses a file in %s with a short list of encodings that shows its line correctly, and reads it with --encoding',
+  (encoding, hex, key) => {
+    const file = Buffer.concat([Buffer.from('path,views\n'), Buffer.from(hex, 'hex'), Buffer.from(',5\n')]);
+    const refusal = read(file);
+    expect(refusal).toMatch(new RegExp(`^ .*${encoding}.*: "${key},5"$`, 'm'));
+    expect(refusal).not.toMatch(/(?:\n.*){14}/);
+    expect(read(file, {}, encoding)).toEqual({ [key]: 5 });
+  },
+);
 
 const remarksOn = (file: string, options?: ReadOptions): string => countsOf(file, options).remarks.join('\n');
 
-describe('a row of totals', () => {
+describe('a row that may hold the total of other rows', () => {
   test.each([
     ['Seite;Aufrufe\n/a;10\n/b;5\nInsgesamt;15\n', [4]],
     ['Страница\tВизиты\nИтого и средние\t12\n/a\t10\n/b\t5\n', [2]],
     ['10,tea\n15,TOTAL\n5,fog\n', [2]],
     ['/a,5\n/a,2\n/a 集計,7\n/b,3\n/b 集計,3\n総計,10\n', [6, 3, 5]],
     ['Total views,15\n/a,10\n/b,5\nTotal pages,2\n', [1, 4]],
-  ])('with a label, as in %j, is refused by its lines, unless it is forced', (file, lines) => {
-    const refusal = JSON.stringify(read(file));
-    expect(refusal).toMatch(/labeled as a total.* --force/);
-    const named = [...refusal.matchAll(/(?:^"|line )(\d+):/g)].map(([, line]) => Number(line));
-    expect([...new Set(named)]).toEqual(lines);
-    expect(remarksOn(file, { force: true })).toContain('if it is a total, remove it');
-  });
+  ])(
+    'is refused with its line number if it is labeled as a total, as in %j, and only gets a warning with --force',
+    (file, lines) => {
+      const refusal = JSON.stringify(read(file));
+      expect(refusal).toMatch(/labeled as a total.* --force/);
+      const named = [...refusal.matchAll(/(?:^"|line )(\d+):/g)].map(([, line]) => Number(line));
+      expect([...new Set(named)]).toEqual(lines);
+      expect(remarksOn(file, { force: true })).toContain('if it is a total, remove it');
+    },
+  );
 
   test.each([
     ['页面\t浏览量\n全部\t15\n/a\t10\n/b\t5\n', '"全部" in line 2 equals the sum'],
@@ -228,12 +262,12 @@ describe('a row of totals', () => {
     ['key,value\nhits,1542\nhits/a,1207\nhits/b,335\n', '"hits" in line 2 equals the sum'],
     ['/a,5\n/a,5\n/a Total,10\n/b,3\n/b Total,3\n', '"/a Total" in line 3 is labeled like a total'],
     ['/a,10\n/b,6\nSumma,16\nMedel,8\n', '"Summa" in line 3 is not a path'],
-  ])('that %j may have gets the warning %j', (file, warning) => {
+  ])('is suspected in %j, which gets the warning %j', (file, warning) => {
     expect(remarksOn(file)).toContain(`warning: ${warning}`);
   });
 
   test.each(['tea,10\nink,19\nfog,28\n', 'a,7\nb,7\n', 'key,value\ntotal,9\nerrors,2\n'])(
-    'is not suspected in %j',
+    'is not suspected in %j, which gets no warning',
     (file) => expect(remarksOn(file)).toBe(''),
   );
 });
@@ -248,19 +282,22 @@ describe('rows with the same key', () => {
     ['views,name,ID\n5,Notes,7\n6,Notes,8\n', 'ID'],
     ['post_id,type,day,views\n7,post,2026-01-01,5\n8,post,2026-01-02,6\n', 'post_id'],
     ['[{"postId": 7, "title": "Notes", "likes": 5}, {"postId": 8, "title": "Notes", "likes": 6}]', 'postId'],
-  ])('are refused if the whole file would become one counter: %j', (file, keyColumn) => {
-    expect(read(file)).toMatch(new RegExp(`one counter.*\\n.*\\n  --key-column ${keyColumn} gives`));
-    expect(Object.keys(read(file, { keyColumn })).length).toBeGreaterThan(1);
-    const [, own] = /--key-column (\S+) sums/.exec(JSON.stringify(read(file))) ?? [];
-    expect(Object.keys(read(file, { keyColumn: own }))).toHaveLength(1);
-  });
+  ])(
+    'are refused, with a suggestion for --key-column, if the whole file would become one counter: %j',
+    (file, keyColumn) => {
+      expect(read(file)).toMatch(new RegExp(`one counter.*\\n.*\\n  --key-column ${keyColumn} gives`));
+      expect(Object.keys(read(file, { keyColumn })).length).toBeGreaterThan(1);
+      const [, own] = /--key-column (\S+) sums/.exec(JSON.stringify(read(file))) ?? [];
+      expect(Object.keys(read(file, { keyColumn: own }))).toHaveLength(1);
+    },
+  );
 
   test.each([
     ['id,title,views\n7,Notes,5\n8,Notes,6\n9,Fog,7\n', { Notes: 11, Fog: 7 }, 'column "id"'],
     ['post,key,value\ntea,views,4\ntea,likes,1\nfog,views,5\n', { views: 9, likes: 1 }, 'column "post"'],
     ['id,path,views\n1,/a,5\n2,/a,6\n3,/a,7\n', { '/a': 18 }, 'column "id"'],
     ['id,slug,likes\n1,tea,5\n2,tea,6\n', { tea: 11 }, 'column "id"'],
-  ])('are summed with a warning if another column tells them apart: %j', (file, counts, columns) => {
+  ])('are summed with a warning if they differ in another column: %j', (file, counts, columns) => {
     expect(read(file)).toEqual(counts);
     expect(remarksOn(file)).toContain(`although they differ in ${columns}.`);
   });
@@ -268,7 +305,7 @@ describe('rows with the same key', () => {
   test.each([
     ['post,likes\ntea,5\ntea,6\ntea,7\n', { tea: 18 }],
     ['id,title,likes\n1,Tea,5\n1,Tea,6\n2,Fog,7\n', { Tea: 11, Fog: 7 }],
-  ])('are summed without a warning if nothing tells them apart: %j', (file, counts) => {
+  ])('are summed without a warning if they differ only in their counts: %j', (file, counts) => {
     expect([read(file), remarksOn(file)]).toEqual([counts, '']);
   });
 
@@ -291,11 +328,14 @@ describe('rows with the same key', () => {
     ['id,date', ['1,2026-01-01', '2,2026-01-02']],
     ['date,bounce rate,time on page', ['2026-01-01,12.5%,00:01:10', '2026-01-02,,00:00:45']],
     ['date,title', ['2026-01-01,Tea', '2026-01-02,Tea']],
-  ])('get no warning if they differ in a date, and otherwise only in numbers: %s %j', (header, rows) => {
-    expect(remarksOnRows(header, rows)).toBe('');
-  });
+  ])(
+    'get no warning if they differ in a date, and otherwise only in numbers: columns %s, rows %j',
+    (header, rows) => {
+      expect(remarksOnRows(header, rows)).toBe('');
+    },
+  );
 
-  test('get no warning if one day of a history happens to equal the sum of all other rows', () => {
+  test('get no warning if one dated row happens to equal the sum of all others, unless it has a key of its own, like a total', () => {
     const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n2026-03-02,fog,3\n';
     expect(remarksOn(history)).toBe('');
     expect(remarksOn(`${history}2026-03-02,all,14\n`)).toContain('"all" in line 5 equals the sum');
@@ -309,7 +349,7 @@ describe('rows with the same key', () => {
     ['another id on the same date', 'id,date', ['7,2026-01-01', '7,2026-01-02', '8,2026-01-02']],
     ['a duration, but no date', 'time on page', ['00:01:10', '00:00:45']],
     ['a number of seconds, but no date', 'engagement time', ['70', '45']],
-  ])('get a warning if they have %s', (_, header, rows) => {
+  ])('are summed with a warning if their other columns have %s', (_, header, rows) => {
     expect(remarksOnRows(header, rows)).toContain('are summed although they differ in');
   });
 });
@@ -322,24 +362,27 @@ describe('a column of numbers with "key" or a similar word in its name', () => {
     'Path length',
     'date_key',
     'Hits per URL',
-  ])('is not taken for the keys if it is called %j', (name) => {
+  ])('is not used as the key column if it is called %j', (name) => {
     const file = (first: string, second: string): string =>
       `Landing page,Sessions,${name}\n${first},940,6\n${second},311,0\n`;
     expect(read(file('/', '/tea'), { countColumn: 'Sessions' })).toEqual({ '/': 940, '/tea': 311 });
     expect(read(file('Home', 'Tea'), { countColumn: 'Sessions' })).toMatch(/add --key-column COLUMN/);
   });
 
-  test.each(['key', 'post_key', 'path_id', 'Key ID'])('is taken for the keys if it is called %j', (name) => {
-    expect(read(`${name},title,views\n17,Tea,5\n18,Fog,6\n`)).toEqual({ 17: 5, 18: 6 });
-  });
+  test.each(['key', 'post_key', 'path_id', 'Key ID'])(
+    'is used as the key column if it is called %j',
+    (name) => {
+      expect(read(`${name},title,views\n17,Tea,5\n18,Fog,6\n`)).toEqual({ 17: 5, 18: 6 });
+    },
+  );
 
-  test('has the counts only if no other column can have them', () => {
+  test('is used as the count column only if there is no other candidate', () => {
     expect(read('Landing page,Key events\n/a,6\n')).toEqual({ '/a': 6 });
     expect(read('path,Key events,views\n/a,6,50\n')).toEqual({ '/a': 50 });
   });
 });
 
-describe('a second table', () => {
+describe('a second table in the same file', () => {
   const pages = 'Seite;Aufrufe\n/a;5\n/b;6\n';
   const days = `Tag;Nutzer\n${Array.from({ length: 250 }, (_, n) => `${n};3\n`).join('')}`;
 
@@ -349,7 +392,7 @@ describe('a second table', () => {
     [`${pages}Land;Aufrufe\nPeru;11\n`, 4, '1 to 3', '4 to 5'],
     [`${pages}# Tage\n${days}`, 5, '1 to 3', '5 to 255'],
     ['path,views\n/a,5\n\nLand,Code,Besuche\nPeru,PE,1\nMali,ML,2\nLaos,LA,4\n', 4, '1 to 2', '4 to 7'],
-  ])('is refused with the lines of each (%#)', (file, line, first, second) => {
+  ])('is refused with the range of lines of each table (case %#)', (file, line, first, second) => {
     expect(read(file, { skipEmpty: true })).toMatch(
       new RegExp(`^${line}: a second table.*\\n.*\\n  lines ${first}: .*\\n  lines ${second}: .*$`),
     );
@@ -359,7 +402,9 @@ describe('a second table', () => {
     ['path,views\n\n/a,5\n\n/b,6\n'],
     ['Visitors,Visits\n3,4\n\npath,title,views\n/a,A,5\n/b,B,6\n'],
     ['path,views,title\n/a,5,A\n\ndraft,,Draft\n/b,6,B\n', { skipEmpty: true }],
-  ])('is not seen in %j', (file, options) => expect(read(file, options)).toEqual({ '/a': 5, '/b': 6 }));
+  ])('is not suspected because of the empty lines in %j', (file, options) =>
+    expect(read(file, options)).toEqual({ '/a': 5, '/b': 6 }),
+  );
 });
 
 test.each([
@@ -372,9 +417,12 @@ test.each([
   '{"total": {"views": 11, "users": 3}, "pages": {"/a": {"views": 5}, "/b": {"views": 6}}}',
   '{"pages": {"/a": 5, "/b": 6}, "referrers": [{"name": "a.example", "count": 3}]}',
   '{"/a": 5, "/b": 6, "/c": 7, "meta": {"version": 1, "year": 2026}}',
-])('%j has several readings, and its refusal proposes none', (file) => {
-  expect(read(file)).toMatch(/add (?:--table posts )?(?:--count-column COLUMN|--table PATH)/);
-});
+])(
+  'refuses the ambiguous file %j, and asks for --count-column or --table without guessing a value',
+  (file) => {
+    expect(read(file)).toMatch(/add (?:--table posts )?(?:--count-column COLUMN|--table PATH)/);
+  },
+);
 
 test.each([
   '  120 /a\n   15 /b\n',
@@ -383,7 +431,7 @@ test.each([
   '/a\n120\n/b\n15\n',
   '/a;120;/b;15\n',
   '["/a", "120", "/b", "15"]',
-])('the pairs in %j are not taken for visits', (file) => {
+])('refuses the oddly separated keys and counts in %j, and does not suggest --count-rows', (file) => {
   expect(read(file)).toMatch(/put each pair on a line|could be a header or a key/);
   expect(read(file)).not.toContain('--count-rows');
 });
@@ -399,28 +447,31 @@ test.each<[file: string, options: ReadOptions, remark: string]>([
   ['path_id,count\n31,5\n', {}, 'If they are ids'],
   ['/a,5\n/b,6\nKaikki,8\n', {}, 'if it is a total, remove it'],
   ['path,bot\n/a,1\n', { countRows: true }, 'bots or events'],
-])('%j with %j is read with the remark %j', (file, options, remark) => {
+])('reads %j with the options %j, and adds a remark that contains %j', (file, options, remark) => {
   expect(countsOf(file, options).remarks).toContainEqual(expect.stringContaining(remark));
 });
 
-test('a named encoding is used, unless the file has a byte-order mark', () => {
+test('decodes a file with --encoding, unless the file has a byte order mark', () => {
   expect(read(Buffer.from('/\x80é,5', 'latin1'), {}, 'windows-1252')).toEqual({ '/€é': 5 });
   expect(read(`\ufeff${PLAIN}`, {}, 'windows-1252')).toEqual(COUNTS);
 });
 
 test.each<Case>([
   ['a header', '2Path,Title,Bot\n/a,A,0\n/b,B,0\n/a,A,0\n'],
-  ['a title', 'Visits, all\nPath,Title,Date\n/a,A,2026-12-01\n/b,B,2026-12-01\n/a,A,2026-12-02\n'],
+  ['a title line', 'Visits, all\nPath,Title,Date\n/a,A,2026-12-01\n/b,B,2026-12-01\n/a,A,2026-12-02\n'],
   ['no header', '/a,2026-12-01\n/b,2026-12-01\n/a,2026-12-02\n', { keyColumn: '1' }],
   ['one column', '/a\n/b\n/a\n'],
-  ['an unknown header', 'Seite\n/a\n/b\n/a\n'],
-  ['JSON', '["/a", "/b", "/a"]'],
-])('a list of visits with %s is counted by rows, but only on request', (_, file, options) => {
-  expect(read(file, { ...options, countRows: true })).toEqual({ '/a': 2, '/b': 1 });
-  expect(read(file, options)).toMatch(/--count-rows/);
-});
+  ['a header in another language', 'Seite\n/a\n/b\n/a\n'],
+  ['the form of a JSON array', '["/a", "/b", "/a"]'],
+])(
+  'a list of visits with %s is counted as one per row with --count-rows, and refused without that flag',
+  (_, file, options) => {
+    expect(read(file, { ...options, countRows: true })).toEqual({ '/a': 2, '/b': 1 });
+    expect(read(file, options)).toMatch(/--count-rows/);
+  },
+);
 
-test('--key-column says whether a list of words has a header', () => {
+test('in a file of one column, the first line is a header if --key-column is a name, and a key if it is a number', () => {
   const counted = (keyColumn: string): unknown => read('Post\ntea\ntea\n', { countRows: true, keyColumn });
   expect([counted('Post'), counted('1')]).toEqual([{ tea: 2 }, { Post: 1, tea: 2 }]);
 });
@@ -460,7 +511,7 @@ describe('an export', () => {
   );
 
   test.each(['csv', 'json'] as const)(
-    'in %s is read as the same counters, for any valid keys',
+    'in the format %s is read back by import as the same counters, for any valid keys',
     async (format) => {
       const property = fc.asyncProperty(counters, async (all) => {
         const { byKey } = countsOf(textOf(Buffer.from(await exported(all, format)), undefined));
@@ -470,7 +521,7 @@ describe('an export', () => {
     },
   );
 
-  test('has no cell that a spreadsheet runs, and a byte-order mark only if Excel needs it', async () => {
+  test('in CSV escapes keys that a spreadsheet would run as formulas, and has a byte order mark only if it is not ASCII', async () => {
     const all = ['=SUM(A1)', '+1', '-1', '@a', ' =1', "'=1", 'a;=1', 'tea'].map((key) => counterOf(key, 1));
     expect(await exported(all, 'csv')).toBe(
       `key,value\n'=SUM(A1),1\n'+1,1\n'-1,1\n'@a,1\n' =1,1\n''=1,1\n"a;=1",1\ntea,1\n`,
@@ -479,24 +530,24 @@ describe('an export', () => {
   });
 });
 
-describe('subtotals that repeat their key', () => {
+describe('subtotal rows that have the same key as the rows that they sum', () => {
   const report = (label: string): string =>
     `path,month,views\n/tea,2026-10,412\n/tea,2026-11,377\n/tea,${label},789\n/fog,2026-10,158\n`;
 
   test.each(['Total', 'subtotal', 'Summe'])(
-    'are refused if a cell says %s, unless the import is forced',
+    'are refused if a cell says %s, and are added to the count with --force',
     (label) => {
       expect(read(report(label))).toMatch(/^4: this row of "\/tea" is labeled as a total/);
       expect(read(report(label), { force: true })).toEqual({ '/tea': 1578, '/fog': 158 });
     },
   );
 
-  test('get a warning of their own if the cell is empty', () => {
+  test('get a warning about subtotals if the cell that distinguishes the other rows is empty', () => {
     expect(countsOf(report('')).remarks.join()).toContain('If such rows are subtotals');
     expect(countsOf(report('2026-12')).remarks.join()).not.toContain('subtotals');
   });
 
-  test('are not confused with a title that is or begins with a label', () => {
+  test('are not confused with ordinary rows whose title is or begins with a word such as "Sum" or "Total"', () => {
     const file =
       'path,title,views\n/a,Sum,4\n/a,Sum,5\n/b,Total eclipse,7\n/b,Eclipse,1\n/c,tea,412\n/c,sum,3\n';
     expect(read(file)).toEqual({ '/a': 9, '/b': 8, '/c': 415 });

@@ -1,4 +1,4 @@
-/** `import --paths` and docs/views.js make the same key from an address. */
+/** Checks that `import --paths` and the script docs/views.js derive the same counter key from the address of a page. */
 import { readFileSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
@@ -12,7 +12,7 @@ const runViewsScript: unknown = runInNewContext(
 const locationOf = (address: string): URL =>
   new URL(address.startsWith('/') ? `https://www.example.org${address}` : address);
 
-/** Returns the key that the script counts under, on the page at this address. */
+/** Returns the key that views.js increments when it runs on the page at `address`. */
 function keyOnPage(address: string): string {
   const image = { src: '' };
   function Image(): object {
@@ -50,7 +50,7 @@ test.each([
   ['/50%-off', 'views/50%-off'],
   ['/茶/50%-off', 'views/茶/50%-off'],
   ['/caf%E9', 'views/caf%E9'],
-])('%s counts as %s', (address, key) => {
+])('import --paths and views.js both turn the address %s into the key %s', (address, key) => {
   expect([keyOnPage(address), keyOfPath('views', address), keyOfPath('views/', address)]).toEqual([
     key,
     key,
@@ -58,7 +58,7 @@ test.each([
   ]);
 });
 
-test('both agree on any path, and a path that can be decoded whole has the key of its decoded form', () => {
+test('import --paths and views.js derive the same key from any random path, and decode valid percent-encoding', () => {
   const unit = fc.constantFrom(...'/ % 25 %2F %E8 %8C%B6 %20 茶 . a - ? # \\ index.html'.split(' '));
   const property = fc.property(fc.string({ unit, maxLength: 8 }), (rest) => {
     const key = keyOnPage(`/${rest}`);
