@@ -1,18 +1,21 @@
 /**
- * Names each intended difference between a release and today's server. Any other fails the test.
+ * Lists each intended difference between an earlier release and the current server. Any other difference fails the
+ * comparison of the versions.
  *
- * The changelog must have each `note`.
+ * Each `note` must appear in the changelog.
  */
 import type { Oracle } from '../support/process/releases.ts';
 import type { Case } from './requests.ts';
 import type { Sequence } from './sequences.ts';
 
 export interface Outcome {
-  /** Of each request: `200`, or a status with its error code. */
+  /** The result of each request: `200`, or a status with its error code. */
   readonly statuses: readonly string[];
-  /** What the counter has gained. */
+  /** How much the requests have added to the counter. */
   readonly counted: number;
-  /** The content type, the headers and the fields of the first response, if it is no error. */
+  /**
+   * The content type, the header names and the JSON fields of the first response. Empty if that response is an error.
+   */
   readonly fields: readonly string[];
 }
 
@@ -39,7 +42,7 @@ const isView = ({ operation }: Case): boolean => operation.route.startsWith('GET
 const isAccepted = ({ statuses }: Outcome): boolean => statuses.every((status) => status === '200');
 const isRefused = ({ statuses, counted }: Outcome, how: RegExp): boolean =>
   counted === 0 && statuses.every((status) => how.test(status));
-/** Whether two requests that both counted now count once. */
+/** Whether two requests that both counted in the earlier release count only once in the current server. */
 const countsOnce = ({ before, now }: Compared): boolean =>
   isAccepted(now) && 2 * now.counted === before.counted;
 
@@ -114,7 +117,10 @@ export const ofRequests: readonly Difference<Case>[] = [
   },
 ];
 
-/** Whether a key of the shop comes again with another token, while the shop's own token is still valid. */
+/**
+ * Whether an idempotency key that the token `shop` has used is sent again with another token, while `shop` is still
+ * valid.
+ */
 const isOtherValidToken = ({ key, first, second, isTokenReplaced }: Sequence): boolean =>
   key.startsWith('OWN') && first === 'shop' && second !== 'shop' && !isTokenReplaced;
 
@@ -126,7 +132,7 @@ export const ofSequences: readonly Difference<Sequence>[] = [
     note: 'Each restricted token has idempotency keys of its own',
     explains: (each, { now }) => {
       const { again, first, second, key, server } = each;
-      // What that release has stored has no owner.
+      // The idempotency records that this release has stored have no owner.
       const isOtherOwner = first !== second || (server === 'is upgraded' && second !== 'main');
       const isOtherRequest = key.startsWith('OWN') && isOtherOwner && again === 'other';
       return (isOtherRequest || isOtherValidToken(each)) && isAccepted(now);

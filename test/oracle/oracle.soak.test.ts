@@ -1,4 +1,7 @@
-/** Today's server answers and counts like the last releases, but for the differences in differences.ts. */
+/**
+ * Sends the same requests to the current server and to the last releases, which serve as oracles. The responses and the
+ * counts must be the same, except for the intended differences in differences.ts.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -28,7 +31,7 @@ import {
 
 type Version = Oracle | 'today';
 
-/** The data and the tokens of a server, which versions can take turns on. */
+/** The data and the tokens of one server, which different versions can run on, one after the other. */
 class Site {
   readonly #directory = temporaryDirectory();
   readonly #tokens = join(this.#directory, 'tokens');
@@ -61,7 +64,7 @@ function send(server: ServerProcess, each: Case, key: string): Promise<HttpRespo
   return server.ask(method, path, { authorization: 'Bearer main', ...headers }, body);
 }
 
-/** The paths of the fields of JSON, but for totals by node and the inside of the OpenAPI document. */
+/** Returns the paths of all fields in `json`. Skips the totals by node and the details of the OpenAPI document. */
 const pathsIn = (json: unknown): string[] =>
   Object.entries(isObject(json) ? json : {}).flatMap(([name, value]) => [
     name,
@@ -79,7 +82,7 @@ function outcomeOf(responses: readonly HttpResponse[], counted: number): Outcome
   return { statuses, counted, fields: [type, ...Object.keys(headers), ...paths] };
 }
 
-/** Maps with so many calls under way. */
+/** Maps `all` with the asynchronous function `work`, with at most `lanes` calls in progress at a time. */
 async function mapped<T, R>(
   all: readonly T[],
   lanes: number,
@@ -94,7 +97,7 @@ async function mapped<T, R>(
   return results;
 }
 
-/** Sends each case twice. Those about the shared counter come last, one by one. */
+/** Sends the request of each case twice. The cases that use the shared counter run last, one at a time. */
 async function answersOf(server: ServerProcess, cases: readonly Case[]): Promise<Map<Case, Outcome>> {
   const answer = async (each: Case, key: string): Promise<[Case, Outcome]> => {
     const counter = each.operation.isShared ? 'default' : key;
@@ -110,7 +113,10 @@ async function answersOf(server: ServerProcess, cases: readonly Case[]): Promise
   ]);
 }
 
-/** Plays all sequences of an event at once: the first requests at one version, and the last at another. */
+/**
+ * Runs all sequences of one event together. The first requests go to the version `from`. Then the event happens, and
+ * the last requests go to the version `to` if the event restarts the server.
+ */
 async function played(
   site: Site,
   event: Event,
@@ -141,7 +147,9 @@ async function played(
 
 const textOf = ({ statuses, counted }: Outcome): string => `${statuses.join(', ')}, +${counted}`;
 
-/** Collects the differences that the table does not explain, and notes those that it does. */
+/**
+ * Collects the differences that the table does not explain, and adds the table's entries that explain one to `seen`.
+ */
 class Comparison<Subject extends Case | Sequence> {
   readonly #table: readonly Difference<Subject>[];
   readonly #isOnEtcd: boolean;
@@ -157,7 +165,7 @@ class Comparison<Subject extends Case | Sequence> {
     const hasTwoAdditions = 'added' in subject && subject.added.length > 1;
     const lost = now.fields.length === 0 ? [] : before.fields.filter((field) => !now.fields.includes(field));
     if (textOf(before) === textOf(now) && lost.length === 0) return;
-    // Of two mistakes in a request, either may be named.
+    // If a request has two mistakes, the error may name either of them.
     if (hasTwoAdditions && [...before.statuses, ...now.statuses].every((each) => each.startsWith('400')))
       return;
     const compared = { before, now, isOnEtcd: this.#isOnEtcd };
@@ -169,7 +177,7 @@ class Comparison<Subject extends Case | Sequence> {
     this.#examples.set(kind, [...(this.#examples.get(kind) ?? []), text]);
   }
 
-  /** A line for each kind of difference, with its shortest examples. */
+  /** Returns one line for each kind of unexplained difference, with its shortest examples. */
   get unexplained(): string[] {
     return Array.from(this.#examples, ([kind, all]) => {
       const shortest = all.toSorted((a, b) => a.length - b.length).slice(0, 5);
@@ -190,64 +198,76 @@ async function operationsOfAll(): Promise<Operation[]> {
   return operationsOf(await Promise.all(documents));
 }
 
-/** etcd takes longer, and decodes requests with the same code. */
+/**
+ * On etcd, only every eighth case with additions runs, because etcd is slower and the code that parses requests is the
+ * same.
+ */
 const EVERY_ON_ETCD = 8;
 
-describe.skipIf(!hasReleases)(`beside the last releases${releasesSuffix}`, async () => {
-  const operations = hasReleases ? await operationsOfAll() : [];
+describe.skipIf(!hasReleases)(
+  `the current server, compared with the last releases${releasesSuffix}`,
+  async () => {
+    const operations = hasReleases ? await operationsOfAll() : [];
 
-  describe.each([
-    ['a disk', false],
-    [`etcd${etcdSuffix}`, true],
-  ])('on %s', async (_, isOnEtcd) => {
-    const isSkipped = !hasReleases || (isOnEtcd && !hasEtcd);
-    const etcd = isOnEtcd && !isSkipped ? (await EtcdCluster.start(1)).endpoint : undefined;
+    describe.each([
+      ['the disk engine', false],
+      [`etcd${etcdSuffix}`, true],
+    ])('on %s', async (_, isOnEtcd) => {
+      const isSkipped = !hasReleases || (isOnEtcd && !hasEtcd);
+      const etcd = isOnEtcd && !isSkipped ? (await EtcdCluster.start(1)).endpoint : undefined;
 
-    test.skipIf(isSkipped)('a request gets the same statuses and fields, and counts the same', async () => {
-      const cases = casesOf(operations).filter(
-        ({ added }, n) => !isOnEtcd || added.length === 0 || n % EVERY_ON_ETCD === 0,
+      test.skipIf(isSkipped)(
+        'returns the same statuses and fields, and counts the same, for generated requests, apart from the listed differences',
+        async () => {
+          const cases = casesOf(operations).filter(
+            ({ added }, n) => !isOnEtcd || added.length === 0 || n % EVERY_ON_ETCD === 0,
+          );
+          const [today, ...earlier] = await Promise.all(
+            ['today' as const, ...ORACLES].map(async (version) =>
+              answersOf(await new Site(etcd).start(version), cases),
+            ),
+          );
+          const comparison = new Comparison(ofRequests, isOnEtcd);
+          for (const [index, release] of ORACLES.entries()) {
+            for (const each of cases)
+              comparison.add(release, each, textOfCase(each), earlier[index]?.get(each), today?.get(each));
+          }
+          expect(cases.length).toBeGreaterThan(500);
+          expect(comparison.unexplained).toEqual([]);
+        },
       );
-      const [today, ...earlier] = await Promise.all(
-        ['today' as const, ...ORACLES].map(async (version) =>
-          answersOf(await new Site(etcd).start(version), cases),
-        ),
+
+      test.skipIf(isSkipped)(
+        'counts a request that reuses an idempotency key the same, even after a restart, upgrade, downgrade or change of token, apart from the listed differences',
+        async () => {
+          const comparison = new Comparison(ofSequences, isOnEtcd);
+          for (const release of ORACLES) {
+            for (const event of events) {
+              // Only 0.2.0 and later releases can open the data that the current server has stored.
+              if (event.server === 'is downgraded' && release === 'ee53c80') continue;
+              const all = sequencesOf(operations, event);
+              const from = event.server === 'is upgraded' ? release : 'today';
+              const to = event.server === 'is downgraded' ? release : 'today';
+              const [before, now] = await Promise.all([
+                played(new Site(etcd), event, all, release, release),
+                played(new Site(etcd), event, all, from, to),
+              ]);
+              for (const [index, each] of all.entries())
+                comparison.add(release, each, textOfSequence(each), before[index], now[index]);
+            }
+          }
+          expect(comparison.unexplained).toEqual([]);
+        },
       );
-      const comparison = new Comparison(ofRequests, isOnEtcd);
-      for (const [index, release] of ORACLES.entries()) {
-        for (const each of cases)
-          comparison.add(release, each, textOfCase(each), earlier[index]?.get(each), today?.get(each));
-      }
-      expect(cases.length).toBeGreaterThan(500);
-      expect(comparison.unexplained).toEqual([]);
     });
 
-    test.skipIf(isSkipped)(
-      'a request that is sent again counts the same, whatever happens in between',
-      async () => {
-        const comparison = new Comparison(ofSequences, isOnEtcd);
-        for (const release of ORACLES) {
-          for (const event of events) {
-            // Only 0.2.0 and later releases open what today's server has stored.
-            if (event.server === 'is downgraded' && release === 'ee53c80') continue;
-            const all = sequencesOf(operations, event);
-            const from = event.server === 'is upgraded' ? release : 'today';
-            const to = event.server === 'is downgraded' ? release : 'today';
-            const [before, now] = await Promise.all([
-              played(new Site(etcd), event, all, release, release),
-              played(new Site(etcd), event, all, from, to),
-            ]);
-            for (const [index, each] of all.entries())
-              comparison.add(release, each, textOfSequence(each), before[index], now[index]);
-          }
-        }
-        expect(comparison.unexplained).toEqual([]);
+    test.skipIf(!hasEtcd)(
+      'shows every difference that differences.ts lists, so the list has no obsolete entries',
+      () => {
+        expect(
+          [...ofRequests, ...ofSequences].filter((each) => !seen.has(each)).map(({ note }) => note),
+        ).toEqual([]);
       },
     );
-  });
-
-  test.skipIf(!hasEtcd)('each difference in the table is still there', () => {
-    expect([...ofRequests, ...ofSequences].filter((each) => !seen.has(each)).map(({ note }) => note)).toEqual(
-      [],
-    );
-  });
-});
+  },
+);

@@ -1,25 +1,26 @@
 /**
- * Generates requests: the example of each route, with one or two additions.
+ * Generates the requests for the comparison with earlier releases. Each request is the example of a route, with up to
+ * two additional parameters or headers.
  *
- * Routes, parameters and headers come from the OpenAPI documents of all versions and from today's tables of spellings, so a
- * new one is covered without a change here.
+ * The routes, parameters and headers come from the OpenAPI documents of all versions and from the current server's
+ * tables of spellings, so new ones are covered without a change to this file.
  */
 import * as fc from 'fast-check';
 import { parseJson } from '../../src/common/runtime/json.ts';
 import { routes } from '../../src/server/http/routes.ts';
 import { listFrom, objectFrom, textFrom } from '../support/json.ts';
 
-/** A parameter of the query, with a question mark before its name, or a header. */
+/** A query parameter, if `name` begins with a question mark, or otherwise a header. */
 export interface Addition {
   readonly name: string;
-  /** `OWN` stands for a text that no other case has. */
+  /** The value. `OWN` is a placeholder for a text that is unique to the case. */
   readonly text: string;
 }
 
 export interface Operation {
-  /** As in `GET /counter/{key}`. */
+  /** The method and the path, such as `GET /counter/{key}`. */
   readonly route: string;
-  /** Whether it is about the counter `default`, which all of its cases share. */
+  /** Whether the route uses the counter `default`, which all of its cases then share. */
   readonly isShared: boolean;
   readonly body: { readonly type: string; readonly text: string } | undefined;
   readonly parameters: readonly (Addition & { readonly isRequired: boolean })[];
@@ -34,13 +35,13 @@ const SEED = Number(process.env['FUZZ_SEED'] ?? 1);
 const sample = <T>(values: fc.Arbitrary<T>, numRuns: number): T[] =>
   fc.sample(values, { seed: SEED, numRuns });
 
-/** The documents count on this counter in their examples. */
+/** The counter that the examples in the OpenAPI documents use. */
 const EXAMPLE_KEY = /likes/g;
 
-/** Streams do not end, and the routes that change a cluster are the operator's (test/operator). */
+/** The routes that are not compared. Streams do not end, and test/operator covers the routes that change a cluster. */
 const OMITTED = /^(?:GET \/(?:counters\/watch|backup)|POST \/(?:register|remove-peer))$/;
 
-/** The operations of OpenAPI documents, one for each type of body. */
+/** Returns the operations of the OpenAPI documents: one for each route and content type of its body. */
 export function operationsOf(documents: readonly string[]): Operation[] {
   const found = new Map<string, Operation>();
   for (const document of documents) {
@@ -83,7 +84,7 @@ const parametersOf = (parameters: unknown): Operation['parameters'] =>
       isRequired: required === true,
     }));
 
-/** What people and their programs put into parameters. */
+/** Values that people and their programs put into parameters. */
 const TEXTS = [
   '',
   '0',
@@ -102,7 +103,7 @@ const TEXTS = [
 ].concat(['OWN', 'OWN-é', 'OWN'.padEnd(300, 'x')]);
 const HEADER_TEXTS = ['', 'OWN', 'OWN-2', 'OWN'.padEnd(300, 'x'), 'text/plain', 'prefetch', 'Googlebot'];
 
-/** What callers add for caches, logs and campaigns, and what gateways and browsers add. */
+/** Parameters that callers add for caches, logs and campaigns, and headers that gateways and browsers add. */
 const FOREIGN = ['?nonce', '?_', '?t', '?v', '?id', '?ref', '?format', '?utm_source'].concat([
   'X-Request-Id',
   'Accept',
@@ -111,7 +112,10 @@ const FOREIGN = ['?nonce', '?_', '?t', '?v', '?id', '?ref', '?format', '?utm_sou
   'User-Agent',
 ]);
 
-/** The names that today's server knows for a route: right ones, other spellings, and likely mistakes. */
+/**
+ * Returns the parameter names that the current server knows for a route: correct names, other spellings and likely
+ * typos.
+ */
 function spellingsOf({ route }: Operation): string[] {
   const { query = {} } = routes.find(({ method, path }) => `${method} ${path}` === route) ?? {};
   return Object.entries(query).flatMap(([name, { spellings, alsoCalled = [] }]) => {
@@ -120,7 +124,7 @@ function spellingsOf({ route }: Operation): string[] {
       return [name, typo, name.toUpperCase(), ...alsoCalled].map((each) => `?${each}`);
     }
     const names = [...new Set(sample(fc.stringMatching(new RegExp(spellings.source)), 100))];
-    // Of a family of spellings, the shortest and the longest.
+    // If a pattern matches many spellings, only the shortest and the longest are used.
     const some =
       names.length > 8 ? names.toSorted((a, b) => a.length - b.length).toSpliced(1, names.length - 2) : names;
     const headers = name.startsWith('idempotency') ? [...some, 'X-Idempotency-Key'] : [];
@@ -133,7 +137,10 @@ const additionsOf = (names: Iterable<string>): Addition[] =>
     (name.startsWith('?') ? TEXTS : HEADER_TEXTS).map((text) => ({ name, text })),
   );
 
-/** For each operation: every name that it knows with every text, some names of others, and pairs. */
+/**
+ * Returns the cases of each operation: the plain example, each of the operation's own parameters with every value, a
+ * sample of the parameters of other operations, and random pairs of its own parameters.
+ */
 export function casesOf(operations: readonly Operation[]): Case[] {
   const namesOf = (each: Operation): string[] => [
     ...each.parameters.map(({ name }) => name),
@@ -159,14 +166,14 @@ export interface HttpRequest {
   readonly body: string | undefined;
 }
 
-/** The request of a case, on a counter of its own. */
+/** Builds the request of a case for the counter `key`, which no other case uses. */
 export function requestOf({ operation, added }: Case, key: string): HttpRequest {
   const { route, body, parameters } = operation;
   const [method = '', path = ''] = route.replace('{key}', key).split(' ');
   const query = new URLSearchParams();
   const headers: Record<string, string> = body === undefined ? {} : { 'content-type': body.type };
   for (const { name, text } of [...parameters.filter(({ isRequired }) => isRequired), ...added]) {
-    // A server remembers these, so no two cases may share one.
+    // A server remembers idempotency keys and visitors, so no two cases may share a value for them.
     const own = (
       /idempoten|once/i.test(name) && /^(?!.*OWN)[^;]+$/.test(text) ? `OWN${text}` : text
     ).replaceAll('OWN', key);

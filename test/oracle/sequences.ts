@@ -1,13 +1,16 @@
-/** Generates short sequences: a request with an idempotency key, something in between, and the request again. */
+/** Generates short sequences: a request with an idempotency key, an event such as a restart, and the request again. */
 import type { Case, Operation } from './requests.ts';
 
-/** `new` replaces `shop`. `wide` is another caller, who may increment the same counters and more. */
+/**
+ * `main` is the main token, and the others are restricted tokens. `new` replaces `shop`. `wide` belongs to another
+ * caller, who may increment the same counters and more.
+ */
 export type Token = 'main' | 'shop' | 'new' | 'wide';
 
 export const tokensFile = (isReplaced: boolean): string =>
   `${isReplaced ? 'new' : 'shop'} increment k\nwide increment k\nwide increment x\n`;
 
-/** What happens to the server. */
+/** What happens to the server between the first request and the last. */
 export interface Event {
   readonly isTokenReplaced: boolean;
   readonly server: 'stays' | 'restarts' | 'is upgraded' | 'is downgraded';
@@ -22,11 +25,17 @@ export interface Sequence extends Event {
   readonly key: string;
   readonly first: Token;
   readonly second: Token;
-  /** `late`: the client has said in between that it knows the outcome. `other`: another request takes the key. */
+  /**
+   * What the last request is. `retry` repeats the first request. `late` repeats it too, but after the client has
+   * reported that it knows the outcome. `other` is a different request with the same idempotency key.
+   */
   readonly again: 'retry' | 'late' | 'other';
 }
 
-/** The forms of keys. `N` is the number of a request, and `DONE` that of the last whose outcome is known. */
+/**
+ * The forms of idempotency keys. `N` is the number of a request, and `DONE` is the number of the last request whose
+ * outcome the client knows.
+ */
 const KEYS = ['OWN', 'OWN;n=N;done=DONE', '4294967295-1234567890-1234567890-DIGITS;n=N;done=DONE'];
 
 export function sequencesOf(operations: readonly Operation[], event: Event): Sequence[] {
@@ -55,7 +64,7 @@ export function sequencesOf(operations: readonly Operation[], event: Event): Seq
   );
 }
 
-/** Request `number` of a sequence's client. */
+/** Returns the request with the given `number` that the client of a sequence sends with `token`. */
 export const stepOf = ({ operation, key }: Sequence, index: number, number: number, token: Token): Case => ({
   operation,
   added: [

@@ -1,7 +1,7 @@
 /**
- * Upgrades a cluster one server at a time, under load: `npm run prove -- upgrade CHECKOUT`, with the version before built
- * in CHECKOUT. Clients retry under idempotency keys what was not answered. In the end each counter must be exactly what was
- * asked for, on all servers.
+ * Upgrades a cluster one server at a time, under load: `npm run prove -- upgrade CHECKOUT`, where CHECKOUT has a build
+ * of the previous version. Clients retry unanswered requests with idempotency keys. In the end, each counter must equal
+ * the sum of the requested increments on all servers.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { eventually } from '../support/eventually.ts';
@@ -11,7 +11,7 @@ import { type ServerProcess, startServer } from '../support/process/server-proce
 import { freePort } from '../support/process/servers.ts';
 
 const CLIENTS = 32;
-/** How long all servers work between two upgrades. */
+/** How long the cluster runs with all its servers between two upgrades. */
 const MIXED_MS = 5000;
 
 async function main(checkout: string | undefined): Promise<void> {

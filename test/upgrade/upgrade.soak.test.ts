@@ -1,4 +1,4 @@
-/** The steps of the manual for an upgrade, from each earlier release that has clusters, while clients count. */
+/** Follows the manual's steps for an upgrade from earlier releases, while clients keep incrementing. */
 import { describe, expect, test } from 'vitest';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../support/etcd/etcd-cluster.ts';
 import { eventually } from '../support/eventually.ts';
@@ -18,7 +18,7 @@ test.runIf(hasReleases).each([
   ['4d7a9ba5', 'is upgraded and downgraded'],
   ['2be8cdb2', 'is upgraded and downgraded'],
 ] as const)(
-  `a cluster of %s %s one server after the other, and keeps each increment exactly once${releasesSuffix}`,
+  `a cluster of release %s %s one server at a time under load, and counts each increment exactly once${releasesSuffix}`,
   async (release, steps) => {
     const ports = [await freePort(), await freePort(), await freePort()];
     const peers = ports.map((port) => `127.0.0.1:${port}`).join();
@@ -44,35 +44,41 @@ test.runIf(hasReleases).each([
   },
 );
 
-describe.skipIf(!hasReleases)(`data that 0.3.0 wrote while it was killed under load${releasesSuffix}`, () => {
-  /** Kills the release three times while clients count, and lets today's server answer their retries. */
-  async function upgradeAfterKills(
-    store: readonly string[],
-  ): Promise<{ values: number[]; acknowledged: number[] }> {
-    const keys = ['a', 'b', 'c', 'd'];
-    const target = { port: await freePort() };
-    const settings = { isBare: true, args: ['--port', String(target.port), ...store] };
-    const load = new Load({ clients: 16, keys, targets: () => [target] });
-    for (let kills = 0; kills < 3; kills++) {
-      const earlier = await startServer({ ...settings, launcher: launcherOf('4d7a9ba5') });
+describe.skipIf(!hasReleases)(
+  `data that release 0.3.0 wrote while it was repeatedly killed under load${releasesSuffix}`,
+  () => {
+    /** Kills the release three times while clients increment, and then lets the current server answer their retries. */
+    async function upgradeAfterKills(
+      store: readonly string[],
+    ): Promise<{ values: number[]; acknowledged: number[] }> {
+      const keys = ['a', 'b', 'c', 'd'];
+      const target = { port: await freePort() };
+      const settings = { isBare: true, args: ['--port', String(target.port), ...store] };
+      const load = new Load({ clients: 16, keys, targets: () => [target] });
+      for (let kills = 0; kills < 3; kills++) {
+        const earlier = await startServer({ ...settings, launcher: launcherOf('4d7a9ba5') });
+        await load.more(MORE);
+        await earlier.kill('SIGKILL');
+      }
+      const server = await startServer(settings);
       await load.more(MORE);
-      await earlier.kill('SIGKILL');
+      await load.end();
+      const values = await Promise.all(keys.map(async (key) => (await server.read(key)).value));
+      return { values, acknowledged: keys.map(load.acknowledged) };
     }
-    const server = await startServer(settings);
-    await load.more(MORE);
-    await load.end();
-    const values = await Promise.all(keys.map(async (key) => (await server.read(key)).value));
-    return { values, acknowledged: keys.map(load.acknowledged) };
-  }
 
-  test('opens whole on a disk', async () => {
-    const { values, acknowledged } = await upgradeAfterKills(['--data-dir', temporaryDirectory()]);
-    expect(values).toEqual(acknowledged);
-  });
+    test('is opened by the current server with each acknowledged increment counted once, on the disk engine', async () => {
+      const { values, acknowledged } = await upgradeAfterKills(['--data-dir', temporaryDirectory()]);
+      expect(values).toEqual(acknowledged);
+    });
 
-  test.skipIf(!hasEtcd)(`opens whole on etcd${etcdSuffix}`, async () => {
-    const { endpoint } = await EtcdCluster.start(1);
-    const { values, acknowledged } = await upgradeAfterKills(['--store', `etcd://${endpoint}/killed`]);
-    expect(values).toEqual(acknowledged);
-  });
-});
+    test.skipIf(!hasEtcd)(
+      `is opened by the current server with each acknowledged increment counted once, on etcd${etcdSuffix}`,
+      async () => {
+        const { endpoint } = await EtcdCluster.start(1);
+        const { values, acknowledged } = await upgradeAfterKills(['--store', `etcd://${endpoint}/killed`]);
+        expect(values).toEqual(acknowledged);
+      },
+    );
+  },
+);
