@@ -1,5 +1,6 @@
 /**
- * What a backup of a million counters takes, and what an honest client notices of it: `npm run bench -- backup`.
+ * Measures how long a backup of a million counters takes, and how much it delays the increments of a normal client:
+ * `npm run bench -- backup`.
  */
 import { spawnSync } from 'node:child_process';
 import { openSync, statSync } from 'node:fs';
@@ -12,7 +13,7 @@ import { print, round } from './measure.ts';
 const COUNTERS = 1_000_000;
 const ROUNDS = 3;
 
-/** Backs up into a file, in another process. Resolves with how long that took, in seconds. */
+/** Downloads a backup to `file` with curl. Resolves with the duration in seconds. */
 async function backUp(port: number, file: string): Promise<number> {
   const startMs = performance.now();
   const { status } = await run('curl', ['-sf', '-o', file, `http://127.0.0.1:${port}/backup`]);

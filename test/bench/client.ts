@@ -1,8 +1,8 @@
 /**
- * Compares the client with bare requests and with ioredis: `npm run bench -- client`.
+ * Compares the client library with plain HTTP requests and with ioredis: `npm run bench -- client`.
  *
- * One process increments 100 counters, or keys of Redis, with so many calls waiting at a time. ioredis pipelines
- * automatically. The server and Redis both have each increment on the disk when its promise resolves.
+ * One process increments 100 counters, or 100 Redis keys, with different numbers of concurrent calls. ioredis uses
+ * automatic pipelining. Both the server and Redis have synced an increment to disk when its promise resolves.
  */
 import { Agent, request } from 'node:http';
 import { Redis } from 'ioredis';
@@ -16,7 +16,7 @@ import { hasRedis, startRedis } from './redis.ts';
 
 const KEYS = Array.from({ length: 100 }, (_, n) => `key-${n}`);
 const AT_ONCE = [1, 10, 100, 10_000];
-/** Above this, bare requests would need thousands of connections. */
+/** The highest concurrency for plain requests. Above it, they would need thousands of connections. */
 const MOST_BARE = 100;
 const ROUNDS = 10;
 const ROUND_MS = 500;
@@ -28,7 +28,7 @@ interface Contender {
   readonly increment: (key: string) => Promise<unknown>;
 }
 
-/** The client, `fetch` and `node:http`, all on one server. */
+/** Starts one server, and returns the contenders that use it: the client library, `fetch` and `node:http`. */
 async function openCounters(): Promise<readonly Contender[]> {
   const server = await startServer();
   const url = `http://127.0.0.1:${server.port}`;

@@ -1,6 +1,7 @@
 /**
- * What being in a cluster costs, measured side by side in one run: `npm run bench -- cluster`. Three servers and the client
- * share one machine. Traffic is measured on a loopback device of their own, if the machine allows that.
+ * Measures the overhead of a cluster, compared with a single server in the same run: `npm run bench -- cluster`. The
+ * three servers and the client share one machine. Traffic is measured in a separate network namespace, if the machine
+ * allows that.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -53,7 +54,7 @@ async function throughput(): Promise<void> {
   await endAll();
 }
 
-/** How long it takes until an increment is visible on all other servers. */
+/** Measures how long it takes until an increment is visible on all other servers. */
 async function propagation([first, ...others]: readonly ServerProcess[]): Promise<void> {
   if (first === undefined) return;
   const timesMs: number[] = [];
@@ -69,13 +70,15 @@ async function propagation([first, ...others]: readonly ServerProcess[]): Promis
   print('  p99', `${p99Ms.toFixed(0)} ms`);
 }
 
-/** Bytes that have passed through the loopback device, headers included. */
+/** Returns the number of bytes that have passed through the loopback device, including headers. */
 function loopbackBytes(): number {
   const [, bytes = 'NaN'] = /\blo:\s*(\d+)/.exec(readFileSync('/proc/net/dev', 'utf8')) ?? [];
   return Number(bytes);
 }
 
-/** Runs in a network namespace of its own. */
+/**
+ * Measures the traffic of an idle cluster. This runs in its own network namespace, so that no other traffic is counted.
+ */
 async function idle(counters: number): Promise<void> {
   const servers = await startThree();
   const [first] = servers;
@@ -89,7 +92,7 @@ async function idle(counters: number): Promise<void> {
   await pass(10_000);
   const before = loopbackBytes();
   await pass(IDLE_MS);
-  // What one server sends, another receives.
+  // Each byte counts twice, because one server sends it and another receives it.
   const perServer = (2 * (loopbackBytes() - before)) / servers.length / (IDLE_MS / 1000);
   print(
     `idle, ${round(counters)} counters: sent and received per server (below 2,000)`,
@@ -97,14 +100,14 @@ async function idle(counters: number): Promise<void> {
   );
 }
 
-/** An empty server joins a busy one that has a million counters. */
+/** Measures how an empty server joins a busy server that has a million counters. */
 async function joining(): Promise<void> {
   const counters = 1_000_000;
   const full = await startPeer('full', []);
   await fill(full, counters);
   const work = (durationMs: number): Promise<Figures> => load(full, 4, durationMs, anyAmong(counters));
   const before = await work(5000);
-  // On a machine that is as busy as with another server, but with nothing to do for that one.
+  // As a baseline, measures next to a process that uses as much CPU as a second server would, but sends no requests.
   const neighbour = spawn(process.execPath, ['-e', 'for (;;);']);
   const beside = await work(5000);
   neighbour.kill();

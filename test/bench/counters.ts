@@ -1,11 +1,14 @@
-/** What servers of counters are asked over HTTP to measure them. */
+/** The HTTP requests and loads with which the benchmarks measure a server. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as pass } from 'node:timers/promises';
 import { Connection, requestText } from '../support/http/connection.ts';
 import type { ServerProcess } from '../support/process/server-process.ts';
 import { type Figures, closedLoop, latencies } from './measure.ts';
 
-/** Sends requests on so many connections, on each the next one after the answer to the last. */
+/**
+ * Sends requests on the given number of connections. Each connection sends its next request when it has the last
+ * response.
+ */
 export async function load(
   { port, pid }: ServerProcess,
   connections: number,
@@ -31,19 +34,19 @@ async function ask(connection: Connection | undefined, request: string): Promise
 export const increment = (key: string): string =>
   requestText('POST', `/counter/incr/${key}`, {}, '{"amount":1}');
 
-/** Increments of so many counters in an order that no cache predicts. */
+/** Returns a generator of increments that visits the given number of counters in an order that defeats CPU caches. */
 export const anyAmong =
   (counters: number) =>
   (n: number): string =>
     increment(`key-${(n * 611_953) % counters}`);
 
-/** An increment of each of so many counters, from the first on. */
+/** Returns a batch request that increments `count` consecutive counters, starting at the number `first`. */
 export function batch(first: number, count: number): string {
   const increments = Array.from({ length: count }, (_, n) => ({ key: `key-${first + n}` }));
   return requestText('POST', '/counters/incr', {}, JSON.stringify({ increments }));
 }
 
-/** Creates counters: key-0, key-1 and so on. */
+/** Creates the counters key-0, key-1 and so on, by incrementing each once. */
 export async function fill({ port }: ServerProcess, counters: number): Promise<void> {
   const size = 1000;
   let next = 0;
@@ -58,7 +61,10 @@ export async function fill({ port }: ServerProcess, counters: number): Promise<v
   await Promise.all(Array.from({ length: 64 }, drive));
 }
 
-/** Increments a counter again 5 ms after each answer, as an honest client. Returns the p99 of the answers, and the longest. */
+/**
+ * Acts as a normal client, which increments a counter 5 ms after each response. Resolves with the p99 and the maximum
+ * of the latency, as text.
+ */
 export async function honestIncrements({ port }: ServerProcess, seconds = 10): Promise<string> {
   const connection = await Connection.open(port);
   const latenciesMs: number[] = [];
@@ -73,13 +79,13 @@ export async function honestIncrements({ port }: ServerProcess, seconds = 10): P
   return `${latencies(latenciesMs).p99Ms.toFixed(1)} ms, ${Math.max(...latenciesMs).toFixed(1)} ms`;
 }
 
-/** A figure of the process's memory in MB: VmHWM is the most that was resident, VmRSS what is. */
+/** Returns the resident memory of the process in MB: its peak for VmHWM, and its current size for VmRSS. */
 export function megabytes({ pid }: ServerProcess, figure: 'VmHWM' | 'VmRSS'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(new RegExp(`${figure}:\\s+(\\d+)`).exec(status)?.[1]) / 1000;
 }
 
-/** The sum of all samples of a metric. */
+/** Resolves with the sum of all samples of a metric. */
 export async function metric(server: ServerProcess, name: string): Promise<number> {
   const samples = (await server.get('/metrics')).body
     .split('\n')

@@ -1,9 +1,11 @@
 /**
- * The two ways in which the node counts, `--counter per-node` and `--counter combined`, beside each other on the same seeds:
- * `npm run bench -- designs`. All of it is in virtual time, so the figures are the same on any machine.
- *   - messages between servers per operation, and how long operations take, over the number of nodes, in four situations and
- *     on both networks;
- *   - the same with partitions, pauses and kills, in runs as `simulate --seeds` draws them, and how many operations fail.
+ * Compares the node's two algorithms, `--counter per-node` and `--counter combined`, on the same seeds:
+ * `npm run bench -- designs`. Everything runs in virtual time, so the figures are the same on any machine. It prints:
+ *
+ * - the messages between servers per operation, and the latency of operations, for different numbers of nodes, in four
+ *   situations and on both network models;
+ * - the same figures, and the share of failed operations, with partitions, pauses and kills, in random runs like those
+ *   of `simulate --seeds`.
  */
 import type { Operation } from '../../src/workbench/run/trace.ts';
 import type { CreateNode } from '../../src/workbench/hosts/host.ts';
@@ -21,7 +23,7 @@ const NODES = [1, 3, 5, 10, 25, 50];
 const SEEDS = 12;
 const DRAWN_SEEDS = 300;
 
-/** What happens to the challenge, and how many seconds of it there are. */
+/** How each situation changes the options of the standard challenge, including its duration. */
 const situations: Readonly<Record<string, Partial<RunOptions>>> = {
   'no latency': { faults: new Set() },
   '--nemesis partition': {},
@@ -38,7 +40,7 @@ const situations: Readonly<Record<string, Partial<RunOptions>>> = {
   },
 };
 
-/** Simulates the runs and sums up what all of them did. */
+/** Simulates the runs, and returns the figures for all of them together. */
 async function measure(runs: readonly RunOptions[], createNode: CreateNode) {
   const operations: Operation[] = [];
   let messages = 0;

@@ -1,4 +1,7 @@
-/** A front end in a process of its own: a store, and the requests to it. Its parent tells it what to measure. */
+/**
+ * Runs a front end for the etcd benchmarks. A front end is a child process with an etcd store and a generator of
+ * requests to that store. The parent process sends it the loads to measure.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { Gateway } from '../../src/server/store/etcd/gateway.ts';
 import type { Etcd } from '../../src/server/store/etcd/etcd.ts';
@@ -7,7 +10,7 @@ import { openEtcdStore } from '../support/etcd/etcd-store.ts';
 import { atEnd, endAll } from '../support/process/program.ts';
 import { type Figures, closedLoop, processorUs } from './measure.ts';
 
-/** Opens a store whose keys are below a prefix. */
+/** Opens an etcd store whose keys begin with `prefix`. */
 export function openStore(etcd: Etcd, endpoints: readonly string[], prefix: string): Promise<EtcdStore> {
   const limits = {
     maxCounters: 10_000_000,
@@ -18,7 +21,7 @@ export function openStore(etcd: Etcd, endpoints: readonly string[], prefix: stri
   return openEtcdStore({ etcd, endpoints, prefix, limits });
 }
 
-/** Any of the counters. */
+/** Returns the key of a random counter. */
 export const anyOf = (counters: number): string => `key-${Math.floor(Math.random() * counters)}`;
 
 interface FrontEndLoad {
@@ -29,10 +32,10 @@ interface FrontEndLoad {
   readonly durationMs: number;
 }
 
-/** The argument that makes this program a front end. */
+/** The command-line argument that makes the benchmark program run as a front end. */
 export const FRONT_END = 'front-end';
 
-/** What a front end does: figures for each load that it is sent. */
+/** The main function of a front end. It runs each load that the parent sends, and replies with the figures. */
 export async function runFrontEnd(prefix: string, endpoints: readonly string[]): Promise<void> {
   const gateway = new Gateway({});
   atEnd(() => gateway.close());
@@ -50,7 +53,7 @@ export async function runFrontEnd(prefix: string, endpoints: readonly string[]):
   process.send?.('ready');
 }
 
-/** The parent's side of a front end. */
+/** The parent process's handle for a front end. */
 export class FrontEnd {
   readonly #child: ChildProcess;
 
@@ -88,7 +91,7 @@ export class FrontEnd {
   }
 }
 
-/** Shares a load among front ends. */
+/** Divides a load among the front ends, and resolves with their combined figures. */
 export async function together(
   frontEnds: readonly FrontEnd[],
   load: FrontEndLoad,
@@ -98,7 +101,7 @@ export async function together(
   const beforeUs = processorUs(pids);
   const all = await Promise.all(frontEnds.map((frontEnd) => frontEnd.measure({ ...load, atOnce })));
   const perSecond = all.reduce((sum, figures) => sum + figures.perSecond, 0);
-  // The time of the processor is that until the last answer.
+  // The CPU time is measured until the last response, so it is divided by all requests, including the late ones.
   const requests = all.reduce((sum, figures) => sum + figures.requests, 0);
   return {
     requests,

@@ -1,7 +1,7 @@
 /**
- * The store on three etcd processes, beside other designs, measured in turns in one run: `npm run bench -- etcd`. With
- * names of parts, such as `-- growth`, it measures only these, and with a number it grows to so many counters instead of a
- * million.
+ * Compares the store on a three-member etcd with other designs, in alternating rounds of one run:
+ * `npm run bench -- etcd`. Arguments such as `growth` select the parts to measure. A number sets how many counters the
+ * part `growth` creates, which is a million by default.
  */
 import type { Txn, TxnResult } from '../../src/server/store/etcd/etcd.ts';
 import { Gateway } from '../../src/server/store/etcd/gateway.ts';
@@ -13,7 +13,7 @@ import { FRONT_END, FrontEnd, anyOf, openStore, runFrontEnd, together } from './
 import { type Figures, closedLoop, compare, median, print, processorUs, round } from './measure.ts';
 import { RedisConnection, hasRedis, startRedisPair } from './redis.ts';
 
-/** Room for a million counters and what is put while they are measured. */
+/** These flags give etcd enough space for a million counters, and for the writes during the measurement. */
 const ETCD_FLAGS = [
   '--quota-backend-bytes',
   String(8 * 2 ** 30),
@@ -25,10 +25,10 @@ const ETCD_FLAGS = [
 const COUNTERS = 100;
 const ROUNDS = 3;
 const ROUND_MS = 2000;
-/** How long etcd may take for a transaction, of which many wait. */
+/** The timeout of a transaction. It is long, because many transactions queue up in etcd. */
 const TIMEOUT_MS = 30_000;
 
-/** Counts the transactions that it sends. */
+/** A gateway that counts the transactions that it sends. */
 class CountingGateway extends Gateway {
   txns = 0;
 
@@ -40,12 +40,12 @@ class CountingGateway extends Gateway {
 
 const gateway = new CountingGateway({});
 
-/** The naive design takes seconds for one request when a thousand wait. */
+/** The length of a round for the naive design, in which one request takes seconds if a thousand are waiting. */
 const SWAP_ROUND_MS = 4000;
-/** How many connections clients have that put what waits into one batch. */
+/** The number of Redis connections for the clients that combine their waiting increments into batches. */
 const BATCHING_CONNECTIONS = 4;
 
-/** Increments at the store port, without HTTP, beside what else one could do with etcd or Redis. */
+/** Measures increments directly on the store, without HTTP, and compares them with other designs on etcd and Redis. */
 async function increments({ endpoints, pids }: EtcdCluster): Promise<void> {
   const store = await openStore(gateway, endpoints, 'increments/');
   const redis = await startRedisPair();
@@ -74,7 +74,7 @@ async function increments({ endpoints, pids }: EtcdCluster): Promise<void> {
   }
 }
 
-/** One swap per increment. Reads a counter, and puts one more if it is still the same. */
+/** The naive design: reads a counter, writes the value plus one with a compare-and-swap, and retries on a conflict. */
 async function swap(endpoint: string, key: string): Promise<number> {
   for (;;) {
     const read: Txn = { compare: [], success: [{ range: key }], failure: [] };
@@ -89,7 +89,7 @@ async function swap(endpoint: string, key: string): Promise<number> {
   }
 }
 
-/** Linearizable reads at the store port. */
+/** Measures linearizable reads directly on the store. */
 async function reads({ endpoints, pids }: EtcdCluster): Promise<void> {
   await fill(endpoints, 'reads/', COUNTERS);
   const store = await openStore(gateway, endpoints, 'reads/');
@@ -108,12 +108,12 @@ async function reads({ endpoints, pids }: EtcdCluster): Promise<void> {
   print('  reads of one counter per transaction of etcd', round(median(readsPerTxn)));
 }
 
-/** The server over HTTP with its counters on etcd, beside one with them on its own disk. */
+/** Compares a server on etcd with a server on its own disk, over HTTP. */
 async function http({ endpoints, pids }: EtcdCluster): Promise<void> {
   const store = `etcd://${endpoints.join()}/http`;
   const onEtcd = await startServer({ isBare: true, args: ['--port', '0', '--store', store] });
   const onDisk = await startServer();
-  /** Here, the processor's time of "here" is the server's, and not that of the client. */
+  /** In these figures, the CPU time that is printed as "here" is the server's, not the client's. */
   const run = async (server: ServerProcess, connections: number): Promise<Figures> => {
     const beforeUs = processorUs(pids);
     const figures = await load(server, connections, ROUND_MS, () => increment(anyOf(COUNTERS)));
@@ -130,7 +130,7 @@ async function http({ endpoints, pids }: EtcdCluster): Promise<void> {
   await onDisk.kill('SIGTERM');
 }
 
-/** How increments fare with more counters, and with more of them in each request. */
+/** Measures how the cost of increments changes with more counters, and with more counters in each request. */
 async function growth({ endpoints, pids }: EtcdCluster, counters: number): Promise<void> {
   const startMs = performance.now();
   await fill(endpoints, 'growth/', counters);
@@ -140,7 +140,8 @@ async function growth({ endpoints, pids }: EtcdCluster, counters: number): Promi
     (all: number, atOnce = 1000, batch = 1) =>
     (): Promise<Figures> =>
       together([frontEnd], { counters: all, atOnce, batch, durationMs: ROUND_MS / 3 }, pids);
-  // These differ little, and a snapshot of a million counters slows whichever round it falls into.
+  // These cases get more rounds, because they differ little, and a snapshot of a million counters slows down whichever
+  // round it falls into.
   await compare(4 * ROUNDS, {
     'one front end, one counter': among(1),
     '100 counters': among(100),
@@ -150,7 +151,7 @@ async function growth({ endpoints, pids }: EtcdCluster, counters: number): Promi
   });
 }
 
-/** Increments each of so many counters once. */
+/** Creates the given number of counters by incrementing each once. */
 async function fill(endpoints: readonly string[], prefix: string, counters: number): Promise<void> {
   const store = await openStore(gateway, endpoints, prefix);
   for (let from = 0; from < counters; from += FILLED_AT_ONCE) {

@@ -1,6 +1,7 @@
 /**
- * What honest clients notice of hostile ones, who have no token and read nothing: `npm run bench -- hostile [LAUNCHER]`,
- * `bin/g-counter-server` by default. An honest client increments a counter every 5 ms.
+ * Measures how much hostile clients, which have no token and never read their responses, delay a normal client:
+ * `npm run bench -- hostile [LAUNCHER]`. The default launcher is `bin/g-counter-server`. The normal client increments a
+ * counter every 5 ms.
  */
 import { type Socket, connect } from 'node:net';
 import { setTimeout as pass } from 'node:timers/promises';
@@ -12,7 +13,7 @@ import { print, round } from './measure.ts';
 
 const page = requestText('GET', '/counters?limit=1000');
 
-/** Connections that send a text and read nothing. */
+/** Opens `count` connections that each send a text and never read the response. */
 const attack = (server: ServerProcess, count: number, text: (n: number) => string): Promise<Socket[]> =>
   Promise.all(
     Array.from({ length: count }, async (_, n) => {
@@ -47,7 +48,7 @@ async function pipelining(server: ServerProcess): Promise<void> {
   }
 }
 
-/** Changes 10,000 counters twice a second until it is told to stop. */
+/** Increments 10,000 counters twice a second until `signal` is aborted. */
 async function change({ port }: ServerProcess, signal: AbortSignal): Promise<void> {
   const connection = await Connection.open(port);
   for (let first = 0; !signal.aborted; first = (first + 1000) % 10_000) {

@@ -1,11 +1,14 @@
-/** How the time of an import grows with the rows of a file: `npm run bench -- import [ROWS...]`. */
+/**
+ * Measures how the duration of an import grows with the number of rows in the file:
+ * `npm run bench -- import [ROWS...]`.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { finish, run, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
 import { print, round } from './measure.ts';
 
-/** Resolves with the seconds that a command takes. */
+/** Runs a command of the server, and resolves with its duration in seconds, as text. */
 async function timed(args: readonly string[]): Promise<string> {
   const startMs = performance.now();
   const { status, stderr } = await run('bin/g-counter-server', args);
@@ -16,7 +19,7 @@ async function timed(args: readonly string[]): Promise<string> {
 async function main(sizes: readonly number[]): Promise<void> {
   const file = join(temporaryDirectory(), 'counts');
   for (const size of sizes) {
-    // Out of order, as in a file that is sorted by views.
+    // The keys are out of order, as in a file that is sorted by views.
     const rows = Array.from({ length: size }, (_, n) => ({
       path: `/blog/post-${(n * 7919) % size}/`,
       views: n + 1,

@@ -1,6 +1,7 @@
 /**
- * What a server costs at its limits, and what it does beyond them: `npm run bench -- limits [PART] [CHECKOUT]`. The parts are
- * cost, overload, memory, and throughput, which compares with the built CHECKOUT of another version.
+ * Measures the costs of a server at its limits, and its behavior beyond them:
+ * `npm run bench -- limits [PART] [CHECKOUT]`. The parts are `cost`, `overload`, `memory` and `throughput`. The last
+ * compares this version with the build in CHECKOUT.
  */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -38,7 +39,7 @@ async function send({ port }: ServerProcess, count: number, request: Requests): 
   await Promise.all(Array.from({ length: CONNECTIONS }, drive));
 }
 
-/** Prints how many times as much processor time the same requests take at a full server as at an empty one. */
+/** Prints the CPU time that a request takes on the server `full`, as a multiple of the time on an empty server. */
 async function beside(
   what: string,
   full: ServerProcess,
@@ -76,7 +77,7 @@ async function cluster(): Promise<[ServerProcess, ServerProcess, ServerProcess]>
   return [first, await start(2, first), await start(3, first)];
 }
 
-/** A server by itself whose counters have three totals each. */
+/** Starts a server without peers whose counters have three totals each. */
 async function withThreeTotals(counters: number): Promise<ServerProcess> {
   let server = await startServer();
   for (let total = 1; total <= 3; total++) {
@@ -97,7 +98,7 @@ async function cost(): Promise<void> {
   }
   const visited = await startServer();
   await send(visited, 1100, visits);
-  // A server that has just been filled is still optimised for such long requests.
+  // Restarts the server, because V8 has optimized its code for the long requests that have filled it.
   await visited.kill('SIGTERM');
   await beside('  at --max-visitors, on 10,000 counters', await visited.restart(), visit);
   const crowded = await startServer();
@@ -135,7 +136,7 @@ async function throughput(): Promise<void> {
   await endAll();
 }
 
-/** Offers one server of three ten times the batches that it can take, whatever it answers. */
+/** Sends one of three servers ten times as many batches as it can handle, without slowing down when it refuses them. */
 async function overload(): Promise<void> {
   const [seconds, request] = [15, batch(0, 2000)];
   const servers = await cluster();
@@ -169,7 +170,7 @@ async function overload(): Promise<void> {
   const offers: Promise<void>[] = [];
   for (; elapsed() < seconds; await pass(5)) {
     const due = 10 * capacity.perSecond * elapsed();
-    // If this process falls behind, it must not open connections without end.
+    // Limits the pending requests, so that this process does not open ever more connections if it falls behind.
     for (let more = Math.min(due - offers.length, 2000 - pending); more > 0; more--) offers.push(offer());
   }
   await Promise.all(offers);
@@ -196,7 +197,10 @@ async function overload(): Promise<void> {
   await endAll();
 }
 
-/** Fills one server to all of its default limits, with the heap of deploy/kubernetes.yaml. */
+/**
+ * Fills one server to all of its default limits, with the heap size of deploy/kubernetes.yaml, and prints its peak
+ * memory.
+ */
 async function memory(): Promise<void> {
   const stopped = await withThreeTotals(2_000_000);
   await stopped.kill('SIGTERM');

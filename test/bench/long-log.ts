@@ -1,7 +1,9 @@
 /**
- * What a start costs when the version before has left one long segment: `npm run bench -- log [GIB] [LAUNCHER]`, 2.5 and
- * `bin/g-counter-server` by default. The segment is what many batches of 5400 increments with idempotency keys had
- * written; all their answers are live. It is written to a temporary directory, which needs the room.
+ * Measures the start of a server on one very long log segment, as an early release could leave it:
+ * `npm run bench -- log [GIB] [LAUNCHER]`. The defaults are 2.5 and `bin/g-counter-server`.
+ *
+ * The segment holds many batches of 5,400 increments with idempotency keys, and none of their idempotency records has
+ * expired. It is written to a temporary directory, which needs that much free space.
  */
 import { closeSync, fstatSync, openSync, readdirSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,11 +15,11 @@ import { megabytes } from './counters.ts';
 import { print, round } from './measure.ts';
 
 const BATCH = 5400;
-/** How many batches shared a record. */
+/** The number of batches in each record of the log. */
 const GROUP = 10;
 const FIRST = 1_000_000_000_000_000;
 
-/** Writes the segment, as commit 7c94479 did. Returns the number of batches. */
+/** Writes the segment in the format of commit 7c94479. Returns the number of batches. */
 function writeSegment(directory: string, bytes: number): number {
   const file = openSync(join(directory, segmentName(1)), 'ax');
   const { ino, birthtimeNs } = fstatSync(file, { bigint: true });
@@ -45,7 +47,7 @@ const logBytes = (directory: string): number =>
     .filter((name) => name.endsWith('.log'))
     .reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
 
-/** Starts a server there, and prints what that took. */
+/** Starts a server on `dataDir`, and prints its startup time and memory. */
 async function started(what: string, dataDir: string, launcher: string): Promise<ServerProcess> {
   const server = await startServer({ dataDir, launcher });
   print(what, `${round(server.startMs)} ms`);

@@ -1,30 +1,36 @@
-/** Measures closed loops of requests, and compares what is measured in turns. */
+/** Measures closed loops of requests, and compares contenders in alternating rounds. */
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { setTimeout as pass } from 'node:timers/promises';
 
-/** So many requests at once, each followed by the next one as soon as it is answered. */
+/** A load of `atOnce` concurrent clients, each of which sends its next request as soon as the last one is answered. */
 export interface ClosedLoop {
   readonly atOnce: number;
   readonly durationMs: number;
-  /** The processes that are asked. */
+  /** The processes that serve the requests, whose CPU time is measured. */
   readonly pids: readonly number[];
-  /** Does the n-th request, the only one at a time for this client of `atOnce`. */
+  /**
+   * Sends request number `n`. `client` is an index below `atOnce`, and each client has one request in progress at a
+   * time.
+   */
   readonly request: (n: number, client: number) => Promise<unknown> | undefined;
 }
 
 export interface Figures {
-  /** All that were made, with those that were answered after the duration. */
+  /** The number of all requests, including those that were answered after the duration had ended. */
   readonly requests: number;
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Of the processor, per request, in microseconds. */
+  /** The CPU time of the serving processes per request, in microseconds. */
   readonly engineUs: number;
-  /** The same of this process, which makes the requests too. */
+  /** The CPU time of this process, which sends the requests, per request. */
   readonly ownUs: number;
 }
 
-/** Measures what is answered within the duration, and waits for the rest. */
+/**
+ * Runs a closed loop. The rate counts the requests that are answered within the duration. Waits for the other requests
+ * too.
+ */
 export async function closedLoop({ atOnce, durationMs, pids, request }: ClosedLoop): Promise<Figures> {
   let sent = 0;
   const latenciesMs: number[] = [];
@@ -45,7 +51,7 @@ export async function closedLoop({ atOnce, durationMs, pids, request }: ClosedLo
   const { user, system } = process.cpuUsage(ownBefore);
   const engineUs = processorUs(pids) - engineBeforeUs;
   const inTime = latenciesMs.length;
-  // Slow requests are among the latencies, too.
+  // Waits for the slow requests, so that the latencies include them.
   await all;
   return {
     requests: sent,
@@ -56,11 +62,11 @@ export async function closedLoop({ atOnce, durationMs, pids, request }: ClosedLo
   };
 }
 
-/** The time that processes have had of the processor, in microseconds; 0 where Linux does not tell. */
+/** Returns the total CPU time of the processes in microseconds, or 0 on a system without Linux's /proc. */
 export const processorUs = (pids: readonly number[]): number =>
   pids.flatMap(threadsUs).reduce((sum, threadUs) => sum + threadUs, 0);
 
-/** That of each thread: for whole processes, Linux counts it in ticks of 10 ms. */
+/** Returns the CPU time of each thread. Linux reports the time of a whole process only in ticks of 10 ms. */
 function threadsUs(pid: number): number[] {
   const tasks = `/proc/${pid}/task`;
   if (!existsSync(tasks)) return [];
@@ -71,8 +77,9 @@ function threadsUs(pid: number): number[] {
 }
 
 /**
- * Measures several things in turns, so that what else the machine does is the same for all. Every other round goes backwards,
- * since each leaves some garbage to the next. Returns the rounds of each.
+ * Runs the measurements in alternating rounds, so that other load on the machine affects all of them equally. Every
+ * second round runs in reverse order, because each measurement leaves some garbage for the next to collect. Resolves
+ * with the results of all rounds for each measurement.
  */
 export async function inTurns<Result>(
   rounds: number,
@@ -88,7 +95,10 @@ export async function inTurns<Result>(
   return results;
 }
 
-/** Measures contenders in turns and prints the medians of each, and how the first compares with it. */
+/**
+ * Measures the contenders in alternating rounds. Prints the medians of each, and the first one's throughput relative to
+ * it.
+ */
 export async function compare(
   rounds: number,
   contenders: Readonly<Record<string, () => Promise<Figures>>>,
@@ -102,7 +112,7 @@ export async function compare(
   }
 }
 
-/** Returns the median; of an even number of figures, the upper of the two in the middle. */
+/** Returns the median. For an even number of values, returns the larger of the two in the middle. */
 export const median = (values: readonly number[]): number =>
   values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
 
@@ -113,7 +123,7 @@ export function latencies(allMs: readonly number[]): { readonly p50Ms: number; r
   return { p50Ms: at(0.5), p99Ms: at(0.99) };
 }
 
-/** The median of each figure over the rounds. */
+/** Returns the median of each figure over the rounds. */
 export function medians(rounds: readonly Figures[]): Figures {
   const of = (figure: keyof Figures): number => median(rounds.map((figures) => figures[figure]));
   return {
@@ -126,11 +136,11 @@ export function medians(rounds: readonly Figures[]): Figures {
   };
 }
 
-/** How many times as large each figure of `one` is as that of `other` from the same round. */
+/** Divides each figure in `one` by the figure of the same round in `other`. */
 export const ratios = (one: readonly number[], other: readonly number[]): number[] =>
   one.map((figure, index) => figure / (other[index] ?? NaN));
 
-/** How many times as many requests `one` answered as `other`: the median of the rounds. */
+/** Returns the throughput of `one` divided by that of `other`, as the median over the rounds. */
 export const ratio = (one: readonly Figures[], other: readonly Figures[]): number =>
   median(ratios(rates(one), rates(other)));
 

@@ -1,7 +1,8 @@
 /**
- * What each kind of request gets while all kinds come at once, at the last releases and today:
- * `npm run bench -- mixed [ROUNDS]`. Then how long `GET /` takes under ten times that load, and how long the slowest
- * client waits for its first response when thousands reconnect at once, as they do after a restart.
+ * Measures the throughput of each kind of request while all kinds arrive together, for the current server and the last
+ * releases: `npm run bench -- mixed [ROUNDS]`. It then measures how long `GET /` takes under ten times that load, and
+ * how long the slowest client waits for its first response when thousands reconnect at once, as they do after a
+ * restart.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { Connection, exchangeBytes, requestText } from '../support/http/connection.ts';
@@ -58,7 +59,7 @@ async function reconnect({ port }: ServerProcess): Promise<number> {
   const startMs = performance.now();
   let unanswered = RECONNECTING_CLIENTS;
   let slowestMs = 0;
-  // The load ends in time even at a release that would starve some clients for as long as it lasts.
+  // The load has a time limit, because some releases would starve a few clients for as long as it lasts.
   const isOver = (): boolean => unanswered === 0 || performance.now() > startMs + 2 * DURATION_MS;
   const connect = async (): Promise<Connection> => {
     const connection = await Connection.open(port);
@@ -77,7 +78,7 @@ async function reconnect({ port }: ServerProcess): Promise<number> {
   return slowestMs;
 }
 
-/** Prints the median of today's figures, and its ratio to each release. */
+/** Prints the median of the current server's figures, and its ratio to each release. */
 function compare(name: string, unit: string, [own = [], ...others]: readonly (readonly number[])[]): void {
   const shares = others.map((other, n) => `${median(ratios(own, other)).toFixed(2)} of ${ORACLES[n]}`);
   print(name, `${round(median(own))}${unit}, ${shares.join(', ')}`);

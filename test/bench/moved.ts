@@ -1,7 +1,7 @@
 /**
- * How long a server is without a peer whose address has failed, but which answers at another that is known too:
- * `npm run bench -- moved [LAUNCHER…]`, `bin/g-counter-server` by default. The address that fails is that of a proxy in
- * front of the peer. Several launchers take turns.
+ * Measures how long a server takes to fail over when a peer's address stops working, but the peer still answers at
+ * another known address: `npm run bench -- moved [LAUNCHER…]`. The default launcher is `bin/g-counter-server`, and
+ * several launchers are measured in alternating rounds. The failing address belongs to a proxy in front of the peer.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { endAll, finish } from '../support/process/program.ts';
@@ -12,7 +12,7 @@ import { inTurns, median, print } from './measure.ts';
 const ROUNDS = 4;
 const POLL_MS = 20;
 
-/** Resolves when a server has the process at a port in a state. */
+/** Resolves when `GET /discovery` shows the address `at` in the given state. */
 async function until(server: ServerProcess, at: string, state: string): Promise<void> {
   for (;;) {
     const { body } = await server.get('/discovery');
@@ -21,7 +21,7 @@ async function until(server: ServerProcess, at: string, state: string): Promise<
   }
 }
 
-/** How long it takes after the way to the peer has failed, in ms. */
+/** Cuts the proxy to a peer, and resolves with the milliseconds until the server uses the peer's direct address. */
 async function failover(launcher: string, round: number): Promise<number> {
   const server = await startServer({ launcher, args: ['--node-id', 'a'] });
   const known = ['--node-id', 'b', '--peers', `127.0.0.1:${server.port}`];
@@ -32,7 +32,7 @@ async function failover(launcher: string, round: number): Promise<number> {
   await server.post('/register', { id: link.address });
   await until(server, link.address, 'alive');
   await until(server, direct, 'alias');
-  // The launchers get the same times, which differ by less than the interval of probes.
+  // The delay differs between rounds, by less than the interval between probes. Every launcher gets the same delays.
   await pass(1000 + 700 * round);
   const startMs = performance.now();
   link.become('cut');

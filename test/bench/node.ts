@@ -1,9 +1,11 @@
 /**
- * What the node costs, measured side by side in one run: `npm run bench -- node`. Prints three figures, each with its bound.
- *   - throughput: piped messages through `g-counter --store memory`, as a share of a bare loop that only reads lines,
- *     parses, stringifies and writes in batches;
- *   - memory: how much more is resident after a million messages than after a hundred thousand;
- *   - start: the time until init_ok, as a multiple of `node -e 0`.
+ * Measures the costs of the Maelstrom node against baselines in the same run: `npm run bench -- node`. It prints three
+ * figures, each with its target:
+ *
+ * - throughput: the rate of messages that are piped through `g-counter --store memory`, as a fraction of the rate of a
+ *   bare loop that only reads lines, parses them, serializes replies and writes them in batches;
+ * - memory: how much more memory is resident after a million messages than after a hundred thousand;
+ * - start: the time until `init_ok`, as a multiple of the time of `node -e 0`.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,7 +31,7 @@ const bareLoop = `
 const node = (): ChildProcessWithoutNullStreams => spawn('bin/g-counter', ['--store', 'memory']);
 const bare = (): ChildProcessWithoutNullStreams => spawn(process.execPath, ['-e', bareLoop]);
 
-/** Two reads for each add, as in the workload. */
+/** Writes a file of `count` messages, with two reads for each add, as in Maelstrom's workload. */
 async function writeMessages(file: string, count: number): Promise<void> {
   const output = createWriteStream(file);
   output.write(INIT);
@@ -57,7 +59,7 @@ async function throughput(directory: string): Promise<number> {
   return median(ratios(bareMs, nodeMs));
 }
 
-/** Megabytes resident after the reply to the last of `count` messages. */
+/** Resolves with the node's resident memory in MB after it has replied to `count` messages. */
 async function residentMb(directory: string, count: number): Promise<number> {
   const file = join(directory, `${count}.jsonl`);
   await writeMessages(file, count);
@@ -76,7 +78,7 @@ async function residentMb(directory: string, count: number): Promise<number> {
   return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024;
 }
 
-/** Milliseconds from the start of the process to its first line. */
+/** Resolves with the milliseconds from the start of the node's process to its first line of output. */
 async function initMs(): Promise<number> {
   const startedMs = performance.now();
   const child = node();

@@ -1,4 +1,7 @@
-/** Redis as a competitor, which syncs every write before it answers, and a client that speaks just enough RESP. */
+/**
+ * Starts Redis for comparisons, configured to sync every write before it replies, and has a minimal client for its
+ * protocol.
+ */
 import { spawnSync } from 'node:child_process';
 import { type Socket, connect } from 'node:net';
 import { Program, temporaryDirectory } from '../support/process/program.ts';
@@ -25,7 +28,9 @@ export async function startRedis(
   return { port, pid: redis.pid };
 }
 
-/** Starts Redis with a replica that does the same. Resolves when it acknowledges what the primary is told. */
+/**
+ * Starts Redis with a replica that also syncs every write. Resolves when the replica acknowledges the primary's writes.
+ */
 export async function startRedisPair(): Promise<{ readonly port: number; readonly pids: readonly number[] }> {
   const { port, pid } = await startRedis();
   const replica = await startRedis('--replicaof', '127.0.0.1', String(port));
@@ -40,7 +45,10 @@ const WAIT_MS = 10_000;
 
 const wait = command('WAIT', '1', String(WAIT_MS));
 
-/** One connection, with one batch under way at a time. What comes meanwhile shares the next batch and its WAIT. */
+/**
+ * A connection with one batch in progress at a time. Increments that arrive meanwhile share the next batch and its
+ * WAIT.
+ */
 export class RedisConnection {
   readonly #socket: Socket;
   #waiting: { key: string; resolve: (replicas: number) => void }[] = [];

@@ -1,6 +1,6 @@
 /**
- * What the server costs, measured side by side in one run: `npm run bench -- server`. 64 connections on loopback each send the
- * next request after the response to the last.
+ * Measures the costs of the server against baselines in the same run: `npm run bench -- server`. Each of 64 loopback
+ * connections sends its next request when it has the last response.
  */
 import { execFileSync } from 'node:child_process';
 import { endAll, finish } from '../support/process/program.ts';
@@ -14,7 +14,7 @@ const ROUND_MS = 2000;
 const CONNECTIONS = 64;
 const MILLION = 1_000_000;
 
-/** Parses the same requests, sends the same responses, and stores nothing. */
+/** A baseline server, which parses the same requests and sends the same responses, but stores nothing. */
 const bareServer = `
   let value = 0;
   require('node:http').createServer((request, response) => {
@@ -37,7 +37,7 @@ const run = (
 
 const latency = (rounds: readonly Figures[]): string => `${medians(rounds).p99Ms.toFixed(1)} ms`;
 
-/** The increments per second of Redis. */
+/** Returns the increments per second that redis-benchmark measures. */
 function redisPerSecond(port: number): number {
   const args = ['-p', `${port}`, '-t', 'incr', '-c', `${CONNECTIONS}`, '-n', '100000', '--csv'];
   const output = execFileSync('redis-benchmark', args, { encoding: 'utf8' });
@@ -89,7 +89,7 @@ async function million(): Promise<void> {
   const first = await startServer();
   const emptyMb = megabytes(first, 'VmRSS');
   await fill(first, MILLION);
-  // A server that has just been filled is still optimised for such long requests.
+  // Restarts the server, because V8 has optimized its code for the long requests that have filled it.
   await first.kill('SIGTERM');
   const large = await first.restart();
   const counterBytes = (1e6 * (megabytes(large, 'VmRSS') - emptyMb)) / MILLION;

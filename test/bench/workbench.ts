@@ -1,8 +1,10 @@
 /**
- * How fast the workbench is: `npm run bench -- workbench`.
- *   - in virtual time: runs of the standard challenge (3 nodes, 100 operations/s, 20 s, partitions) per second of a core's
- *     time, which other work on the machine hardly changes, and how that changes with nodes and rate;
- *   - in real time: operations per second, with nodes that keep their totals in memory;
+ * Measures the speed of the workbench: `npm run bench -- workbench`.
+ *
+ * - In virtual time, it counts the runs of the standard challenge (3 nodes, 100 operations/s, 20 s, partitions) per
+ *   second of CPU time, which other load on the machine hardly affects. It repeats this for other numbers of nodes and
+ *   other rates.
+ * - In real time, it counts the operations per second, with nodes that keep their totals in memory.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -30,7 +32,7 @@ async function runsPerSecond(nodeCount: number, rate: number): Promise<{ runs: n
 }
 
 function realTime(): void {
-  // The ideal network makes up for time in which all clients were busy, so that the rate is asked for to the end.
+  // The ideal network catches up after periods in which all clients were busy, so the requested rate holds to the end.
   const load = ['--concurrency', '100', '--rate', '15000', '--network', 'ideal', '--check', 'strict'];
   const flags = ['--node-count', '1', ...load, '--time-limit', '5'];
   const args = [

@@ -1,4 +1,7 @@
-/** What a cluster costs with more servers, in virtual time: a millisecond from server to server, no message lost. */
+/**
+ * Measures how the costs of a cluster grow with the number of servers. It runs in virtual time, on a network that has a
+ * latency of one millisecond and loses no messages.
+ */
 import { Host } from '../../../src/server/simulation/peers/host.ts';
 import { shippedPeer } from '../../../src/server/simulation/peers/peer.ts';
 import { Network, nodeNames } from '../../../src/common/sim/network.ts';
@@ -11,7 +14,7 @@ const SERVERS = [3, 10, 20, 30, 50, 70, 100];
 const LATENCY_MS = 1;
 const IDLE_MS = 60_000;
 const INCREMENTS = 25;
-/** Between increments. No multiple of what servers do at intervals. */
+/** The pause between increments. It is not a multiple of any interval of the servers' periodic work. */
 const PAUSE_MS = 137;
 
 export async function clusterGrowth(): Promise<Plot[]> {
@@ -41,9 +44,9 @@ export async function clusterGrowth(): Promise<Plot[]> {
 }
 
 interface Cost {
-  /** Until all show an increment: the median. */
+  /** The median time until all servers show an increment. */
   readonly showMs: number;
-  /** Per server and second, sent and received. */
+  /** The bytes that an idle server sends and receives per second. */
   readonly idleBytes: number;
 }
 
@@ -80,7 +83,7 @@ function measure(count: number): Promise<Cost> {
   );
   const pass = (durationMs: number): Promise<void> =>
     new Promise((resolve) => void clock.after(durationMs, resolve));
-  /** How long it takes until a condition holds, to the millisecond. */
+  /** Resolves with the time until `holds` returns true, to the millisecond. */
   const until = async (holds: () => boolean): Promise<number> => {
     const startMs = clock.nowMs();
     while (!holds()) await pass(1);

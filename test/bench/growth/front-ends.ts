@@ -1,4 +1,7 @@
-/** How many increments more front ends on one etcd answer, each in a process of its own, and what each increment costs. */
+/**
+ * Measures how the throughput and the CPU time per increment change with the number of front ends on one etcd. Each
+ * front end is a separate process.
+ */
 import { EtcdCluster, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { endAll } from '../../support/process/program.ts';
 import { type Figures, inTurns, medians } from '../measure.ts';
@@ -7,7 +10,7 @@ import type { Line, Plot } from './plot.ts';
 
 const FRONT_ENDS = [1, 2, 4, 6, 8];
 const ROUNDS = 3;
-/** Of all front ends together. */
+/** The load of all front ends together. */
 const LOAD = { counters: 100, batch: 1, atOnce: 1000, durationMs: 2000 };
 
 export async function frontEndsGrowth(): Promise<Plot[]> {

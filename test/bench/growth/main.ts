@@ -1,6 +1,6 @@
 /**
- * How costs grow with the work: `npm run bench -- growth`, or with names of measurements, such as `growth node server`, only
- * these. Prints a table of each plot, and draws it for the documents.
+ * Measures how costs grow with the size of the work: `npm run bench -- growth`. Further arguments select measurements,
+ * as in `growth node server`. Prints each plot as a table, and draws it into docs/images/.
  */
 import { writeFileSync } from 'node:fs';
 import { finish } from '../../support/process/program.ts';

@@ -1,11 +1,14 @@
-/** What the node costs on more nodes and at higher rates, in virtual time: exact, and the same each time. */
+/**
+ * Measures how the costs of the Maelstrom node grow with the number of nodes and the request rate. It runs in virtual
+ * time, so the figures are exact and reproducible.
+ */
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { functionStats, type Quantiles } from '../../../src/workbench/challenges/results.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { challenge, combinedNode, shippedNode } from '../../support/workbench/run-options.ts';
 import type { Line, Plot } from './plot.ts';
 
-/** A node to be measured beside others. */
+/** One of the node's algorithms, which the plots compare. */
 interface Variant {
   readonly name: string;
   readonly createNode: CreateNode;
@@ -19,11 +22,11 @@ const VARIANTS: readonly Variant[] = [
 
 const NODES = [1, 3, 5, 10, 20, 30, 40, 50];
 const RATES = [10, 30, 100, 300, 1000, 3000];
-/** The ones of the challenge, for when the other grows. */
+/** The values of the standard challenge. Each stays fixed while the other one varies. */
 const [USUAL_NODES, USUAL_RATE] = [3, 100];
 const OPERATIONS = 10_000;
 const LATENCY_MS = 10;
-/** Clients for each operation in a second: twice as many as are at work at a time. */
+/** The number of clients for each operation per second. This gives twice as many clients as are busy at a time. */
 const CLIENTS = 0.1;
 
 interface Cost {
@@ -51,7 +54,7 @@ async function cost({ name, createNode }: Variant, nodes: number, rate: number):
   return { messages: results.messages.serversPerOperation, latencyMs };
 }
 
-/** Messages and latency while something grows. */
+/** Returns a plot of the messages and a plot of the latency, measured at each of `sizes`. */
 async function plots(
   { name, over, note }: Pick<Plot, 'name' | 'over' | 'note'>,
   sizes: readonly number[],

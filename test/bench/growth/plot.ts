@@ -1,4 +1,4 @@
-/** Small plots for the documents, drawn as the workbench draws its pictures; and the same as tables. */
+/** Draws small plots for the manual with the workbench's drawing code, and formats the same data as tables. */
 import {
   type Frame,
   type Interval,
@@ -19,16 +19,16 @@ import {
   standalone,
 } from '../../../src/workbench/report/svg.ts';
 
-/** What was measured while something grew. */
+/** A measured quantity as a function of some size. */
 export interface Plot {
-  /** The name of its file. */
+  /** The name of the plot's file, without the extension. */
   readonly name: string;
   readonly title: string;
-  /** Under which conditions it was measured. */
+  /** The conditions of the measurement. */
   readonly note: string;
-  /** What grew: `nodes`. */
+  /** The label of the x-axis, such as `nodes`. */
   readonly over: string;
-  /** What was measured: `CPU per increment, µs`. */
+  /** The label of the y-axis, such as `CPU per increment, µs`. */
   readonly measured: string;
   readonly lines: readonly Line[];
 }
@@ -39,19 +39,19 @@ export interface Line extends Omit<LegendEntry, 'look'> {
 
 export type Point = readonly [size: number, value: number];
 
-/** Two fit beside each other in a page, and one on a phone, where it is hardly made smaller. */
+/** At this width, two plots fit side by side on a page, and one fits on a phone almost without scaling. */
 const WIDTH = 380;
 const [LEFT, RIGHT, TOP, BOTTOM] = [50, WIDTH - 32, 22, 182];
 const LEGEND_TOP = BOTTOM + TIME_AXIS_HEIGHT + 16;
-/** That of a legend in two rows. All plots have room for it, so that those beside each other are as high. */
+/** The height of a legend with two rows. All plots reserve it, so that plots side by side have the same height. */
 const LEGEND_HEIGHT = 40;
 
-/** The plot as a file. */
+/** Returns the plot as the text of an SVG file. */
 export function drawn({ name, title, note, over, measured, lines }: Plot): string {
   const points = lines.flatMap((line) => line.points);
   const sizes = points.map(([size]) => size);
   const x = scaleOf(sizes, [LEFT, RIGHT]);
-  // Equal factors are equal distances there, so that what was measured is as good as a round number.
+  // On a logarithmic axis, the measured sizes make as good ticks as round numbers.
   const ticks = isWide(sizes) ? [...new Set(sizes)] : x.ticks;
   const frame: Frame = { left: LEFT, right: RIGHT, top: TOP, bottom: BOTTOM, x: { ...x, ticks } };
   const y = scaleOf(
@@ -81,10 +81,10 @@ function curve({ colour, className = '', points }: Line, x: Scale, y: Scale): st
   return element('path', { class: `stroke ${colour} ${className}`, d }) + drawMarks(places, 'dot', colour);
 }
 
-/** Whether values are so far apart that the small ones would fall together on a linear axis. */
+/** Whether the values span such a wide range that the small ones would overlap on a linear axis. */
 const isWide = (values: readonly number[]): boolean => Math.max(...values) > 100 * Math.min(...values);
 
-/** From nothing to a round number, unless the values are wide apart. */
+/** Returns a linear scale from 0 to a round number, or a logarithmic scale if the values span a wide range. */
 function scaleOf(values: readonly number[], range: Interval): Scale {
   const [low, high] = [Math.min(...values), Math.max(...values)];
   if (isWide(values)) return logarithmic([low, high], range);
@@ -92,7 +92,7 @@ function scaleOf(values: readonly number[], range: Interval): Scale {
   return linear([0, step * Math.ceil(high / step)], range, 5);
 }
 
-/** The plot as a table in Markdown. */
+/** Returns the plot's data as a Markdown table. */
 export function tabled({ over, measured, lines }: Plot): string {
   const sizes = [...new Set(lines.flatMap(({ points }) => points.map(([size]) => size)))];
   const rows = sizes.map((size) => [

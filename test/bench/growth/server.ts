@@ -1,4 +1,7 @@
-/** What a server costs with more counters: the processor's time for an increment of any of them, a list, the start and memory. */
+/**
+ * Measures how the costs of a server grow with the number of counters: the CPU time of an increment and of a list, the
+ * startup time, and the memory.
+ */
 import { firstIdentity } from '../../../src/common/crdt/replica-id.ts';
 import { systemClock } from '../../../src/common/runtime/system.ts';
 import { Counters } from '../../../src/server/store/counters.ts';
@@ -25,7 +28,7 @@ interface Filled {
   readonly counters: number;
   readonly server: ServerProcess;
   readonly startMs: number;
-  /** The same if two servers have counted on each counter. */
+  /** The startup time if each counter has totals from two servers. */
   readonly sharedStartMs: number;
   readonly memoryMb: number;
 }
@@ -84,7 +87,7 @@ export async function serverGrowth(): Promise<Plot[]> {
   ];
 }
 
-/** A server with so many counters, which has just been started. */
+/** Starts a server with the given number of counters, and restarts it to measure its startup time and memory. */
 async function filled(counters: number): Promise<Filled> {
   const dataDir = temporaryDirectory();
   await fillShared(dataDir, counters);
@@ -96,7 +99,7 @@ async function filled(counters: number): Promise<Filled> {
   return { counters, server, startMs, sharedStartMs: other.startMs, memoryMb: megabytes(server, 'VmRSS') };
 }
 
-/** Restarts a server several times: the last process, and the median of how long a start took. */
+/** Restarts a server several times. Resolves with the last process and the median startup time. */
 async function restarted(server: ServerProcess): Promise<Pick<Filled, 'server' | 'startMs'>> {
   let latest = server;
   const startsMs: number[] = [];
@@ -108,7 +111,7 @@ async function restarted(server: ServerProcess): Promise<Pick<Filled, 'server' |
   return { server: latest, startMs: median(startsMs) };
 }
 
-/** Fills a directory with counters on which two other servers have counted. */
+/** Fills a data directory with counters that each have totals from two other servers. */
 async function fillShared(directory: string, count: number): Promise<void> {
   const identity = firstIdentity('node-1');
   const counters = new Counters();
@@ -127,11 +130,11 @@ async function fillShared(directory: string, count: number): Promise<void> {
   await restoreBackup(backup, await openDirectory(directory));
 }
 
-/** What an increment of any of the counters costs for a while, of the processor's time. */
+/** Increments counters across the whole range for one round, and resolves with the server's CPU time per increment. */
 const incrementUs = async ({ server, counters }: Filled): Promise<number> =>
   (await load(server, CONNECTIONS, ROUND_MS, anyAmong(counters))).engineUs;
 
-/** What a list of the ten counters with the largest values costs. */
+/** Resolves with the server's CPU time for listing the ten counters with the largest values. */
 async function listMs({ server: { port, pid } }: Filled): Promise<number> {
   const connection = await Connection.open(port);
   const beforeUs = processorUs([pid]);

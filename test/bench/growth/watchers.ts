@@ -1,4 +1,7 @@
-/** What an increment costs a server that more clients watch, and how late they hear of it. */
+/**
+ * Measures how the number of watchers affects the server's CPU time per increment, and the delay of the watchers'
+ * events.
+ */
 import { type Socket, connect } from 'node:net';
 import { setTimeout as pass } from 'node:timers/promises';
 import { Connection, requestText } from '../../support/http/connection.ts';
@@ -10,17 +13,17 @@ import type { Plot, Point } from './plot.ts';
 const WATCHERS = [1, 10, 100, 1000];
 const CONNECTIONS = 64;
 const LOAD_MS = 8000;
-/** Between the increments whose news is timed: longer than the interval at which watchers are told. */
+/** The minimum pause between the timed increments. It is longer than the interval at which the server sends events. */
 const PAUSE_MS = 200;
 
 const watch = requestText('GET', '/counters/watch');
 
 interface Cost {
-  /** Of the processor, per increment. */
+  /** The server's CPU time per increment. */
   readonly us: number;
-  /** Until an increment is answered. */
+  /** The p99 latency of the response to an increment. */
   readonly answerMs: number;
-  /** Until a watcher has the event. */
+  /** The median and the p99 of the delay until a watcher has the event. */
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
@@ -82,7 +85,7 @@ async function measure(server: ServerProcess, watchers: number): Promise<Cost> {
   const endMs = performance.now() + LOAD_MS;
   const loaded = load(server, CONNECTIONS, LOAD_MS, anyAmong(1));
   while (performance.now() < endMs) {
-    // At any moment of the interval.
+    // The pause is random, so that the increments fall at any point of the interval between events.
     await pass(PAUSE_MS * (1 + Math.random()));
     sentMs = performance.now();
     await connection.ask(increment('timed'));
@@ -94,7 +97,7 @@ async function measure(server: ServerProcess, watchers: number): Promise<Cost> {
   return { us: engineUs, answerMs: p99Ms, ...latencies(delaysMs) };
 }
 
-/** A client that watches, and calls `onChange` when the counter has changed whose increments are timed. */
+/** Opens a connection that watches all counters, and calls `onChange` at each event for the counter `timed`. */
 async function watcher(port: number, onChange: () => void): Promise<Socket> {
   const socket = connect({ port, host: '127.0.0.1' });
   await new Promise((resolve) => {
