@@ -1,14 +1,17 @@
 /**
- * Waits for a state that has to come. How long that takes says nothing: on a machine that is busy with something
- * else it may be a hundred times as long as usual, and servers that take each other for unreachable meanwhile need
- * half a minute to look again. Works in tests, in programs and in pages.
+ * Waits for a condition that must eventually hold. These helpers work in tests, in programs and in browser pages.
+ *
+ * The timeout is long, because a delay does not indicate a bug. On a busy machine, a step can take a hundred times as
+ * long as usual, and servers that consider each other unreachable in the meantime need half a minute to try again.
  */
 
-/** When a state counts as one that never comes. */
+/** The timeout, after which we assume that the condition will never hold. */
 const PATIENCE_MS = 120_000;
 const INTERVAL_MS = 20;
 
-/** Resolves when a claim holds. Rejects with the claim's last error where it never does. */
+/**
+ * Calls `claim` until it does not throw, and resolves with its result. After the timeout, rejects with its last error.
+ */
 export async function eventually<T>(claim: () => T | Promise<T>): Promise<T> {
   const endMs = performance.now() + PATIENCE_MS;
   for (;;) {
@@ -21,7 +24,10 @@ export async function eventually<T>(claim: () => T | Promise<T>): Promise<T> {
   }
 }
 
-/** Resolves with what is looked for when it is there. Rejects where it never is. */
+/**
+ * Calls `look` until it returns something other than undefined or false, and resolves with that. Rejects after the
+ * timeout.
+ */
 export const until = <T>(look: () => T | undefined | false | Promise<T | undefined | false>): Promise<T> =>
   eventually(async () => {
     const found = await look();

@@ -1,4 +1,4 @@
-/** Readers of what a server says, which throw where it is not what was expected. */
+/** Converts parsed JSON from a server to typed values. Each function throws if the JSON has an unexpected type. */
 
 export function objectFrom(json: unknown): Readonly<Record<string, unknown>> {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) throw unexpected('an object', json);
@@ -23,7 +23,7 @@ export function textFrom(json: unknown): string {
 export const totalsFrom = (json: unknown): ReadonlyMap<string, number> =>
   new Map(Object.entries(objectFrom(json)).map(([name, total]) => [name, numberFrom(total)]));
 
-/** A counter as the server tells it. */
+/** A counter as the server returns it. */
 export interface Counter {
   readonly key: string;
   readonly value: number;

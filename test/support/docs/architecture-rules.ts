@@ -1,25 +1,31 @@
-/** The rules of src/ that the linter cannot hold: layers, and who may touch the world outside. */
+/**
+ * The rules for src/ that the linter cannot enforce: which folders may import each other, and which may use the
+ * network, files and processes.
+ */
 import { posix } from 'node:path';
 
 export interface SourceFile {
-  /** From the root of the project: src/common/crdt/g-counter.ts. */
+  /** The path from the root of the project, such as `src/common/crdt/g-counter.ts`. */
   readonly path: string;
   readonly text: string;
 }
 
-/** Returns what is wrong with a file, a phrase for each offence. */
+/** Returns a phrase for each violation in a file, or an empty list if the file follows the rule. */
 export type Rule = (file: SourceFile) => string[];
 
-/** Time, text and counters as values. */
+/** The basic folders, with the code for time, text and counter values. */
 const values = ['common/runtime', 'common/crdt'];
 const simulated = [...values, 'common', 'common/sim'];
 
-/** The rooms of src/workbench, from the bottom up. Each imports only from those below it, and no file lies outside of them. */
+/**
+ * The folders of src/workbench, from the lowest layer up. Each may only import the ones before it, and every file of
+ * the workbench must be in one of them.
+ */
 const rooms = ['hosts', 'run', 'facts', 'causes', 'challenges', 'explain', 'replay', 'report', 'commands'];
 
 /**
- * What each folder of src/ may import besides itself and Node's own modules. A file belongs to the longest of these
- * names that its path begins with. A slash at the end of an import stands for all folders within.
+ * What each folder of src/ may import, besides its own files and Node's modules. A file belongs to the longest of these
+ * folder names that its path begins with. An allowed import that ends with a slash includes all subfolders.
  */
 const imports: ReadonlyMap<string, readonly string[]> = new Map([
   ['common', ['common/runtime']],
@@ -51,7 +57,7 @@ const imports: ReadonlyMap<string, readonly string[]> = new Map([
   ]),
 ]);
 
-/** The folder with rules that a file is in. */
+/** Returns the entry of `imports` that the file at `path` belongs to, or undefined if there is none. */
 const folderOf = (path: string): string | undefined => {
   const folders = posix.dirname(path).split('/').slice(1);
   return folders
@@ -59,7 +65,7 @@ const folderOf = (path: string): string | undefined => {
     .find((name) => imports.has(name));
 };
 
-/** What the folders at the top of src/ import of each other. */
+/** Maps each top-level folder of src/ to the other top-level folders that it may import. */
 export function importsAtTop(): ReadonlyMap<string, ReadonlySet<string>> {
   const top = new Map<string, Set<string>>();
   for (const [folder, allowed] of imports) {
@@ -70,7 +76,9 @@ export function importsAtTop(): ReadonlyMap<string, ReadonlySet<string>> {
   return top;
 }
 
-/** Strings are matched too, and kept, so that a comment does not begin within one. */
+/**
+ * Removes the comments. The pattern also matches strings, and keeps them, so that `//` in a string starts no comment.
+ */
 function withoutComments(text: string): string {
   const tokens = /\/\*[^]*?\*\/|\/\/.*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"|`(?:\\[^]|[^`\\])*`/g;
   return text.replaceAll(tokens, (token) => (token.startsWith('/') ? ' ' : token));
@@ -83,13 +91,13 @@ export const importsOf = ({ text }: SourceFile): string[] =>
     ...withoutComments(text).matchAll(/(?<!['"`])\b(?:from|import|require)\s*\(?\s*['"`]([^'"`\n]+)['"`]/g),
   ].map(([, specifier = '']) => specifier);
 
-/** The files of the project that a file imports. */
+/** Returns the paths of the project's files that `file` imports. */
 export const filesImportedBy = (file: SourceFile): string[] =>
   importsOf(file)
     .filter(isRelative)
     .map((specifier) => posix.join(posix.dirname(file.path), specifier));
 
-/** Returns the files that import themselves by way of others, also for types only. */
+/** Returns the files that are part of an import cycle. Imports of types count too. */
 export function filesInCircles(files: readonly SourceFile[]): string[] {
   const imported = new Map(files.map((file) => [file.path, filesImportedBy(file)]));
   return [...imported.keys()].filter((path) => {
@@ -117,15 +125,17 @@ export const layers: Rule = (file) => {
     .map((imported) => `imports ${imported}`);
 };
 
-/** They are the browser's side of the connection. */
+/** Whether the file runs in browsers, where it may use `fetch`, `EventSource` and `WebSocket`. */
 const isOfBrowser = (path: string): boolean =>
   path.startsWith('src/server/page/') || path === 'src/client/platform.ts';
 
-/** True for a file in one of these folders or rooms of src/, at any depth. */
+/** Whether the file is one of `places`, or is at any depth inside one of them. The places are relative to src/. */
 const isIn = ({ path }: SourceFile, places: readonly string[]): boolean =>
   places.some((place) => path.startsWith(`src/${place}/`) || path === `src/${place}.ts`);
 
-/** Imports of `modules`, except of names that `harmless` matches: those touch nothing. */
+/**
+ * Reports the imports of `modules`. Ignores an import if all its names match `harmless`, because such names do no I/O.
+ */
 function importsOfWorld(file: SourceFile, modules: RegExp, harmless: RegExp): string[] {
   const text = withoutComments(file.text).replaceAll(
     /\bimport\s*\{([^}]*)\}\s*from\s*/g,
@@ -143,7 +153,7 @@ function importsOfWorld(file: SourceFile, modules: RegExp, harmless: RegExp): st
 }
 
 const NETWORK = /^node:(?:net|http|https|http2|tls|dgram|dns|dns\/promises)$/;
-/** Addresses are only text. */
+/** These exports of `node:net` only parse addresses, and open no sockets. */
 const ADDRESSES = /^(?:type )?(?:isIP|isIPv4|isIPv6|BlockList)$/;
 
 export const socketsInFewPlaces: Rule = (file) =>
@@ -186,7 +196,11 @@ export const processesInFewPlaces: Rule = (file) => [
     : importsOfWorld(file, /^node:worker_threads$/, /^(?:isMainThread|workerData)$/)),
 ];
 
-/** The page, the client, servers as each other's clients, and the make targets see statuses from the other side; `serve` is a server of its own. */
+/**
+ * Only the HTTP layer may mention status codes. The other exceptions are HTTP clients (the page, the client library,
+ * servers that call peers or etcd, and the make targets), and the workbench's `serve`, which is an HTTP server of its
+ * own.
+ */
 export const statusesInHttp: Rule = (file) =>
   isIn(file, [
     'common/runtime/http-exchange',
@@ -206,8 +220,8 @@ export const statusesInHttp: Rule = (file) =>
       );
 
 /**
- * V8 reads some object keys wrongly; `parseJson` does not. The client is to be small, and looks only at members whose names
- * it knows.
+ * Requires `parseJson` instead of `JSON.parse`, because V8 misreads some object keys. The client is exempt, because it
+ * must stay small and only reads fields whose names it knows.
  */
 export const oneJsonReader: Rule = (file) =>
   file.path === 'src/common/runtime/json.ts' || isIn(file, ['client'])

@@ -1,11 +1,12 @@
 /**
- * Makes wrong programs from the manual and from mistakes.md. A block `js counter.mjs` is a program, and a block
- * `diff counter.mjs` has the lines that make a mistake in it (`-`) and mend it (`+`).
+ * Builds incorrect programs from the manual and from mistakes.md. A code block marked `js counter.mjs` is a correct
+ * program. A block marked `diff counter.mjs` has the lines of a mistake in that program (`-`) and the lines that fix it
+ * (`+`).
  */
 import { readFileSync } from 'node:fs';
 import { blocksOf } from './markdown.ts';
 
-/** The pages for students, and the mistakes that only tests make. */
+/** The text of the pages for students, and of the additional mistakes that only the tests use. */
 export const allMistakes = ['docs/diagnoses.md', 'docs/course.md', 'test/support/docs/mistakes.md']
   .map((path) => readFileSync(path, 'utf8'))
   .join('\n');
@@ -13,19 +14,19 @@ export const allMistakes = ['docs/diagnoses.md', 'docs/course.md', 'test/support
 /** A program with one mistake. */
 export interface Lesson {
   readonly id: string;
-  /** The program without the mistake: `counter.mjs`. */
+  /** The name of the program without the mistake, such as `counter.mjs`. */
   readonly name: string;
   readonly wrong: string;
-  /** The command of the workbench that shows the mistake, with its flags but `--bin`. */
+  /** The workbench command that reveals the mistake. `flags` has its flags, except for `--bin`. */
   readonly command: string;
   readonly flags: readonly string[];
 }
 
-/** The sections of the page that explain a mistake: those without sections of their own. */
+/** Returns the third-level sections of a page, each of which explains one mistake. */
 export const sectionsOf = (text: string): { readonly id: string; readonly body: string }[] =>
   [...text.matchAll(/^### (.*)\n([^]*?)(?=^##|(?![^]))/gm)].map(([, id = '', body = '']) => ({ id, body }));
 
-/** The mistakes that a change of a program makes, in each language. */
+/** Returns an incorrect program for each `diff` block in `text`. A section can have one block for each language. */
 export function lessonsIn(text: string): Lesson[] {
   const programs = programsIn(text);
   return sectionsOf(text).flatMap(({ id, body }) => {
@@ -44,7 +45,7 @@ export function lessonsIn(text: string): Lesson[] {
   });
 }
 
-/** The programs of the page, by name. */
+/** Returns the correct programs in `text`, by name. */
 export const programsIn = (text: string): ReadonlyMap<string, string> =>
   new Map(
     blocksOf(text)
@@ -52,7 +53,7 @@ export const programsIn = (text: string): ReadonlyMap<string, string> =>
       .map(({ info, lines }) => [info.split(' ')[1] ?? '', `${lines.join('\n')}\n`]),
   );
 
-/** Undoes a cure. Throws if its lines are not those of the program. */
+/** Applies the diff of a fix in reverse. Throws if the program does not contain the fixed lines. */
 function withMistake(program: string, diff: readonly string[]): string {
   const hunks = diff.join('\n').split(/^@@\n/m);
   return hunks.reduce((text, hunk) => {

@@ -1,6 +1,4 @@
-/**
- * The documents whose claims are tested: the README and the pages of docs/.
- */
+/** Loads the documents whose claims are tested: the README and the pages in docs/. */
 import { readFileSync, readdirSync } from 'node:fs';
 
 /** The text of each document, by its path. */
@@ -15,7 +13,7 @@ export const documents: Documents = new Map(
 /** All documents as one text. */
 export const allText = [...documents.values()].join('\n');
 
-/** The text of one document. Throws if there is none. */
+/** Returns the text of one document. Throws if there is no document at `path`. */
 export function textOf(path: string): string {
   const text = documents.get(path);
   if (text === undefined) throw new Error(`there is no ${path}`);
@@ -24,7 +22,7 @@ export function textOf(path: string): string {
 
 export const sorted = (words: Iterable<string>): string[] => [...new Set(words)].toSorted();
 
-/** The paths of all files and folders below a folder. */
+/** Returns the paths of all files and folders below `folder`. */
 export const filesBelow = (folder: string): string[] =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' }).map(
     (name) => `${folder}/${name.replaceAll('\\', '/')}`,

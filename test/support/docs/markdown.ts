@@ -1,18 +1,18 @@
 /**
- * What the tests of the documents need to know of Markdown: headings, links, code and tables, as these documents use
- * them. Not a parser for Markdown at large.
+ * Extracts headings, links, code and tables from Markdown, for the tests of the docs. It only supports the syntax that
+ * our documents use, and is not a general parser.
  */
 
-/** A fenced block. */
+/** A fenced code block. */
 export interface Block {
-  /** What follows the opening fence: `console run`. */
+  /** The text after the opening fence, such as `console run`. */
   readonly info: string;
   readonly lines: readonly string[];
-  /** The line of the opening fence, from 1. */
+  /** The line number of the opening fence, counted from 1. */
   readonly line: number;
 }
 
-/** A row of a table, by the names of its columns. */
+/** A row of a table. `cells` maps the name of each column to the row's cell. */
 export interface Row {
   readonly cells: ReadonlyMap<string, string>;
   readonly first: string;
@@ -33,22 +33,22 @@ export function blocksOf(text: string): Block[] {
   return blocks;
 }
 
-/** The text without fenced blocks. */
+/** Returns the text without its fenced code blocks. */
 export const proseOf = (text: string): string => text.replaceAll(/^ *```[^]*?^ *```$/gm, '');
 
-/** The code spans. */
+/** Returns the contents of all inline code spans. */
 export const spansOf = (text: string): string[] =>
   [...proseOf(text).matchAll(/`([^`]+)`/g)].map(([, span = '']) => span.replaceAll('\n', ' '));
 
 const withoutSpans = (text: string): string => proseOf(text).replaceAll(/`[^`]*`/g, '');
 
-/** The targets of links and pictures. */
+/** Returns the targets of all links and images. */
 export const linksOf = (text: string): string[] =>
   [...withoutSpans(text).matchAll(/\]\(([^)\s]+)\)|\b(?:src|srcset|href)="([^"]+)"/g)].map(
     ([, target, attribute]) => target ?? attribute ?? '',
   );
 
-/** The anchors of the headings, as GitHub makes them. */
+/** Returns the anchors of all headings, as GitHub generates them. */
 export const anchorsOf = (text: string): Set<string> =>
   new Set(
     [...proseOf(text).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
@@ -66,7 +66,7 @@ const cellsOf = (line: string): string[] =>
     .split('|')
     .map((cell) => cell.trim());
 
-/** The rows of all tables, heads excluded. */
+/** Returns the rows of all tables, except for the header rows. */
 export function rowsOf(text: string): Row[] {
   const rows: Row[] = [];
   let head: string[] | undefined;

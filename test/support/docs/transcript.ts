@@ -1,7 +1,9 @@
 /**
- * Transcripts: blocks of the documents that are marked `console run`, with the commands that a reader would type after
- * `$` and what they print. `...` stands for anything, as a line of its own for any lines. In a block marked `numbers` a
- * number stands for any number, and columns may be wider or narrower.
+ * Parses transcripts, which are the code blocks in the docs that are marked `console run`. A transcript has commands,
+ * each after a `$`, and their expected output.
+ *
+ * In the output, `...` matches any text within a line, or any number of lines if it is on a line of its own. If the
+ * block is also marked `numbers`, a number matches any number, and columns may be wider or narrower.
  */
 import type { Block } from './markdown.ts';
 
@@ -12,12 +14,15 @@ export interface Step {
 
 export interface Transcript {
   readonly steps: readonly Step[];
-  /** Whether a fresh server answers at localhost:8080. */
+  /** Whether the commands expect a fresh server at localhost:8080. */
   readonly needsServer: boolean;
   readonly hasAnyNumbers: boolean;
 }
 
-/** The transcript of a block, or undefined if it is not marked as runnable. Throws for a mark that means nothing. */
+/**
+ * Returns the transcript in a block, or undefined if the block is not marked `run`. Throws if the block has an unknown
+ * mark or does not begin with a command.
+ */
 export function transcriptFrom({ info, lines, line }: Block): Transcript | undefined {
   const [language, mark, ...options] = info.split(' ');
   if (mark !== 'run') return undefined;
@@ -43,7 +48,7 @@ function linePattern(line: string, hasAnyNumbers: boolean): string {
   return pattern.replaceAll(/\d+(?:\\\.\d+)*/g, '\\d+(?:\\.\\d+)*').replaceAll(/ +/g, ' *');
 }
 
-/** What a command must print, for comparison with what it has printed. */
+/** Converts the documented output of a command to a pattern that its actual output must match. */
 export function outputPattern(output: string, hasAnyNumbers: boolean): RegExp {
   const lines = output.trimEnd().split('\n');
   const patterns = lines.map((line) =>
@@ -52,5 +57,5 @@ export function outputPattern(output: string, hasAnyNumbers: boolean): RegExp {
   return new RegExp(`^${patterns.join('')}$`);
 }
 
-/** What a command has printed, in the form that outputPattern expects. */
+/** Converts the actual output of a command to the form that `outputPattern` expects. */
 export const normalized = (printed: string): string => `${printed.trimEnd()}\n`;

@@ -1,5 +1,6 @@
 /**
- * Docker, for tests: whether there is one, the image that others are made from, and the containers of one Compose project.
+ * Helpers for tests that use Docker. They detect whether Docker is available, build base images, and control the
+ * containers of a Compose project.
  */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
@@ -15,12 +16,12 @@ const run = promisify(execFile);
 /** Runs `docker` and returns what it prints. */
 export const docker = async (...args: string[]): Promise<string> => (await run('docker', args)).stdout.trim();
 
-/** The image that the Dockerfile is based on where nobody says otherwise. */
+/** The default base image of the Dockerfile. */
 export const BASE = /^ARG NODE_IMAGE=(\S+)$/m.exec(readFileSync('deploy/Dockerfile', 'utf8'))?.[1] ?? '';
 
 const hasImage = (name: string): boolean => spawnSync('docker', ['image', 'inspect', name]).status === 0;
 
-/** Why there can be no containers here; undefined where there can. */
+/** Returns the reason why containers cannot run on this machine, or undefined if they can. */
 export function obstacle(): string | undefined {
   if (spawnSync('docker', ['version']).status !== 0) return 'no Docker answers';
   const composes = [spawnSync('docker', ['compose', 'version']), spawnSync('docker-compose', ['version'])];
@@ -29,7 +30,10 @@ export function obstacle(): string | undefined {
   return undefined;
 }
 
-/** Runs Compose, whichever there is, with these variables. Throws what it says if it fails. */
+/**
+ * Runs `docker compose`, or else `docker-compose`, with the additional variables in `env`, and returns its output.
+ * Throws with its error output if it fails.
+ */
 export function compose(args: readonly string[], env: Readonly<Record<string, string>>): string {
   const isPlugin = spawnSync('docker', ['compose', 'version']).status === 0;
   const [program, words] = isPlugin ? ['docker', ['compose']] : ['docker-compose', []];
@@ -39,20 +43,21 @@ export function compose(args: readonly string[], env: Readonly<Record<string, st
   return stdout;
 }
 
-/** What this machine would run by this name; undefined if there is nothing. */
+/** Returns the real path of the program `name` on this machine, or undefined if it is not installed. */
 function programBy(name: string): string | undefined {
   if (name === 'node') return realpathSync(process.execPath);
   const { status, stdout } = spawnSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' });
   return status === 0 ? realpathSync(stdout.trim()) : undefined;
 }
 
-/** Which of these programs this machine does not have. */
+/** Returns the programs in `names` that are not installed on this machine. */
 export const missingPrograms = (names: readonly string[]): string[] =>
   names.filter((name) => programBy(name) === undefined);
 
 /**
- * Makes an image of programs of this machine with their libraries, where there is none of this name, so that nothing has to be
- * downloaded. `changes` are as in a Dockerfile. Returns what removes it again, so that nobody takes it for the real one.
+ * Creates the image `name`, unless it exists, from programs of this machine and their libraries, so that nothing has to
+ * be downloaded. `changes` are Dockerfile instructions. Returns a function that removes the created image, so that
+ * nobody mistakes it for the real one.
  */
 export function ensureImage(
   name: string,
@@ -66,7 +71,7 @@ export function ensureImage(
     const folders = new Set<string>();
     for (const program of programs) {
       const path = programBy(program) ?? '';
-      // A program may be linked statically.
+      // A statically linked program has no libraries.
       const libraries = spawnSync('ldd', [path], { encoding: 'utf8' }).stdout.match(/\/\S+/g) ?? [];
       for (const file of libraries) {
         folders.add(dirname(file));
@@ -86,13 +91,13 @@ export function ensureImage(
   return () => spawnSync('docker', ['image', 'rm', name]);
 }
 
-/** Makes the base image where there is none, of this machine's own Node and what the Dockerfile runs. */
+/** Creates the base image, unless it exists, from this machine's Node.js and the programs that the Dockerfile runs. */
 export const ensureBase = (): (() => void) => ensureImage(BASE, ['node', 'sh', 'mkdir', 'chown', 'chmod']);
 
-/** What a proxy says, or a server, that may not have done what it was asked for. */
+/** The statuses, from a proxy or a server, after which it is unknown whether the request has taken effect. */
 const UNSURE = new Set([502, 503, 504]);
 
-/** A container of a service of Compose, and the server in it as this machine reaches it. */
+/** The container of a Compose service, with methods to send requests from this machine to the server in it. */
 export class Container {
   readonly service: string;
   readonly #project: string;
@@ -106,7 +111,7 @@ export class Container {
     this.#token = token;
   }
 
-  /** The name of the container, which the two kinds of Compose make differently. */
+  /** Looks up the container's name, because the two implementations of Compose name containers differently. */
   async name(): Promise<string> {
     const label = (name: string, value: string) => ['--filter', `label=com.docker.compose.${name}=${value}`];
     const filters = [...label('project', this.#project), ...label('service', this.service)];
@@ -121,19 +126,19 @@ export class Container {
     return this.do('inspect', '--format', format);
   }
 
-  /** Runs JavaScript in the container, with its own Node, and returns what that prints. */
+  /** Runs JavaScript with the container's own Node.js, and resolves with the output. */
   async evaluate(script: string): Promise<string> {
     return docker('exec', await this.name(), 'node', '-e', script);
   }
 
-  /** Connects it to the network of its project, or cuts it off. */
+  /** Connects the container to the network of its project, or disconnects it. */
   async setLink(state: 'up' | 'down'): Promise<void> {
     const network = `${this.#project}_default`;
     if (state === 'down') await docker('network', 'disconnect', network, await this.name());
     else await docker('network', 'connect', '--alias', this.service, network, await this.name());
   }
 
-  /** Adds to a counter, however often the server goes away meanwhile: it is counted once. */
+  /** Increments a counter exactly once. Retries with the idempotency key for as long as the server is unavailable. */
   async add(key: string, amount: number, idempotencyKey: string): Promise<void> {
     await until(async () => {
       const answer = await this.#fetch(`/counter/incr/${key}`, {
@@ -151,25 +156,28 @@ export class Container {
     });
   }
 
-  /** The value of a counter; undefined if there is no answer. */
+  /** Resolves with the value of a counter, or with undefined if the server does not respond with 200. */
   async value(key: string): Promise<number | undefined> {
     const answer = await this.#fetch(`/counter/${key}`);
     return answer?.status === 200 ? numberFrom(objectFrom(parseJson(answer.body))['value']) : undefined;
   }
 
-  /** The replica ids that have counted a counter. */
+  /** Resolves with the replica ids that have a total in a counter. */
   async replicas(key: string): Promise<string[]> {
     const answer = await this.#fetch(`/counter/${key}`);
     return Object.keys(objectFrom(objectFrom(parseJson(answer?.body ?? ''))['nodes']));
   }
 
-  /** The addresses of its peers; undefined if there is no answer. */
+  /** Resolves with the addresses of the server's peers, or with undefined if the server does not respond. */
   async peers(): Promise<unknown> {
     const answer = await this.#fetch('/peers');
     return answer === undefined ? undefined : parseJson(answer.body);
   }
 
-  /** Adds to a counter by a request from within the container, which works while it is cut off. Returns the new value. */
+  /**
+   * Increments a counter from inside the container, which also works while the container is disconnected. Resolves with
+   * the new value.
+   */
   async addWithin(key: string, amount: number): Promise<number> {
     const script = `
       const headers = {
@@ -184,7 +192,7 @@ export class Container {
 
   async #fetch(path: string, init: RequestInit = {}): Promise<{ status: number; body: string } | undefined> {
     try {
-      // A request that arrives as its container is cut off is never answered.
+      // A request that arrives just as its container is disconnected would never be answered.
       const signal = AbortSignal.timeout(5000);
       const response = await fetch(`http://127.0.0.1:${this.#port()}${path}`, { ...init, signal });
       return { status: response.status, body: await response.text() };
@@ -194,7 +202,10 @@ export class Container {
   }
 }
 
-/** Clients that count for as long as they are let. Those of load.ts have no token, and take a 502 of HAProxy for a fault. */
+/**
+ * Clients that increment a counter until `end` is called. The clients in load.ts do not fit here, because they send no
+ * token and treat a 502 from HAProxy as a failure.
+ */
 export class Load {
   readonly #isEnded = new AbortController();
   readonly #clients: Promise<void>[] = [];
@@ -208,13 +219,13 @@ export class Load {
     }
   }
 
-  /** Resolves after so many more increments. */
+  /** Resolves after the given number of further increments has been acknowledged. */
   async more(increments: number): Promise<void> {
     const enough = this.#total + increments;
     await until(() => this.#total >= enough);
   }
 
-  /** Lets every client finish, and returns how much has been counted. */
+  /** Lets every client finish its request, and resolves with the number of acknowledged increments. */
   async end(): Promise<number> {
     this.#isEnded.abort();
     await Promise.all(this.#clients);

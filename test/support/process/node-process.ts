@@ -1,4 +1,4 @@
-/** The real node as a process, with the test in the place of clients and services. */
+/** Runs the real Maelstrom node as a process. The test acts as its clients and as the services. */
 import { type Body, decodeMessage, type Message } from '../../../src/common/message.ts';
 import type { Service } from '../../../src/workbench/run/services.ts';
 import { type Exit, Program } from './program.ts';
@@ -7,15 +7,15 @@ export const startNode = (...args: string[]): NodeProcess =>
   new NodeProcess('bin/g-counter', args, { stdin: 'pipe' });
 
 export class NodeProcess extends Program {
-  /** How much of stdout has been read. */
+  /** The number of characters of stdout that the test has consumed. */
   #read = 0;
 
-  /** What has not been read yet, as whole lines. */
+  /** The complete lines of stdout that the test has not consumed yet. */
   get unread(): readonly string[] {
     return this.stdout.slice(this.#read).split('\n').slice(0, -1);
   }
 
-  /** Sends messages as lines, or a text as it is. */
+  /** Writes to the node's stdin. A message becomes a line of JSON, and a string is written unchanged. */
   send(...messages: (Message | string)[]): void {
     const text = messages.map((message) =>
       typeof message === 'string' ? message : `${JSON.stringify(message)}\n`,
@@ -34,7 +34,10 @@ export class NodeProcess extends Program {
     return messageFrom(await this.nextLine());
   }
 
-  /** The next message to a client, while `service` answers everything that is sent to it; `copies` times each. */
+  /**
+   * Resolves with the node's next message to a client. Until then, `service` handles the node's requests to `seq-kv`,
+   * and each reply is delivered `copies` times.
+   */
   async nextToClient(service: Service, copies = 1): Promise<Message> {
     for (;;) {
       const message = await this.next();
@@ -45,7 +48,7 @@ export class NodeProcess extends Program {
     }
   }
 
-  /** Ends stdin and waits for the process to end. */
+  /** Closes stdin and waits for the process to exit. */
   end(): Promise<Exit> {
     this.child.stdin?.end();
     return this.exit;
@@ -72,7 +75,10 @@ export const init = (nodeId = 'n1', nodeIds: readonly string[] = [nodeId]): Mess
 export const add = (msgId: number, delta: unknown): Message => toNode({ type: 'add', msg_id: msgId, delta });
 export const read = (msgId: number): Message => toNode({ type: 'read', msg_id: msgId });
 
-/** Feeds everything at once to a node with a store of its own, and answers the lines it wrote. */
+/**
+ * Sends all messages at once to a node with `--store memory`, and resolves with the lines that it prints. Rejects if
+ * the node fails or writes to stderr.
+ */
 export async function converse(...messages: (Message | string)[]): Promise<readonly string[]> {
   const node = startNode('--store', 'memory');
   node.send(...messages);
@@ -81,18 +87,18 @@ export async function converse(...messages: (Message | string)[]): Promise<reado
   return node.unread;
 }
 
-/** The lines with which a node answers client c1. */
+/** `initOk`, `addOk` and `readOk` are the exact lines with which node n1 replies to client c1. */
 export const initOk = '{"src":"n1","dest":"c1","body":{"type":"init_ok","in_reply_to":1}}';
 export const addOk = (id: number): string =>
   `{"src":"n1","dest":"c1","body":{"type":"add_ok","in_reply_to":${id}}}`;
 export const readOk = (id: number, value: number): string =>
   `{"src":"n1","dest":"c1","body":{"type":"read_ok","value":${value},"in_reply_to":${id}}}`;
 
-/** The code of the error in a line, if it is one. */
+/** Returns the error code in a line of output, or undefined if the line is missing or is not an error. */
 export const errorCode = (line: string | undefined): unknown =>
   line === undefined ? undefined : messageFrom(line).body['code'];
 
-/** Which request an error is for, and its code. */
+/** Returns the id of the request that an error replies to, and the error's code. */
 export const told = (line: string): readonly unknown[] => {
   const { body } = messageFrom(line);
   return [body['in_reply_to'], body['code']];

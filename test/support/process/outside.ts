@@ -1,23 +1,32 @@
 import type { ClientOptions } from '../../../src/client/client.ts';
 
 /**
- * What a scenario of the client needs of the world outside it. Arguments and results are JSON, so that a page in a browser can
- * ask for all of it, too.
+ * The operations with which a test scenario of the client controls its servers and their network. All arguments and
+ * results of the methods are JSON, so that a scenario in a browser page can call them too.
  */
 export interface Outside {
-  /** What clients send requests by, in Node; otherwise the global `fetch`. */
+  /** The `fetch` that clients use in Node.js. If it is undefined, they use the global `fetch`. */
   readonly fetch?: ClientOptions['fetch'];
   /** The URLs of all servers. */
   readonly endpoints: readonly string[];
-  /** Whether, from now on, 5 % of the answers are lost and 5 % of the requests come twice. */
+  /**
+   * Turns network faults on or off. While they are on, 5% of the responses are lost and 5% of the requests arrive
+   * twice.
+   */
   setLossy(isLossy: boolean): Promise<void>;
-  /** Breaks all connections of clients. */
+  /** Breaks all connections of the clients. */
   cut(): Promise<void>;
-  /** Kills the next server in turn, and starts it again. A key is incremented there before clients can reach it. */
+  /**
+   * Kills and restarts the next server in rotation. If `key` is given, increments it on that server before clients can
+   * reconnect.
+   */
   kill(key?: string): Promise<void>;
-  /** Resolves when every server tells these values, which servers of a cluster do a little later. Rejects if one never does. */
+  /**
+   * Resolves when every server returns these values, which can take a moment in a cluster. Rejects if a server never
+   * does.
+   */
   shows(values: readonly (readonly [key: string, value: number])[]): Promise<void>;
 }
 
-/** What the servers want of those who increment. */
+/** The token that the servers require for increments. */
 export const TOKEN = 'secret';

@@ -1,23 +1,29 @@
-/** Starts programs, and ends what tests have started when their file ends. */
+/** Starts programs for tests, and stops them when the test file ends. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Less than a test may take, so that a failure says why. */
+/**
+ * How long `Program.until` waits. This is less than the timeout of a test, so that a failure shows the program's
+ * output.
+ */
 const PATIENCE_MS = 200_000;
 
 export interface Surroundings {
   readonly cwd?: string;
-  /** PATH alone by default, so that other variables of this machine change nothing. */
+  /** The environment. By default it only has PATH, so that other variables of this machine cannot affect a test. */
   readonly env?: NodeJS.ProcessEnv;
-  /** Empty by default. */
+  /** With 'pipe', the test can write to stdin. By default, stdin is empty. */
   readonly stdin?: 'ignore' | 'pipe';
-  /** No file may become longer than so many blocks of 512 bytes. */
+  /** The maximum size of a file that the program writes, in blocks of 512 bytes. */
   readonly maxFileBlocks?: number | undefined;
-  /** How many files and connections it may have open. */
+  /** The maximum number of files and connections that the program may have open. */
   readonly maxOpenFiles?: number;
-  /** Whether it gets signals together with all that it starts, as in a terminal. It may tidy up at the end. */
+  /**
+   * Whether signals go to the program's whole process group, as in a terminal. Such a program is stopped with SIGTERM,
+   * so that it can clean up.
+   */
   readonly isGroup?: boolean;
 }
 
@@ -34,15 +40,21 @@ process.once('exit', () => {
 
 const ends: (() => unknown)[] = [];
 
-/** Does something when the test file ends. What was registered last comes first. */
+/** Registers `work` to run when the test file ends. The functions run in the reverse order of their registration. */
 export const atEnd = (work: () => unknown): void => void ends.push(work);
 
-/** Ends everything that was started. setup.ts calls it after each test file; a test may do so earlier. */
+/**
+ * Runs the functions that `atEnd` has registered. setup.ts calls this after each test file, and a test may call it
+ * earlier.
+ */
 export async function endAll(): Promise<void> {
   for (const end of ends.splice(0).toReversed()) await end();
 }
 
-/** Ends everything after the work of a program outside of tests. If that fails, says why and exits with 1. */
+/**
+ * For scripts that run outside the test runner: waits for `work`, and then calls `endAll`. If `work` fails, prints the
+ * error and exits with status 1.
+ */
 export async function finish(work: Promise<unknown>): Promise<void> {
   try {
     await work;
@@ -60,13 +72,13 @@ export function temporaryDirectory(): string {
   return directory;
 }
 
-/** A program that runs as a process, and all that it prints. */
+/** A running process, together with everything that it has printed. */
 export class Program {
   readonly child: ChildProcess;
   readonly exit: Promise<Exit>;
   stdout = '';
   stderr = '';
-  /** SIGKILL, but for one that has to end others first. */
+  /** The signal that stops the program at the end: SIGKILL, or SIGTERM if it has to stop its own children first. */
   readonly lastSignal: NodeJS.Signals;
   readonly #isGroup: boolean;
   #waiting: (() => void)[] = [];
@@ -87,7 +99,7 @@ export class Program {
     });
     running.add(this);
     atEnd(() => this.kill(this.lastSignal));
-    // It may go away before it has read all.
+    // Ignores write errors, because the program may exit before it has read all of its input.
     this.child.stdin?.on('error', () => {});
     for (const stream of ['stdout', 'stderr'] as const) {
       this.child[stream]?.setEncoding('utf8').on('data', (text: string) => {
@@ -112,17 +124,20 @@ export class Program {
     return running.has(this);
   }
 
-  /** The whole lines of its output. */
+  /** The complete lines of stdout, followed by those of stderr. */
   get lines(): string[] {
     return [this.stdout, this.stderr].flatMap((text) => text.split('\n').slice(0, -1));
   }
 
-  /** Resolves when it has printed these lines. Rejects if it ends without. */
+  /** Resolves when the program has printed all of these lines. Rejects if it exits first, or after a timeout. */
   async says(...lines: readonly string[]): Promise<void> {
     await this.until(() => lines.every((line) => this.lines.includes(line)));
   }
 
-  /** Resolves with what `look` finds as soon as the output has it. Rejects if it never comes. */
+  /**
+   * Calls `look` after each new output, and resolves with its first result that is not undefined, null or false.
+   * Rejects if the program exits first, or after a timeout.
+   */
   async until<T>(look: () => T | undefined | null | false): Promise<T> {
     let why: string | undefined;
     const giveUp = setTimeout(() => {
@@ -147,7 +162,7 @@ export class Program {
     else if (this.child.kill(0)) process.kill(-this.pid, name);
   }
 
-  /** Sends a signal and waits for the process to end. */
+  /** Sends a signal and waits for the process to exit. */
   kill(signal: NodeJS.Signals): Promise<Exit> {
     this.signal(signal);
     return this.exit;
@@ -158,6 +173,6 @@ export class Program {
   }
 }
 
-/** Runs a program to its end. */
+/** Runs a program, and resolves with its status and output when it exits. */
 export const run = (...program: ConstructorParameters<typeof Program>): Promise<Exit> =>
   new Program(...program).exit;

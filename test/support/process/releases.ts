@@ -1,6 +1,6 @@
 /**
- * Earlier releases, built from the history of this checkout into dist/test/releases/, where they stay for the next run.
- * Tests of them are skipped where git does not have the commits.
+ * Builds earlier releases from the git history into dist/test/releases/, where they are cached for the next run. The
+ * tests that need them are skipped if git does not have the commits.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
@@ -8,18 +8,23 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import type { CounterClient } from '../../../src/client/client.ts';
 
-/** The first has no client yet, and the last sends amounts in the query. */
+/**
+ * Early releases, by commit. The first has no client library, and the client of the last sends amounts in the query.
+ */
 export const RELEASES = ['7c94479', '0d50b57', 'd001218'] as const;
 
 export type Release = (typeof RELEASES)[number];
 export type ClientRelease = Exclude<Release, '7c94479'>;
 
-/** Those that keep a key in etcd for each total, and no log. */
+/** The releases with the old layout on etcd, which has one key for each total and no log. */
 export const ETCD_RELEASES = ['0d50b57', 'd001218', 'ee53c80'] as const;
 
 export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
-/** Those that today's server is compared with, request by request and step by step. The last three are 0.2.0 to 0.4.0. */
+/**
+ * The releases that the current server is compared with, for single requests and for sequences of requests. The last
+ * three are 0.2.0, 0.3.0 and 0.4.0.
+ */
 export const ORACLES = ['ee53c80', 'a7cf8b44', '4d7a9ba5', '2be8cdb2'] as const;
 
 export type Oracle = (typeof ORACLES)[number];
@@ -30,12 +35,12 @@ export const hasReleases = [...RELEASES, ...ETCD_RELEASES, ...ORACLES].every(
   (commit) => spawnSync('git', ['cat-file', '-e', `${commit}:src`]).status === 0,
 );
 
-/** What to add to the name of a test that needs them. */
+/** A suffix for the name of a test that needs the releases. If the test is skipped, the suffix says why. */
 export const releasesSuffix = hasReleases
   ? ''
   : ' (skipped: git does not have their commits, as in a shallow clone)';
 
-/** Builds a release unless that has been done. Returns its directory. */
+/** Builds a release, unless it is cached, and returns its directory. */
 export function built(commit: Release | EtcdRelease | Oracle): string {
   const directory = resolve(BUILT, commit);
   if (existsSync(directory)) return directory;
@@ -48,18 +53,21 @@ export function built(commit: Release | EtcdRelease | Oracle): string {
   try {
     renameSync(own, directory);
   } catch (error) {
-    // Another test file was quicker.
+    // Another test file has probably finished building the same release first.
     rmSync(own, { recursive: true });
     if (!existsSync(directory)) throw error;
   }
   return directory;
 }
 
-/** The server of a release, for the setting `launcher`. */
+/** Returns the path of a release's server, for the setting `launcher` of `ServerProcess`. */
 export const launcherOf = (commit: Release | EtcdRelease | Oracle): string =>
   join(built(commit), 'bin/g-counter-server');
 
-/** The client of a release, which has all that a test uses of today's. */
+/**
+ * Returns the client class of a release. It has the type of the current client, because it has all methods that tests
+ * use.
+ */
 export function clientOf(commit: ClientRelease): typeof CounterClient {
   const load = createRequire(resolve('package.json'));
   return Object(load(join(built(commit), 'dist/package/client.cjs'))).CounterClient;

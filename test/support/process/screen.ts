@@ -1,4 +1,4 @@
-/** A terminal in memory: what is on its rows after all that has been written to it. */
+/** An in-memory terminal, which shows what would be on the screen after all output that has been written to it. */
 import { Writable } from 'node:stream';
 
 const ERASE = '\x1b[K';
@@ -6,9 +6,9 @@ const ERASE = '\x1b[K';
 export class TestScreen extends Writable {
   readonly isTTY: boolean;
   columns: number | undefined;
-  /** Is called with what is written, once it is on the screen. */
+  /** Called with each written text, after the screen has been updated. */
   onText: (text: string) => void = () => {};
-  /** Everything written, control sequences included. */
+  /** Everything that has been written, including control sequences. */
   text = '';
   #rows = [''];
   #column = 0;
@@ -19,7 +19,7 @@ export class TestScreen extends Writable {
     this.columns = columns;
   }
 
-  /** What a person sees. */
+  /** The rows that a user would see. */
   get rows(): readonly string[] {
     return this.#rows.map((row) => row.trimEnd());
   }

@@ -1,4 +1,4 @@
-/** The real server as a process, and what tests ask it over HTTP. */
+/** Runs the real server as a process, and sends it HTTP requests. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { join } from 'node:path';
@@ -8,12 +8,12 @@ import { type Counter, counterFrom, numberFrom, objectFrom, totalsFrom } from '.
 import { type Exit, Program, type Surroundings, temporaryDirectory } from './program.ts';
 
 export interface Settings extends Pick<Surroundings, 'env' | 'maxFileBlocks' | 'maxOpenFiles'> {
-  /** A new directory where there is none. */
+  /** The data directory. By default, the server gets a new temporary directory. */
   readonly dataDir?: string;
   readonly args?: readonly string[];
-  /** Of another version; this one's by default. */
+  /** The program to run, such as the server of an earlier release. The default is the current server. */
   readonly launcher?: string;
-  /** Whether it is given no other arguments, not even a port and the data directory. */
+  /** Whether the server gets only `args`, without the default flags for the port and the store. */
   readonly isBare?: boolean;
 }
 
@@ -27,7 +27,7 @@ type Headers = Readonly<Record<string, string>>;
 
 const etcd = process.env['ETCD'];
 
-/** Whether servers keep their counters in etcd: vitest.config.ts runs some tests so. */
+/** Whether servers keep their counters in etcd instead of on disk. vitest.config.ts runs some test files that way. */
 export const isOnEtcd = etcd !== undefined;
 
 const storeArguments = (dataDir: string): string[] =>
@@ -37,17 +37,20 @@ const storeArguments = (dataDir: string): string[] =>
 export const startServer = (settings: Settings = {}): Promise<ServerProcess> =>
   new ServerProcess(settings).serving();
 
-/** Runs a server that cannot serve: there is no data directory, unless one is named. */
+/**
+ * Runs a server that is expected to exit, and resolves with its status and output. Its default data directory cannot be
+ * created, so it never serves by accident.
+ */
 export const unserved = (
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
 ): Promise<Exit> =>
   new ServerProcess({ isBare: true, args, env: { DATA_DIR: '/dev/null/data', PORT: '0', ...env } }).exit;
 
-/** On a free port. */
+/** A server process. By default, it listens on a free port that the system chooses. */
 export class ServerProcess extends Program {
   readonly dataDir: string;
-  /** From its start until it serves. */
+  /** The time from the start of the process until it served. NaN until `serving` resolves. */
   startMs = NaN;
   readonly #settings: Settings;
   readonly #agent = new Agent({ keepAlive: true });
@@ -59,7 +62,8 @@ export class ServerProcess extends Program {
     const { isBare = false, args = [], env, ...limits } = settings;
     super(launcher, [...(isBare ? [] : ['--port', '0', ...storeArguments(dataDir)]), ...args], {
       ...limits,
-      // Servers of other tests, and of whoever else uses this machine, are none of this one's business.
+      // Discovery is off, so that the server does not contact the servers of other tests or of other users of this
+      // machine.
       env: { PATH: process.env['PATH'], DISABLE_DISCOVERY: '1', ...env },
     });
     this.#settings = settings;
@@ -71,7 +75,7 @@ export class ServerProcess extends Program {
     return this.#port;
   }
 
-  /** What it has said, as the objects that its lines are. */
+  /** The server's log lines, parsed as JSON objects. */
   get notes(): readonly Readonly<Record<string, unknown>>[] {
     return this.lines.map((line) => objectFrom(parseJson(line)));
   }
@@ -83,12 +87,12 @@ export class ServerProcess extends Program {
     return this;
   }
 
-  /** Starts another process, on the same data. */
+  /** Starts a new process on the same data, and resolves when it serves. */
   restart(settings: Settings = this.#settings): Promise<ServerProcess> {
     return this.again(settings).serving();
   }
 
-  /** The same without waiting until it serves, as a removed server never does. */
+  /** Starts a new process on the same data without waiting until it serves, which a removed server never does. */
   again(settings: Settings = this.#settings): ServerProcess {
     return new ServerProcess({ ...settings, dataDir: this.dataDir });
   }
@@ -109,7 +113,8 @@ export class ServerProcess extends Program {
               body: Buffer.concat(chunks).toString(),
             };
             try {
-              // Another version has another document.
+              // Checks the response against the OpenAPI document, except for other versions, which have their own
+              // documents.
               if (this.#settings.launcher === undefined) documentedAs(method, path, answer);
               resolve(answer);
             } catch (error) {
@@ -127,14 +132,14 @@ export class ServerProcess extends Program {
     return this.ask('GET', path, headers);
   }
 
-  /** Posts JSON: a text as it is, anything else encoded, nothing where `json` is undefined. */
+  /** Posts a JSON body. A string is sent unchanged, any other value is serialized, and undefined sends no body. */
   post(path: string, json?: unknown, headers: Headers = {}): Promise<HttpResponse> {
     if (json === undefined) return this.ask('POST', path, headers);
     const body = typeof json === 'string' ? json : JSON.stringify(json);
     return this.ask('POST', path, { 'content-type': 'application/json', ...headers }, body);
   }
 
-  /** Adds to a counter and answers its new value. */
+  /** Increments a counter, and resolves with its new value. */
   async increment(key: string, amount = 1, headers: Headers = {}): Promise<number> {
     const answer = await this.post(`/counter/incr/${encodeURIComponent(key)}`, { amount }, headers);
     return numberFrom(objectFrom(jsonOf(answer))['new_value']);
@@ -144,7 +149,10 @@ export class ServerProcess extends Program {
     return counterFrom(jsonOf(await this.get(`/counter/${encodeURIComponent(key)}`)));
   }
 
-  /** The name of the totals that it adds to. On etcd, only a counter that it has incremented tells. */
+  /**
+   * Resolves with the replica id under which the server counts. On etcd, the id is read from the counter `key`, which
+   * the server must have incremented.
+   */
   async replicaId(key: string): Promise<string> {
     if (!isOnEtcd) return 'node-1';
     return [...(await this.read(key)).nodes.keys()].filter((name) => name.startsWith('etcd~')).join();
@@ -161,20 +169,20 @@ export class ServerProcess extends Program {
     return counterFrom(jsonOf(await this.post(`/counter/merge/${encodeURIComponent(key)}`, body)));
   }
 
-  /** The totals in counters.json, by counter. */
+  /** Returns the totals in counters.json, by counter. */
   snapshot(): ReadonlyMap<string, ReadonlyMap<string, number>> {
     const text = readFileSync(join(this.dataDir, 'counters.json'), 'utf8');
     const counters = Object.entries(objectFrom(parseJson(text)));
     return new Map(counters.map(([key, nodes]) => [key, totalsFrom(nodes)]));
   }
 
-  /** The names of the files of the data directory. */
+  /** Returns the names of the files in the data directory. */
   files(): string[] {
     return readdirSync(this.dataDir);
   }
 }
 
-/** The JSON of an answer that is not a refusal. */
+/** Parses the body of a response as JSON. Throws if the status is not 200. */
 export function jsonOf({ status, body }: HttpResponse): unknown {
   if (status !== 200) throw new Error(`status ${status}: ${body}`);
   return parseJson(body);

@@ -1,4 +1,4 @@
-/** Certificates for tests, and requests over TLS. */
+/** Provides certificates for tests, and a client that sends requests over TLS. */
 import { copyFileSync, readFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
 import { join } from 'node:path';
@@ -6,17 +6,20 @@ import type { TLSSocket } from 'node:tls';
 import { temporaryDirectory } from './program.ts';
 import { type ServerProcess } from './server-process.ts';
 
-/** A file in test/fixtures/tls. */
+/** Returns the path of a file in test/fixtures/tls. */
 export const tlsFixture = (name: string): string => join('test/fixtures/tls', name);
 
 export interface TlsResponse {
   readonly status: number;
   readonly body: string;
-  /** Whom the server's certificate is for. */
+  /** The common name in the server's certificate. */
   readonly subject: string;
 }
 
-/** A client that trusts a CA. It resumes no TLS sessions, in which no certificate is shown. */
+/**
+ * A client that trusts one CA. It never resumes a TLS session, because the server presents no certificate in a resumed
+ * one.
+ */
 export class TlsClient {
   readonly #agent: Agent;
 
@@ -49,7 +52,7 @@ export class TlsClient {
   }
 }
 
-/** The certificate files of one server, which can be exchanged while it runs. */
+/** The certificate files of one server, which a test can replace while the server runs. */
 export class Certificate {
   readonly args: readonly string[];
   readonly #directory = temporaryDirectory();
@@ -60,7 +63,7 @@ export class Certificate {
     this.args = ['--tls-cert', cert ?? '', '--tls-key', key ?? '', '--tls-ca', trusted ?? ''];
   }
 
-  /** Puts other files in the place of those that there are. */
+  /** Replaces the files with the fixtures `NAME.pem` and `NAME.key`, and with the CA in the fixture `ca`. */
   use(name: string, ca = 'ca.pem'): void {
     this.useFiles(`${name}.pem`, `${name}.key`, ca);
   }
