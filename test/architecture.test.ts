@@ -1,4 +1,4 @@
-/** The rules of support/architecture-rules.ts hold for src/, and each catches the offenders that it must. */
+/** Checks that src/ follows the rules in architecture-rules.ts, and that each rule catches examples that violate it. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import {
@@ -21,25 +21,34 @@ const sources: SourceFile[] = readdirSync('src', { recursive: true, encoding: 'u
   .map((name) => `src/${name.replaceAll('\\', '/')}`)
   .map((path) => ({ path, text: readFileSync(path, 'utf8') }));
 
-test('the rules have sources to judge, and find imports in them', () => {
+test('the source files and their imports are found, so the rules do not pass vacuously', () => {
   expect(sources.length).toBeGreaterThan(30);
   expect(sources.flatMap(importsOf).length).toBeGreaterThan(100);
 });
 
 test.each([
-  ['a folder imports only what it may', layers],
-  ['only the doors of servers, the client and the lock have sockets', socketsInFewPlaces],
-  ['only the disk engine and what records runs touch files', filesInFewPlaces],
-  ['only what hosts nodes and servers starts processes and threads', processesInFewPlaces],
-  ['only HTTP code knows statuses', statusesInHttp],
-  ['a file opens with what it is and what it guarantees', headers],
-  ['JSON is parsed in one place', oneJsonReader],
-] as const)('%s', (_, rule) => {
+  ['each folder imports only from the folders that it is allowed to', layers],
+  [
+    'only the network layers of the servers, the client and the directory lock use sockets',
+    socketsInFewPlaces,
+  ],
+  [
+    "only the disk engine, command-line code and the workbench's hosts and reports use the file system",
+    filesInFewPlaces,
+  ],
+  [
+    'only the code that launches nodes and servers, and the seed search, start processes or threads',
+    processesInFewPlaces,
+  ],
+  ['only HTTP code mentions HTTP status codes', statusesInHttp],
+  ['each file opens with a comment', headers],
+  ['only json.ts and the client call JSON.parse', oneJsonReader],
+] as const)('in src/, %s', (_, rule) => {
   const offences = sources.flatMap((file) => rule(file).map((offence) => `${file.path} ${offence}`));
   expect(offences).toEqual([]);
 });
 
-test('every module is imported, or is where a program or a page begins', () => {
+test('every module in src/ is imported, or is the entry point of a program or a page', () => {
   const page = readFileSync('src/server/page/page.html', 'utf8').replaceAll('"./', '"src/server/page/');
   const beginnings = readFileSync('src/build/build.mjs', 'utf8') + page;
   const imported = new Set(sources.flatMap(filesImportedBy));
@@ -47,7 +56,7 @@ test('every module is imported, or is where a program or a page begins', () => {
   expect(sources.filter(({ path }) => !path.endsWith('.d.ts') && !isUsed(path))).toEqual([]);
 });
 
-test('no files import each other in a circle, not even for types', () => {
+test('src/ has no import cycles, not even for types', () => {
   expect(filesInCircles(sources)).toEqual([]);
   const importing = (name: string, other: string): SourceFile => ({
     path: `src/${name}.ts`,
@@ -57,7 +66,9 @@ test('no files import each other in a circle, not even for types', () => {
   expect(filesInCircles(files)).toEqual(['src/b.ts', 'src/c.ts']);
 });
 
-/** What a rule finds in each text, and what it finds nothing in. */
+/**
+ * Sample files, each with the violations that a rule must report for it. An empty list means that the file is allowed.
+ */
 const examples: readonly (readonly [rule: Rule, path: string, text: string, offences: readonly string[]])[] =
   [
     [layers, 'common/crdt/x', "import { a } from '../runtime/clock.ts';", ['imports common/runtime']],
@@ -130,6 +141,9 @@ const examples: readonly (readonly [rule: Rule, path: string, text: string, offe
     [oneJsonReader, 'common/runtime/json', 'JSON.parse(text)', []],
   ];
 
-test.each(examples)('%o finds in %s with %j: %j', (rule, path, text, offences) => {
-  expect(rule({ path: `src/${path}.ts`, text })).toEqual(offences);
-});
+test.each(examples)(
+  'the rule %o, applied to a sample file %s with the text %j, reports %j',
+  (rule, path, text, offences) => {
+    expect(rule({ path: `src/${path}.ts`, text })).toEqual(offences);
+  },
+);

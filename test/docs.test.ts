@@ -1,7 +1,7 @@
 /**
- * The documents are true, as far as files can tell: links lead somewhere, paths and scripts exist, error codes and
- * routes are those of the code. Each rule is also shown an offender that it must catch. What takes a running program is
- * in transcripts.test.ts.
+ * Checks the README and the manual against the files of the repository: links must resolve, paths and scripts must
+ * exist, and flags, error codes and routes must match the code. Several checks also get an example with mistakes, to
+ * show that they can fail. The checks that need a running program are in transcripts.test.ts.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, posix, resolve } from 'node:path';
@@ -54,7 +54,7 @@ const deadLinks = (texts: Documents): string[] =>
       .map((link) => `${path}: ${link}`),
   );
 
-test('each link leads to a file, and to a heading in it', () => {
+test('each relative link in the docs points to an existing file or heading', () => {
   expect(deadLinks(documents)).toEqual([]);
   const offender =
     '# A b\n[a](#a-b) [b](#c) [c](nowhere.md) [d](docs/cluster.md#limits) <img src="x.png"> `[e](f)`';
@@ -65,7 +65,7 @@ test('each link leads to a file, and to a heading in it', () => {
   ]);
 });
 
-test('each page that a program or a file of deploy/ names is there, with its section', () => {
+test('each page and section of the manual that src/ or deploy/ refers to exists', () => {
   const paths = [...filesBelow('src'), ...filesBelow('deploy')].filter((path) =>
     /\.(?:ts|yaml|html)$/.test(path),
   );
@@ -75,7 +75,7 @@ test('each page that a program or a file of deploy/ names is there, with its sec
   expect(deadLinks(new Map([...documents, ['programs.md', page]]))).toEqual([]);
 });
 
-test('each document is reached by links from the README', () => {
+test('each page of the manual can be reached by following links from the README', () => {
   const reached = new Set<string>();
   const follow = (path: string): void => {
     if (reached.has(path)) return;
@@ -91,7 +91,7 @@ test('each document is reached by links from the README', () => {
 
 const sources = [...filesBelow('src'), ...filesBelow('test')];
 
-/** The paths in code, and the names of TypeScript files, that are not there. */
+/** Returns the paths and the names of TypeScript files that appear as code in `text` but do not exist. */
 function missingPaths(text: string): string[] {
   const code = [...spansOf(text), ...blocksOf(text).flatMap(({ lines }) => lines)];
   const paths = code.flatMap((each) =>
@@ -104,7 +104,7 @@ function missingPaths(text: string): string[] {
   ];
 }
 
-test('each path in code exists', () => {
+test('each file path that the docs show as code exists', () => {
   expect(missingPaths(allText)).toEqual([]);
   expect(
     missingPaths(
@@ -118,14 +118,17 @@ const sourceText = sources
   .map(read)
   .join('\n');
 
-/** Names of classes, types, variables and private methods in code that the sources do not have. */
+/**
+ * Returns the names of classes, types, variables and private methods that appear as code in `text` but not in the
+ * sources.
+ */
 const missingNames = (text: string): string[] =>
   spansOf(text)
     .filter((span) => /^(?:#[a-z]\w*|[A-Za-z]+[a-z][A-Z]\w*|[A-Z][a-z]+[A-Z]\w*\.\w+)$/.test(span))
     .map((span) => span.split('.')[0] ?? '')
     .filter((name) => !sourceText.includes(name));
 
-test('each name in code is one of the sources', () => {
+test('each identifier that the docs show as code appears in the sources', () => {
   expect(missingNames(allText)).toEqual([]);
   expect(missingNames('`PerNodeCounter.add` `noSuchName` `#noMethod` `#commit` `ApiMistake`')).toEqual([
     'noSuchName',
@@ -134,7 +137,7 @@ test('each name in code is one of the sources', () => {
   ]);
 });
 
-test('each npm script in the documents exists', () => {
+test('each npm script that the docs mention exists in package.json', () => {
   const named = [...allText.matchAll(/\bnpm run (?:--silent )?([\w:-]+)/g)].map(([, name = '']) => name);
   const scripts = objectFrom(objectFrom(parseJson(read('package.json')))['scripts']);
   expect(named.length).toBeGreaterThan(10);
@@ -143,7 +146,7 @@ test('each npm script in the documents exists', () => {
 
 // The architecture
 
-/** Folders of `src/` with the folders that they import, by the table of the architecture. */
+/** Maps each folder of `src/` to the folders that it may import, according to the table in docs/architecture.md. */
 const importsInTable = new Map(
   rowsOf(textOf('docs/architecture.md'))
     .filter(({ cells }) => cells.has('may import'))
@@ -153,14 +156,14 @@ const importsInTable = new Map(
     ]),
 );
 
-test('the table of folders has each folder of src, and says what it may import', () => {
+test('the table in docs/architecture.md lists each folder of src/, with the imports that the architecture rules allow', () => {
   expect(sorted([...importsInTable.keys()].map(String))).toEqual(sorted(readdirSync('src')));
   expect(new Map([...importsInTable].filter(([name]) => name !== 'build'))).toEqual(importsAtTop());
 });
 
 // The flags
 
-/** By the comment above the table. */
+/** The flags of each generated table, by the name in the HTML comment above the table. */
 const flagTables: Readonly<Record<string, Flags>> = {
   'g-counter': node.programFlags,
   'g-counter-server': { ...serverFlags, ...programFlags },
@@ -181,7 +184,7 @@ const flagTables: Readonly<Record<string, Flags>> = {
 
 const FLAG_TABLE = /(?<=<!-- written by test\/docs\.test\.ts: flags of (.+) -->\n\n)(\|.*)\n(?:\|.*\n)+/g;
 
-/** A table as the formatter leaves it, with the columns that it has. */
+/** Renders a table of flags with the columns of the header row `head`, padded as the formatter would pad it. */
 function flagTable(name: string, head: string): string {
   const code = (text: string | undefined): string => (text === undefined ? '' : `\`${text}\``);
   const rows: Readonly<Record<string, string>>[] = [];
@@ -200,21 +203,26 @@ function flagTable(name: string, head: string): string {
   return [...rows, '', ''].map((_, i) => `| ${columns.map((cells) => cells[i]).join(' | ')} |\n`).join('');
 }
 
-test('each table of flags is in a document', () => {
+test('each generated table of flags appears exactly once in the docs', () => {
   const found = [...allText.matchAll(FLAG_TABLE)].map(([, name = '']) => name);
   expect(found.toSorted()).toEqual(Object.keys(flagTables).toSorted());
 });
 
 const pages = [...documents].filter(([, text]) => text.search(FLAG_TABLE) >= 0);
 
-test.each(pages)('%s has flags as declared; npm test -- docs -u writes them', async (path, text) => {
-  const written = text.replaceAll(FLAG_TABLE, (_table, name: string, head: string) => flagTable(name, head));
-  await expect(written).toMatchFileSnapshot(resolve(path));
-});
+test.each(pages)(
+  'the tables of flags in %s match the flags in the code (npm test -- docs -u rewrites them)',
+  async (path, text) => {
+    const written = text.replaceAll(FLAG_TABLE, (_table, name: string, head: string) =>
+      flagTable(name, head),
+    );
+    await expect(written).toMatchFileSnapshot(resolve(path));
+  },
+);
 
 // The API
 
-test('the error codes in the documents are those of the server, with their statuses', () => {
+test('docs/http-api.md lists exactly the error codes of the server, with the correct HTTP statuses', () => {
   const isCode = (word: string): word is ErrorCode => word in errors;
   const codes = Object.keys(errors).filter(isCode);
   const statuses = codes.map((code) => {
@@ -229,7 +237,7 @@ test('the error codes in the documents are those of the server, with their statu
   expect(written.toSorted()).toEqual(statuses.toSorted());
 });
 
-test('the OpenAPI document says the same of each error code', () => {
+test('docs/http-api.md and the OpenAPI document describe each error code in the same words', () => {
   const rows = rowsOf(textOf('docs/http-api.md')).filter(({ cells }) => cells.has('code'));
   const written = rows.map(({ first, cells }) => [first.slice(1, -1), cells.get('when')]);
   expect(Object.fromEntries(written)).toEqual(
@@ -237,13 +245,13 @@ test('the OpenAPI document says the same of each error code', () => {
   );
 });
 
-/** The requests in code, with a key for KEY. */
+/** Returns the requests that appear as code in `text`, without their queries and with a real key in place of KEY. */
 const requestsIn = (text: string): string[] =>
   spansOf(text)
     .filter((span) => /^(?:GET|POST) \//.test(span))
     .map((span) => span.replace('KEY', 'likes').replace(/\?.*/, ''));
 
-test('the routes in the documents are those of the server, with what needs the token', () => {
+test('the docs list exactly the routes of the server, and say correctly which of them require the token', () => {
   const rows = rowsOf(textOf('docs/http-api.md')).filter(({ cells }) => cells.has('request'));
   const documented = rows.map(({ first, cells }) => {
     const [request = ''] = requestsIn(first);
@@ -276,11 +284,14 @@ test.each([
   ['fault', [...namesOf(nodesFaults), 'all']],
   ['fault among peers', namesOf(peersFaults)],
   ['fault on etcd', namesOf(etcdFaults)],
-])('each %s in the documents is one that there is, and each that there is stands there', (column, names) => {
-  expect(namesIn('docs/workbench.md', column).toSorted()).toEqual(names.toSorted());
-});
+])(
+  'the table "%s" in docs/workbench.md lists exactly the faults that the simulation implements',
+  (column, names) => {
+    expect(namesIn('docs/workbench.md', column).toSorted()).toEqual(names.toSorted());
+  },
+);
 
-// How documents are read
+// The helpers that parse the docs
 
 test.each([
   ['a\nb\n', 'a\nb\n', true],
@@ -293,27 +304,33 @@ test.each([
   ['a (1.5)\n', 'a (1x5)\n', false],
   ['', '', true],
   ['', 'a\n', false],
-])('without any numbers, output %j expects of %j: %j', (output, printed, isExpected) => {
-  expect(outputPattern(output, false).test(normalized(printed))).toBe(isExpected);
-});
+])(
+  'matching the documented output %j of a transcript against the actual output %j gives %j',
+  (output, printed, isExpected) => {
+    expect(outputPattern(output, false).test(normalized(printed))).toBe(isExpected);
+  },
+);
 
 test.each([
   ['add    64  1.5 %\n', 'add 7 22 %\n', true],
   ['add 64\n', 'add many\n', false],
   ['0 failed\n', '3 failed\n', true],
   ['add 64\n', 'addition 64\n', false],
-])('with any numbers, output %j expects of %j: %j', (output, printed, isExpected) => {
-  expect(outputPattern(output, true).test(normalized(printed))).toBe(isExpected);
-});
+])(
+  'if numbers may vary, matching the documented output %j of a transcript against the actual output %j gives %j',
+  (output, printed, isExpected) => {
+    expect(outputPattern(output, true).test(normalized(printed))).toBe(isExpected);
+  },
+);
 
 test.each(Object.entries(REMEDIES))(
-  '%s has a section for each cause that is recognised',
+  '%s has exactly one section for each cause of failure that the workbench diagnoses',
   (page, remedies) => {
     expect(sorted(sectionsOf(textOf(page)).map(({ id }) => id))).toEqual(sorted(Object.keys(remedies)));
   },
 );
 
-test('a block is runnable only if it says so in words that mean something', () => {
+test('a code block is parsed as a transcript only if it is marked "console run", and a malformed transcript throws', () => {
   const block = (info: string, ...lines: string[]) => ({ info, lines, line: 1 });
   expect(transcriptFrom(block('console', '$ ls'))).toBeUndefined();
   expect(transcriptFrom(block('console run', '$ a \\', '  b', 'c', '$ d'))?.steps).toEqual([
@@ -325,6 +342,6 @@ test('a block is runnable only if it says so in words that mean something', () =
   expect(() => transcriptFrom(block('console run'))).toThrow(/no command/);
 });
 
-test('prose has no blocks in it', () => {
+test('proseOf removes fenced code blocks from Markdown', () => {
   expect(proseOf('a\n```sh\nb\n```\nc')).toBe('a\n\nc');
 });

@@ -1,4 +1,4 @@
-/** Documents with what they refer to put into them. */
+/** Tests `inlineDocument`, the build step that embeds the stylesheets and scripts of an HTML page in the page. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -12,7 +12,7 @@ function inlined(files: Record<string, string>): Promise<string> {
   return inlineDocument(join(directory, 'page.html'));
 }
 
-test('stylesheets and modules take the place of what refers to them, and are minified', async () => {
+test('replaces the tags that load stylesheets and modules with their bundled and minified content', async () => {
   const text = await inlined({
     'page.html': `<link rel="stylesheet" href="./a.css" />
 <p>$& and $1</p>
@@ -27,7 +27,7 @@ test('stylesheets and modules take the place of what refers to them, and are min
 <script type="module">(()=>{console.log("$& $1 $$",1);})();</script>`);
 });
 
-test('a script may contain the end of a script as a string', async () => {
+test('escapes </script> in a string, so that it does not end the inlined script', async () => {
   const text = await inlined({
     'page.html': '<script type="module" src="./a.ts"></script>',
     'a.ts': "console.log('</script>', `</SCRIPT>`);",
@@ -35,7 +35,7 @@ test('a script may contain the end of a script as a string', async () => {
   expect(text.match(/<\/script/gi)).toHaveLength(1);
 });
 
-test('a script that would open a comment of HTML is refused', async () => {
+test('refuses to inline a script that contains <!--, which would start an HTML comment', async () => {
   const text = inlined({
     'page.html': '<script type="module" src="./a.ts"></script>',
     'a.ts': "console.log('<!--');",
@@ -43,13 +43,13 @@ test('a script that would open a comment of HTML is refused', async () => {
   await expect(text).rejects.toThrow(/a\.ts cannot be inlined, since it contains <!--/);
 });
 
-test('a module that is missing is an error', async () => {
+test('fails with the name of the file if a module is missing', async () => {
   await expect(inlined({ 'page.html': '<script type="module" src="./a.ts"></script>' })).rejects.toThrow(
     /a\.ts/,
   );
 });
 
-test('an imported document is its text, which loads nothing', () => {
+test("importing the server's HTML page gives its text, with no external stylesheets or scripts", () => {
   expect(page).toMatch(/^<!doctype html>/);
   expect(page).not.toMatch(/<link rel="stylesheet"|<script[^>]* src=/);
 });

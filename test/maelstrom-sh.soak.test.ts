@@ -1,3 +1,7 @@
+/**
+ * Tests maelstrom.sh: how it chooses its engine (Maelstrom or the built-in workbench), downloads Maelstrom, and builds
+ * the checkout. Fake programs take the place of the engines, of curl and, in most tests, of npm.
+ */
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process';
 import {
   chmodSync,
@@ -19,7 +23,7 @@ import { temporaryDirectory } from './support/process/program.ts';
 
 const directory = temporaryDirectory();
 
-/** A stand-in for a launcher that prints its arguments, one per line. */
+/** Writes a fake launcher that prints its arguments, one per line, and exits with status 7. Returns its path. */
 function launcher(name: string, folder = directory): string {
   const file = join(folder, name);
   writeFileSync(file, '#!/bin/sh\nprintf "<%s>\\n" "$@"\nexit 7\n');
@@ -35,7 +39,7 @@ function script(env: Record<string, string>, ...args: string[]): SpawnSyncReturn
   });
 }
 
-test('MAELSTROM gets the arguments unchanged, and its exit status is ours', () => {
+test("passes its arguments unchanged to the program in MAELSTROM, and exits with that program's status", () => {
   const args = ['test', '-w', 'g-counter', '--bin', 'a path', '--time-limit', '10', '--', '', '*'];
   const { status, stdout } = script({ MAELSTROM: launcher('maelstrom') }, ...args);
   expect(stdout).toBe(
@@ -44,7 +48,7 @@ test('MAELSTROM gets the arguments unchanged, and its exit status is ours', () =
   expect(status).toBe(7);
 });
 
-test('without arguments, it runs the standard challenge', () => {
+test('runs the standard g-counter challenge if it gets no arguments', () => {
   const { stdout } = script({ MAELSTROM: launcher('maelstrom') });
   expect(stdout.replaceAll(/[<>]/g, '').split('\n').slice(1).join(' ').trim()).toBe(
     'test -w g-counter --bin bin/g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition',
@@ -52,7 +56,7 @@ test('without arguments, it runs the standard challenge', () => {
 });
 
 test.each(['explain', 'simulate', 'compare', 'replay'])(
-  '%s is for the workbench, in the folder of the caller, whatever engine there is',
+  "runs the command %s with the workbench, in the caller's directory and after building, even if MAELSTROM is set",
   (command) => {
     const path = project(`for ${command}`);
     writeFileSync(join(path, 'bin/g-counter-workbench'), '#!/bin/sh\necho "$PWD:" "$@"\n');
@@ -67,7 +71,9 @@ test.each(['explain', 'simulate', 'compare', 'replay'])(
   },
 );
 
-/** A checkout that is ready, by this build's own account, with a workbench that prints its arguments. */
+/**
+ * Creates a fake checkout that is installed and built, with a workbench that prints its arguments. Returns its path.
+ */
 function project(name: string): string {
   const path = join(directory, name);
   for (const folder of ['src', 'bin', 'node_modules/tool', 'dist']) {
@@ -93,7 +99,10 @@ function project(name: string): string {
   return path;
 }
 
-/** Runs a script that is to use the workbench. `npm` says what is called, and fails as it does without a network. */
+/**
+ * Runs the script `file` with ENGINE=workbench and the fake npm of `offline`. In the result, `said` is the output after
+ * the line that names the engine, joined into one line.
+ */
 function onWorkbench(
   file: string,
   args: readonly string[] = [],
@@ -108,7 +117,10 @@ function onWorkbench(
   return { status, said: stdout.replaceAll(/[<>]/g, '').split('\n').slice(1).join(' ').trim(), stderr };
 }
 
-/** A folder with an npm that can install nothing, and whose `ci` begins as npm's does. */
+/**
+ * Returns a folder with a fake npm, which prints its arguments and cannot install anything. Like the real `npm ci`
+ * without a network, its `ci` removes node_modules and then fails.
+ */
 function offline(): string {
   const folder = join(directory, 'offline');
   mkdirSync(folder, { recursive: true });
@@ -129,17 +141,17 @@ describe('with the workbench as its engine', () => {
     ready = project('ready');
   });
 
-  test('the standard challenge is judged by every read', () => {
+  test('runs the standard challenge with --check strict if it gets no arguments', () => {
     expect(onWorkbench(join(ready, 'maelstrom.sh')).said).toBe(CHALLENGE);
   });
 
-  test('arguments go through unchanged', () => {
+  test('passes its arguments on unchanged', () => {
     const args = ['test', '-w', 'g-counter', '--bin', 'x'];
     expect(onWorkbench(join(ready, 'maelstrom.sh'), args).said).toBe(args.join(' '));
   });
 });
 
-describe('called by a link, it sets up its own checkout', () => {
+describe('when it is called from outside its checkout', () => {
   let stranger: string;
   beforeAll(() => {
     stranger = join(directory, 'stranger');
@@ -156,14 +168,14 @@ describe('called by a link, it sets up its own checkout', () => {
   });
 
   test.each(['absolute', 'links/relative', 'twice', 'folder/maelstrom.sh', 'deep/er/links/relative'])(
-    '%s',
+    'finds its own checkout through the symbolic link %s',
     (link) => {
       expect(onWorkbench(join(stranger, link)).said).toBe(CHALLENGE);
     },
   );
 
   test.each(['two words', 'line\nfeeds\n\n', '-P', "it's $HOME"])(
-    'that is in a folder of the name %j',
+    'finds its own checkout in a folder named %j',
     (name) => {
       const folder = join(directory, 'odd');
       mkdirSync(join(folder, `links ${name}`), { recursive: true });
@@ -177,53 +189,59 @@ describe('called by a link, it sets up its own checkout', () => {
     },
   );
 
-  test('by a name that looks like a flag too', () => {
+  test('finds its own checkout through a link whose name looks like a flag', () => {
     symlinkSync('absolute', join(stranger, '-n'));
     expect(onWorkbench('sh', ['--', '-n'], {}, stranger).said).toBe(CHALLENGE);
   });
 
-  test('by a name on the PATH too', () => {
+  test('finds its own checkout through a link on the PATH', () => {
     const PATH = `${stranger}:${offline()}:${process.env['PATH'] ?? ''}`;
     expect(onWorkbench('twice', [], { PATH }).said).toBe(CHALLENGE);
   });
 
-  test.each(['a copy', 'a hard link'])('%s of it in another project does nothing there', (what) => {
-    const file = join(stranger, 'maelstrom.sh');
-    if (what === 'a copy') cpSync('maelstrom.sh', file);
-    else linkSync(join(directory, 'linked/maelstrom.sh'), file);
-    const { status, said, stderr } = onWorkbench(file);
-    rmSync(file);
-    expect([status, said, stderr]).toEqual([
-      1,
-      '',
-      `maelstrom.sh: ${realpathSync(stranger)} is not a checkout of g-counter\n`,
-    ]);
-  });
+  test.each(['a copy', 'a hard link'])(
+    '%s of the script in another project exits with an error, and installs and builds nothing there',
+    (what) => {
+      const file = join(stranger, 'maelstrom.sh');
+      if (what === 'a copy') cpSync('maelstrom.sh', file);
+      else linkSync(join(directory, 'linked/maelstrom.sh'), file);
+      const { status, said, stderr } = onWorkbench(file);
+      rmSync(file);
+      expect([status, said, stderr]).toEqual([
+        1,
+        '',
+        `maelstrom.sh: ${realpathSync(stranger)} is not a checkout of g-counter\n`,
+      ]);
+    },
+  );
 });
 
-describe('what is ready is left alone, whatever its times say', () => {
+describe('in a checkout that is already built, whatever its modification times are', () => {
   test.each([
-    ['as cp -r leaves it', () => {}],
-    ['with a lock file that is newer than what is installed', (path) => touch(path, 'package-lock.json')],
-    ['with sources that are newer than the build', (path) => touch(path, 'src/build/build.mjs')],
-    ['without tools, which the build has no need of any more', (path) => removeFrom(path, 'node_modules')],
-  ] satisfies [string, (path: string) => void][])('a copy %s', (name, change) => {
-    const copy = join(directory, `copy ${name}`);
-    spawnSync('cp', ['-r', project(`original ${name}`), copy]);
-    change(copy);
-    expect(onWorkbench(join(copy, 'maelstrom.sh')).said).toBe(CHALLENGE);
-  });
+    ['that cp -r has made', () => {}],
+    ['whose lock file is newer than the installed packages', (path) => touch(path, 'package-lock.json')],
+    ['whose sources are newer than the build', (path) => touch(path, 'src/build/build.mjs')],
+    ['without node_modules', (path) => removeFrom(path, 'node_modules')],
+  ] satisfies [string, (path: string) => void][])(
+    'runs without installing or building in a copy %s',
+    (name, change) => {
+      const copy = join(directory, `copy ${name}`);
+      spawnSync('cp', ['-r', project(`original ${name}`), copy]);
+      change(copy);
+      expect(onWorkbench(join(copy, 'maelstrom.sh')).said).toBe(CHALLENGE);
+    },
+  );
 
   const touch = (path: string, file: string): void => utimesSync(join(path, file), 2e9, 2e9);
   const removeFrom = (path: string, file: string): void => rmSync(join(path, file), { recursive: true });
 });
 
-describe('what is not ready is set up', () => {
+describe('in a checkout that is not ready to run', () => {
   test.each([
-    ['a source that has changed, with the same time', 'src/other.mjs', '// new\n'],
-    ['a bundle that is missing', 'dist/g-counter.cjs', undefined],
-    ['a build that did not end', 'dist/sources.sha256', undefined],
-  ])('%s is built, without a network', (name, file, content) => {
+    ['a source has changed but has an old modification time', 'src/other.mjs', '// new\n'],
+    ['a bundle is missing', 'dist/g-counter.cjs', undefined],
+    ['the last build did not finish', 'dist/sources.sha256', undefined],
+  ])('rebuilds without installing anything if %s', (name, file, content) => {
     const path = project(`changed ${name}`);
     if (content === undefined) rmSync(join(path, file));
     else {
@@ -235,7 +253,7 @@ describe('what is not ready is set up', () => {
     );
   });
 
-  test('a new clone gets only what builds it, in the version of the lock file', () => {
+  test('installs only esbuild in a fresh clone, in the version of the lock file, and then builds', () => {
     const path = project('new');
     for (const old of ['node_modules', 'dist/g-counter.cjs']) rmSync(join(path, old), { recursive: true });
     writeFileSync(
@@ -248,30 +266,37 @@ describe('what is not ready is set up', () => {
   });
 
   const withoutTool: [string, string, string][] = [
-    ['another version is wanted', 'package-lock.json', '{"packages":{"node_modules/tool":{"version":"2"}}}'],
-    ['only what is for production was installed', 'node_modules/.package-lock.json', '{"packages":{}}'],
     [
-      'what was installed is for another system',
+      'the lock file has another version of a tool',
+      'package-lock.json',
+      '{"packages":{"node_modules/tool":{"version":"2"}}}',
+    ],
+    ['only production packages are installed', 'node_modules/.package-lock.json', '{"packages":{}}'],
+    [
+      'the installed packages are for another platform',
       'package-lock.json',
       `{"packages":{"node_modules/x":{"optional":true,"os":["${process.platform}"],"cpu":["${process.arch}"]}}}`,
     ],
   ];
 
-  test.each(withoutTool)('if %s, npm ci is run, and if it fails, nothing is lost', (name, file, content) => {
-    const path = project(`old ${name}`);
-    writeFileSync(join(path, file), content);
-    writeFileSync(join(path, 'src/new.mjs'), '');
-    const { status, said, stderr } = onWorkbench(join(path, 'maelstrom.sh'));
-    expect([status, stderr]).toEqual([1, 'maelstrom.sh: npm ci failed; node_modules has been restored\n']);
-    expect(said).toMatch(/^installing development tools \(npm ci\) npm ci /);
-    expect(existsSync(join(path, 'node_modules/tool/package.json'))).toBe(true);
-  });
+  test.each(withoutTool)(
+    'runs npm ci if %s, and restores node_modules when npm ci fails',
+    (name, file, content) => {
+      const path = project(`old ${name}`);
+      writeFileSync(join(path, file), content);
+      writeFileSync(join(path, 'src/new.mjs'), '');
+      const { status, said, stderr } = onWorkbench(join(path, 'maelstrom.sh'));
+      expect([status, stderr]).toEqual([1, 'maelstrom.sh: npm ci failed; node_modules has been restored\n']);
+      expect(said).toMatch(/^installing development tools \(npm ci\) npm ci /);
+      expect(existsSync(join(path, 'node_modules/tool/package.json'))).toBe(true);
+    },
+  );
 
   test.each([
     { NODE_ENV: 'production' },
     { npm_config_omit: 'dev optional' },
     { npm_config_production: 'true' },
-  ])('with %j, the real npm installs the tools of the build too', (env) => {
+  ])('installs the build tools with the real npm even if the environment has %j', (env) => {
     const path = project(`production ${Object.keys(env).join()}`);
     for (const old of ['node_modules/tool', 'dist']) rmSync(join(path, old), { recursive: true });
     mkdirSync(join(path, 'tool'));
@@ -299,8 +324,12 @@ describe('what is not ready is set up', () => {
   });
 });
 
-describe('a release that is downloaded', () => {
-  /** Runs a fresh checkout where curl gives `release`, whose launcher is `launched`, and says that it has `length` bytes. */
+describe('downloading Maelstrom', () => {
+  /**
+   * Runs maelstrom.sh in a fresh checkout, with a fake curl that delivers a release whose launcher is the shell code
+   * `launched`. `length` maps the real size of the archive to the Content-Length that curl reports, or to undefined for
+   * no such header.
+   */
   function downloading(name: string, launched: string, length?: (bytes: number) => number | undefined) {
     const path = project(`download ${name}`);
     const folder = join(path, 'fake');
@@ -333,7 +362,7 @@ describe('a release that is downloaded', () => {
 
   const WORKS = '[ "$*" = "test --help" ] || { echo "ran $*"; exit 7; }';
 
-  test('is started once, and then used', () => {
+  test('uses a working release right away, and reuses it in the next run', () => {
     const { run, first, isThere } = downloading('good', WORKS);
     expect([first.status, first.stdout, isThere]).toEqual([
       7,
@@ -343,7 +372,7 @@ describe('a release that is downloaded', () => {
     expect(run().stdout).toBe('engine: Maelstrom (it has been downloaded before)\nran x\n');
   });
 
-  test('may come from a server that does not say its length', () => {
+  test('works if the response has no Content-Length', () => {
     expect(downloading('unsaid', WORKS, () => undefined).first.stdout).toContain('ran x\n');
   });
 
@@ -351,17 +380,22 @@ describe('a release that is downloaded', () => {
     ['too short', WORKS, (bytes: number) => bytes + 1, 'does not have the expected size of \\d+ bytes'],
     ['too long', WORKS, (bytes: number) => bytes - 1, 'does not have the expected size of \\d+ bytes'],
     ['broken', 'echo no main manifest >&2; exit 1', undefined, 'does not start: no main manifest'],
-  ])('and is %s is not used, and today not tried again', (name, launched, length, why) => {
-    const { run, first, isThere } = downloading(name, launched, length);
-    expect([first.status, isThere]).toEqual([1, false]);
-    expect(first.stderr).toMatch(
-      new RegExp(`^maelstrom.sh: the download ${why}; set ENGINE=workbench to run without Maelstrom\n$`),
-    );
-    expect(run().stdout).toMatch(/^engine: the built-in workbench \(Maelstrom could not be downloaded today/);
-  });
+  ])(
+    'discards a release that is %s, and uses the workbench in the next run on the same day',
+    (name, launched, length, why) => {
+      const { run, first, isThere } = downloading(name, launched, length);
+      expect([first.status, isThere]).toEqual([1, false]);
+      expect(first.stderr).toMatch(
+        new RegExp(`^maelstrom.sh: the download ${why}; set ENGINE=workbench to run without Maelstrom\n$`),
+      );
+      expect(run().stdout).toMatch(
+        /^engine: the built-in workbench \(Maelstrom could not be downloaded today/,
+      );
+    },
+  );
 });
 
-test('where nothing can be written, a failed download is not noted, and nothing is said of that', () => {
+test('falls back to the workbench without an error if the download fails and the failure cannot be recorded on disk', () => {
   const path = project('closed');
   writeFileSync(join(path, '.maelstrom'), '');
   const folder = join(path, 'fake');
@@ -375,12 +409,12 @@ test('where nothing can be written, a failed download is not noted, and nothing 
   expect([said, stderr]).toEqual([CHALLENGE, '']);
 });
 
-test('a path in MAELSTROM is relative to the caller', () => {
+test("resolves a relative path in MAELSTROM against the caller's directory", () => {
   launcher('here');
   expect(script({ MAELSTROM: './here' }, 'x').stdout).toContain('<x>');
 });
 
-test('MAELSTROM_JAR is run with java', () => {
+test('runs the file in MAELSTROM_JAR with java -jar', () => {
   const jar = join(directory, 'maelstrom.jar');
   writeFileSync(jar, '');
   launcher('java');
@@ -391,7 +425,7 @@ test('MAELSTROM_JAR is run with java', () => {
   expect(stdout).toContain(`<-jar>\n<${jar}>\n<test>\n`);
 });
 
-test('a maelstrom on the PATH is used, unless ENGINE asks for the workbench', () => {
+test('uses a maelstrom on the PATH, unless ENGINE=workbench is set', () => {
   launcher('maelstrom');
   const path = { PATH: `${directory}:${process.env['PATH'] ?? ''}` };
   expect(script(path, '--version').stdout).toBe('engine: Maelstrom (it is on the PATH)\n<--version>\n');
@@ -404,7 +438,7 @@ test.each([
   [{ ENGINE: 'docker' }, "ENGINE must be maelstrom or workbench, not 'docker'"],
   [{ MAELSTROM: '/nowhere/maelstrom' }, 'MAELSTROM=/nowhere/maelstrom is not an executable file'],
   [{ MAELSTROM_JAR: '/nowhere.jar' }, 'MAELSTROM_JAR=/nowhere.jar is not a file'],
-])('%j fails with one line and status 2', (env, complaint) => {
+])('exits with status 2 and a one-line error for the invalid environment %j', (env, complaint) => {
   const { status, stdout, stderr } = script(env);
   expect({ status, stdout, stderr }).toEqual({
     status: 2,
@@ -418,7 +452,7 @@ test.each([
   ['test -w kafka --bin=./my-node', 'the caller'],
   ['test --challenge 5b ./my-node', 'the caller'],
   ['test -w g-counter --bin bin/g-counter-workbench', 'the checkout'],
-])('%s runs in the folder of %s', (command, whose) => {
+])('runs the command "%s" in the directory of %s', (command, whose) => {
   const path = project(`paths of ${command.replaceAll('/', ' ')}`);
   writeFileSync(join(path, 'bin/g-counter-workbench'), '#!/bin/sh\necho "$PWD:" "$@"\n');
   const { stdout } = spawnSync(join(path, 'maelstrom.sh'), command.split(' '), {

@@ -1,4 +1,6 @@
-/** One real run of each thing that people start. They need nothing but Node.js. */
+/**
+ * Runs the node, the workbench, the server and the client once each, for real. These tests need nothing but Node.js.
+ */
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
@@ -6,12 +8,12 @@ import { CounterClient } from '../src/client/client.ts';
 import { run, temporaryDirectory } from './support/process/program.ts';
 import { startServer } from './support/process/server-process.ts';
 
-test.concurrent('the node answers a recorded conversation over stdin', async () => {
+test.concurrent('the real node gives the expected replies when the workbench replays a recorded file of messages', async () => {
   const exit = await run('bin/g-counter-workbench', ['replay', 'test/fixtures/lost-cas-answer.jsonl']);
   expect(exit).toMatchObject({ status: 0 });
 });
 
-/** Counts in its own memory, and never hears of the other nodes. */
+/** An incorrect node, which counts in its own memory and never communicates with the other nodes. */
 const LONER = `#!/usr/bin/env node
 let value = 0;
 require('node:readline').createInterface({ input: process.stdin }).on('line', (line) => {
@@ -21,7 +23,7 @@ require('node:readline').createInterface({ input: process.stdin }).on('line', (l
   console.log(JSON.stringify({ src: dest, dest: src, body: reply }));
 });`;
 
-test.concurrent('explain finds the mistake of a program that tells no other node', async () => {
+test.concurrent('explain reports a wrong read for a program that never shares its adds with other nodes', async () => {
   const cwd = temporaryDirectory();
   writeFileSync(join(cwd, 'loner.cjs'), LONER, { mode: 0o755 });
   const exit = await run(
@@ -35,7 +37,7 @@ test.concurrent('explain finds the mistake of a program that tells no other node
   });
 });
 
-test.concurrent('a server keeps what the client has counted, through kill -9', async () => {
+test.concurrent('the client increments, reads, watches and lists counters on a real server, and the counts survive kill -9', async () => {
   const first = await startServer();
   const client = new CounterClient({ endpoints: `http://127.0.0.1:${first.port}` });
   const watched = (async () => {
@@ -44,7 +46,7 @@ test.concurrent('a server keeps what the client has counted, through kill -9', a
   })();
   await Promise.all(Array.from({ length: 10 }, (_, n) => client.increment('likes/tea', n + 1)));
   expect([await client.read('likes/tea'), await watched]).toEqual([55, 'likes/tea']);
-  // More than a page of the list.
+  // Creates more counters than fit on one page of the list.
   await Promise.all(Array.from({ length: 1100 }, (_, n) => client.increment(`views/${n}`)));
   let listed = 0;
   for await (const { value } of client.list('views/')) listed += value;

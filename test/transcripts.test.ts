@@ -1,6 +1,6 @@
 /**
- * The documents are true, as far as programs can tell: flags and variables are those of the help texts, metrics those of
- * a server, and the transcripts run and print what they say.
+ * Checks the README and the manual against the running programs. Flags and variables must match the help texts, metrics
+ * must match those of a real server, and each transcript (a block marked `console run`) must print what it shows.
  */
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
@@ -20,7 +20,7 @@ import { Program, temporaryDirectory } from './support/process/program.ts';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 
-/** The commands of runnable and other blocks, without what they print. */
+/** Returns the commands in all `console` and `sh` blocks, without their output. */
 const commandsIn = (text: string): string[] =>
   blocksOf(text).flatMap(({ info, lines }) =>
     info.startsWith('console') ? lines.filter((line) => line.startsWith('$ ')) : info === 'sh' ? lines : [],
@@ -39,7 +39,7 @@ const helpOf = async (program: string, commands: readonly string[] = []): Promis
 const flagsIn = (text: string): string[] =>
   sorted([...text.matchAll(/(?<![\w-])--[a-z][a-z0-9-]*/g)].map(String));
 
-/** Each program, and the documents that have its flags. */
+/** The help text of each program, and the pages that must document its flags. */
 const programs = {
   'g-counter': { help: helpOf('g-counter'), pages: ['docs/how-it-works.md'] },
   'g-counter-workbench': {
@@ -54,12 +54,15 @@ const programs = {
   'g-counter-cluster': { help: helpOf('g-counter-cluster'), pages: ['docs/server-reference.md'] },
 };
 
-test.each(Object.entries(programs))('each flag of %s is on its page', async (_, { help, pages }) => {
-  const flags = flagsIn(await help);
-  const written = new Set(pages.flatMap((page) => flagsIn(textOf(page))));
-  expect(flags.length).toBeGreaterThan(2);
-  expect(flags.filter((flag) => !written.has(flag))).toEqual([]);
-});
+test.each(Object.entries(programs))(
+  "each flag in the help of %s is documented on that program's pages of the manual",
+  async (_, { help, pages }) => {
+    const flags = flagsIn(await help);
+    const written = new Set(pages.flatMap((page) => flagsIn(textOf(page))));
+    expect(flags.length).toBeGreaterThan(2);
+    expect(flags.filter((flag) => !written.has(flag))).toEqual([]);
+  },
+);
 
 /** Flags of other programs: curl, Docker, etcd, npm, Node.js, rsync, systemd and Vitest. */
 const foreignFlags = [
@@ -106,13 +109,13 @@ const foreignFlags = [
   '--write-out',
 ];
 
-test('each flag in the documents is in the help of a program', async () => {
+test('each flag that the docs mention is in the help of one of our programs, or is a known flag of another tool', async () => {
   const helps = await Promise.all(Object.values(programs).map(({ help }) => help));
   const known = new Set(flagsIn(helps.join('\n')));
   expect(flagsIn(allText).filter((flag) => !known.has(flag))).toEqual(foreignFlags);
 });
 
-test('each variable in the documents is read by a program, and each that is read is documented', async () => {
+test('the docs mention exactly the environment variables that the programs, scripts and tests read', async () => {
   const ofServer = [serverFlags, clusterFlags, { storeFlag }, etcdFlags, tlsFlags, programFlags].flatMap(
     (flags) => Object.values(flags).flatMap(({ variables }) => variables),
   );
@@ -141,11 +144,11 @@ test('each variable in the documents is read by a program, and each that is read
     ...spansOf(allText).filter((span) => /^[A-Z]+(?:_[A-Z]+)+$/.test(span)),
     ...spansOf(allText).filter((span) => known.includes(span)),
   ];
-  // Those of etcdctl and of Node.js belong to them.
+  // These variables are read by etcdctl and Node.js, not by our programs.
   expect(sorted(written).filter((name) => !/^(?:ETCDCTL|NODE_EXTRA)_/.test(name))).toEqual(known);
 });
 
-test('the metrics in the documents are those that the server has', async () => {
+test('the docs list exactly the metrics that the server exposes, with the correct types', async () => {
   const server = await startServer();
   const { body } = await server.get('/metrics?counters=');
   const families = sorted(
@@ -166,7 +169,9 @@ test('the metrics in the documents are those that the server has', async () => {
   expect(mentioned.filter((name) => !families.some((family) => family.startsWith(`${name} `)))).toEqual([]);
 });
 
-/** What takes seconds is left to the soak tests, but for the README's. */
+/**
+ * Whether a transcript takes seconds, and so runs with the soak tests. The README's transcripts never count as long.
+ */
 const isLong = (path: string, { steps }: Transcript): boolean =>
   path !== 'README.md' &&
   steps.some(({ command }) => /\b(?:explain|replay|compare|simulate)\b/.test(command));
@@ -180,27 +185,31 @@ const transcripts = [...documents].flatMap(([path, text]) =>
   }),
 );
 
-describe('transcripts', () => {
-  /** What runs leave behind stays out of the project's folder. */
+describe('the transcripts of shell sessions in the docs', () => {
+  /** The commands run in a temporary directory, so that they leave no files in the checkout. */
   const directory = temporaryDirectory();
   for (const name of ['bin', 'dist', 'docs', 'maelstrom.sh', 'package.json', 'test'])
     symlinkSync(resolve(name), join(directory, name));
   for (const [name, program] of programsIn(allText))
     writeFileSync(join(directory, name), program, { mode: 0o755 });
 
-  test('there are some', () => expect(transcripts.length).toBeGreaterThan(3));
+  test('are found, so the tests of them do not pass vacuously', () =>
+    expect(transcripts.length).toBeGreaterThan(3));
 
-  test.concurrent.each(transcripts)('$name runs and prints what it says', async ({ transcript }) => {
-    const port = transcript.needsServer ? (await startServer()).port : 8080;
-    for (const { command, output } of transcript.steps) {
-      const line = command.replaceAll('localhost:8080', `127.0.0.1:${port}`);
-      const { status, stdout, stderr } = await new Program('sh', ['-c', line], {
-        cwd: directory,
-        env: process.env,
-      }).exit;
-      expect(`$ ${command}\n${normalized(stdout)}`, `status ${status}, stderr: ${stderr}`).toMatch(
-        outputPattern(`$ ${command}\n${output}`, transcript.hasAnyNumbers),
-      );
-    }
-  });
+  test.concurrent.each(transcripts)(
+    'the commands at $name print the output that the docs show',
+    async ({ transcript }) => {
+      const port = transcript.needsServer ? (await startServer()).port : 8080;
+      for (const { command, output } of transcript.steps) {
+        const line = command.replaceAll('localhost:8080', `127.0.0.1:${port}`);
+        const { status, stdout, stderr } = await new Program('sh', ['-c', line], {
+          cwd: directory,
+          env: process.env,
+        }).exit;
+        expect(`$ ${command}\n${normalized(stdout)}`, `status ${status}, stderr: ${stderr}`).toMatch(
+          outputPattern(`$ ${command}\n${output}`, transcript.hasAnyNumbers),
+        );
+      }
+    },
+  );
 });
