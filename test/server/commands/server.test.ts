@@ -1,6 +1,6 @@
 /** Tests the server as a process: its command line, its environment variables, signals and its log. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, symlinkSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -51,7 +51,12 @@ test('SIGHUP does not terminate a server that is starting, serving or stopping, 
     args: ['--port', '0', '--store', `etcd://${await nobody()}`],
   });
   await waiting.until(() => waiting.stderr.includes('waiting for it'));
-  for (const server of [waiting, await startServer()]) {
+  const tokenFile = join(temporaryDirectory(), 'token');
+  writeFileSync(tokenFile, 'secret');
+  const withFile = await startServer({ args: ['--token-file', tokenFile] });
+  withFile.signal('SIGHUP');
+  await withFile.until(() => withFile.stderr.includes('has been read again'));
+  for (const server of [waiting, withFile, await startServer()]) {
     server.signal('SIGHUP');
     server.signal('SIGHUP');
     server.signal('SIGTERM');
