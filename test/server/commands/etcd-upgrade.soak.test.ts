@@ -46,7 +46,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
     eventually(() => server.increment('likes', amount, { 'idempotency-key': id }));
 
   test.each(ETCD_RELEASES)(
-    'from release %s under load counts each acknowledged increment once, and new servers wait until the old ones have stopped',
+    'from release %s under load counts each acknowledged increment once and answers retries consistently, while new servers wait until the old ones have stopped',
     async (release) => {
       const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
       const old = await Promise.all(ports.slice(0, 2).map((port) => start(release, release, port).serving()));

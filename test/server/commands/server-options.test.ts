@@ -241,6 +241,16 @@ describe('an environment variable', () => {
   });
 });
 
+test.each([
+  ['--allow-origin', 'https://*.example.org'],
+  ['--allow-host', '*.example.org'],
+])('%s %s causes a warning that the wildcard has no effect', (name, value) => {
+  expect(serverOptionsFrom([name, value], {}).warnings).toEqual([
+    expect.stringContaining(`${value} has no effect`),
+  ]);
+  expect(serverOptionsFrom(['--allow-origin', '*'], {}).warnings).toEqual([]);
+});
+
 describe('the options for etcd', () => {
   const engineOf = (store: string): unknown => serverOptionsFrom(['--store', store], {}).engine;
 
@@ -256,16 +266,6 @@ describe('the options for etcd', () => {
       expect(engineOf(store)).toMatchObject({ store: 'etcd', endpoints, prefix });
     },
   );
-
-  test.each([
-    ['--allow-origin', 'https://*.example.org'],
-    ['--allow-host', '*.example.org'],
-  ])('%s %s causes a warning that the wildcard has no effect', (name, value) => {
-    expect(serverOptionsFrom([name, value], {}).warnings).toEqual([
-      expect.stringContaining(`${value} has no effect`),
-    ]);
-    expect(serverOptionsFrom(['--allow-origin', '*'], {}).warnings).toEqual([]);
-  });
 
   test('the user and password come from --etcd-user-file or from ETCD_USER', () => {
     const path = join(temporaryDirectory(), 'user');

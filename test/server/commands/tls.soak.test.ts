@@ -203,7 +203,7 @@ describe('peers over TLS', () => {
     ]);
   });
 
-  test.each(['a server without TLS', 'a server with it'])(
+  test.each(['a server without TLS', 'a server with TLS'])(
     'do not mix with plain HTTP: %s gets no peer when a TLS server contacts a plain server, and the refusal is logged',
     async (which) => {
       const plain = await startServer({ args: ['--node-id', 'a', '--port', String(await freePort())] });
@@ -212,7 +212,7 @@ describe('peers over TLS', () => {
       expect(refusals(secure)).toEqual([
         `${addressOf(plain)} is refused: it does not speak TLS as this server does`,
       ]);
-      const peers = which === 'a server with it' ? await peersOf(secure) : (await plain.get('/peers')).body;
+      const peers = which === 'a server with TLS' ? await peersOf(secure) : (await plain.get('/peers')).body;
       expect(peers).toBe('[]');
     },
   );
