@@ -104,15 +104,13 @@ test('the server refuses a corrupt log without changing it, but truncates an inc
 
 test('a full disk makes the server read-only, and all acknowledged increments survive a restart with more space', async () => {
   const full = await startServer({ maxFileBlocks: 40 });
-  let acknowledged = 0;
-  let answer = await full.post('/counter/incr/k');
-  while (answer.status === 200) {
-    acknowledged++;
-    answer = await full.post('/counter/incr/k');
-  }
-  // The write that fills the disk is usually an increment, but it can also be the record of a snapshot.
-  expect(errorOf(answer)).toMatch(/^503 (?:unknown_outcome|read_only)$/);
-  const mayHaveCounted = errorOf(answer) === '503 unknown_outcome';
+  const acknowledged = 20;
+  for (let sent = 0; sent < acknowledged; sent++) await full.increment('k');
+  // This batch is larger than a file may be, so it is certain to be the write that fails, and not a snapshot.
+  const increments = ['k', ...Array.from({ length: 150 }, (_, n) => String(n).padEnd(200, 'x'))].map(
+    (key) => ({ key }),
+  );
+  expect(errorOf(await full.post('/counters/incr', { increments }))).toBe('503 unknown_outcome');
   expect(errorOf(await full.post('/counter/incr/k'))).toBe('503 read_only');
   expect(errorOf(await full.post('/counter/merge/k', { nodes: { other: 1 } }))).toBe('503 read_only');
   const health = await full.get('/health');
@@ -123,9 +121,7 @@ test('a full disk makes the server read-only, and all acknowledged increments su
   expect(await full.kill('SIGTERM')).toMatchObject({ status: 1 });
 
   const roomy = await full.restart({});
-  const { value } = await roomy.read('k');
-  expect([acknowledged, acknowledged + Number(mayHaveCounted)]).toContain(value);
-  expect(await roomy.increment('k')).toBe(value + 1);
+  expect(await roomy.increment('k')).toBe(acknowledged + 1);
 });
 
 const show = async (from: ServerProcess, to: ServerProcess): Promise<number> =>
