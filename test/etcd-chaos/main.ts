@@ -27,7 +27,7 @@ const FRONT_ENDS = ['front end 1', 'front end 2', 'front end 3'];
 const CLIENTS = 64;
 const PROGRESS_MS = 5000;
 /** How long the clients may wait for their last responses after all faults have ended. */
-const PATIENCE_MS = 60_000;
+const RESPONSE_TIMEOUT_MS = 60_000;
 /** The etcd flags that the manual recommends. */
 const ETCD_ARGUMENTS = [
   '--auto-compaction-retention=1m',
@@ -96,7 +96,7 @@ async function chaos(etcd: EtcdCluster, durationMs: number, seed: number): Promi
     // The clients only finish before the faults do if they have found a violation.
     await Promise.race([faults, work]);
     void load.end();
-    await within(work, PATIENCE_MS, 'there is no answer to some requests, although all is whole again');
+    await within(work, RESPONSE_TIMEOUT_MS, 'some requests get no response, although all faults have ended');
   } finally {
     clearInterval(progress);
     unwatch();

@@ -2,7 +2,7 @@
  * Lists each intended difference between an earlier release and the current server. Any other difference fails the
  * comparison of the versions.
  *
- * Each `note` must appear in the changelog.
+ * Each `note` says what has changed. The changelog must mention every difference from a published release.
  */
 import type { Oracle } from '../support/process/releases.ts';
 import type { Case } from './requests.ts';

@@ -6,14 +6,14 @@
  */
 
 /** The timeout, after which we assume that the condition will never hold. */
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 const INTERVAL_MS = 20;
 
 /**
  * Calls `claim` until it does not throw, and resolves with its result. After the timeout, rejects with its last error.
  */
 export async function eventually<T>(claim: () => T | Promise<T>): Promise<T> {
-  const endMs = performance.now() + PATIENCE_MS;
+  const endMs = performance.now() + TIMEOUT_MS;
   for (;;) {
     try {
       return await claim();

@@ -60,10 +60,10 @@ describe('on a private server, without a token', () => {
         : [],
     ),
   );
-  test.each(requests)(
+  // The OpenAPI document is the same on every server, and its examples can match by chance.
+  test.each(requests.filter(([, path]) => !path.startsWith('/openapi.json')))(
     'the response to %s %s reveals no key or value of a private counter',
     async (method, path) => {
-      if (path.startsWith('/openapi.json')) return;
       expect(said(await server.ask(method, path), 'signups')).not.toMatch(SECRET);
     },
   );

@@ -31,7 +31,7 @@ const MAX_PAUSE_MS = 200;
  * is longer than the time for which a server lets a request wait.
  */
 const TIMEOUTS_MS = [2000, 2000, 2000, 2000, 12_000];
-const PATIENCE_MS = 120_000;
+const RESPONSE_TIMEOUT_MS = 120_000;
 
 export interface Question {
   readonly method: 'GET' | 'POST';
@@ -163,7 +163,11 @@ export class Load {
   /** Rejects unless every counter has the right value. An increment with an unknown outcome may or may not count. */
   async check(server: Target): Promise<void> {
     for (const [key, { acknowledged, asked }] of this.#tallies) {
-      const { status, body } = await ask(server, { method: 'GET', path: `/counter/${key}` }, PATIENCE_MS);
+      const { status, body } = await ask(
+        server,
+        { method: 'GET', path: `/counter/${key}` },
+        RESPONSE_TIMEOUT_MS,
+      );
       if (status !== 200) throw new Violation(`port ${server.port} does not tell ${key}: ${body}`);
       const value = numberFrom(objectFrom(parseJson(body))['value']);
       if (value < acknowledged || value > asked) {
@@ -371,7 +375,7 @@ class Client {
   async #attempt(question: Question): Promise<Answer> {
     if (this.#load.isAbandoned) throw new Error('the test is over');
     const targets = question.target === undefined ? this.#load.options.targets() : [question.target];
-    const timeoutMs = targets.length > 1 ? pick(this.#random, TIMEOUTS_MS) : PATIENCE_MS;
+    const timeoutMs = targets.length > 1 ? pick(this.#random, TIMEOUTS_MS) : RESPONSE_TIMEOUT_MS;
     const answer = await ask(pick(this.#random, targets), question, timeoutMs);
     const { status, body } = answer;
     if (status === 200) return answer;

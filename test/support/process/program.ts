@@ -8,7 +8,7 @@ import { join } from 'node:path';
  * How long `Program.until` waits. This is less than the timeout of a test, so that a failure shows the program's
  * output.
  */
-const PATIENCE_MS = 200_000;
+const TIMEOUT_MS = 200_000;
 
 export interface Surroundings {
   readonly cwd?: string;
@@ -143,7 +143,7 @@ export class Program {
     const giveUp = setTimeout(() => {
       why = 'does not say what is waited for';
       this.#wake();
-    }, PATIENCE_MS);
+    }, TIMEOUT_MS);
     try {
       for (;;) {
         const found = look();
