@@ -97,9 +97,7 @@ jobs:
           echo "$PWD/$name" >> "$GITHUB_PATH"
       # Without etcd, the tests would be skipped instead of failing.
       - run: etcd --version
-      - run: npm ci && npm run build:test
-      - run: npx vitest run --config test/vitest.config.ts --mode etcd
-      - run: npx vitest run --config test/vitest.config.ts --mode api
+      - run: npm ci && npm run test:etcd
 
   maelstrom:
     runs-on: ubuntu-latest

@@ -2,7 +2,7 @@
  * Inlines the stylesheets and scripts of an HTML or SVG document.
  *
  * They are bundled and minified, so the resulting document loads no other files. `import page from './page.html'` gives
- * this text, both in the bundles (src/build/build.mjs) and in tests (test/vitest.config.ts).
+ * this text, both in the bundles (src/build/build.mjs) and in tests (vitest.config.ts).
  */
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

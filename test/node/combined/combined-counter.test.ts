@@ -8,7 +8,7 @@ import { isObject } from '../../../src/common/runtime/json.ts';
 import { silent } from '../../../src/common/runtime/log.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { DistantStore } from '../counter/distant-store.ts';
+import { DistantStore } from '../distant-store.ts';
 import type { Counter } from '../../../src/node/message-loop.ts';
 
 const DEADLINE_MS = 4000;

@@ -1,1 +1,1 @@
-import './fuzz.test.ts';
+import './fuzz.api.slow.test.ts';

@@ -1,1 +1,1 @@
-import './restart.test.ts';
+import './restart.slow.test.ts';

@@ -1,1 +1,1 @@
-import './fuzz.test.ts';
+import './fuzz.slow.test.ts';

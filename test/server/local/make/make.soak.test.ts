@@ -1,5 +1,5 @@
 /**
- * Tests the make targets on local processes, and what they report about faulty servers. test/containers/ tests them on
+ * Tests the make targets on local processes, and what they report about faulty servers. test/deploy/ tests them on
  * containers.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';

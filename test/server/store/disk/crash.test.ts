@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { deaths, playStory } from '../../../crashes/story.ts';
+import { deaths, playStory } from '../../system/crashes/story.ts';
 
 test.each([
   ...Object.entries(deaths).map(([name, death]) => [name, [death], 10] as const),

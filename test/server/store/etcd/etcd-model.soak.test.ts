@@ -1,1 +1,1 @@
-import './etcd-model.test.ts';
+import './etcd-model.slow.test.ts';

@@ -1,0 +1,502 @@
+/**
+ * Tests the like button of docs/likes.html in Chromium. The page is set up as its recipe says, with a counter server on
+ * another origin.
+ */
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { chromiumSuffix, hasChromium, launchChromium, servePages } from '../support/http/chromium.ts';
+import { textOf } from '../support/docs/documents.ts';
+import { policyOfRecipe } from '../support/docs/recipes.ts';
+import { eventually } from '../support/eventually.ts';
+import { blocksOf } from '../support/docs/markdown.ts';
+import { run, temporaryDirectory } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+
+/** The site uses plain HTTP, where browsers disable many features that pages on `localhost` have. */
+const ORIGIN = 'http://www.example.org';
+const TOKEN = 'the-token-of-the-server';
+/** The ten posts of the recipe, and ten more. */
+const POSTS =
+  'bees bread chess counting fog ink kites moss rain tea ants birds clay dust elms figs glass hay ice jam'.split(
+    ' ',
+  );
+
+const likesPage = readFileSync('docs/likes.html', 'utf8').replaceAll('https:', 'http:');
+const form = /<form[^]*<\/form>/.exec(likesPage)?.[0] ?? '';
+/** A blog whose front page has all posts, each with a like button and a badge that counts views. */
+const blog = likesPage.replace(
+  form,
+  POSTS.map(
+    (post) =>
+      `<section>${form.replaceAll('counting', post)}<img alt="" src="http://count.example.org/views/views%2F${post}.svg"></section>`,
+  ).join(''),
+);
+
+const SCRIPT = '<script src="/likes.js"></script>';
+const formOf = (post: string): string => form.replaceAll('counting', post);
+const viewedPage = '<script src="/views.js"></script><g-counter-views></g-counter-views>';
+
+/** The path of each page, the way in which an imported file names that page, and the page's count in the file. */
+const VIEWED: readonly (readonly [path: string, inFile: string, count: number])[] = [
+  ['/', '/', 48_210],
+  ['/green/', '/green/', 1312],
+  [`/${encodeURI('茶'.repeat(30))}`, `/${encodeURI('茶'.repeat(30))}/`, 77],
+  ['/black/index.html', 'https://www.example.org/black?from=feed', 9],
+  ['/50%-off', '/50%-off', 4],
+  ['/caf%E9', '/caf%E9', 6],
+];
+
+/** 100 posts, of which the first three need escaping in a query. */
+const MANY = ['a+b', 'a&b=c', '$&', ...Array.from({ length: 97 }, (_, n) => `${'茶'.repeat(10)}${n}`)];
+const buttonOf = (post: string): string =>
+  form.replace(/<img[^>]*>/, '').replace('counting', () => encodeURI(post).replaceAll('&', '&amp;'));
+
+/** Pages that imitate third-party sites, which use the script in ways that the recipe does not. */
+const foreignPages = {
+  '/twice': `${SCRIPT}${formOf('bees')}${SCRIPT}<main></main>`,
+  '/own-names': `<script>const forms = 1, memory = 2; function remember() {}</script>
+    <div onclick="event.stopPropagation()">${formOf('bread').replace('<button>', '<input type="hidden" name="action"><button>')}</div>
+    ${SCRIPT}<script>const withQuery = 3, showMost = 4; document.title = String(remember).length;</script>`,
+  '/own-visitor': `<script>localStorage.visitor ??= 'returning'</script>${formOf('chess')}${SCRIPT}`,
+  '/two-buttons': `${formOf('fog')}${formOf('ink')}${formOf('fog')}${SCRIPT}`,
+  '/unknown-post': `${formOf('unknown')}${SCRIPT}`,
+  '/list': `<a href="/post">tea</a>${formOf('tea')}${SCRIPT}
+    <script>addEventListener('pageshow', ({ persisted }) => (document.title = persisted ? 'restored' : 'loaded'))</script>`,
+  '/post': `${formOf('tea')}${SCRIPT}`,
+  '/strict': likesPage.replace(
+    '<title>',
+    `<meta http-equiv="Content-Security-Policy" content="${policyOfRecipe()}"><title>`,
+  ),
+  '/many': SCRIPT + MANY.map(buttonOf).join(''),
+  ...Object.fromEntries(VIEWED.map(([path]) => [path, viewedPage])),
+};
+
+describe.skipIf(!hasChromium)(`the example page with a like button${chromiumSuffix}`, () => {
+  let server: ServerProcess;
+  let browser: Browser;
+  let directory: string;
+
+  beforeAll(async () => {
+    const site = await servePages({
+      '/counting': likesPage,
+      '/blog': blog,
+      ...foreignPages,
+      '/framed':
+        '<iframe sandbox="allow-scripts allow-forms" src="/counting" width="380" height="700"></iframe>',
+      '/framed-without-forms': '<iframe sandbox="allow-scripts" src="/counting"></iframe>',
+      '/badge-first': likesPage.replace(/(<button>[^]*<\/button>)\s*(<img[^>]*>)/, '$2$1'),
+      '/without-token': likesPage.replace(/\?token=\w+/, ''),
+      '/likes.css': readFileSync('docs/likes.css', 'utf8'),
+      '/likes.js': readFileSync('docs/likes.js', 'utf8'),
+      '/views.js': readFileSync('docs/views.js', 'utf8').replace('https:', 'http:'),
+    });
+    directory = temporaryDirectory();
+    const commands = blocksOf(textOf('docs/recipes.md')).flatMap(({ lines }) => lines);
+    const command = commands.find((line) => line.endsWith('> tokens')) ?? '';
+    writeFileSync(join(directory, 'token'), TOKEN);
+    const posts = / in (.*?);/.exec(command)?.[1] ?? '';
+    spawnSync('sh', ['-c', command.replace(posts, POSTS.join(' '))], { cwd: directory });
+    const start = commands.find((line) => line.includes('--tokens-file tokens')) ?? '';
+    const args = start.replaceAll('https://www.example.org', ORIGIN).split(' ').slice(1);
+    const isFile = (argument: string): boolean => ['token', 'tokens'].includes(argument);
+    server = await startServer({ args: args.map((each) => (isFile(each) ? join(directory, each) : each)) });
+    const rules = [
+      `MAP count.example.org:80 127.0.0.1:${server.port}`,
+      `MAP www.example.org:80 ${new URL(site).host}`,
+    ];
+    browser = await launchChromium(`--host-resolver-rules=${rules.join()}`);
+  });
+
+  /** Opens a page as a new visitor. The browser context outlives the page, so pending requests are still sent. */
+  async function visitor(options: BrowserContextOptions = {}): Promise<Page> {
+    return (await browser.newContext(options)).newPage();
+  }
+
+  async function visit(path: string, options?: BrowserContextOptions): Promise<Page> {
+    const page = await visitor(options);
+    await page.goto(ORIGIN + path);
+    return page;
+  }
+
+  /** Runs the first import command from a page of the manual, on a file with these rows. */
+  async function importAsIn(page: string, rows: string): Promise<void> {
+    const [command = '', file = ''] = /bin\/g-counter-server import --from (\S+).*/.exec(textOf(page)) ?? [];
+    writeFileSync(join(directory, file), rows);
+    const line = command.replace('bin', '"$0"').replace('localhost:8080', `127.0.0.1:${server.port}`);
+    const token = line.includes('--token-file') ? '' : ' --token-file token';
+    expect(await run('sh', ['-c', line + token, resolve('bin')], { cwd: directory })).toMatchObject({
+      status: 0,
+    });
+  }
+
+  const likesOf = async (post: string): Promise<number> => (await server.read(`likes/${post}`)).value;
+  const shown = (page: Page, text: string): Promise<void> =>
+    page.locator('button', { hasText: text }).first().waitFor();
+
+  test('counts a double click as one like, shows the new count, and remembers the like after a reload', async () => {
+    const before = await likesOf('counting');
+    const page = await visit('/counting');
+    const sent: string[] = [];
+    page.on('request', (request) => void (request.method() === 'POST' && sent.push(request.url())));
+    await shown(page, `♥ ${before}`);
+    await page.locator('button').dblclick();
+    await shown(page, `♥ ${before + 1}`);
+    expect(sent).toHaveLength(1);
+    await page.reload();
+    await page.locator('button[aria-pressed=true]').waitFor();
+    await page.locator('button').click();
+    const other = await visit('/counting');
+    await other.locator('button[aria-pressed=false]').click();
+    await shown(other, `♥ ${before + 2}`);
+    expect(await likesOf('counting')).toBe(before + 2);
+    await eventually(async () =>
+      expect(await other.evaluate(`document.querySelector('img').src`)).toContain(`likes=${before + 2}`),
+    );
+    await Promise.all([page.close(), other.close()]);
+  });
+
+  test('counts and shows a like if the browser blocks localStorage', async () => {
+    const before = await likesOf('counting');
+    const page = await visitor();
+    await page.addInitScript(`Object.defineProperty(globalThis, 'localStorage', {
+      get() { throw new DOMException('Access is denied for this document.', 'SecurityError'); },
+    })`);
+    await page.goto(`${ORIGIN}/counting`);
+    await page.locator('button').dblclick();
+    await shown(page, `♥ ${before + 1}`);
+    expect(await likesOf('counting')).toBe(before + 1);
+    await page.close();
+  });
+
+  test('counts and shows a like if localStorage is full and the badge comes before the button', async () => {
+    const before = await likesOf('counting');
+    const page = await visitor();
+    await page.addInitScript(`
+      const refuse = () => { throw new DOMException('The quota has been exceeded.', 'QuotaExceededError'); };
+      Object.defineProperty(globalThis, 'localStorage', { value: new Proxy({ visitor: 'known' }, { set: refuse }) });`);
+    await page.goto(`${ORIGIN}/badge-first`);
+    await page.locator('button').click();
+    await shown(page, `♥ ${before + 1}`);
+    expect(await likesOf('counting')).toBe(before + 1);
+    await page.close();
+  });
+
+  test('counts and shows a like if reads get 403, as on a private server', async () => {
+    const before = await likesOf('counting');
+    const page = await visitor();
+    await page.route(/\/counter(?:s|\/(?!incr))/, (route) =>
+      route.fulfill({ status: 403, headers: { 'access-control-allow-origin': '*' }, json: {} }),
+    );
+    await page.goto(`${ORIGIN}/counting`);
+    await page.locator('button').click();
+    await shown(page, `♥ ${before + 1}`);
+    expect(await likesOf('counting')).toBe(before + 1);
+    await page.close();
+  });
+
+  test("sends a like to the right counter, with a once parameter, if the form's URL has no token", async () => {
+    const page = await visit('/without-token');
+    const asked = page.waitForRequest((request) => request.method() === 'POST');
+    await page.locator('button').click();
+    expect(new URL((await asked).url())).toMatchObject({
+      pathname: '/counter/incr/likes%2Fcounting',
+      search: expect.stringMatching(/^\?once=/),
+    });
+    await page.close();
+  });
+
+  test.each(['/framed', '/framed-without-forms'])(
+    'counts and shows a like in a sandboxed frame (%s)',
+    async (path) => {
+      const before = await likesOf('counting');
+      const page = await visit(path);
+      const frame = page.frameLocator('iframe');
+      await frame.locator('button').dblclick();
+      await frame.locator('button', { hasText: `♥ ${before + 1}` }).waitFor();
+      expect(await likesOf('counting')).toBe(before + 1);
+      await page.close();
+    },
+  );
+
+  test('counts a like without JavaScript, and returns to the page', async () => {
+    const before = await likesOf('counting');
+    const page = await visit('/counting', { javaScriptEnabled: false });
+    await page.locator('button').click();
+    await eventually(async () => expect(await likesOf('counting')).toBe(before + 1));
+    await page.waitForURL(`${ORIGIN}/counting`);
+    await page.close();
+  });
+
+  test('on a blog with 20 posts, counts every like and every view exactly once, even if visitors leave immediately', async () => {
+    const before = await Promise.all(POSTS.map(likesOf));
+    const ways = [(page: Page) => page.close(), (page: Page) => page.goto('about:blank')];
+    for (const leave of ways) {
+      const page = await visit('/blog');
+      await page.evaluate(
+        `document.querySelectorAll('button').forEach((each) => { each.click(); each.click(); })`,
+      );
+      await leave(page);
+    }
+    await eventually(async () =>
+      expect(await Promise.all(POSTS.map(likesOf))).toEqual(before.map((value) => value + ways.length)),
+    );
+    expect(await Promise.all(POSTS.map(async (post) => (await server.read(`views/${post}`)).value))).toEqual(
+      POSTS.map(() => ways.length),
+    );
+  });
+
+  test('resends a like on the next visit if its request failed before the visitor left', async () => {
+    const before = await likesOf('counting');
+    const page = await visit('/counting');
+    await page.route(/\/counter\/incr\//, (route) => route.abort());
+    await Promise.all([page.waitForEvent('requestfailed'), page.locator('button').click()]);
+    await page.goto('about:blank');
+    await page.unrouteAll();
+    await page.goto(`${ORIGIN}/counting`);
+    await shown(page, `♥ ${before + 1}`);
+    expect(await likesOf('counting')).toBe(before + 1);
+    await page.close();
+  });
+
+  test.each([
+    ['after the server has answered', true],
+    ['while the like is still unanswered', false],
+  ])(
+    'when it is restored from the back/forward cache, shows a like that was given on the next page, %s',
+    async (_, isAnswered) => {
+      const before = await likesOf('tea');
+      const page = await visit('/list');
+      await shown(page, `♥ ${before}`);
+      await page.locator('a').click();
+      await page.waitForURL(`${ORIGIN}/post`);
+      if (!isAnswered) await page.evaluate('void (globalThis.fetch = () => new Promise(() => {}))');
+      await page.locator('button').click();
+      if (isAnswered) await shown(page, `♥ ${before + 1}`);
+      await page.evaluate('history.back()');
+      const state = `[document.title, document.querySelector('button').ariaPressed, document.querySelector('output').value]`;
+      await eventually(async () =>
+        expect(await page.evaluate(state)).toEqual(['restored', 'true', String(before + 1)]),
+      );
+      expect(await likesOf('tea')).toBe(before + 1);
+      await page.close();
+    },
+  );
+
+  test('shows a like from another tab in its button and its badge, without sending the like again', async () => {
+    const before = await likesOf('counting');
+    const { page: second, sent } = await watchedVisit('/counting');
+    await shown(second, `♥ ${before}`);
+    const first = await second.context().newPage();
+    await first.goto(`${ORIGIN}/counting`);
+    await first.locator('button').click();
+    await second.locator('button[aria-pressed=true]', { hasText: `♥ ${before + 1}` }).waitFor();
+    expect(await second.locator('img').getAttribute('src')).toContain(`likes=${before + 1}`);
+    expect([sent, await likesOf('counting')]).toEqual([[], before + 1]);
+    await second.context().close();
+  });
+
+  test('shows the likes of other visitors when its tab becomes visible again', async () => {
+    const before = await likesOf('counting');
+    const page = await visit('/counting');
+    await shown(page, `♥ ${before}`);
+    await server.post('/counter/incr/likes%2Fcounting', {}, { authorization: `Bearer ${TOKEN}` });
+    // Playwright keeps every tab visible.
+    await page.evaluate(`document.dispatchEvent(new Event('visibilitychange'))`);
+    await shown(page, `♥ ${before + 1}`);
+    expect(await page.locator('button').getAttribute('aria-pressed')).toBe('false');
+    await page.close();
+  });
+
+  test.each([true, false])(
+    'counts a like without violating the Content-Security-Policy of the recipe (JavaScript: %s)',
+    async (javaScriptEnabled) => {
+      const before = await likesOf('counting');
+      const page = await visitor({ javaScriptEnabled });
+      const violations: string[] = [];
+      page.on('console', (message) => {
+        if (message.text().includes('Content Security Policy')) violations.push(message.text());
+      });
+      await page.goto(`${ORIGIN}/strict`);
+      await page.locator('button').click();
+      await (javaScriptEnabled ? shown(page, `♥ ${before + 1}`) : page.waitForURL(`${ORIGIN}/counting`));
+      expect([violations, await likesOf('counting')]).toEqual([[], before + 1]);
+      await page.close();
+    },
+  );
+
+  /** Visits a page, and records its errors and the likes that it sends. */
+  async function watchedVisit(path: string): Promise<{ page: Page; sent: string[]; errors: Error[] }> {
+    const [page, sent, errors]: [Page, string[], Error[]] = [await visitor(), [], []];
+    page.on('request', (request) => void (request.method() === 'POST' && sent.push(request.url())));
+    page.on('pageerror', (error) => void errors.push(error));
+    await page.goto(ORIGIN + path);
+    return { page, sent, errors };
+  }
+
+  test('counts each like once on a site that loads likes.js several times and replaces its content by script', async () => {
+    const posts = ['bees', 'kites', 'moss', 'rain'];
+    const before = await Promise.all(posts.map(likesOf));
+    const { page, sent, errors } = await watchedVisit('/twice');
+    const like = async (index: number): Promise<void> => {
+      await page.locator('button').dblclick();
+      await shown(page, `♥ ${(before[index] ?? 0) + 1}`);
+      await eventually(async () => expect(await likesOf(posts[index] ?? '')).toBe((before[index] ?? 0) + 1));
+    };
+    const navigate = (post: string): Promise<unknown> =>
+      page.evaluate(`document.body.innerHTML = ${JSON.stringify(formOf(post))}`);
+    await like(0);
+    await navigate('kites');
+    await like(1);
+    await navigate('moss');
+    await page.addScriptTag({ url: '/likes.js' });
+    await like(2);
+    await page.evaluate(`document.forms[0].action = document.forms[0].action.replace('moss', 'rain')`);
+    await page.locator('button[aria-pressed=false]').waitFor();
+    await like(3);
+    await navigate('bees');
+    await page.locator('button[aria-pressed=true]').waitFor();
+    await like(0);
+    expect([sent.length, errors, page.url()]).toEqual([4, [], `${ORIGIN}/twice`]);
+    await page.close();
+  });
+
+  test('counts a like once on a site whose globals have the same names as those in likes.js, and leaves those globals alone', async () => {
+    const before = await likesOf('bread');
+    const { page, sent, errors } = await watchedVisit('/own-names');
+    await page.locator('button').dblclick();
+    await shown(page, `♥ ${before + 1}`);
+    expect([sent.length, errors, await likesOf('bread')]).toEqual([1, [], before + 1]);
+    expect(await page.title()).toBe(String('function remember() {}'.length));
+    await page.close();
+  });
+
+  test('counts each visitor once on a site that has its own localStorage.visitor, and leaves that value alone', async () => {
+    const before = await likesOf('chess');
+    for (const visitors of [1, 2, 3]) {
+      const page = await visit('/own-visitor');
+      await page.locator('button').click();
+      await shown(page, `♥ ${before + visitors}`);
+      expect(await page.evaluate('localStorage.visitor')).toBe('returning');
+      await page.close();
+    }
+    expect(await likesOf('chess')).toBe(before + 3);
+  });
+
+  test('with two buttons for the same post, updates both buttons and counts the like once', async () => {
+    const [fog, ink] = [await likesOf('fog'), await likesOf('ink')];
+    const { page, sent } = await watchedVisit('/two-buttons');
+    await page.locator('button').first().click();
+    await page.locator('button').last().click();
+    await eventually(async () =>
+      expect(await page.locator('output').allTextContents()).toEqual([fog + 1, ink, fog + 1].map(String)),
+    );
+    const pressed = await page.locator('button[aria-pressed=true]').count();
+    expect([pressed, sent.length, await likesOf('fog')]).toEqual([2, 1, fog + 1]);
+    await page.close();
+  });
+
+  test('does not count a visitor again whose id an earlier version of likes.js has stored', async () => {
+    const authorization = 'Bearer 8c3f6a0d9b';
+    await server.post('/counter/incr/likes%2Fcounting?once=1-22-333-4444', {}, { authorization });
+    const before = await likesOf('counting');
+    const page = await visitor();
+    await page.addInitScript(`localStorage.visitor = '1-22-333-4444'`);
+    await page.goto(`${ORIGIN}/counting`);
+    const answer = page.waitForResponse((response) => response.request().method() === 'POST');
+    await page.locator('button').click();
+    expect(await (await answer).json()).toMatchObject({ counted: false, new_value: before });
+    await page.close();
+  });
+
+  test('logs a like that the server refuses to the console, and leaves the button unpressed', async () => {
+    const page = await visit('/unknown-post');
+    await shown(page, '♥ 0');
+    const logged = page.waitForEvent('console', (message) => message.text().startsWith('likes.js'));
+    await page.locator('button').click();
+    expect((await logged).text()).toContain('does not permit');
+    expect(await page.locator('button[aria-pressed=false]').textContent()).toBe('♥ 0');
+    await page.close();
+  });
+
+  test("with views.js, shows the imported view count plus one on each page, whatever form the page's URL had in the import", async () => {
+    await importAsIn('docs/moving.md', VIEWED.map(([, inFile, count]) => `${inFile},${count}\n`).join(''));
+    for (const [path, , count] of VIEWED) {
+      const page = await visitor();
+      const badge = page.waitForResponse(/\.svg$/);
+      await page.goto(ORIGIN + path);
+      expect(await (await badge).text()).toContain(`${(count + 1).toLocaleString('en')}</title>`);
+      expect(await page.getByAltText('views').isVisible()).toBe(true);
+      await page.close();
+    }
+  });
+
+  test('loads the imported counts of 100 buttons with at most three different requests, and retries those that fail', async () => {
+    await importAsIn('docs/recipes.md', MANY.map((post, n) => `${post},${1000 + n}\n`).join(''));
+    const page = await visitor();
+    const errors: Error[] = [];
+    page.on('pageerror', (error) => void errors.push(error));
+    const asked: string[] = [];
+    await page.route('http://count.example.org/**', (route) => {
+      const url = route.request().url();
+      const isFirst = !asked.includes(url);
+      asked.push(url);
+      return isFirst ? route.abort() : route.continue();
+    });
+    await page.goto(`${ORIGIN}/many`);
+    const counts = MANY.map((_, n) => (1000 + n).toLocaleString('en'));
+    await eventually(async () => expect(await page.locator('output').allTextContents()).toEqual(counts));
+    expect(errors).toEqual([]);
+    expect(new Set(asked).size).toBeLessThanOrEqual(3);
+    await page.close();
+  });
+
+  test('still shows the counts that it may read if the read of another counter gets 403', async () => {
+    const page = await visitor();
+    await page.route(/\/counter.*fog/, (route) =>
+      route.fulfill({ status: 403, headers: { 'access-control-allow-origin': '*' }, json: {} }),
+    );
+    await page.goto(`${ORIGIN}/two-buttons`);
+    const counts = ['', String(await likesOf('ink')), ''];
+    await eventually(async () => expect(await page.locator('output').allTextContents()).toEqual(counts));
+    await page.close();
+  });
+
+  test('gives the button an accessible name with the word Like and the count', async () => {
+    const page = await visit('/counting');
+    const count = await likesOf('counting');
+    await shown(page, `♥ ${count}`);
+    const { nodes } = await (await page.context().newCDPSession(page)).send('Accessibility.getFullAXTree');
+    expect(nodes.find(({ role }) => role?.value === 'button')?.name?.value).toBe(`Like ${count}`);
+    await page.close();
+  });
+
+  test('has a token that may only add 1 to the likes of known posts', async () => {
+    const post = async (path: string): Promise<number> =>
+      (await server.post(path, {}, { authorization: 'Bearer 8c3f6a0d9b' })).status;
+    expect(await post('/counter/incr/likes%2Ftea')).toBe(200);
+    for (const path of [
+      '/counter/incr/orders',
+      '/counter/incr/likes%2Fspam',
+      '/counter/incr/likes%2Ftea?amount=2',
+    ]) {
+      expect(await post(path)).toBe(403);
+    }
+  });
+
+  test('lists the most liked posts with their names and counts, and fits a phone even with a long key', async () => {
+    const long = 'notes_from_a_long_winter_of_green_tea_and_rainy_mornings';
+    await importAsIn('docs/recipes.md', `${long},1234567\n`);
+    await server.post('/counter/incr/likes%2F', { amount: 9000 }, { authorization: `Bearer ${TOKEN}` });
+    const page = await visit('/blog', { viewport: { width: 360, height: 740 } });
+    await page.locator('li').first().waitFor();
+    expect((await page.locator('li').allTextContents()).slice(0, 2)).toEqual([
+      `${long}1,234,567`,
+      'likes/9,000',
+    ]);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+    await page.close();
+  });
+});

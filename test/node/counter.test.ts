@@ -1,0 +1,424 @@
+import { describe, expect, test } from 'vitest';
+import { MemoryKeyValueStore } from '../../src/node/memory-store.ts';
+import { MAX_OPEN_REQUESTS, RequestError } from '../../src/node/requests.ts';
+import { PerNodeCounter } from '../../src/node/counter.ts';
+import { gTotal } from '../../src/common/crdt/g-counter.ts';
+import { silent } from '../../src/common/runtime/log.ts';
+import { streams } from '../../src/common/sim/random.ts';
+import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
+import { DistantStore, ROUND_TRIP_MS } from './distant-store.ts';
+import type { Counter } from '../../src/node/message-loop.ts';
+
+const RETRY_MS = 300;
+const DEADLINE_MS = 1000;
+
+function setUp(nodeIds = ['n0', 'n1', 'n2']) {
+  const clock = new VirtualClock();
+  const store = new DistantStore(clock);
+  const counterOf = (nodeId: string): Counter =>
+    new PerNodeCounter({
+      arithmetic: gTotal,
+      store,
+      nodeId,
+      nodeIds,
+      deadlineMs: DEADLINE_MS,
+      retryMs: RETRY_MS,
+      clock,
+      random: streams(1)(nodeId),
+      log: silent,
+    });
+  /** Runs `work` and resolves with the requests that the store got meanwhile. */
+  const requestsDuring = async (work: () => Promise<unknown>): Promise<string[]> => {
+    store.requests.length = 0;
+    await clock.run(work());
+    return [...store.requests];
+  };
+  const elapsedMs = async (work: () => Promise<unknown>): Promise<number> => {
+    const startedMs = clock.nowMs();
+    await clock.run(work());
+    return clock.nowMs() - startedMs;
+  };
+  /** Advances virtual time. */
+  const pass = (durationMs: number): Promise<void> =>
+    clock.run(new Promise<void>((resolve) => clock.after(durationMs, resolve)));
+  return { clock, store, counter: counterOf('n0'), other: counterOf('n1'), requestsDuring, elapsedMs, pass };
+}
+
+const errorKind = (promise: Promise<unknown>): Promise<unknown> =>
+  promise.then(
+    () => 'no error',
+    (error: unknown) => (error instanceof RequestError ? error.kind : error),
+  );
+
+describe('requests to the store', () => {
+  test('an add costs one compare-and-swap and one round trip, once the node knows its own total', async () => {
+    const { counter, requestsDuring, elapsedMs } = setUp();
+    await requestsDuring(() => counter.add(1));
+    expect(await requestsDuring(() => counter.add(2))).toEqual(['cas counter-n0 1 3']);
+    expect(await elapsedMs(() => counter.add(2))).toBe(ROUND_TRIP_MS);
+  });
+
+  test('a read takes two round trips: a barrier write, and then parallel reads of the totals of the other nodes', async () => {
+    const { counter, requestsDuring, elapsedMs } = setUp();
+    await requestsDuring(() => counter.add(1));
+    expect(await requestsDuring(() => counter.read())).toEqual([
+      'write barrier-n0',
+      'read counter-n1',
+      'read counter-n2',
+    ]);
+    expect(await elapsedMs(() => counter.read())).toBe(2 * ROUND_TRIP_MS);
+  });
+
+  test('a read on a node that has not added anything also fetches its own total, and still takes two round trips', async () => {
+    const { counter, requestsDuring, elapsedMs } = setUp();
+    expect(await requestsDuring(() => counter.read())).toContain('read counter-n0');
+    expect(await elapsedMs(() => counter.read())).toBe(2 * ROUND_TRIP_MS);
+  });
+
+  test('an add of 0 sends no request', async () => {
+    const { counter, requestsDuring, elapsedMs } = setUp();
+    expect(await requestsDuring(() => counter.add(0))).toEqual([]);
+    expect(await elapsedMs(() => counter.add(0))).toBe(0);
+  });
+
+  test('adds that arrive while a compare-and-swap is in flight are summed into the next one', async () => {
+    const { counter, requestsDuring } = setUp();
+    await requestsDuring(() => counter.add(1));
+    const adds = (): Promise<unknown> => Promise.all([1, 2, 3, 4].map((delta) => counter.add(delta)));
+    expect(await requestsDuring(adds)).toEqual(['cas counter-n0 1 2', 'cas counter-n0 2 11']);
+  });
+
+  test('a read needs no barrier write if a successful compare-and-swap was sent after the read arrived', async () => {
+    const { counter, requestsDuring } = setUp();
+    await requestsDuring(() => counter.add(1));
+    const requests = await requestsDuring(() =>
+      Promise.all([counter.add(1), counter.read(), counter.add(1)]),
+    );
+    expect(requests).toEqual([
+      'cas counter-n0 1 2',
+      'cas counter-n0 2 3',
+      'read counter-n1',
+      'read counter-n2',
+    ]);
+  });
+
+  test('reads that are waiting at the same time share one barrier write and one fetch of the totals', async () => {
+    const { counter, requestsDuring } = setUp();
+    await requestsDuring(() => counter.add(1));
+    const reads = (): Promise<unknown> => Promise.all(Array.from({ length: 10 }, () => counter.read()));
+    // The first read starts at once. The other nine arrive while its barrier is in flight, and share the next barrier.
+    expect(await requestsDuring(reads)).toHaveLength(6);
+  });
+
+  test('the node pauses briefly between writes, so that an add which closely follows a reply joins the next compare-and-swap', async () => {
+    const { clock, counter, requestsDuring } = setUp();
+    await clock.run(counter.add(1));
+    const addTwice = async (): Promise<void> => {
+      await counter.add(1);
+      await new Promise<void>((resolve) => clock.after(1, resolve));
+      await counter.add(1);
+    };
+    expect(await requestsDuring(() => Promise.all([addTwice(), counter.add(10)]))).toEqual([
+      'cas counter-n0 1 2',
+      'cas counter-n0 2 13',
+    ]);
+  });
+
+  test('with a store in memory, the node never pauses between writes, even if the machine is slow', async () => {
+    let nowMs = 0;
+    const counter = new PerNodeCounter({
+      arithmetic: gTotal,
+      store: new MemoryKeyValueStore(),
+      isInMemory: true,
+      nodeId: 'n0',
+      nodeIds: ['n0'],
+      deadlineMs: DEADLINE_MS,
+      retryMs: RETRY_MS,
+      // No timer ever fires.
+      clock: { nowMs: () => (nowMs += 100), after: () => ({ cancel: () => {} }) },
+      random: streams(1)('n0'),
+      log: silent,
+    });
+    await Promise.all([counter.add(1), counter.add(2), counter.add(3)]);
+    expect(await counter.read()).toBe(6);
+  });
+
+  test('a read does not reuse a fetch of the totals that started before the read arrived', async () => {
+    const { clock, store, counter, other } = setUp();
+    await clock.run(Promise.all([counter.add(1), other.add(1)]));
+    const late = new Promise<number>((resolve) => {
+      // The store has answered the fetch of the first read, and the replies are still in flight. The store now becomes
+      // so fast that an add is acknowledged, and the second read arrives, before those replies do.
+      clock.after(1.6 * ROUND_TRIP_MS, () => {
+        store.roundTripMs = ROUND_TRIP_MS / 10;
+        void other.add(5).then(() => counter.read().then(resolve));
+      });
+    });
+    expect(await clock.run(Promise.all([counter.read(), late]))).toEqual([2, 7]);
+  });
+});
+
+describe('lost and late messages', () => {
+  test('an add succeeds and counts once if the reply to its compare-and-swap is lost', async () => {
+    const { clock, store, counter, other, requestsDuring } = setUp();
+    await clock.run(counter.add(1));
+    let lost = 0;
+    store.behave = (request) => (request.startsWith('cas') && lost++ === 0 ? 'mute' : 'answer');
+    expect(await requestsDuring(() => counter.add(4))).toEqual([
+      'cas counter-n0 1 5',
+      'cas counter-n0 1 5',
+      'write barrier-n0',
+      'read counter-n0',
+    ]);
+    expect(await clock.run(Promise.all([counter.read(), other.read()]))).toEqual([5, 5]);
+  });
+
+  test('an add is retried and succeeds if its compare-and-swap is lost on the way to the store', async () => {
+    const { clock, store, counter, other } = setUp();
+    await clock.run(counter.add(1));
+    let lost = 0;
+    store.behave = (request) => (request.startsWith('cas') && lost++ < 2 ? 'deaf' : 'answer');
+    await clock.run(counter.add(4));
+    expect(await clock.run(other.read())).toBe(5);
+  });
+
+  test('a compare-and-swap is retried with the same values, even if more adds have arrived in the meantime', async () => {
+    const { clock, store, counter } = setUp();
+    await clock.run(counter.add(1));
+    store.requests.length = 0;
+    let lost = 0;
+    store.behave = (request) => (request.startsWith('cas') && lost++ === 0 ? 'deaf' : 'answer');
+    const later = new Promise<void>((resolve) => clock.after(10, () => void counter.add(2).then(resolve)));
+    await clock.run(Promise.all([counter.add(4), later]));
+    expect(store.requests).toEqual(['cas counter-n0 1 5', 'cas counter-n0 1 5', 'cas counter-n0 5 7']);
+  });
+
+  test('each retry of a barrier writes a different value', async () => {
+    const { clock, store, counter } = setUp();
+    const values: unknown[] = [];
+    const write = store.write.bind(store);
+    store.write = (key, value) => {
+      values.push(value);
+      return write(key, value);
+    };
+    store.behave = () => (values.length < 3 ? 'mute' : 'answer');
+    await clock.run(counter.read());
+    expect(values).toHaveLength(3);
+    expect(new Set(values).size).toBe(3);
+  });
+
+  test('if a delayed compare-and-swap from before a restart changes the total just after the node has read it, both adds count once', async () => {
+    const { clock, store, counter, other } = setUp();
+    await store.values.write('counter-n0', 5);
+    store.behave = (request) => {
+      if (request.startsWith('cas counter-n0 5')) {
+        void store.values.compareAndSwap('counter-n0', 5, 8, false);
+      }
+      return 'answer';
+    };
+    await clock.run(counter.add(2));
+    expect(await clock.run(Promise.all([counter.read(), other.read()]))).toEqual([10, 10]);
+  });
+
+  test('adds fail with an indefinite error if a delayed compare-and-swap from before a restart may have written the same total', async () => {
+    const { clock, store, counter, other } = setUp();
+    await store.values.write('counter-n0', 5);
+    const learnt = new Promise<void>((resolve) => {
+      store.behave = (request) => {
+        if (request === 'read counter-n0') resolve();
+        return 'answer';
+      };
+    });
+    const adds = [counter.add(1), counter.add(2)].map(errorKind);
+    await clock.run(learnt);
+    // After the node has read 5, a CAS from before the restart changes the total to 8. The node's own CAS also goes
+    // from 5 to 8, so the node cannot tell which of the two was applied.
+    store.behave = (request) => {
+      if (request === 'cas counter-n0 5 8') void store.values.compareAndSwap('counter-n0', 5, 8, false);
+      return 'answer';
+    };
+    expect(await clock.run(Promise.all(adds))).toEqual(['timeout', 'timeout']);
+    await clock.run(counter.add(1));
+    expect(await clock.run(other.read())).toBe(9);
+  });
+
+  test('a late reply to the first attempt is accepted, even though the request has been retried since', async () => {
+    const { store, counter, elapsedMs } = setUp();
+    store.roundTripMs = 1.5 * RETRY_MS;
+    expect(await elapsedMs(() => counter.read())).toBe(2 * store.roundTripMs);
+  });
+
+  test('if a delayed compare-and-swap from before a restart is applied between two reads, the second read includes it', async () => {
+    const { clock, store, counter, other } = setUp();
+    expect(await clock.run(Promise.all([counter.read(), other.read()]))).toEqual([0, 0]);
+    await store.values.compareAndSwap('counter-n0', 0, 8, true);
+    expect(await clock.run(Promise.all([counter.read(), other.read()]))).toEqual([8, 8]);
+  });
+});
+
+describe('deadlines', () => {
+  test('an add that was not sent before its deadline fails with a definite error, and is not sent later', async () => {
+    const { clock, store, counter, elapsedMs, pass } = setUp();
+    store.behave = () => 'deaf';
+    const add = counter.add(5);
+    expect(await elapsedMs(() => errorKind(add))).toBe(DEADLINE_MS);
+    expect(await clock.run(errorKind(add))).toBe('temporarily-unavailable');
+    store.behave = () => 'answer';
+    await pass(5 * DEADLINE_MS);
+    expect(await clock.run(counter.read())).toBe(0);
+    expect(store.requests.some((request) => request.startsWith('cas'))).toBe(false);
+  });
+
+  test('at the deadline, an add that was sent fails with an indefinite error, and an add that is still queued with a definite error', async () => {
+    const { clock, store, counter } = setUp();
+    await clock.run(counter.add(1));
+    store.behave = () => 'deaf';
+    const [sent, waiting] = [counter.add(5), counter.add(6)];
+    expect(await clock.run(Promise.all([sent, waiting].map(errorKind)))).toEqual([
+      'timeout',
+      'temporarily-unavailable',
+    ]);
+  });
+
+  test('each request has its own full deadline, even if it shares a write with older requests', async () => {
+    const { clock, store, counter, pass } = setUp();
+    store.behave = () => 'deaf';
+    const durations: Promise<number>[] = [];
+    for (let i = 0; i < 4; i++) {
+      const startedMs = clock.nowMs();
+      for (const request of [counter.add(1), counter.read()]) {
+        durations.push(errorKind(request).then(() => clock.nowMs() - startedMs));
+      }
+      await pass(DEADLINE_MS / 5);
+    }
+    expect(await clock.run(Promise.all(durations))).toEqual(durations.map(() => DEADLINE_MS));
+  });
+
+  test('a request fails with temporarily-unavailable even if its deadline passes while it is still being registered', async () => {
+    const clock = new VirtualClock();
+    let stalledMs = 0;
+    const counter = new PerNodeCounter({
+      arithmetic: gTotal,
+      store: new DistantStore(clock),
+      nodeId: 'n0',
+      nodeIds: ['n0'],
+      deadlineMs: 1,
+      retryMs: RETRY_MS,
+      // As on a busy machine, more than the deadline passes between any two readings of the clock.
+      clock: { nowMs: () => clock.nowMs() + (stalledMs += 2), after: (ms, task) => clock.after(ms, task) },
+      random: streams(1)('n0'),
+      log: silent,
+    });
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('temporarily-unavailable');
+    expect(await clock.run(errorKind(counter.read()))).toBe('temporarily-unavailable');
+  });
+
+  test('an add that has failed with a definite error is left out of the compare-and-swap that it was waiting for', async () => {
+    const { clock, store, counter, other, pass } = setUp();
+    store.behave = () => 'deaf';
+    const early = errorKind(counter.add(100));
+    await pass(0.9 * DEADLINE_MS);
+    const late = counter.add(1);
+    expect(await clock.run(early)).toBe('temporarily-unavailable');
+    store.behave = () => 'answer';
+    await clock.run(late);
+    expect(await clock.run(other.read())).toBe(1);
+  });
+
+  test('the node stops retrying requests to the store once no client is waiting', async () => {
+    const { clock, store, counter, pass } = setUp();
+    store.behave = () => 'deaf';
+    await clock.run(Promise.all([counter.add(5), counter.read()].map(errorKind)));
+    await pass(2 * DEADLINE_MS);
+    store.requests.length = 0;
+    await pass(100 * DEADLINE_MS);
+    expect(store.requests).toEqual([]);
+  });
+
+  test('if the stored total turns out to be invalid after some requests have timed out, the add that is still waiting fails with abort', async () => {
+    const { clock, store, counter, pass } = setUp();
+    store.behave = () => 'deaf';
+    const early = [counter.read(), counter.add(1)].map(errorKind);
+    await pass(DEADLINE_MS / 2);
+    const late = errorKind(counter.add(1));
+    expect(await clock.run(Promise.all(early))).toEqual([
+      'temporarily-unavailable',
+      'temporarily-unavailable',
+    ]);
+    await store.values.write('counter-n0', 'no total');
+    store.behave = () => 'answer';
+    expect(await clock.run(late)).toBe('abort');
+  });
+
+  test('after an add has timed out although the store applied it, the next add succeeds and both count once', async () => {
+    const { clock, store, counter, other } = setUp();
+    await clock.run(counter.add(1));
+    store.behave = (request) => (request.startsWith('cas') ? 'mute' : 'deaf');
+    expect(await clock.run(errorKind(counter.add(5)))).toBe('timeout');
+    store.behave = () => 'answer';
+    await clock.run(counter.add(10));
+    expect(await clock.run(other.read())).toBe(16);
+  });
+
+  test('close fails all open requests immediately, with an indefinite error only for the add that was already sent', async () => {
+    const { clock, counter, elapsedMs } = setUp();
+    await clock.run(counter.add(1));
+    const open = [counter.add(1), counter.add(1), counter.read()].map(errorKind);
+    counter.close();
+    expect(await elapsedMs(() => Promise.all(open))).toBe(0);
+    expect(await clock.run(Promise.all(open))).toEqual([
+      'timeout',
+      'temporarily-unavailable',
+      'temporarily-unavailable',
+    ]);
+  });
+});
+
+describe('limits', () => {
+  test('an add that would take the total past 2^53 - 1 fails with abort, and the adds in its batch that fit succeed', async () => {
+    const { clock, counter } = setUp();
+    await clock.run(counter.add(Number.MAX_SAFE_INTEGER - 10));
+    const outcomes = [5, 6, 5, 1].map((delta) => errorKind(counter.add(delta)));
+    expect(await clock.run(Promise.all(outcomes))).toEqual(['no error', 'abort', 'no error', 'abort']);
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('abort');
+    expect(await clock.run(counter.read())).toBe(Number.MAX_SAFE_INTEGER);
+  });
+
+  test('a read fails with abort if the sum of all totals exceeds 2^53 - 1', async () => {
+    const { clock, counter, other } = setUp();
+    await clock.run(Promise.all([counter.add(Number.MAX_SAFE_INTEGER), other.add(1)]));
+    expect(await clock.run(errorKind(counter.read()))).toBe('abort');
+  });
+
+  test('a request fails immediately with temporarily-unavailable if the maximum number of requests are already waiting', async () => {
+    const { clock, store, counter } = setUp();
+    store.behave = () => 'deaf';
+    for (let i = 0; i < MAX_OPEN_REQUESTS; i++) void errorKind(counter.read());
+    const startedMs = clock.nowMs();
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('temporarily-unavailable');
+    expect(clock.nowMs()).toBe(startedMs);
+  });
+
+  test('at most 16 groups of reads fetch the totals at the same time, and further reads wait and then succeed', async () => {
+    const { clock, store, counter, pass } = setUp(['n0']);
+    store.roundTripMs = 2;
+    store.behave = (request) => (request.startsWith('read') ? 'deaf' : 'answer');
+    const reads: Promise<number>[] = [];
+    for (let i = 0; i < 20; i++) {
+      reads.push(counter.read());
+      await pass(5);
+    }
+    expect(store.requests.filter((request) => request.startsWith('read'))).toHaveLength(16);
+    store.behave = () => 'answer';
+    expect(await clock.run(Promise.all(reads))).toEqual(reads.map(() => 0));
+  });
+
+  test('adds fail, and do not overwrite the key, if the stored total has become smaller than the total that the node wrote', async () => {
+    const { clock, store, counter } = setUp();
+    await clock.run(counter.add(5));
+    await store.values.write('counter-n0', 3);
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('timeout');
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('temporarily-unavailable');
+    expect(await store.values.read('counter-n0')).toBe(3);
+  });
+});

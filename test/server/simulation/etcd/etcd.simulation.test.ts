@@ -1,0 +1,1 @@
+import './etcd.heavy.test.ts';

@@ -1,1 +1,0 @@
-import './etcd.test.ts';

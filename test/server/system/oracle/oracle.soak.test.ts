@@ -1,0 +1,277 @@
+/**
+ * Sends the same requests to the current server and to the last releases, which serve as oracles. The responses and the
+ * counts must be the same, except for the intended differences in differences.ts.
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { isObject, parseJson } from '../../../../src/common/runtime/json.ts';
+import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { errorOf } from '../../../support/http/api-error.ts';
+import { temporaryDirectory } from '../../../support/process/program.ts';
+import {
+  hasReleases,
+  launcherOf,
+  type Oracle,
+  ORACLES,
+  releasesSuffix,
+} from '../../../support/process/releases.ts';
+import {
+  type HttpResponse,
+  type ServerProcess,
+  startServer,
+} from '../../../support/process/server-process.ts';
+import { type Difference, ofRequests, ofSequences, type Outcome } from './differences.ts';
+import { type Case, casesOf, type Operation, operationsOf, requestOf, textOfCase } from './requests.ts';
+import {
+  type Event,
+  events,
+  type Sequence,
+  sequencesOf,
+  stepOf,
+  textOfSequence,
+  tokensFile,
+} from './sequences.ts';
+
+type Version = Oracle | 'today';
+
+/** The data and the tokens of one server, which different versions can run on, one after the other. */
+class Site {
+  readonly #directory = temporaryDirectory();
+  readonly #tokens = join(this.#directory, 'tokens');
+  readonly #store: readonly string[];
+
+  constructor(etcd: string | undefined) {
+    const data = join(this.#directory, 'data');
+    this.#store = etcd === undefined ? ['--data-dir', data] : ['--store', `etcd://${etcd}${data}`];
+    writeFileSync(this.#tokens, tokensFile(false));
+  }
+
+  start(version: Version): Promise<ServerProcess> {
+    return startServer({
+      isBare: true,
+      args: ['--port', '0', ...this.#store, '--tokens-file', this.#tokens, '--count-views', 'k'],
+      env: { TOKEN: 'main' },
+      ...(version !== 'today' && { launcher: launcherOf(version) }),
+    });
+  }
+
+  async replaceToken(server: ServerProcess): Promise<void> {
+    writeFileSync(this.#tokens, tokensFile(true));
+    server.signal('SIGHUP');
+    await server.until(() => server.stderr.includes('has been read again'));
+  }
+}
+
+function send(server: ServerProcess, each: Case, key: string): Promise<HttpResponse> {
+  const { method, path, headers, body } = requestOf(each, key);
+  return server.ask(method, path, { authorization: 'Bearer main', ...headers }, body);
+}
+
+/** Returns the paths of all fields in `json`. Skips the totals by node and the details of the OpenAPI document. */
+const pathsIn = (json: unknown): string[] =>
+  Object.entries(isObject(json) ? json : {}).flatMap(([name, value]) => [
+    name,
+    ...(['nodes', 'paths', 'components'].includes(name)
+      ? []
+      : pathsIn([value].flat()[0]).map((path) => `${name}.${path}`)),
+  ]);
+
+function outcomeOf(responses: readonly HttpResponse[], counted: number): Outcome {
+  const statuses = responses.map((each) => (each.status < 400 ? String(each.status) : errorOf(each)));
+  const [{ status, headers, body } = { status: 500, headers: {}, body: '' }] = responses;
+  if (status >= 400) return { statuses, counted, fields: [] };
+  const type = headers['content-type'] ?? '';
+  const paths = type.includes('json') ? pathsIn(parseJson(body)) : [];
+  return { statuses, counted, fields: [type, ...Object.keys(headers), ...paths] };
+}
+
+/** Maps `all` with the asynchronous function `work`, with at most `lanes` calls in progress at a time. */
+async function mapped<T, R>(
+  all: readonly T[],
+  lanes: number,
+  work: (each: T, index: number) => Promise<R>,
+): Promise<R[]> {
+  const results: R[] = [];
+  const queue = all.entries();
+  const lane = async (): Promise<void> => {
+    for (const [index, each] of queue) results[index] = await work(each, index);
+  };
+  await Promise.all(Array.from({ length: lanes }, lane));
+  return results;
+}
+
+/** Sends the request of each case twice. The cases that use the shared counter run last, one at a time. */
+async function answersOf(server: ServerProcess, cases: readonly Case[]): Promise<Map<Case, Outcome>> {
+  const answer = async (each: Case, key: string): Promise<[Case, Outcome]> => {
+    const counter = each.operation.isShared ? 'default' : key;
+    const before = each.operation.isShared ? (await server.read(counter)).value : 0;
+    const responses = [await send(server, each, key), await send(server, each, key)];
+    return [each, outcomeOf(responses, (await server.read(counter)).value - before)];
+  };
+  const own = cases.filter(({ operation }) => !operation.isShared);
+  const shared = cases.filter(({ operation }) => operation.isShared);
+  return new Map([
+    ...(await mapped(own, 32, (each, index) => answer(each, `k${index}x`))),
+    ...(await mapped(shared, 1, (each, index) => answer(each, `s${index}x`))),
+  ]);
+}
+
+/**
+ * Runs all sequences of one event together. The first requests go to the version `from`. Then the event happens, and
+ * the last requests go to the version `to` if the event restarts the server.
+ */
+async function played(
+  site: Site,
+  event: Event,
+  all: readonly Sequence[],
+  from: Version,
+  to: Version,
+): Promise<Outcome[]> {
+  let server = await site.start(from);
+  const firsts = await mapped(all, 32, async (each, index) => {
+    const response = await send(server, stepOf(each, index, 1, each.first), `k${index}x`);
+    if (each.again === 'late') await send(server, stepOf(each, index, 2, each.first), `k${index}x`);
+    return response;
+  });
+  if (event.isTokenReplaced) await site.replaceToken(server);
+  if (event.server !== 'stays') {
+    await server.kill('SIGTERM');
+    server = await site.start(to);
+  }
+  const outcomes = await mapped(all, 32, async (each, index) => {
+    const { method, path, headers, body } = requestOf(stepOf(each, index, 1, each.second), `k${index}x`);
+    const sent = each.again === 'other' ? body?.replace(/"amount":\d/, '"amount":9') : body;
+    const last = await server.ask(method, path, headers, sent);
+    return outcomeOf([firsts[index] ?? last, last], (await server.read(`k${index}x`)).value);
+  });
+  await server.kill('SIGKILL');
+  return outcomes;
+}
+
+const textOf = ({ statuses, counted }: Outcome): string => `${statuses.join(', ')}, +${counted}`;
+
+/**
+ * Collects the differences that the table does not explain, and adds the table's entries that explain one to `seen`.
+ */
+class Comparison<Subject extends Case | Sequence> {
+  readonly #table: readonly Difference<Subject>[];
+  readonly #isOnEtcd: boolean;
+  readonly #examples = new Map<string, string[]>();
+
+  constructor(table: readonly Difference<Subject>[], isOnEtcd: boolean) {
+    this.#table = table;
+    this.#isOnEtcd = isOnEtcd;
+  }
+
+  add(release: Oracle, subject: Subject, text: string, before?: Outcome, now?: Outcome): void {
+    if (before === undefined || now === undefined) throw new Error(`${text} has not been played`);
+    const hasTwoAdditions = 'added' in subject && subject.added.length > 1;
+    const lost = now.fields.length === 0 ? [] : before.fields.filter((field) => !now.fields.includes(field));
+    if (textOf(before) === textOf(now) && lost.length === 0) return;
+    // If a request has two mistakes, the error may name either of them.
+    if (hasTwoAdditions && [...before.statuses, ...now.statuses].every((each) => each.startsWith('400')))
+      return;
+    const compared = { before, now, isOnEtcd: this.#isOnEtcd };
+    const intended = this.#table.find(
+      ({ from, explains }) => from === release && explains(subject, compared),
+    );
+    if (intended !== undefined && lost.length === 0) return void seen.add(intended);
+    const kind = `${release}: ${textOf(before)}; today: ${textOf(now)}${lost.map((each) => `, no ${each}`).join('')}`;
+    this.#examples.set(kind, [...(this.#examples.get(kind) ?? []), text]);
+  }
+
+  /** Returns one line for each kind of unexplained difference, with its shortest examples. */
+  get unexplained(): string[] {
+    return Array.from(this.#examples, ([kind, all]) => {
+      const shortest = all.toSorted((a, b) => a.length - b.length).slice(0, 5);
+      return `${kind}. ${all.length} times, as in: ${shortest.join(' | ')}`;
+    }).toSorted();
+  }
+}
+
+const seen = new Set<unknown>();
+
+async function operationsOfAll(): Promise<Operation[]> {
+  const documents = [...ORACLES, 'today' as const].map(async (version) => {
+    const server = await new Site(undefined).start(version);
+    const { body } = await server.get('/openapi.json');
+    await server.kill('SIGKILL');
+    return body;
+  });
+  return operationsOf(await Promise.all(documents));
+}
+
+/**
+ * On etcd, only every eighth case with additions runs, because etcd is slower and the code that parses requests is the
+ * same.
+ */
+const EVERY_ON_ETCD = 8;
+
+describe.skipIf(!hasReleases)(
+  `the current server, compared with the last releases${releasesSuffix}`,
+  async () => {
+    const operations = hasReleases ? await operationsOfAll() : [];
+
+    describe.each([
+      ['the disk engine', false],
+      [`etcd${etcdSuffix}`, true],
+    ])('on %s', async (_, isOnEtcd) => {
+      const isSkipped = !hasReleases || (isOnEtcd && !hasEtcd);
+      const etcd = isOnEtcd && !isSkipped ? (await EtcdCluster.start(1)).endpoint : undefined;
+
+      test.skipIf(isSkipped)(
+        'returns the same statuses and fields, and counts the same, for generated requests, apart from the listed differences',
+        async () => {
+          const cases = casesOf(operations).filter(
+            ({ added }, n) => !isOnEtcd || added.length === 0 || n % EVERY_ON_ETCD === 0,
+          );
+          const [today, ...earlier] = await Promise.all(
+            ['today' as const, ...ORACLES].map(async (version) =>
+              answersOf(await new Site(etcd).start(version), cases),
+            ),
+          );
+          const comparison = new Comparison(ofRequests, isOnEtcd);
+          for (const [index, release] of ORACLES.entries()) {
+            for (const each of cases)
+              comparison.add(release, each, textOfCase(each), earlier[index]?.get(each), today?.get(each));
+          }
+          expect(cases.length).toBeGreaterThan(500);
+          expect(comparison.unexplained).toEqual([]);
+        },
+      );
+
+      test.skipIf(isSkipped)(
+        'counts a request that reuses an idempotency key the same, even after a restart, upgrade, downgrade or change of token, apart from the listed differences',
+        async () => {
+          const comparison = new Comparison(ofSequences, isOnEtcd);
+          for (const release of ORACLES) {
+            for (const event of events) {
+              // Only 0.2.0 and later releases can open the data that the current server has stored.
+              if (event.server === 'is downgraded' && release === 'ee53c80') continue;
+              const all = sequencesOf(operations, event);
+              const from = event.server === 'is upgraded' ? release : 'today';
+              const to = event.server === 'is downgraded' ? release : 'today';
+              const [before, now] = await Promise.all([
+                played(new Site(etcd), event, all, release, release),
+                played(new Site(etcd), event, all, from, to),
+              ]);
+              for (const [index, each] of all.entries())
+                comparison.add(release, each, textOfSequence(each), before[index], now[index]);
+            }
+          }
+          expect(comparison.unexplained).toEqual([]);
+        },
+      );
+    });
+
+    test.skipIf(!hasEtcd)(
+      'shows every difference that differences.ts lists, so the list has no obsolete entries',
+      () => {
+        expect(
+          [...ofRequests, ...ofSequences].filter((each) => !seen.has(each)).map(({ note }) => note),
+        ).toEqual([]);
+      },
+    );
+  },
+);

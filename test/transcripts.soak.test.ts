@@ -1,1 +1,0 @@
-import './transcripts.test.ts';

@@ -1,0 +1,1 @@
+import './seeds.heavy.test.ts';
