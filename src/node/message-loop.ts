@@ -15,7 +15,7 @@ import type { Clock } from '../common/runtime/clock.ts';
 import { guardLines, type LineWriter } from '../common/runtime/lines.ts';
 import type { Log } from '../common/runtime/log.ts';
 import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
-import { MAX_OPEN_REQUESTS, overloadError, RequestError, stoppingError } from './requests.ts';
+import { RequestError, stoppingError } from './requests.ts';
 import { type Call, Rpc } from './rpc.ts';
 
 /**
@@ -75,8 +75,8 @@ export interface NodeOptions {
   /** How long the node accepts a reply to a request of its own. */
   readonly replyTimeoutMs: number;
   /**
-   * Whether the node answers each request before it begins the next, so that its replies depend only on the order of
-   * its input. Replies to the node's own requests are never held back, because the current request may need them.
+   * Whether the node answers each request before it begins the next, as a replayed file needs. Replies to the node's own
+   * requests are never held back, because the current request may need them.
    */
   readonly isSequential?: boolean;
   readonly clock: Clock;
@@ -89,9 +89,8 @@ export class MaelstromNode {
   readonly #options: NodeOptions;
   /** Undefined until `init` arrives. */
   #state: { readonly nodeId: string; readonly rpc: Rpc; readonly counter: Counter } | undefined;
-  /** Resolves when the last request in the queue has been answered. Only a sequential node has a queue. */
+  /** Resolves when the next request may begin. Only a sequential node has a queue. */
   #queue = Promise.resolve();
-  #queueLength = 0;
   #isClosed = false;
 
   constructor(options: NodeOptions) {
@@ -111,7 +110,7 @@ export class MaelstromNode {
     else void this.#answer(message);
   }
 
-  /** Resolves when all requests that a sequential node has received so far are answered. Other nodes resolve at once. */
+  /** Resolves when no request is left in the queue of a sequential node. Other nodes resolve at once. */
   drained(): Promise<void> {
     return this.#queue;
   }
@@ -122,12 +121,15 @@ export class MaelstromNode {
     this.#state?.counter.close();
   }
 
+  /**
+   * Begins a request when the previous one has been answered. Only a node that asks a combiner can wait for long here. If
+   * the combiner replies, the node is in a running cluster and not replaying a file. It then stops waiting, because
+   * one round trip for each request would make its clients time out.
+   */
   #enqueue(request: Message): void {
-    if (this.#queueLength >= MAX_OPEN_REQUESTS) return this.#replyWithError(request, overloadError());
-    this.#queueLength++;
-    this.#queue = this.#queue.then(async () => {
-      await this.#answer(request);
-      this.#queueLength--;
+    this.#queue = this.#queue.then(() => {
+      const answered = this.#answer(request);
+      return this.#state?.rpc.hasReply === true ? undefined : answered;
     });
   }
 
@@ -157,7 +159,7 @@ export class MaelstromNode {
       if (handler === undefined) throw new RequestError('not-supported', `unknown request type ${type}`);
       return this.#reply(request, { ...(await handler(request.body)), in_reply_to: id });
     } catch (error) {
-      return this.#replyWithError(request, error);
+      return this.#reply(request, { ...this.#errorBody(error), in_reply_to: id });
     }
   }
 
@@ -185,10 +187,6 @@ export class MaelstromNode {
     // Before `init`, the node does not know its id, so it uses the id that the request was addressed to.
     const src = this.#state?.nodeId ?? request.dest;
     this.#options.send({ src, dest: request.src, body });
-  }
-
-  #replyWithError(request: Message, error: unknown): void {
-    this.#reply(request, { ...this.#errorBody(error), in_reply_to: request.body['msg_id'] });
   }
 
   /**

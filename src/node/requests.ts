@@ -52,7 +52,9 @@ export class OpenRequests {
     reject: (error: unknown) => void,
     onSettled: () => void,
   ): OpenRequest<Result> {
-    if (this.#requests.size >= MAX_OPEN_REQUESTS) throw overloadError();
+    if (this.#requests.size >= MAX_OPEN_REQUESTS) {
+      throw new RequestError('temporarily-unavailable', `${MAX_OPEN_REQUESTS} requests are waiting`);
+    }
     let isSettled = false;
     const settle = (): void => {
       if (isSettled) return;
@@ -82,9 +84,6 @@ export class OpenRequests {
     for (const request of this.#requests.drain()) request.reject(error);
   }
 }
-
-export const overloadError = (): RequestError =>
-  new RequestError('temporarily-unavailable', `${MAX_OPEN_REQUESTS} requests are waiting`);
 
 export const stoppingError = (): RequestError =>
   new RequestError('temporarily-unavailable', 'the node is stopping');

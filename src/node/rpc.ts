@@ -42,6 +42,11 @@ export class Rpc {
     return this.#hasCalled && !this.#hasReply;
   }
 
+  /** Whether any call has ever received a reply. */
+  get hasReply(): boolean {
+    return this.#hasReply;
+  }
+
   /** Sends a request. Resolves with the body of the reply, even if that is an error reply, and rejects on timeout. */
   call(dest: string, body: OutgoingBody): Promise<Body> {
     const id = this.#nextId++;

@@ -7,7 +7,7 @@ import { streams } from '../../src/common/sim/random.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 import { MaelstromNode } from '../../src/node/message-loop.ts';
 import { counterNodeDefaults, createCounterNode } from '../../src/node/options.ts';
-import { MAX_OPEN_REQUESTS, RequestError } from '../../src/node/requests.ts';
+import { RequestError } from '../../src/node/requests.ts';
 import { add, init, read, replyTo } from '../support/process/node-process.ts';
 
 const settle = (): Promise<void> => new Promise(setImmediate);
@@ -49,7 +49,7 @@ test('a concurrent node begins a request while an earlier request is unanswered'
 });
 
 describe('a sequential node', () => {
-  test("handles its combiner's reply at once, although requests are queued before the reply", async () => {
+  test("handles its combiner's reply ahead of queued requests, and then begins those requests together", async () => {
     const sent: Message[] = [];
     const node = createCounterNode({
       ...counterNodeDefaults,
@@ -61,14 +61,14 @@ describe('a sequential node', () => {
       random: streams(1)('n1'),
       log: silent,
     });
-    for (const request of [init('n1', ['n0', 'n1']), add(2, 5), read(3)]) node.deliver(request);
+    for (const request of [init('n1', ['n0', 'n1']), add(2, 5), read(3), add(4, 1)]) node.deliver(request);
     await settle();
     expect(sent.map(({ body }) => body['type'])).toEqual(['init_ok', 'combine']);
 
     const reply = { type: 'combine_ok', totals: {}, alone: true };
     for (const combine of sent.splice(0).slice(1)) node.deliver(replyTo(combine, reply));
     await settle();
-    expect(sent.map(({ body }) => body['type'])).toEqual(['add_ok', 'combine']);
+    expect(sent.map(({ body }) => body['type'])).toEqual(['add_ok', 'combine', 'combine']);
   });
 
   test('fails its queued requests with a definite error when it is closed, and never begins them', async () => {
@@ -83,12 +83,5 @@ describe('a sequential node', () => {
       { in_reply_to: 3, code: 11 },
       { in_reply_to: 4, code: 11 },
     ]);
-  });
-
-  test('refuses a request at once if 100,000 requests are unanswered', async () => {
-    const { node, replies } = await setUp(true);
-    for (let id = 1; id <= MAX_OPEN_REQUESTS + 1; id++) node.deliver(add(id, 1));
-    await settle();
-    expect(replies).toMatchObject([{ in_reply_to: MAX_OPEN_REQUESTS + 1, code: 11 }]);
   });
 });
