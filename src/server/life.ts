@@ -12,7 +12,7 @@ import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts';
 import { ClusterFile, type Remembered } from './cluster/cluster-file.ts';
-import { removalAdvice } from './cluster/removals.ts';
+import { withRemovalAdvice } from './cluster/removals.ts';
 import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
@@ -109,10 +109,10 @@ export class Life {
     this.#become('draining');
     this.cluster.forgetLeftAddresses();
     const { lacking } = await this.cluster.handOver(untilMs);
-    if (lacking.length > 0)
-      warn(
-        `stopped before it could send its latest counts to ${lacking.join(', ')}: keep the data directory, because it may hold counts that no other server has. ${removalAdvice(lacking)}`,
-      );
+    if (lacking.length > 0) {
+      const line = `stopped before it could send its latest counts to ${lacking.join(', ')}: keep the data directory, because it may hold counts that no other server has`;
+      warn(withRemovalAdvice(line, this.cluster.removableAmong(lacking)));
+    }
     this.cluster.stop();
     const written = within(clock, DISK_TIMEOUT_MS, this.#clusterFile.close(), () =>
       warn('stopped before the latest peers and removals were stored: the disk does not respond'),
@@ -178,13 +178,11 @@ export class Life {
     const missing = unconfirmedPeers(this.cluster.confirmations);
     const reason = `not all peers answer (missing: ${missing.join(', ')})`;
     if (decision === 'keep-at-limit') {
-      return warn(
-        `${reason}, but this server keeps the replica id ${replicaId} because it has already changed its id ${MAX_EARLIER_IDS} times. If its disk was rolled back, stop the server and start it on a copy of its data directory. ${removalAdvice(missing)}`,
-      );
+      const line = `${reason}, but this server keeps the replica id ${replicaId} because it has already changed its id ${MAX_EARLIER_IDS} times. If its disk was rolled back, stop the server and start it on a copy of its data directory`;
+      return warn(withRemovalAdvice(line, missing));
     }
     await this.store.renewReplicaId();
-    log(
-      `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back. ${removalAdvice(missing)}`,
-    );
+    const line = `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back`;
+    log(withRemovalAdvice(line, missing));
   }
 }

@@ -163,7 +163,7 @@ test('the log lines about a missing peer name the request that removes it', asyn
   const lineWith = (text: string) => logs.findLast((line) => line.includes(text));
   expect(lineWith('does not answer')).toContain(advice('b'));
   expect(lineWith('not all peers answer')).toContain(advice('b'));
-  expect(lineWith('stopped before it could send')).toContain(advice(addressOfNode('b')));
+  expect(lineWith('stopped before it could send')).toContain(advice('b'));
 });
 
 test('a removed server refuses increments, also after a restart, until it is registered again', async () => {

@@ -100,6 +100,9 @@ export const hasRandomSuffix = (suffix: number): boolean => suffix >= FIRST_RAND
 /** Whether a replica id has a random suffix. */
 export const isRandom = (id: string): boolean => /~[a-z][\da-z]{5}$/.test(id);
 
+/** Returns the node id that a replica id belongs to. Any other name, such as that of an imported total, is unchanged. */
+export const nodeIdOf = (id: string): string => id.replace(/~(?:\d+|[a-z][\da-z]{5})$/, '');
+
 /** Converts `random`, which is uniform in [0, 1), into one of about 1.5 billion suffixes for a replica id. */
 export const randomSuffix = (random: number): number =>
   FIRST_RANDOM_SUFFIX + Math.floor(random * RANDOM_SUFFIXES);

@@ -345,6 +345,18 @@ export class Cluster {
   }
 
   /**
+   * Returns the ids with which an operator would remove the peers in `HandedOver.lacking`. These are node ids where they
+   * are known, because an address would name the replacement of a server once that has started.
+   */
+  removableAmong(lacking: readonly string[]): string[] {
+    const members = this.expected.filter(({ address }) => lacking.includes(address));
+    return [
+      ...members.map(({ process, address }) => process?.id ?? address),
+      ...lacking.filter((id) => this.displaced.has(id)),
+    ];
+  }
+
+  /**
    * Waits for `giving`, a handover to `member`, and resolves with its result. Resolves early with false if the server
    * becomes a peer at another address, because its old address may never answer.
    */

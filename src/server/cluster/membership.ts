@@ -54,11 +54,11 @@ import {
   MAX_REMOVALS,
   mergeRemovals,
   redated,
-  removalAdvice,
   removalLines,
   type Removals,
   sameRemovals,
   withRemoval,
+  withRemovalAdvice,
 } from './removals.ts';
 
 /** The number of failed attempts after which an address is deleted, unless a server is still expected there. */
@@ -635,10 +635,8 @@ export class Membership {
   #logSilence(member: Member): void {
     const { address, process, reason } = member;
     // A server that has moved is not missing, and removing its node id would remove it at its new address.
-    const isMissing = process !== undefined && !this.hasMoved(member);
-    this.#options.log(
-      `${address} does not answer: ${reason}${isMissing ? `. ${removalAdvice([process.id])}` : ''}`,
-    );
+    const missing = process === undefined || this.hasMoved(member) ? [] : [process.id];
+    this.#options.log(withRemovalAdvice(`${address} does not answer: ${reason}`, missing));
   }
 
   #settle(member: Member, state: MemberState, reason: string, delayMs: number): void {

@@ -7,6 +7,7 @@
  */
 import { exact } from '../../common/runtime/codec.ts';
 import { boolean, integer } from '../../common/runtime/decode.ts';
+import { normalAddress } from './address.ts';
 
 /** The latest decision of an operator about a node: removed, or registered again. */
 export const Removal = exact('a removal', {
@@ -100,8 +101,15 @@ export function changedNodeIds(before: Removals, after: Removals): Set<string> {
 export const removalLines = (removals: Removals): string[] =>
   [...removals].map(([id, { version, removed }]) => `${id} ${version} ${removed}`);
 
-/** Tells the operator how to remove servers that are missing. `missing` has their node ids or addresses, at least one. */
-export function removalAdvice([first, ...others]: readonly string[]): string {
-  const advice = `If ${first} is gone for good, remove it: send ${JSON.stringify({ id: first })} to POST /remove-peer`;
-  return others.length === 0 ? advice : `${advice}. The same goes for ${others.join(', ')}`;
+/**
+ * Appends to a log line how to remove the servers in `missing`, which has their node ids or, if those are unknown, their
+ * addresses. Returns the line unchanged if `missing` is empty.
+ */
+export function withRemovalAdvice(line: string, [first, ...others]: readonly string[]): string {
+  if (first === undefined) return line;
+  const request = `send ${JSON.stringify({ id: first })} to POST /remove-peer`;
+  // An address in `--peers` is expected again at every start.
+  const flag = normalAddress(first) === undefined ? '' : ', and take it out of --peers';
+  const rest = others.length === 0 ? '' : `. The same goes for ${others.join(', ')}`;
+  return `${line}. If ${first} is gone for good, remove it: ${request}${flag}${rest}`;
 }

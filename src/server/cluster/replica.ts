@@ -3,7 +3,13 @@
  *
  * In a cluster, every disk counts under a random replica id. ../store/new-replica-id.ts explains why.
  */
-import { hasRandomSuffix, type Identity, isRandom, replicaIdOf } from '../../common/crdt/replica-id.ts';
+import {
+  hasRandomSuffix,
+  type Identity,
+  isRandom,
+  nodeIdOf,
+  replicaIdOf,
+} from '../../common/crdt/replica-id.ts';
 import type { Log } from '../../common/runtime/log.ts';
 import type { Totals } from '../../common/crdt/counter-state.ts';
 import type { Counters } from '../store/counters.ts';
@@ -41,12 +47,13 @@ export const mayShareReplicaId = ({ identity, counters }: Pick<Replica, 'identit
 export function nodeIdsIn({ counters }: Pick<Replica, 'counters'>): string[] {
   const replicaIds = new Set<string>();
   for (const { others } of counters.list('')) for (const id of others.keys()) replicaIds.add(id);
-  return [...replicaIds].filter(isRandom).map((id) => id.slice(0, id.lastIndexOf('~')));
+  return [...replicaIds].filter(isRandom).map(nodeIdOf);
 }
 
 /** Whether any counter has a total of the server with this node id, under a plain or a random replica id. */
 export function hasTotalOf({ counters }: Pick<Replica, 'counters'>, nodeId: string): boolean {
-  const isItsId = (replicaId: string): boolean => nodeId !== '' && replicaId.split('~', 1)[0] === nodeId;
+  if (nodeId === '' || nodeId.includes('~')) return false;
+  const isItsId = (replicaId: string): boolean => nodeIdOf(replicaId) === nodeId;
   for (const { others } of counters.list('')) if ([...others.keys()].some(isItsId)) return true;
   return false;
 }

@@ -141,6 +141,15 @@ test.each(['old', 'old~2', 'old~k3f9qz'])(
   },
 );
 
+test.each(['blog', 'blog~imported'])(
+  'the source of an import cannot be removed as if %s were a server',
+  async (id) => {
+    const { sim, a } = await withBDown();
+    await sim.run(a.replica.merge(new Map([['views', new Map([['blog~imported', 5]])]])));
+    expect(await sim.run(a.cluster.remove(id))).toEqual({ kind: 'unknown' });
+  },
+);
+
 test.each(['node-1', 'node-9', ''])(
   'removing the node id %j, which belongs to no peer, reports an unknown server and records no removal',
   async (nodeId) => {

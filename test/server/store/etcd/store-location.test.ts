@@ -235,6 +235,8 @@ describe('a starting server', () => {
     const { client } = await site.start({ warn: (line) => said.push(line) });
     expect([await client.add('likes'), stray.revision]).toEqual([11, 1]);
     expect(said.filter((line) => line.includes('most addresses in --store'))).toHaveLength(1);
+    expect(said[0]).toContain('does not exist at a');
+    expect(said[0]).not.toContain('shorten');
   });
 
   test('waits for its cluster while only a stale copy answers, and says how to start with fewer members', async () => {
