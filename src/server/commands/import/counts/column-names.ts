@@ -27,7 +27,7 @@ export const isPeriodName = (name: string): boolean =>
 
 /** Whether a column's name is a unit of the calendar. Unlike `time`, such a name does not fit a column of durations. */
 export const isCalendarName = (name: string): boolean =>
-  /\b(?:year|quarter|month|week|day|hour|date|period)$/.test(wordsOf(name));
+  /\b(?:year|quarter|month|week|day|hour|date)$/.test(wordsOf(name));
 
 /** Whether a column's name says that its numbers are not counts, but ids, dates, row numbers or status codes. */
 export const isLabelName = (name: string): boolean =>

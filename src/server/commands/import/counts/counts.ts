@@ -92,17 +92,16 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     if (earlier !== undefined) sharedKeys.addRepeat(String(name), line);
     // With --paths, rows that are written differently can have the same key.
     if (earlier === undefined || options.paths) keyRemarks.add(String(name), key);
-    const row = { name: String(name), count, line };
+    const row = { name: String(name), key, count, line };
     totalRows.add(row);
-    subtotals.add(key, row, cells, columns.key);
+    subtotals.add(row, cells, columns.key);
   }
   if (columns.count !== undefined && table.isReport && !options.force) subtotals.check(byKey);
   const remarks = [
     ...sharedKeys.check({ isOneCounter: byKey.size === 1, isKeyChosen: options.keyColumn !== undefined }),
     ...keyRemarks.lines(),
   ];
-  if (columns.count !== undefined)
-    remarks.push(...totalRows.check(table, options.force ?? false, sharedKeys.hasHistory));
+  if (columns.count !== undefined) remarks.push(...totalRows.check(table, options.force ?? false, byKey));
   else if (table.names.length > 1) {
     remarks.push('warning: every row counts as one visit, including any rows of bots or events');
   }

@@ -10,23 +10,24 @@ import type { Cell } from './table.ts';
 const MONTH =
   /\b(?:jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:t|tember)?|oct(?:ober)?|(?:nov|dec)(?:ember)?)\b/gi;
 
+/** The number of different cells per column whose form is remembered. A history repeats the same dates many times. */
+const MAX_CACHED = 10_000;
+
+/** Returns the form of the date in a cell, which all dates of one kind have in common, or '' if it has no date. */
+type FormOfDate = (text: string) => string;
+
 export class History {
   /** The columns that hold neither the keys nor the counts. */
-  readonly #columns: readonly Column[];
-  /** The columns in which a plain number is a date, as in `2026`, `20260131` or the column `month`. */
-  readonly #withNumericDates: ReadonlySet<Column>;
+  readonly #columns: readonly { readonly index: number; readonly formOf: FormOfDate }[];
 
   constructor(columns: readonly Column[]) {
-    this.#columns = columns;
-    this.#withNumericDates = new Set(
-      columns.filter(({ name, cells }) => isCalendarName(name) || cells.every(isDate)),
-    );
+    this.#columns = columns.map((column) => ({ index: column.index, formOf: formsIn(column) }));
   }
 
   /** Returns the dates in a row as one text, which is the same for all rows of the same period. */
   periodOf(row: readonly Cell[]): string {
-    const dated = this.#columns.filter((column) => this.#formOfDate(row, column) !== undefined);
-    return dated.map((column) => textIn(row, column)).join('\t');
+    const dated = this.#columns.filter(({ index, formOf }) => formOf(textOf(row[index])) !== '');
+    return dated.map(({ index }) => textOf(row[index])).join('\t');
   }
 
   /**
@@ -35,37 +36,49 @@ export class History {
    */
   includes(row: readonly Cell[], other: readonly Cell[]): boolean {
     let differInDate = false;
-    for (const column of this.#columns) {
-      const texts = [textIn(row, column), textIn(other, column)];
-      if (texts[0] === texts[1]) continue;
-      const form = this.#formOfDate(row, column);
-      if (form !== this.#formOfDate(other, column)) return false;
-      if (form !== undefined) differInDate = true;
-      else if (!texts.every((text) => text === '' || looksLikeNumber(text) || isDuration(text))) return false;
+    for (const { index, formOf } of this.#columns) {
+      const [text, otherText] = [textOf(row[index]), textOf(other[index])];
+      if (text === otherText) continue;
+      const form = formOf(text);
+      if (form !== formOf(otherText)) return false;
+      if (form !== '') differInDate = true;
+      else if (!isMeasure(text) || !isMeasure(otherText)) return false;
     }
     return differInDate;
   }
-
-  /** Returns a pattern that all dates of one form have in common, or undefined if the cell is not a date. */
-  #formOfDate(row: readonly Cell[], column: Column): string | undefined {
-    const text = textIn(row, column);
-    const withoutMonth = text.replaceAll(MONTH, '0');
-    const hasMonth = withoutMonth !== text && !/\p{L}/u.test(withoutMonth);
-    if (/^\d+$/.test(text)) {
-      if (!this.#withNumericDates.has(column)) return undefined;
-    } else if (isDuration(text)) {
-      // `03:15` is more often a duration, such as the time on a page, than a time of day.
-      if (!isCalendarName(column.name)) return undefined;
-    } else if (!isDate(text) && !hasMonth) {
-      return undefined;
-    }
-    // Days and months have a varying number of digits, and a moment may or may not have fractions of a second.
-    return text.includes(':')
-      ? 'moment'
-      : withoutMonth.replaceAll(/\b\d{1,3}\b/g, '0').replaceAll(/\d/g, '0');
-  }
 }
 
-const textIn = (row: readonly Cell[], { index }: Column): string => String(row[index] ?? '').trim();
+function formsIn({ name, cells }: Column): FormOfDate {
+  const isCalendar = isCalendarName(name);
+  const hasOnlyDates = cells.every((cell) => isDate(cell) || /^(?:19|20)\d\d[01]\d$/.test(String(cell)));
+  const isDateHere = (text: string): boolean => {
+    if (isCalendar && /\d/.test(text)) return true;
+    // Whether a number such as `2026` or `20260131` is a date only shows in the rest of its column.
+    if (/^\d+(?:\.\d+)?$/.test(text)) return hasOnlyDates;
+    // `03:15` is more often a duration, such as the time on a page, than a time of day.
+    if (isDuration(text)) return false;
+    const withoutMonth = text.replaceAll(MONTH, '');
+    return isDate(text) || (withoutMonth !== text && !/\p{L}/u.test(withoutMonth));
+  };
+  const forms = new Map<string, string>();
+  return (text) => {
+    const form = forms.get(text) ?? (isDateHere(text) ? formOfDate(text) : '');
+    if (forms.size < MAX_CACHED) forms.set(text, form);
+    return form;
+  };
+}
+
+/** Hides what varies between dates of one kind: the digits, the length of a day or a month, and the name of a month. */
+function formOfDate(text: string): string {
+  // A moment may or may not have fractions of a second.
+  if (text.includes(':')) return 'moment';
+  return text
+    .replaceAll(MONTH, '0')
+    .replaceAll(/\d+/g, (digits) => (digits.length < 4 ? '0' : '0'.repeat(digits.length)));
+}
+
+const textOf = (cell: Cell | undefined): string => String(cell ?? '').trim();
 
 const isDuration = (text: string): boolean => /^\d+(?::\d\d){1,2}$/.test(text);
+
+const isMeasure = (text: string): boolean => text === '' || looksLikeNumber(text) || isDuration(text);

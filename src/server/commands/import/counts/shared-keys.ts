@@ -12,7 +12,7 @@ import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './tab
 
 /** The warning is based on this many repeated keys at most, which limits the time and memory that a large file needs. */
 const MAX_REPEATS = 1000;
-/** For the same reason, rows are compared with others of their key and date for this many pairs of the two at most. */
+/** For the same reason, only this many combinations of a key and a date are remembered. */
 const MAX_PERIODS = 100_000;
 
 /** The number of columns that the warning names. */
@@ -26,6 +26,8 @@ interface Differences {
   readonly suspect: string | undefined;
   /** A key with a row that leaves a cell empty which another of its rows fills, as the subtotals of SQL's ROLLUP do. */
   readonly keyWithGap: string | undefined;
+  /** The line of the first row that repeats another row exactly, as happens when overlapping exports are joined. */
+  readonly copyLine: number | undefined;
 }
 
 export class SharedKeys {
@@ -34,7 +36,6 @@ export class SharedKeys {
   /** Keys that occur in more than one row, as the file writes them. */
   readonly #repeated = new Set<string>();
   #lastLine = 0;
-  #isHistory = false;
 
   constructor(table: Table, chosen: Columns) {
     this.#table = table;
@@ -50,7 +51,8 @@ export class SharedKeys {
 
   /**
    * Returns a warning if rows with the same key differ in another column, unless they are a history. Throws a BadFile
-   * instead if the whole file would become one counter, the user has not chosen the key column, and another column could have the keys.
+   * instead if the whole file would become one counter, the user has not chosen the key column, and another column could
+   * have the keys.
    */
   check({ isOneCounter, isKeyChosen }: { isOneCounter: boolean; isKeyChosen: boolean }): string[] {
     if (this.#repeated.size === 0) return [];
@@ -60,13 +62,17 @@ export class SharedKeys {
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
     if (key === undefined || differences === undefined) return [];
 
-    const { example, columns, suspect, keyWithGap } = differences;
+    const { example, columns, suspect, keyWithGap, copyLine } = differences;
     const candidates = keyCandidatesAmong(columns);
     if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
       throw oneCounterRefusal(example, key, candidates, all);
     }
-    this.#isHistory = suspect === undefined;
-    if (suspect === undefined) return [];
+    if (suspect === undefined) {
+      if (copyLine === undefined) return [];
+      return [
+        `warning: line ${copyLine} has the same key, date and count as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`,
+      ];
+    }
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
     return [
@@ -78,9 +84,6 @@ export class SharedKeys {
           ]),
     ];
   }
-
-  /** Whether a key, as the file writes it, has several rows in a file that is a history. Call `check` first. */
-  readonly hasHistory = (name: string): boolean => this.#isHistory && this.#repeated.has(name);
 
   /**
    * Reads the rows again, and compares each row that has a repeated key with the first row that has that key. It also
@@ -95,11 +98,14 @@ export class SharedKeys {
     let example: string | undefined;
     let suspect: string | undefined;
     let keyWithGap: string | undefined;
+    let copyLine: number | undefined;
     for (const { cells, line } of this.#table.rows()) {
-      if (line > this.#lastLine) break;
+      // A file that looks like a history so far may still end with a block of subtotals.
+      if (line > this.#lastLine && suspect !== undefined) break;
       const name = String(cells[this.#chosen.key] ?? '');
       if (!this.#repeated.has(name)) continue;
       const period = `${name}\n${history.periodOf(cells)}`;
+      if (this.#hasSameCount(cells, firstOfPeriod.get(period))) copyLine ??= line;
       if (!firstOfKey.has(name)) firstOfKey.set(name, cells);
       if (!firstOfPeriod.has(period) && firstOfPeriod.size < MAX_PERIODS) firstOfPeriod.set(period, cells);
       for (const first of [firstOfKey.get(name) ?? cells, firstOfPeriod.get(period) ?? cells]) {
@@ -115,7 +121,13 @@ export class SharedKeys {
     }
     return example === undefined
       ? undefined
-      : { example, suspect, keyWithGap, columns: others.filter((column) => differing.has(column)) };
+      : { example, suspect, keyWithGap, copyLine, columns: others.filter((column) => differing.has(column)) };
+  }
+
+  /** Whether two rows have the same count. That means nothing in a file in which every row counts 1. */
+  #hasSameCount(row: readonly Cell[], other: readonly Cell[] | undefined): boolean {
+    const { count } = this.#chosen;
+    return count !== undefined && other !== undefined && row[count] === other[count];
   }
 }
 

@@ -10,6 +10,8 @@ import { BadFile, type Cell, MAX_LISTED, shown, type Table } from './table.ts';
 export interface CountedRow {
   /** The key as the file has it, before `--prefix` and `--paths` are applied. */
   readonly name: string;
+  /** The key of the counter. */
+  readonly key: string;
   readonly count: number;
   readonly line: number;
 }
@@ -59,10 +61,9 @@ export class TotalRows {
   /**
    * Throws a BadFile if a row of a report is labeled as a total and no other row has a larger count, unless `force` is
    * set. The count does not have to be the exact sum, because a report can omit rows or count a visitor of two pages
-   * once. Otherwise returns warnings about rows that may be totals. `hasHistory` says whether a key has rows for several
-   * dates. One such row can only equal the sum of the others by chance.
+   * once. Otherwise returns warnings about rows that may be totals. `byKey` has the sum of each key's rows.
    */
-  check({ isReport, isExport }: Table, force: boolean, hasHistory: (name: string) => boolean): string[] {
+  check({ isReport, isExport }: Table, force: boolean, byKey: ReadonlyMap<string, number>): string[] {
     const total = this.#largestTotal;
     const isLargest = this.#largestOtherCount > 0 && (total?.count ?? 0) >= this.#largestOtherCount;
     if (total !== undefined && isLargest && isReport && !force) throw this.#refusal(total);
@@ -76,9 +77,11 @@ export class TotalRows {
     const [labeled] = this.#labeled;
     if (labeled !== undefined && !isExport) suspects.set(labeled, 'is labeled like a total');
     const largest = this.#largest;
-    const isSumOfOthers = this.#rowsAboveZero > 2 && 2 * (largest?.count ?? 0) === this.#sum;
-    if (largest !== undefined && isSumOfOthers && !hasHistory(largest.name)) {
-      suspects.set(largest, 'equals the sum of all other rows');
+    if (largest !== undefined && this.#rowsAboveZero > 2 && 2 * largest.count === this.#sum) {
+      // A grand total has a key of its own, and a subtotal only covers its own key. Any other match is chance.
+      const ofKey = byKey.get(largest.key);
+      if (ofKey === largest.count || ofKey === this.#sum)
+        suspects.set(largest, 'equals the sum of all other rows');
     }
     return [...suspects].map(
       ([{ name, line }, reason]) =>
@@ -111,10 +114,10 @@ export class Subtotals {
   readonly #byKey = new Map<string, { readonly first: CountedRow; readonly sum: number }>();
 
   /** `keyColumn` is the index of the row's key in `cells`. */
-  add(key: string, row: CountedRow, cells: readonly Cell[], keyColumn: number): void {
+  add(row: CountedRow, cells: readonly Cell[], keyColumn: number): void {
     if (!cells.some((cell, index) => index !== keyColumn && LABEL_CELL.test(String(cell)))) return;
-    const { first = row, sum = 0 } = this.#byKey.get(key) ?? {};
-    this.#byKey.set(key, { first, sum: sum + row.count });
+    const { first = row, sum = 0 } = this.#byKey.get(row.key) ?? {};
+    this.#byKey.set(row.key, { first, sum: sum + row.count });
   }
 
   /** Throws a BadFile if a key has rows both with and without a label, and the labeled rows are at least half of its sum. */

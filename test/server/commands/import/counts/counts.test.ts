@@ -323,6 +323,10 @@ describe('rows with the same key', () => {
     ['when', ['2026-01-01T09:00:00Z', '2026-01-01T10:00:00.5Z']],
     ['when', ['"Jan 31, 2026"', '"February 1, 2026"']],
     ['month', ['Jan', 'Feb']],
+    ['week', ['2026-W9', '2026-W10']],
+    ['quarter', ['Q4 2025', 'Q1 2026']],
+    ['period', ['202512', '202601']],
+    ['date,revenue', ['2026-01-01,1950.75', '2026-01-02,1850.25']],
     ['year,month', ['2025,12', '2026,1']],
     ['date,hour', ['2026-01-01,09:00', '2026-01-01,10:00']],
     ['id,date', ['1,2026-01-01', '2,2026-01-02']],
@@ -335,6 +339,27 @@ describe('rows with the same key', () => {
     },
   );
 
+  test('get a warning if a history of 1,200 keys ends with a block of subtotals', () => {
+    const block = (month: string): string =>
+      Array.from({ length: 1200 }, (_, n) => `p${n},${month},5\n`).join('');
+    const history = `post,month,likes\n${block('2026-01')}${block('2026-02')}`;
+    expect(remarksOn(history)).toBe('');
+    expect(remarksOn(history + block('All'))).toContain('are summed although they differ in');
+  });
+
+  test('get a warning if a history has the same row twice', () => {
+    const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n';
+    expect(remarksOn(`${history}2026-03-02,tea,7\n`)).toContain('line 4 has the same key, date and count');
+    expect(remarksOn(`${history}2026-03-02,tea,1\n`)).toBe('');
+  });
+
+  test("get a warning if one row of a single key's history equals the sum of its other rows", () => {
+    const rows = ['01-01,2026-01-31,6', '02-01,2026-02-28,3', '01-01,2026-02-28,9'].map(
+      (row) => `/tea,2026-${row}`,
+    );
+    expect(remarksOn(['page,from,to,views', ...rows].join('\n'))).toContain('in line 4 equals the sum');
+  });
+
   test('get no warning if one dated row happens to equal the sum of all others, unless it has a key of its own, like a total', () => {
     const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n2026-03-02,fog,3\n';
     expect(remarksOn(history)).toBe('');
@@ -345,6 +370,7 @@ describe('rows with the same key', () => {
     ['a word in place of a date', 'month', ['Jan', 'Feb', 'All']],
     ['dates of different lengths', 'date', ['2026-01-01', '2026-01', '2026']],
     ['numeric dates of different lengths', 'period', ['20260101', '202601']],
+    ['windows of several lengths', 'period', ['7', '30']],
     ['a text besides the date', 'date,country', ['2026-01-01,DE', '2026-01-02,All']],
     ['another id on the same date', 'id,date', ['7,2026-01-01', '7,2026-01-02', '8,2026-01-02']],
     ['a duration, but no date', 'time on page', ['00:01:10', '00:00:45']],
