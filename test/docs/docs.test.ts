@@ -182,7 +182,8 @@ const flagTables: Readonly<Record<string, Flags>> = {
   'npm run etcd': local.etcdFlags,
 };
 
-const FLAG_TABLE = /(?<=<!-- written by test\/docs\.test\.ts: flags of (.+) -->\n\n)(\|.*)\n(?:\|.*\n)+/g;
+const FLAG_TABLE =
+  /(?<=<!-- written by test\/docs\/docs\.test\.ts: flags of (.+) -->\n\n)(\|.*)\n(?:\|.*\n)+/g;
 
 /** Renders a table of flags with the columns of the header row `head`, padded as the formatter would pad it. */
 function flagTable(name: string, head: string): string {
