@@ -2,8 +2,8 @@
  * The entry point of `g-counter`, a Maelstrom node. Start reading the solution in message-loop.ts.
  *
  * The program stops when stdin ends or a signal arrives. It first answers every open request with an error, except
- * that with `--store memory`, the end of stdin lets all requests finish. It then waits until all output is written,
- * however slow the reader is. Only a signal limits that wait.
+ * that with `--store memory`, the end of stdin lets the queued requests finish. It then waits until all output is
+ * written, however slow the reader is. Only a signal limits that wait.
  */
 import { reportsUsage } from '../common/cli/arguments.ts';
 import { helpOf, optionsFrom } from '../common/cli/settings.ts';

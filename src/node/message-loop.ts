@@ -75,8 +75,8 @@ export interface NodeOptions {
   /** How long the node accepts a reply to a request of its own. */
   readonly replyTimeoutMs: number;
   /**
-   * Whether the node answers each request before it begins the next, as a replayed file needs. Replies to the node's own
-   * requests are never held back, because the current request may need them.
+   * Whether the node answers each request before it begins the next, as a replayed file needs. `#enqueue` describes
+   * the one exception. Replies to the node's own requests are never held back, because the current request may need them.
    */
   readonly isSequential?: boolean;
   readonly clock: Clock;
@@ -123,8 +123,8 @@ export class MaelstromNode {
 
   /**
    * Begins a request when the previous one has been answered. Only a node that asks a combiner can wait for long here. If
-   * the combiner replies, the node is in a running cluster and not replaying a file. It then stops waiting, because
-   * one round trip for each request would make its clients time out.
+   * the combiner replies, the node is in a running cluster and not replaying a file. The node then begins requests
+   * without waiting, because one round trip for each request would make its clients time out.
    */
   #enqueue(request: Message): void {
     this.#queue = this.#queue.then(() => {

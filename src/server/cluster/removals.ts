@@ -108,8 +108,9 @@ export const removalLines = (removals: Removals): string[] =>
 export function withRemovalAdvice(line: string, [first, ...others]: readonly string[]): string {
   if (first === undefined) return line;
   const request = `send ${JSON.stringify({ id: first })} to POST /remove-peer`;
-  // An address in `--peers` is expected again at every start.
-  const flag = normalAddress(first) === undefined ? '' : ', and take it out of --peers';
   const rest = others.length === 0 ? '' : `. The same goes for ${others.join(', ')}`;
-  return `${line}. If ${first} is gone for good, remove it: ${request}${flag}${rest}`;
+  // An address in `--peers` at which no known server has answered is expected again at every start.
+  const hasAddress = [first, ...others].some((id) => normalAddress(id) !== undefined);
+  const flag = hasAddress ? '. Also take such an address out of --peers, if it is listed there' : '';
+  return `${line}. If ${first} is gone for good, remove it: ${request}${rest}${flag}`;
 }

@@ -25,9 +25,9 @@ export const isIdName = (name: string): boolean => /\b(?:id|no|nr)$/.test(wordsO
 export const isPeriodName = (name: string): boolean =>
   /\b(?:year|month|week|day|hour|date|time|timestamp|ts|at)$/.test(wordsOf(name));
 
-/** Whether a column's name is a unit of the calendar. Unlike `time`, such a name does not fit a column of durations. */
+/** Whether a column's name is a unit of the calendar. The names `time` and `views per day` are not. */
 export const isCalendarName = (name: string): boolean =>
-  /\b(?:year|quarter|month|week|day|hour|date)$/.test(wordsOf(name));
+  /(?<!\b(?:per|by|this|last) )\b(?:year|quarter|month|week|day|hour|date)$/.test(wordsOf(name));
 
 /** Whether a column's name says that its numbers are not counts, but ids, dates, row numbers or status codes. */
 export const isLabelName = (name: string): boolean =>

@@ -97,11 +97,13 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     subtotals.add(row, cells, columns.key);
   }
   if (columns.count !== undefined && table.isReport && !options.force) subtotals.check(byKey);
-  const remarks = [
-    ...sharedKeys.check({ isOneCounter: byKey.size === 1, isKeyChosen: options.keyColumn !== undefined }),
-    ...keyRemarks.lines(),
-  ];
-  if (columns.count !== undefined) remarks.push(...totalRows.check(table, options.force ?? false, byKey));
+  const { isHistory, warnings } = sharedKeys.check({
+    isOneCounter: byKey.size === 1,
+    isKeyChosen: options.keyColumn !== undefined,
+  });
+  const remarks = [...warnings, ...keyRemarks.lines()];
+  if (columns.count !== undefined)
+    remarks.push(...totalRows.check(table, options.force ?? false, isHistory ? byKey : undefined));
   else if (table.names.length > 1) {
     remarks.push('warning: every row counts as one visit, including any rows of bots or events');
   }

@@ -2,7 +2,7 @@
  * Recognizes the rows of a history, such as an export with one row for each page and day. Summing such rows is what the
  * user wants, so import does not warn about them.
  */
-import { isCalendarName } from './column-names.ts';
+import { isCalendarName, isIdName } from './column-names.ts';
 import { type Column, isDate } from './columns.ts';
 import { looksLikeNumber } from './numbers.ts';
 import type { Cell } from './table.ts';
@@ -50,15 +50,19 @@ export class History {
 
 function formsIn({ name, cells }: Column): FormOfDate {
   const isCalendar = isCalendarName(name);
-  const hasOnlyDates = cells.every((cell) => isDate(cell) || /^(?:19|20)\d\d[01]\d$/.test(String(cell)));
+  const isMonthNumber = (cell: Cell): boolean =>
+    !isIdName(name) && /^(?:19|20)\d\d[01]\d$/.test(String(cell));
+  const hasOnlyDates = cells.every((cell) => isDate(cell) || isMonthNumber(cell));
   const isDateHere = (text: string): boolean => {
-    if (isCalendar && /\d/.test(text)) return true;
-    // Whether a number such as `2026` or `20260131` is a date only shows in the rest of its column.
-    if (/^\d+(?:\.\d+)?$/.test(text)) return hasOnlyDates;
+    // Whether a number such as `12` or `20260131` is a date only shows in the name or the rest of its column.
+    if (/^\d+(?:\.\d+)?$/.test(text)) return hasOnlyDates || (isCalendar && !text.includes('.'));
     // `03:15` is more often a duration, such as the time on a page, than a time of day.
-    if (isDuration(text)) return false;
+    if (isDuration(text)) return isCalendar;
+    if (isDate(text)) return true;
+    // Single letters occur in dates such as `Q1 2026`, but words do not, as in `Last 7 days`.
     const withoutMonth = text.replaceAll(MONTH, '');
-    return isDate(text) || (withoutMonth !== text && !/\p{L}/u.test(withoutMonth));
+    if (/\p{L}{2}/u.test(withoutMonth)) return false;
+    return withoutMonth !== text || (isCalendar && /\d/.test(text));
   };
   const forms = new Map<string, string>();
   return (text) => {

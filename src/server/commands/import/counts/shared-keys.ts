@@ -10,7 +10,7 @@ import { History } from './history.ts';
 import { looksLikePath } from './paths.ts';
 import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
 
-/** The warning is based on this many repeated keys at most, which limits the time and memory that a large file needs. */
+/** The warning is based on this many repeated keys at most, which limits the memory that a large file needs. */
 const MAX_REPEATS = 1000;
 /** For the same reason, only this many combinations of a key and a date are remembered. */
 const MAX_PERIODS = 100_000;
@@ -26,9 +26,17 @@ interface Differences {
   readonly suspect: string | undefined;
   /** A key with a row that leaves a cell empty which another of its rows fills, as the subtotals of SQL's ROLLUP do. */
   readonly keyWithGap: string | undefined;
-  /** The line of the first row that repeats another row exactly, as happens when overlapping exports are joined. */
+  /** The line of the first row with the key and date of an earlier row, as happens when overlapping exports are joined. */
   readonly copyLine: number | undefined;
 }
+
+interface Findings {
+  /** Whether the file has keys with several rows, and all those rows form histories. */
+  readonly isHistory: boolean;
+  readonly warnings: readonly string[];
+}
+
+const NOTHING: Findings = { isHistory: false, warnings: [] };
 
 export class SharedKeys {
   readonly #table: Table;
@@ -54,13 +62,13 @@ export class SharedKeys {
    * instead if the whole file would become one counter, the user has not chosen the key column, and another column could
    * have the keys.
    */
-  check({ isOneCounter, isKeyChosen }: { isOneCounter: boolean; isKeyChosen: boolean }): string[] {
-    if (this.#repeated.size === 0) return [];
+  check({ isOneCounter, isKeyChosen }: { isOneCounter: boolean; isKeyChosen: boolean }): Findings {
+    if (this.#repeated.size === 0) return NOTHING;
     const all = columnsOf(this.#table);
     const key = all[this.#chosen.key];
     const others = all.filter((each) => isUsed(each) && each !== key && each.index !== this.#chosen.count);
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
-    if (key === undefined || differences === undefined) return [];
+    if (key === undefined || differences === undefined) return NOTHING;
 
     const { example, columns, suspect, keyWithGap, copyLine } = differences;
     const candidates = keyCandidatesAmong(columns);
@@ -68,14 +76,12 @@ export class SharedKeys {
       throw oneCounterRefusal(example, key, candidates, all);
     }
     if (suspect === undefined) {
-      if (copyLine === undefined) return [];
-      return [
-        `warning: line ${copyLine} has the same key, date and count as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`,
-      ];
+      const overlap = `warning: line ${copyLine} has the same key and date as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`;
+      return { isHistory: true, warnings: copyLine === undefined ? [] : [overlap] };
     }
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
-    return [
+    const warnings = [
       `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
       ...(keyWithGap === undefined
         ? []
@@ -83,6 +89,7 @@ export class SharedKeys {
             `warning: a row of ${shown(keyWithGap)} has an empty cell where its other rows have a value. If such rows are subtotals, remove them, or the keys count twice`,
           ]),
     ];
+    return { isHistory: false, warnings };
   }
 
   /**
@@ -105,7 +112,7 @@ export class SharedKeys {
       const name = String(cells[this.#chosen.key] ?? '');
       if (!this.#repeated.has(name)) continue;
       const period = `${name}\n${history.periodOf(cells)}`;
-      if (this.#hasSameCount(cells, firstOfPeriod.get(period))) copyLine ??= line;
+      if (firstOfPeriod.has(period) && !this.#isSingleEvent(cells)) copyLine ??= line;
       if (!firstOfKey.has(name)) firstOfKey.set(name, cells);
       if (!firstOfPeriod.has(period) && firstOfPeriod.size < MAX_PERIODS) firstOfPeriod.set(period, cells);
       for (const first of [firstOfKey.get(name) ?? cells, firstOfPeriod.get(period) ?? cells]) {
@@ -124,10 +131,10 @@ export class SharedKeys {
       : { example, suspect, keyWithGap, copyLine, columns: others.filter((column) => differing.has(column)) };
   }
 
-  /** Whether two rows have the same count. That means nothing in a file in which every row counts 1. */
-  #hasSameCount(row: readonly Cell[], other: readonly Cell[] | undefined): boolean {
+  /** Whether a row counts 1. A list of events has many such rows for one key and date. */
+  #isSingleEvent(row: readonly Cell[]): boolean {
     const { count } = this.#chosen;
-    return count !== undefined && other !== undefined && row[count] === other[count];
+    return count === undefined || String(row[count]) === '1';
   }
 }
 

@@ -61,9 +61,10 @@ export class TotalRows {
   /**
    * Throws a BadFile if a row of a report is labeled as a total and no other row has a larger count, unless `force` is
    * set. The count does not have to be the exact sum, because a report can omit rows or count a visitor of two pages
-   * once. Otherwise returns warnings about rows that may be totals. `byKey` has the sum of each key's rows.
+   * once. Otherwise returns warnings about rows that may be totals. If the file is a history,
+   * `historyByKey` has the sum of each key's rows.
    */
-  check({ isReport, isExport }: Table, force: boolean, byKey: ReadonlyMap<string, number>): string[] {
+  check({ isReport, isExport }: Table, force: boolean, historyByKey?: ReadonlyMap<string, number>): string[] {
     const total = this.#largestTotal;
     const isLargest = this.#largestOtherCount > 0 && (total?.count ?? 0) >= this.#largestOtherCount;
     if (total !== undefined && isLargest && isReport && !force) throw this.#refusal(total);
@@ -78,14 +79,14 @@ export class TotalRows {
     if (labeled !== undefined && !isExport) suspects.set(labeled, 'is labeled like a total');
     const largest = this.#largest;
     if (largest !== undefined && this.#rowsAboveZero > 2 && 2 * largest.count === this.#sum) {
-      // A grand total has a key of its own, and a subtotal only covers its own key. Any other match is chance.
-      const ofKey = byKey.get(largest.key);
+      // In a history, a grand total has a key of its own, and a subtotal covers one key. Any other match is chance.
+      const ofKey = historyByKey?.get(largest.key) ?? largest.count;
       if (ofKey === largest.count || ofKey === this.#sum)
         suspects.set(largest, 'equals the sum of all other rows');
     }
     return [...suspects].map(
       ([{ name, line }, reason]) =>
-        `warning: ${shown(name)} in line ${line} ${reason}. It becomes a counter: if it is a total, remove it from the file`,
+        `warning: ${shown(name)} in line ${line} ${reason}. It is imported like any other row: if it is a total, remove it from the file`,
     );
   }
 

@@ -347,9 +347,9 @@ describe('rows with the same key', () => {
     expect(remarksOn(history + block('All'))).toContain('are summed although they differ in');
   });
 
-  test('get a warning if a history has the same row twice', () => {
+  test('get a warning if a history has two rows for one key and date, unless the second is a single event', () => {
     const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n';
-    expect(remarksOn(`${history}2026-03-02,tea,7\n`)).toContain('line 4 has the same key, date and count');
+    expect(remarksOn(`${history}2026-03-02,tea,9\n`)).toContain('line 4 has the same key and date');
     expect(remarksOn(`${history}2026-03-02,tea,1\n`)).toBe('');
   });
 
@@ -358,6 +358,12 @@ describe('rows with the same key', () => {
       (row) => `/tea,2026-${row}`,
     );
     expect(remarksOn(['page,from,to,views', ...rows].join('\n'))).toContain('in line 4 equals the sum');
+  });
+
+  test('get a warning if a row without a date equals the sum of all others, although it shares its key', () => {
+    expect(remarksOn('post,likes\nhome,50\ntea,30\nfog,20\nhome,100\n')).toContain(
+      'in line 5 equals the sum',
+    );
   });
 
   test('get no warning if one dated row happens to equal the sum of all others, unless it has a key of its own, like a total', () => {
@@ -371,6 +377,9 @@ describe('rows with the same key', () => {
     ['dates of different lengths', 'date', ['2026-01-01', '2026-01', '2026']],
     ['numeric dates of different lengths', 'period', ['20260101', '202601']],
     ['windows of several lengths', 'period', ['7', '30']],
+    ['windows that are described in words', 'date', ['Last 7 days', 'Last 30 days']],
+    ['a rate, but no date', 'views_per_day', ['2', '3']],
+    ['ids that look like months', 'post_id', ['201101', '201102']],
     ['a text besides the date', 'date,country', ['2026-01-01,DE', '2026-01-02,All']],
     ['another id on the same date', 'id,date', ['7,2026-01-01', '7,2026-01-02', '8,2026-01-02']],
     ['a duration, but no date', 'time on page', ['00:01:10', '00:00:45']],
