@@ -4,6 +4,7 @@
  */
 import type { EtcdAccess } from '../../../support/etcd/etcd-access.ts';
 import type { EtcdCluster } from '../../../support/etcd/etcd-cluster.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { Link, type LinkState, portOf } from '../../../support/http/proxy.ts';
 import { ServerProcess } from '../../../support/process/server-process.ts';
 import { freePort } from '../../../support/process/servers.ts';
@@ -27,16 +28,15 @@ export class FrontEnd {
   /** The number of times that the server was killed or paused. */
   #interruptions = 0;
 
-  /**
-   * Starts a server, and resolves when it serves. If `member` is given, the server can only reach that etcd member
-   * while it starts.
-   */
-  static async open(name: string, etcd: EtcdCluster, access: EtcdAccess, member?: number): Promise<FrontEnd> {
+  /** Starts a server, and resolves when it serves and sends its requests to the etcd member with the index `member`. */
+  static async open(name: string, etcd: EtcdCluster, access: EtcdAccess, member: number): Promise<FrontEnd> {
     const links = await Promise.all(etcd.endpoints.map((endpoint) => Link.open(portOf(endpoint))));
-    const others = [...links.keys()].filter((each) => member !== undefined && each !== member);
     const frontEnd = new FrontEnd(name, await freePort(), links, access);
-    frontEnd.setLinks(others, 'cut');
     await frontEnd.#serving();
+    // A server needs most members to start, so the others are only cut off afterward, until it has failed over.
+    const others = [...links.keys()].filter((each) => each !== member);
+    frontEnd.setLinks(others, 'cut');
+    await eventually(() => frontEnd.#process.read('any'));
     frontEnd.setLinks(others, 'whole');
     return frontEnd;
   }

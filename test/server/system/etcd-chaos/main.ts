@@ -79,8 +79,6 @@ async function restore(etcd: EtcdCluster, frontEnds: readonly FrontEnd[]): Promi
 async function chaos(etcd: EtcdCluster, durationMs: number, seed: number): Promise<string[]> {
   const access = new EtcdAccess(etcd.endpoints);
   await access.enable();
-  // A server that reaches only one of three members does not create a store, so create the store first.
-  await (await FrontEnd.open('creator', etcd, access)).end();
   const frontEnds = await Promise.all(
     FRONT_ENDS.map((name, member) => FrontEnd.open(name, etcd, access, member)),
   );
