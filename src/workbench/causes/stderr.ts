@@ -13,13 +13,17 @@ export const quoted = (line: string): string =>
       .trim(),
   )}”`;
 
+/** Matches what `go run`, npm and Bun print after any program that has failed. */
+const TRAILER = /^(?:exit status \d|npm (?:error|ERR!)|Bun v\d|error: script ")/;
+
 /**
  * Quotes the line of stderr that is most likely to say why a node exited: the last line that names an error, or else
  * the last line that is not indented like a stack frame. Returns undefined if no node exited, or it wrote no such line.
  */
 export function exitReason({ stopped }: Trace): string | undefined {
   if (stopped?.kind !== 'exit') return undefined;
-  const line = lastReason(stopped.stderr) ?? stopped.stderr.findLast((each) => /^\S/.test(each));
+  const own = stopped.stderr.filter((each) => !TRAILER.test(each));
+  const line = lastReason(own) ?? own.findLast((each) => /^\S/.test(each));
   return line === undefined ? undefined : quoted(line);
 }
 

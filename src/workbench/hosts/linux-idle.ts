@@ -152,14 +152,22 @@ export class Threads {
     for (const [pid, child] of this.#children) {
       const eachMs = child.sleepsUntilMs();
       if (eachMs !== undefined) untilMs = Math.min(untilMs, eachMs);
-      else if ([undefined, 'Z'].includes(stateOf(`/proc/${pid}`))) this.#children.delete(pid);
-      else return undefined;
+      else {
+        // The end of a child wakes its parent, which may not have happened yet when the parent was checked above.
+        if (hasEnded(pid)) this.#children.delete(pid);
+        return undefined;
+      }
     }
     if (hasRun) return undefined;
     untilMs = Math.min(untilMs, this.#timersMs());
     const waitMs = untilMs - machineMs();
     if (waitMs <= 0) return undefined;
     return waitMs > NEVER_MS ? Infinity : untilMs;
+  }
+
+  /** Whether the process had a running child process at the latest check. */
+  get hasChildren(): boolean {
+    return this.#children.size > 0;
   }
 
   /** Returns how many bytes the process and its descendants have read, from any file. */
@@ -274,6 +282,10 @@ function stateOf(folder: string): string | undefined {
   const text = textOf(`${folder}/stat`);
   return text[text.lastIndexOf(')') + 2];
 }
+
+/** Whether all threads of a process have exited. Its main thread can be a zombie well before the others are. */
+const hasEnded = (pid: string): boolean =>
+  entriesOf(`/proc/${pid}/task`).every((id) => [undefined, 'Z'].includes(stateOf(`/proc/${pid}/task/${id}`)));
 
 const buffer = Buffer.alloc(4096);
 const textOf = (path: string): string => buffer.toString('latin1', 0, readInto(buffer, path, null));

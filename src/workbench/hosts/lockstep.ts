@@ -64,7 +64,7 @@ const LONG_MS = 20;
 const MAX_POLLS = 20;
 /** A process that has written nothing yet counts as still starting for up to this long, even if it looks idle. */
 export const START_MS = 5000;
-/** Replaces `START_MS` for a process that has no timer and is only waiting for input. */
+/** Replaces `START_MS` for a process that has no timer and no child process, and so is only waiting for input. */
 const IDLE_START_MS = 500;
 /**
  * How many times to check for idleness without pausing. After that, checks are 1 ms apart, to leave the CPU to the
@@ -352,8 +352,9 @@ class SteppedProcess implements Host {
       const untilMs = this.#threads?.sleepsUntilMs();
       if (this.#lastOutputMs > 0) this.#busyMs += machineMs() - Math.max(lookedMs, this.#firstOutputMs);
       lookedMs = machineMs();
-      // A launcher script can look idle while the real program is still starting, so silence at first is not idleness.
-      const startMs = untilMs === Infinity ? IDLE_START_MS : START_MS;
+      // A launcher such as `go run` sleeps while its child works, and the child may itself wait for a server that we
+      // cannot see. So silence at first is not idleness.
+      const startMs = untilMs === Infinity && !this.#threads?.hasChildren ? IDLE_START_MS : START_MS;
       const isSilent = this.#lastOutputMs === 0 && this.#host.unfinished?.() === undefined;
       const isStarting = isSilent && machineMs() - startedMs < startMs;
       if (untilMs !== undefined && !isStarting) {

@@ -8,6 +8,7 @@ import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process'
 import { appendFileSync, closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { devNull } from 'node:os';
 import { join, resolve } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
 import { LineWriter, readLines } from '../../common/runtime/lines.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
@@ -283,11 +284,23 @@ function partOf(path: string, part: 'start' | 'end'): Buffer {
 const REASON =
   /^[\s|]*(?:(?:panic|(?:PHP )?[Ff]atal error|[\w.$]*(?:Error|Exception))\b.*:|(?:Exception in thread ".*" )?[\w.$]+(?:Error|Exception)$|thread '.*'.* panicked at|\S+:\d+:in .*\([\w:]+\)$)/;
 
-const lastLinesOf = (logFile: string): string[] => String(partOf(logFile, 'end')).trimEnd().split('\n');
+/**
+ * Matches the start of an error in Deno and Bun, whose first stack frame follows within four lines. A line that only
+ * begins with "error:" may be part of a program's ordinary log.
+ */
+const LOWER_CASE_REASON = /^error: (?:Uncaught |(?:.*\n){1,4}\s+at )/;
+
+/** Returns the last lines of a log, without colours. Deno writes those even to a file. */
+const lastLinesOf = (logFile: string): string[] =>
+  stripVTControlCharacters(String(partOf(logFile, 'end')))
+    .trimEnd()
+    .split('\n');
 
 /** Returns the last of the lines that names an error, such as "TypeError: x is not a function". */
 export const lastReason = (lines: readonly string[]): string | undefined =>
-  lines.findLast((line) => REASON.test(line));
+  lines.findLast(
+    (line, at) => REASON.test(line) || LOWER_CASE_REASON.test(lines.slice(at, at + 5).join('\n')),
+  );
 
 function stderrExcerpt(logFile: string): string[] {
   const all = lastLinesOf(logFile);

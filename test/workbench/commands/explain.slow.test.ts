@@ -1,12 +1,17 @@
 /** `explain` runs programs of any language step by step, and tells the smallest run that fails. */
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
+import { pause } from '../../../src/common/runtime/clock.ts';
+import { machineMs, systemClock } from '../../../src/common/runtime/system.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import type { HostEvents } from '../../../src/workbench/hosts/host.ts';
 import { canSeeThreads } from '../../../src/workbench/hosts/linux-idle.ts';
+import { START_MS } from '../../../src/workbench/hosts/lockstep.ts';
 import { programHosts } from '../../../src/workbench/hosts/program-hosts.ts';
+import { until } from '../../support/eventually.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
 import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
-import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const directory = new WorkbenchDirectory();
@@ -174,6 +179,37 @@ while lines := os.read(0, 9999).count(10): print(json.dumps({"src": "n0", "dest"
   expect(found).toEqual([1, 1]);
   // No rest has to wait for a node that was killed.
   expect(hosting.hasTimers).toBe(false);
+});
+
+test.runIf(canSeeThreads)(
+  'a launcher is not idle while it waits for a child that seems to sleep forever',
+  async () => {
+    // The child waits for a signal, as the client of a build server waits for its reply. Only then does the node start.
+    const pid = join(directory.path, 'child-pid');
+    const launcher = `python3 -c 'import os, signal; print(os.getpid(), flush=True); signal.pause()' > "$1"; exec "$0"`;
+    const { hostsOn } = programHosts(['/bin/sh', '-c', launcher, inMemory, pid], process.env);
+    const { startHost, takeTurn } = hostsOn(new VirtualClock());
+    const onMessage = vi.fn<HostEvents['onMessage']>();
+    const host = startHost('n0', { onMessage, onGarbage() {}, onIgnored() {}, onEnd() {} });
+    onTestFinished(async () => void (await Promise.all([host.kill(), takeTurn?.()])));
+    host.deliver({ src: 'c0', dest: 'n0', body: { type: 'init', msg_id: 1 } });
+    const startedMs = machineMs();
+    const turn = takeTurn?.().then(() => machineMs() - startedMs);
+    const child = await until(() => (existsSync(pid) && Number(readFileSync(pid, 'utf8'))) || undefined);
+    await pause(systemClock, 700);
+    process.kill(child);
+    // On a very busy machine, the launcher can use up all the time that any silent process gets.
+    const isOutOfTime = Number(await turn) >= START_MS;
+    expect(onMessage.mock.calls.length > 0 || isOutOfTime).toBe(true);
+  },
+);
+
+test('the error of a node is quoted without its colours', async () => {
+  const error = String.raw`\033[1m\033[31merror\033[0m: no key\n\033[31m  ^\033[0m\n    \033[2mat f (a.ts:1:1)`;
+  const bin = program('coloured', `sys.exit("${error}")`);
+  const { stdout } = await directory.run(['explain', bin, '--plan', 'echo n0']);
+  expect(stdout).toContain('“error: no key”');
+  expect(stdout).not.toContain('[31m');
 });
 
 test('a folder of programs is graded in one command, for people, as JSON and as JUnit', async () => {

@@ -68,6 +68,24 @@ describe.runIf(canSeeThreads)('a program', () => {
     expect(untilMs).toBeLessThanOrEqual(toMs + UNSEEN_TIMER_MS);
   });
 
+  // The threads of any process exit one by one, so every launcher is in this state briefly when its child ends.
+  test('is busy while a thread of its child works, although the main thread of that child has exited', async () => {
+    const script = `${PRELUDE}import threading
+parent = os.getpid()
+def work():
+    while open(f'/proc/{os.getpid()}/stat').read().split()[2] != 'Z': time.sleep(0.01)
+    print('ready', flush=True)
+    while os.getppid() == parent: pass
+    os._exit(0)
+if os.fork(): os.wait()
+else: threading.Thread(target=work).start(); libc.syscall(${isIntel ? 60 : 93}, 0)`;
+    const program = new Program('python3', ['-c', script]);
+    onTestFinished(() => program.signal('SIGKILL'));
+    await program.says('ready');
+    const threads = new Threads(String(program.pid));
+    expect([1, 2, 3].map(() => threads.sleepsUntilMs())).toEqual([undefined, undefined, undefined]);
+  });
+
   test.each([
     ['alone', 'input()'],
     ['with a child that has ended', 'input() if os.fork() else os._exit(0)'],
