@@ -1,6 +1,6 @@
 /** Runs one plan, and repeats it in the ways that policy.ts asks for until there is a result. */
 import type { Level } from '../challenges/challenge.ts';
-import { hasLoweredOthersTotal } from '../facts/facts.ts';
+import { hasLoweredOthersTotal, reliedOnStaleData } from '../facts/facts.ts';
 import { contentOf, isPeerMessage } from '../facts/peer-messages.ts';
 import { FULL_SETTLE_MS } from '../hosts/host.ts';
 import { isFaultFree, isLong } from '../run/plan.ts';
@@ -37,6 +37,8 @@ export type Attempt = { readonly trace: PlanTrace } & (
       readonly kind: 'passed' | 'inconclusive';
       /** The time to settle after which the answers were correct. */
       readonly settleMs: number;
+      /** Whether a final read was stale at first, but correct once the nodes had polled `seq-kv` for longer. */
+      readonly hasCaughtUp?: boolean;
       /** A mistake whose effect a timer fixed later, or a problem in a long run that only the level `strict` reports. */
       readonly warning?: Counterexample | undefined;
     }
@@ -83,7 +85,7 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
       isLongPlan
         ? longRun(testCase, own)
         : inRealTime(testCase, own, first, settleTimeFor(first, reruns, settleMs));
-    if (step === 'full settle') run = await withFullSettle(testCase, context, first);
+    if (step === 'full settle') run = await withFullSettle(testCase, context, first, latest ?? first);
     else run = await (step === 'confirm' && affectsVerdict && !wouldStall ? alone : shared)(context, again);
   }
 }
@@ -163,8 +165,16 @@ async function firstSmallRun(testCase: TestCase, context: Context): Promise<Atte
   return stale;
 }
 
-/** Runs a plan with several times to settle in parallel. Resolves with the first run that passes, or else the longest. */
-async function withFullSettle(testCase: TestCase, context: Context, first: Counterexample): Promise<Attempt> {
+/**
+ * Runs a plan with several times to settle in parallel. Resolves with the first run that passes, or else the longest.
+ * `first` and `latest` are the problems of the plan's first and latest run.
+ */
+async function withFullSettle(
+  testCase: TestCase,
+  context: Context,
+  first: Counterexample,
+  latest: Counterexample,
+): Promise<Attempt> {
   const others = new AbortController();
   const stop = AbortSignal.any([others.signal, context.stop ?? []].flat());
   const settleFor = (ms: number): Promise<Attempt> =>
@@ -175,8 +185,13 @@ async function withFullSettle(testCase: TestCase, context: Context, first: Count
   // A cluster with endless messages keeps a CPU core busy, so it gets only one run.
   const shorter = SHORTER_SETTLE_MS.filter((ms) => ms > triedMs && !first.trace.isEndless).map(settleFor);
   const ended = Promise.allSettled([...shorter, full]);
+  // If the nodes only lacked fresh data, later plans give them that at their first poll, and need no extra time.
+  const wasStale = latest.operation !== undefined && reliedOnStaleData(latest.trace, latest.operation);
   try {
-    for (const run of shorter) if ((await run).kind === 'passed') return await run;
+    for (const pending of [...shorter, full]) {
+      const run = await pending;
+      if (run.kind === 'passed') return wasStale ? { ...run, settleMs: triedMs, hasCaughtUp: true } : run;
+    }
     return await full;
   } finally {
     others.abort();
@@ -221,7 +236,7 @@ async function inRealTime(
   settleMs: number,
 ): Promise<Attempt> {
   const { storeModel, hasTimers, isRealTime } = first.trace;
-  const { challenge, stop, onWait } = context;
+  const { challenge, stop, onWait, catchesUp } = context;
   const isAsleep = policy.isTimeout(first) && !isRealTime && !hasTimers && isFaultFree(plan);
   const trace = await runPlan(plan, {
     cluster: challenge,
@@ -232,6 +247,7 @@ async function inRealTime(
     onWait: policy.maySettle(first) ? onWait : undefined,
     settleMs: hasFinalReads(level, context) ? settleMs : undefined,
     storeModel,
+    catchesUp,
     timeoutMs: isAsleep ? TIMERLESS_TIMEOUT_MS : undefined,
   });
   return checked(trace, level, context, settleMs);

@@ -231,6 +231,7 @@ class Search {
   #settleMs: number | undefined;
   /** Whether the nodes kept sending each other messages forever in some run. */
   #wasEndless = false;
+  #catchesUp = false;
   #answersSlowly = false;
   #leftOut = 0;
   /** Aborting this cancels the remaining plans, which then count as inconclusive. */
@@ -346,6 +347,7 @@ class Search {
     return {
       ...this.#context,
       wasEndless: this.#wasEndless,
+      catchesUp: this.#catchesUp,
       answersSlowly: this.#answersSlowly,
       settleMs: this.#settleMs ?? SETTLE_MS,
     };
@@ -372,6 +374,7 @@ class Search {
           (await attempt(trial, { ...this.#currentContext(), stop, onWait, onSuspected }));
         trial.result = result;
         this.#wasEndless ||= result.trace.isEndless;
+        this.#catchesUp ||= result.kind === 'passed' && result.hasCaughtUp === true;
         this.#answersSlowly ||= neededFullTimeout(result);
         if (result.kind !== 'failed' && trial.level !== 'strict')
           this.#settleMs = Math.max(this.#settleMs ?? 0, result.settleMs);

@@ -77,6 +77,12 @@ export const REST_STEP_MS = 10_000;
  */
 const LASTING_MS = 2000;
 
+/**
+ * The seed of the random choices of `seq-kv`. It is fixed, so that a verdict is repeatable, and so its first draws must
+ * not be unusually lucky or unlucky. With the seed 1, a node misses six polls in a row, which happens in 3% of runs.
+ */
+const SEQ_KV_SEED = 2;
+
 /** The trace of a planned run. It includes the state of the program's timers at the time of the final reads. */
 export interface PlanTrace extends Trace, Timers {
   readonly plan: Plan;
@@ -102,6 +108,8 @@ export interface PlanOptions {
   readonly timeoutMs?: number | undefined;
   /** Whether the nodes sent messages to each other endlessly in an earlier run of the same program. */
   readonly wasEndless?: boolean | undefined;
+  /** Whether the nodes have shown in an earlier run that they catch up with `seq-kv` by polling it while they settle. */
+  readonly catchesUp?: boolean | undefined;
   /**
    * Returns a final answer that is incorrect now, but that the program's timers might still fix. The run then waits and
    * asks that node again, which sets `hasLasted` but adds nothing else to the trace.
@@ -195,7 +203,7 @@ class PlannedRun {
       },
       onStop: this.#stop,
     });
-    this.#stores = services(streams(1), options.storeModel);
+    this.#stores = services((name) => streams(name === 'seq-kv' ? SEQ_KV_SEED : 1)(name), options.storeModel);
     attachServices(this.#network, this.#stores);
   }
 
@@ -236,7 +244,7 @@ class PlannedRun {
     if (settleMs === undefined) return;
     if (this.#load !== undefined) return this.#finishLoad(this.#load, settleMs);
     this.#recorder.note({ kind: 'settle', ms: settleMs });
-    await this.#settle(settleMs);
+    await this.#settle(settleMs, { isFull: settleMs >= FULL_SETTLE_MS });
     const { hasTimers, pendingMs = 0, realClock } = this.#hosting;
     this.#timers = { hasTimers, pendingMs };
     // Read from one node at a time, so that no node's timeout fires while it waits for other nodes that are busy.
@@ -386,7 +394,7 @@ class PlannedRun {
     for (const ms of [firstMs, ...LATER_READS_MS.filter((laterMs) => laterMs > firstMs)]) {
       this.#recorder.retractFinals();
       this.#recorder.note({ kind: 'settle', ms });
-      await this.#settle(Math.max(0, healedMs + ms - this.#clock.nowMs()));
+      await this.#settle(Math.max(0, healedMs + ms - this.#clock.nowMs()), { isFull: true });
       await load.finish();
       // Do not repeat final operations that took a full settle time by themselves, as the final polls of a log can.
       if (!isWrong() || this.#clock.nowMs() - healedMs > ms + FULL_SETTLE_MS) return;
@@ -427,15 +435,25 @@ class PlannedRun {
       client.close();
       this.#isOver = isFaultFree(this.#plan);
     } else this.#idle.push({ node, client, process });
+    // A node may pass on "key does not exist" from a stale state. An error is never a wrong answer, so a node that
+    // stayed in that state could not show that it returns stale values too.
+    if (completion.failure?.kind === 'error') this.#stores['seq-kv'].catchUp(node);
     this.#network.delayPeers(false);
     return this.#recorder.end(invocation, invoked, completion);
   }
 
-  async #settle(ms: number): Promise<void> {
+  /**
+   * Lets the nodes settle for `ms`. If that is all or part of Maelstrom's full time (`isFull`), `seq-kv` chooses its
+   * states at random, so a node that polls has the chance to catch up that it has in Maelstrom. With `catchesUp`, its
+   * first poll gets the latest state.
+   */
+  async #settle(ms: number, { isFull = false, catchesUp = this.#options.catchesUp }): Promise<void> {
     const store = this.#stores['seq-kv'];
-    store.readWeight = Math.round(FULL_SETTLE_MS / (GRACE_MS + ms));
+    store.isRandom = isFull;
+    store.readWeight = catchesUp ? Infinity : Math.round(FULL_SETTLE_MS / (GRACE_MS + ms));
     await pause(this.#clock, GRACE_MS);
     await this.#wait(ms, () => this.#network.isSilenced);
+    store.isRandom = false;
     store.readWeight = 1;
   }
 
@@ -464,9 +482,9 @@ class PlannedRun {
     const trace = this.#trace(undefined);
     const answer = this.#options.answerToRecheck?.(trace);
     if (answer === undefined) return;
-    await this.#settle(
-      Math.min(FULL_SETTLE_MS, Math.max(LASTING_MS, 2 * (this.#hosting.intervalMs ?? Infinity))),
-    );
+    const ms = Math.min(FULL_SETTLE_MS, Math.max(LASTING_MS, 2 * (this.#hosting.intervalMs ?? Infinity)));
+    // An unchanged answer fails the program at once, so it must not be the result of a few unlucky polls.
+    await this.#settle(ms, { catchesUp: true });
     const again = await this.#ask(answer.node, answer.f, answer.fields, true);
     this.#finalTrace = { ...trace, hasLasted: isEqual(again?.value, answer.value) };
   }

@@ -135,6 +135,8 @@ export class SequentialKv implements Service {
    * settle time, so that a node that polls catches up as it would with the full settle time.
    */
   readWeight = 1;
+  /** Whether the model `stalest` chooses at random instead. It does while nodes get Maelstrom's full time to settle. */
+  isRandom = false;
   readonly #random: Random;
   readonly #model: StoreModel;
   /** The recent values of each key. The states of the store are numbered consecutively, and state 0 is empty. */
@@ -173,6 +175,11 @@ export class SequentialKv implements Service {
     return present.reply;
   }
 
+  /** Moves a client to the latest state, as if it had changed the store. */
+  catchUp(client: string): void {
+    this.#seenBy(client).state = this.#latest;
+  }
+
   #seenBy(client: string): ClientProgress {
     let seen = this.#clients.get(client);
     if (seen === undefined) {
@@ -183,14 +190,10 @@ export class SequentialKv implements Service {
   }
 
   #choose({ state, staleAnswers }: ClientProgress): number {
-    switch (this.#model) {
-      case 'random':
-        return state + below(this.#random, this.#latest - state + 1);
-      case 'stalest':
-        return staleAnswers < MAX_STALE_ANSWERS ? Math.max(state, this.#latest - WINDOW + 1) : this.#latest;
-      case 'latest':
-        return this.#latest;
-    }
+    const model = this.#model;
+    if (model === 'latest' || (model === 'stalest' && staleAnswers >= MAX_STALE_ANSWERS)) return this.#latest;
+    if (model === 'random' || this.isRandom) return state + below(this.#random, this.#latest - state + 1);
+    return Math.max(state, this.#latest - WINDOW + 1);
   }
 
   /**

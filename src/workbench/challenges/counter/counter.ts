@@ -58,7 +58,9 @@ export const counter = challenge({
     required: [
       // A message that n0 sent before the add is delayed until after the add.
       'delay-told, wait n0, add n0',
-      'read n1, add n0, add n0, add n1, add n0, add n2, add n0 + add n1 + add n2',
+      // The reads in the next two plans let a node cache a total, or get past "key does not exist", before an add.
+      'read n1, add n0',
+      'read n1, add n0, read n2, add n0, add n1, add n0, add n2, add n0 + add n1 + add n2',
       // With equal amounts, the store holds the value that one node wanted to write, although the other node wrote it.
       'add 2 n0 + add 2 n1',
       // The partition lasts until n0 has sent a message about its add, which it may do from a timer.
