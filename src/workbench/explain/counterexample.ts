@@ -7,7 +7,7 @@ import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
 import { isFaultFree, isLong, type Plan, sharedNode } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import type { Operation } from '../run/trace.ts';
-import { counted } from '../run/words.ts';
+import { counted, grouped } from '../run/words.ts';
 import { endOf } from './story.ts';
 
 /** The trace of a run in which something went wrong, together with the problem. */
@@ -72,7 +72,8 @@ export function counterexampleIn(
 export function levelOfProblem(found: Counterexample, level: Level): Level {
   const { trace, challenge, operation } = found;
   if (!isLong(trace.plan)) {
-    // lww-kv also loses the writes of a single client. It only takes longer.
+    // A plan with two clients at one node normally only warns. But a counter in lww-kv also loses writes with the
+    // course's single client, in a longer run, so its wrong answer fails the program.
     const isLossy = found.kind === 'violation' && level === 'clients' && lossyWriteIn(trace) !== undefined;
     return isLossy || found.level === 'required' ? 'required' : level;
   }
@@ -167,7 +168,8 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
   const warnings: Counterexample[] = [];
   if (hasBrokenProtocol(trace))
     warnings.push({ ...base, level: 'protocol', problem: 'a node broke the protocol' });
-  // A small plan only passes if its timeout did not happen again in a later run, so there is nothing to warn about.
+  // Timeouts only produce a warning under load. If a small plan had a timeout and passed nevertheless, its second run had
+  // none, so the machine was to blame. During a partition, requests are allowed to fail.
   const isUnderLoad = isLong(trace.plan) && isFaultFree(trace.plan);
   const operation = trace.operations.find(
     ({ final, failure }) =>
@@ -179,10 +181,26 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
         ? `${operation.node} answers ${withArticle(operation.f)} with ${endOf(operation)}`
         : describeFailed(operation, trace.plan);
     warnings.push({ ...base, level: 'errors', operation, problem });
-  }
+  } else if (isUnderLoad) warnings.push(...mostlyRefusedIn(trace).map((found) => ({ ...base, ...found })));
   if (!trace.isEndless) return warnings;
   const problem = `the nodes sent each other ${counted(trace.events.filter(isPeerMessage).length, 'message')} and did not stop`;
   return [...warnings, { ...base, level: 'endless', problem }];
+}
+
+/**
+ * Finds a kind of request that fails more often than it succeeds. An occasional error is normal, for example after a
+ * rejected cas, but a run in which most writes fail has checked very little.
+ */
+function mostlyRefusedIn({ operations }: PlanTrace) {
+  for (const f of new Set(operations.map((each) => each.f))) {
+    const all = operations.filter((each) => each.f === f);
+    const refused = all.filter(({ failure }) => failure?.kind === 'error');
+    const [operation] = refused;
+    if (operation === undefined || 2 * refused.length <= all.length) continue;
+    const problem = `${grouped(refused.length)} of ${counted(all.length, `${f} request`)} fail: ${operation.node} answers with ${endOf(operation)}`;
+    return [{ level: 'errors', operation, problem } as const];
+  }
+  return [];
 }
 
 /** Whether a run had faults that Maelstrom never injects: a kill, or lost messages to or from a store. */

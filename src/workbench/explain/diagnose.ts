@@ -12,6 +12,7 @@ import type { CauseId } from '../causes/remedies.ts';
 import { causeOfSilence, plainCause, waitsForOthers } from '../causes/silence.ts';
 import { errorOnStderr } from '../causes/stderr.ts';
 import { callsOf } from '../facts/calls.ts';
+import { isForwardedForever } from '../facts/facts.ts';
 import { isFaultFree, isLong } from '../run/plan.ts';
 import type { Operation } from '../run/trace.ts';
 import { inLockstep } from './attempt.ts';
@@ -61,6 +62,9 @@ export async function diagnose(found: Counterexample, context: Context): Promise
  */
 const OMISSIONS = new Set<CauseId>(['tells-nobody', 'no-timer', 'not-passed-on']);
 
+/** Causes that no error on stderr can explain, because an error makes a node send less and not more. */
+const EXCESSES = new Set<CauseId>(['passed-on', 'never-stops']);
+
 function withCause(found: Counterexample): Diagnosed {
   const [likeliest] = candidatesFor(found);
   const [error] = errorOnStderr(
@@ -91,7 +95,10 @@ function withCause(found: Counterexample): Diagnosed {
     return { ...diagnosed, cause: { ...cause, remedy } };
   }
   const evidence = `${likeliest.evidence} ${error.evidence}`;
-  const remedy = isOmission ? cause.remedy : `Fix that error first, unless it is expected. ${cause.remedy}`;
+  const remedy =
+    isOmission || EXCESSES.has(likeliest.id)
+      ? cause.remedy
+      : `Fix that error first, unless it is expected. ${cause.remedy}`;
   return { ...diagnosed, cause: { ...cause, evidence, remedy } };
 }
 
@@ -114,9 +121,15 @@ function candidatesFor(found: Counterexample): Finding[] {
   if (found.kind === 'warning')
     return { protocol: protocolCauses, endless: whyEndless, errors: () => [] }[found.level](trace);
   if (trace.stopped === undefined && operation === undefined) return whyEndless(trace);
+  // A second reply to init that did not silence its node has no consequences. It gets a warning of its own.
+  const protocolProblems = trace.protocolProblems.filter(({ kind, silenced }) => silenced || kind !== 'init');
+  // A request that waits behind forwarded messages looks like one that its node has forgotten, or answers late.
+  const isBacklog =
+    operation?.failure?.kind === 'timeout' && !isLong(trace.plan) && isForwardedForever(trace);
   return [
+    ...(isBacklog ? whyEndless({ ...trace, isEndless: true }) : []),
     ...(challenge.isAvailable ? waitsForOthers(trace) : []),
-    ...protocolCauses(trace),
+    ...protocolCauses({ ...trace, protocolProblems }),
     ...(isTraceable ? causeOfSilence(trace, operation) : []),
     ...whyEndless(trace),
     ...plainCause(trace, operation),

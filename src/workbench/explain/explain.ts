@@ -18,7 +18,7 @@ import { courseOptions } from '../run/workload.ts';
 import { type Context, decides } from './context.ts';
 import { counterexampleIn } from './counterexample.ts';
 import { recognise } from './recognise.ts';
-import { findCounterexamples, type Findings, NOTHING, searchPlan } from './search.ts';
+import { distinct, findCounterexamples, type Findings, NOTHING, searchPlan } from './search.ts';
 import { simulate } from './simulation.ts';
 
 /**
@@ -102,7 +102,10 @@ async function byStages(
     if (lowest !== undefined && alike === undefined) task.onFailed?.(lowest);
     const explained = alike ?? (await byStage(program, challenge, task, lowest));
     if (explained.verdict === 'right') {
-      const counterexamples = [lowest?.counterexamples.slice(0, 1) ?? [], explained.counterexamples].flat();
+      // If the stage above is undecided, its first entry is a warning, which this stage is likely to have too.
+      const counterexamples = distinct(
+        [lowest?.counterexamples.slice(0, 1) ?? [], explained.counterexamples].flat(),
+      );
       return [{ ...(lowest ?? explained), counterexamples, leftOut: explained.leftOut, solved: challenge }];
     }
     lowest = explained;

@@ -409,15 +409,15 @@ class Search {
 }
 
 /**
- * Removes duplicates, keeping the first problem of each level and cause. A problem without a cause is kept only if no
- * earlier problem is of the same kind.
+ * Removes duplicates, keeping the first problem of each level and cause. A problem without a cause is removed if
+ * another problem of the same kind comes before it or has a cause, because the user could not tell the two apart.
  */
-function distinct(all: readonly Diagnosed[]): Diagnosed[] {
-  const repeats = (found: Diagnosed, other: Diagnosed): boolean =>
+export function distinct(all: readonly Diagnosed[]): Diagnosed[] {
+  const repeats = (found: Diagnosed, other: Diagnosed, isEarlier: boolean): boolean =>
     found.cause
-      ? other.level === found.level && other.cause?.id === found.cause.id
-      : anomalyOf(other) === anomalyOf(found);
-  return all.filter((found, at) => !all.slice(0, at).some((other) => repeats(found, other)));
+      ? isEarlier && other.level === found.level && other.cause?.id === found.cause.id
+      : (isEarlier || other.cause !== undefined) && anomalyOf(other) === anomalyOf(found);
+  return all.filter((found, at) => !all.some((other, index) => repeats(found, other, index < at)));
 }
 
 /** Whether a small plan without faults timed out in its first run, but not when its clients waited Maelstrom's 5 s. */

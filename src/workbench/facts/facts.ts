@@ -136,6 +136,31 @@ export function endlessCasLoopsIn({ events }: Trace): StoreCall[] {
   return [...loops.values()].filter(({ rejections }) => rejections > LOOP).map(({ first }) => first);
 }
 
+/** If nodes forward only new values, a write comes back at most once from each node. This limit leaves a margin. */
+const RETURNS_PER_NODE = 3;
+
+/**
+ * Whether the nodes forward an add or a broadcast forever: the fields of the client's request keep coming back to the
+ * node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to flood the network. The
+ * limit grows with the number of writes, because several adds can have the same amount.
+ */
+export function isForwardedForever({ events, operations, nodeIds, isEndless }: Trace): boolean {
+  // Unless the network is flooded, requests without a reply do not count, because a node is right to repeat them.
+  const forwarded = messagesOf(events)
+    .exchanges.filter(({ request, replies }) => isEndless || !request.body['msg_id'] || replies.length > 0)
+    .map(({ request }) => request)
+    .filter(({ src, receivedMs }) => isNode(src) && receivedMs !== undefined);
+  const writes = operations.filter(({ f }) => f === 'add' || f === 'broadcast');
+  return writes
+    .map(({ node, fields }) =>
+      forwarded.filter(
+        ({ dest, body }) =>
+          dest === node && Object.entries(fields).every(([name, value]) => body[name] === value),
+      ),
+    )
+    .some((returns) => returns.length > RETURNS_PER_NODE * nodeIds.length * writes.length);
+}
+
 /**
  * Whether a node was killed before any node had sent a message to a store or to another node. In that case, the state
  * of the killed node cannot have been saved anywhere.

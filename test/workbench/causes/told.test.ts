@@ -1,12 +1,15 @@
 /** Causes that all challenges share, and how a story and its picture show them. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { COLUMNS } from '../../../src/common/runtime/fold.ts';
+import { pause } from '../../../src/common/runtime/clock.ts';
+import { exitReason } from '../../../src/workbench/causes/stderr.ts';
 import { diagramOf, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { lastReason } from '../../../src/workbench/hosts/process-host.ts';
 import { smallestPicture } from '../../../src/workbench/report/messages.ts';
 import { standalone } from '../../../src/workbench/report/svg.ts';
-import { broadcast, hosted, log, type Node } from '../challenges/nodes.ts';
+import { traceOf } from '../challenges/histories.ts';
+import { broadcast, hosted, log, type Node, type Ports } from '../challenges/nodes.ts';
 import { foundIn, foundOn } from '../challenges/told.ts';
 
 const erring =
@@ -52,6 +55,77 @@ test.each([
   ['n0: no errors so far', false],
 ])('%s names an error: %s', (line, isError) => {
   expect(lastReason([line, '    at somewhere'])).toBe(isError ? line : undefined);
+});
+
+test('a line of a log that begins with "error:" does not name an error, because no stack follows it', () => {
+  expect(lastReason(['error: timeout', 'retrying'])).toBeUndefined();
+});
+
+test.each([
+  ['Deno', 'error: Uncaught Error: no key', '$\n  f()\n  ^\n    at f (file:///a.ts:1:1)\nStack backtrace:'],
+  ['Deno, without a stack', 'error: Uncaught (in promise) "no key"', '$\n\nStack backtrace:\n  0: <unknown>'],
+  ['Bun', 'error: no key', '1 | f()\n    ^\n$\n      at f (/a.ts:1:1)\n\nBun v1.2.0 (Linux x64)'],
+  [
+    'bun run',
+    'error: no such module',
+    '$\n\nBun v1.2.0 (Linux x64)\nerror: script "start" exited with code 1',
+  ],
+  ['go run', '12:00:00 no key', '$\nexit status 1'],
+  ['npm start', 'no key', '$\nnpm error Lifecycle script `start` failed with error:\nnpm error code 1'],
+])('the reason for an exit is found in the stderr of %s', (_, reason, text) => {
+  const stderr = text.replace('$', reason).split('\n');
+  const stopped = { kind: 'exit', node: 'n0', text: '', status: 1, stderr } as const;
+  expect(exitReason({ ...traceOf([]), stopped })).toBe(`“${reason}”`);
+});
+
+describe('a node that handles 20 messages a second, and forwards every write that it gets,', () => {
+  /** If `answersReads` is false, a read waits forever, as it does behind a long backlog. */
+  const forwarding =
+    (answersReads: boolean): Node =>
+    ({ others, tell, clock }) => {
+      let sum = 0;
+      let backlog = Promise.resolve();
+      return async ({ type, delta, message }, src) => {
+        if (type === 'read') return answersReads ? { type: 'read_ok', value: sum } : undefined;
+        await (backlog = backlog.then(() => pause(clock, 50)));
+        sum += Number(delta);
+        for (const other of others) tell(other, { type: 'pass', delta, message });
+        return src.startsWith('c') ? { type: `${String(type)}_ok` } : undefined;
+      };
+    };
+
+  test.each([
+    ['counts too much', '4', 'add n0', true, 'passed-on'],
+    ['times out as a counter', '4', 'add n0', false, 'never-stops'],
+    ['times out as a broadcast', '3b', 'broadcast n0', false, 'never-stops'],
+  ])('is told so if it %s, whatever is on its stderr', async (_, stage, plan, answersReads, id) => {
+    const { cause } = await foundOn(stage, plan, erring(forwarding(answersReads), 'KeyError: msg_id'));
+    expect(cause).toMatchObject({ id, remedy: expect.not.stringContaining('Fix that error') });
+  });
+});
+
+test.each<[string, (ports: Ports, other: string, message: unknown) => Promise<unknown>]>([
+  ['retry a request that gets no reply', ({ ask }, other, message) => ask(other, { type: 'tell', message })],
+  [
+    'gossip from a timer',
+    ({ tell, clock }, other, message) => {
+      tell(other, { type: 'tell', values: [message] });
+      return pause(clock, 100);
+    },
+  ],
+])('nodes that %s are not said to forward forever when they hang', async (_, send) => {
+  const hanging: Node = (ports) => {
+    let isKnown = false;
+    const repeat = async (other: string): Promise<void> => {
+      for (;;) await send(ports, other, 1001);
+    };
+    return () => {
+      if (!isKnown) for (const other of ports.others) void repeat(other);
+      isKnown = true;
+      return undefined;
+    };
+  };
+  expect((await foundIn('3b', 'broadcast n0', hanging)).cause?.id).not.toBe('never-stops');
 });
 
 test.each([

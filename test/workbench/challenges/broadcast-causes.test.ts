@@ -93,3 +93,12 @@ test('a crash over a map without a lock is named', async () => {
   });
   expect((await foundIn('1', 'echo n0', node)).cause?.id).toBe('no-lock');
 });
+
+test('a 0 in a message is not taken for the value 0 if a node sends it without knowing that value', async () => {
+  const node: Node = (ports) => {
+    for (const other of ports.others)
+      ports.clock.after(50, () => ports.tell(other, { type: 'beat', round: 0 }));
+    return spreading(() => () => {})(ports);
+  };
+  expect((await foundIn('3b', 'broadcast 0 n1', node)).cause?.id).toBeOneOf(['tells-nobody', undefined]);
+});

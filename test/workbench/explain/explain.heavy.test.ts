@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
 import { recognise } from '../../../src/workbench/explain/recognise.ts';
 import { lighter } from '../challenges/nodes.ts';
-import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
+import { distinct, findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
 import { smallestLines, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import { withSmallestRun } from '../../../src/workbench/explain/whole-run.ts';
@@ -901,6 +901,26 @@ test.each([
 ])('a program that answers %s twice passes, and is told', async (_, type, afterMs) => {
   const { counterexamples } = await explained(repeating(type, afterMs));
   expect(counterexamples).toMatchObject([{ level: 'protocol', cause: { id: 'reply-to-wrong-request' } }]);
+});
+
+test('a harmless second reply to init is not given as the cause of another problem', async () => {
+  const late: CreateNode = (ports) =>
+    repeating(
+      'init_ok',
+      0,
+    )({
+      ...ports,
+      send(message) {
+        if (message.body['type'] !== 'add_ok') ports.send(message);
+      },
+    });
+  expect((await explained(late)).counterexamples).toMatchObject([{ cause: { id: 'never-answers' } }]);
+});
+
+test('a warning without a cause is left out if a warning of the same kind has one', async () => {
+  const [found] = (await explained(nodeWith(TellsAtIntervals))).counterexamples;
+  const all = found === undefined ? [] : [{ ...found, cause: undefined }, found, found];
+  expect(distinct(all)).toEqual([found]);
 });
 
 test('a wrong run whose mistake no small run shows ends with the command that looks for longer', async () => {

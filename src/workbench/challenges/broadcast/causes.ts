@@ -72,6 +72,12 @@ function whyNotSpread(
   const sent = carryingUntil(read.invoked.index);
   const all = carryingUntil(events.length);
   const heardBy = (node: string): boolean => node === from || sent.some(isArrivalAt(node));
+  // The value 0, which one plan uses, can also be a counter or a default in a message. It must be one if a node sends
+  // it before it can know the value, and then the messages prove nothing.
+  const isCoincidence = ({ delivery: { message, sentMs } }: MessageEvent): boolean =>
+    message.src !== from &&
+    !all.filter(isArrivalAt(message.src)).some(({ delivery }) => Number(delivery.receivedMs) <= sentMs);
+  if (reader !== from && calls.length === 0 && all.some(isCoincidence)) return undefined;
   if (heardBy(reader)) {
     const arrivals = events.filter((event) => event.kind === 'message').filter(isArrivalAt(reader));
     const heard = arrivals.find((event) => includes(contentOf(event)))?.delivery.message;

@@ -1,7 +1,7 @@
 /** Explains why a read of the counter returned a wrong sum in a small run. */
 import { includes as isOneOf, subsetSums } from '../../../common/sim/ranges.ts';
 import { type StoreCall, callsOf, hasNumber } from '../../facts/calls.ts';
-import { lossyWriteIn } from '../../facts/facts.ts';
+import { isForwardedForever, lossyWriteIn } from '../../facts/facts.ts';
 import { because, type Finding, keyName, losesWrites } from '../../causes/causes.ts';
 import { type MissingValue, whyMissing } from '../../causes/missing.ts';
 import {
@@ -40,22 +40,26 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | 
     whyElse: (missing, isStored) =>
       silent(missing) ?? (isStored ? undefined : (oneTotal(missing) ?? outOfOrder(missing))),
   });
-  if (value > sum && isEndless) {
+  if (value > sum && (isEndless || isForwardedForever(trace))) {
     const count = events.filter(isPeerMessage).length;
     return because(
       'passed-on',
       `The nodes never stop forwarding what they receive: ${counted(adds.length, 'add')} caused ${counted(count, 'message')}.`,
     );
   }
+  // The other causes follow an add by its bits in totals. A plan can give amounts that share a bit, such as 2 and 2.
+  const allBits = adds.reduce((bits, add) => bits | deltaOf(add), 0);
+  const traceable = allBits === sum ? adds.filter((add) => deltaOf(add) > 0) : [];
   if (value > sum) {
     const excess = value - sum;
     const isCause = (add: Operation): boolean =>
       deltaOf(add) === excess || (adds.length === 1 && excess % deltaOf(add) === 0);
     return (
-      firstOf(adds.filter(isCause).map((add) => countedTwice(caseOf(add)))) ?? wrongAmount(calls, adds, read)
+      firstOf(traceable.filter(isCause).map((add) => countedTwice(caseOf(add)))) ??
+      wrongAmount(calls, adds, read)
     );
   }
-  const missing = adds.filter((add) => add.outcome === 'ok' && (value & deltaOf(add)) === 0);
+  const missing = traceable.filter((add) => add.outcome === 'ok' && (value & deltaOf(add)) === 0);
   return wrongAmount(calls, adds, read) ?? firstOf(missing.map((add) => whyMissing(caseOf(add))));
 }
 
@@ -95,8 +99,8 @@ function wrongAmount(
 }
 
 /**
- * Whether a stored or sent value contains a total that includes the add of `delta`. The adds of a small run are
- * distinct powers of two, so each add corresponds to one bit of a total. Numbers above `sum` cannot be totals.
+ * Whether a stored or sent value contains a total that includes the add of `delta`. No two adds of the run may
+ * share a bit, so that each bit of a total belongs to one add. Numbers above `sum` cannot be totals.
  */
 const includesAdd = (value: unknown, delta: number, sum: number): boolean =>
   hasNumber(value, (number) => number <= sum && (number & delta) !== 0);

@@ -1,0 +1,131 @@
+/** How `explain` judges programs whose answers depend on how stale `seq-kv` is. */
+import { describe, expect, test } from 'vitest';
+import { pause } from '../../../src/common/runtime/clock.ts';
+import { findCounterexamples } from '../../../src/workbench/explain/search.ts';
+import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { hosted, lighter, type Node, type Ports } from '../challenges/nodes.ts';
+import { foundIn } from '../challenges/told.ts';
+
+const challenge = lighter('4');
+const READ = { type: 'read', key: 'total' };
+
+/** Adds to the one key of all nodes, and resolves with the new total. */
+async function addTo({ ask }: Ports, delta: unknown): Promise<number> {
+  for (;;) {
+    const from = Number((await ask('seq-kv', READ))?.['value'] ?? 0);
+    const to = from + Number(delta);
+    const reply = await ask('seq-kv', { type: 'cas', key: 'total', from, to, create_if_not_exists: true });
+    if (reply?.['type'] === 'cas_ok') return to;
+  }
+}
+
+/** Answers reads from a copy of the total, which it refreshes at an interval, at most `times` times. */
+const polling =
+  (everyMs: number, times = Infinity): Node =>
+  (ports) => {
+    let value = 0;
+    const poll = async (): Promise<void> => {
+      for (let polls = 0; polls < times; polls++) {
+        await pause(ports.clock, everyMs);
+        const reply = await ports.ask('seq-kv', READ);
+        value = Math.max(value, Number(reply?.['value'] ?? 0));
+      }
+    };
+    void poll();
+    return async ({ type, delta }) => {
+      if (type === 'read') return { type: 'read_ok', value };
+      value = await addTo(ports, delta);
+      return { type: 'add_ok' };
+    };
+  };
+
+/** Hosts a node, and reports its timer as lockstep would. */
+const withInterval =
+  (node: Node, intervalMs: number): HostsOn =>
+  (clock) => ({ ...hosted(node)(clock), intervalMs, pendingMs: intervalMs });
+
+describe('a counter that polls seq-kv', () => {
+  // A node with a longer interval has not polled yet when the first plan ends.
+  test.each([
+    [700, 'stale-read'],
+    [1000, 'stale-read'],
+    [2000, 'reads-memory'],
+  ])('every %d ms passes, with the warning %s', async (everyMs, id) => {
+    const hostsOn = withInterval(polling(everyMs), everyMs);
+    const { counterexamples, inconclusive } = await findCounterexamples({ challenge, hostsOn });
+    expect(counterexamples[0]).toMatchObject({ level: 'strict', cause: { id } });
+    expect(inconclusive).toEqual([]);
+  });
+
+  test.each([
+    ['every 5 s', polling(5000), 5000],
+    ['only once', polling(200, 1), 200],
+  ])('%s fails', async (_, node, intervalMs) => {
+    const { counterexamples } = await findCounterexamples({
+      challenge,
+      hostsOn: withInterval(node, intervalMs),
+    });
+    expect(counterexamples).toMatchObject([{ level: 'required' }]);
+  });
+
+  test('has to show in only one small plan that it catches up', async () => {
+    const { attempts } = await findCounterexamples(
+      { challenge, hostsOn: withInterval(polling(1000), 1000) },
+      { levels: ['required'], isSmallOnly: true },
+    );
+    const repeated = [...attempts.values()].filter((each) => each.kind === 'passed' && each.warning);
+    expect([attempts.size > 1, repeated.map(({ trace }) => trace.plan.text)]).toEqual([true, ['add n0']]);
+  });
+});
+
+/** Passes "key does not exist" on to the client of a read. Only n0 writes the total, for all nodes. */
+const passingOnErrors =
+  (createsKeyAtStart: boolean): Node =>
+  (ports) => {
+    const { node, ask } = ports;
+    if (createsKeyAtStart && node === 'n0') void ask('seq-kv', { type: 'write', key: 'total', value: 0 });
+    return async (body) => {
+      if (body['type'] === 'read') return ask('seq-kv', READ);
+      if (node === 'n0') await addTo(ports, body['delta']);
+      else if ((await ask('n0', body)) === undefined) return { type: 'error', code: 0 };
+      return { type: 'add_ok' };
+    };
+  };
+
+test.each([
+  ['at the start', true],
+  ['by the first add', false],
+])(
+  'error 20 does not hide a stale read from the small plans, if the key is created %s',
+  async (_, isEarly) => {
+    const { counterexamples } = await findCounterexamples(
+      { challenge, hostsOn: hosted(passingOnErrors(isEarly)) },
+      { isSmallOnly: true },
+    );
+    expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'stale-read' } }]);
+  },
+);
+
+describe('the cause of a wrong sum', () => {
+  const readsStale: Node = (ports) => async (body) => {
+    if (body['type'] === 'read')
+      return { type: 'read_ok', value: (await ports.ask('seq-kv', READ))?.['value'] ?? 0 };
+    await addTo(ports, body['delta']);
+    return { type: 'add_ok' };
+  };
+
+  test.each([
+    ['add 0 n0, add n0', 'stale-read'],
+    ['add 5 n0', 'stale-read'],
+  ])('in the plan "%s" is %s', async (plan, id) => {
+    expect((await foundIn('4', plan, readsStale)).cause?.id).toBe(id);
+  });
+
+  // The total 2 lacks the bit of the add of 1, although it contains both adds.
+  test('is not traced by bits if two adds share a bit', async () => {
+    expect((await foundIn('4', 'add 1 n0, add 1 n0', readsStale)).cause?.id).toBeOneOf([
+      'stale-read',
+      undefined,
+    ]);
+  });
+});
