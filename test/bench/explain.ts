@@ -1,5 +1,5 @@
 /**
- * How soon `explain` tells a cause or a pass, without flags: `npm run bench -- explain [FOLDER]`.
+ * Measures how soon `explain` reports a cause or a pass, in seconds and in process starts: `npm run bench -- explain [FOLDER]`.
  *
  * It takes the executable files of a folder, or else the programs of docs/course.md with and without their mistakes.
  */
@@ -30,6 +30,8 @@ function programsOfManual(): string[] {
 interface Timed {
   /** Until the last failure was on the screen; undefined if there was none. */
   readonly toldS: number | undefined;
+  /** How many processes had been started by then. Unlike seconds, this hardly depends on the machine. */
+  readonly toldStarts: number | undefined;
   readonly endS: number;
   readonly status: number | null;
   readonly starts: number;
@@ -47,12 +49,13 @@ function timed(program: string): Promise<Timed> {
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   let toldS: number | undefined;
+  let toldStarts: number | undefined;
   child.stdout.on('data', (text) => {
-    if (/^Again: /m.test(String(text))) toldS = elapsedS();
+    if (/^Again: /m.test(String(text))) [toldS, toldStarts] = [elapsedS(), readFileSync(log).length];
   });
   return new Promise((done) =>
     child.once('close', (status) =>
-      done({ toldS, endS: elapsedS(), status, starts: readFileSync(log).length }),
+      done({ toldS, toldStarts, endS: elapsedS(), status, starts: readFileSync(log).length }),
     ),
   );
 }
@@ -64,12 +67,14 @@ async function main(folder: string | undefined): Promise<void> {
   const programs =
     folder === undefined ? programsOfManual() : readdirSync(folder).map((name) => resolve(folder, name));
   const all: Timed[] = [];
-  console.log('| program | failure told, s | end, s | starts |\n| --- | --: | --: | --: |');
+  console.log(
+    '| program | cause, s | cause, starts | end, s | end, starts |\n| --- | --: | --: | --: | --: |',
+  );
   for (const program of programs.filter(isProgram)) {
     const run = await timed(program);
     all.push(run);
     console.log(
-      `| ${basename(program)} | ${run.toldS?.toFixed(1) ?? ''} | ${run.endS.toFixed(1)} | ${run.starts} |`,
+      `| ${basename(program)} | ${run.toldS?.toFixed(1) ?? ''} | ${run.toldStarts ?? ''} | ${run.endS.toFixed(1)} | ${run.starts} |`,
     );
   }
   const told = all.flatMap(({ toldS }) => toldS ?? []);
@@ -78,6 +83,11 @@ async function main(folder: string | undefined): Promise<void> {
     .map(({ endS }) => endS);
   console.log(
     `\n${told.length} failures: half told within ${quantile(told, 0.5)} s, three in four within ${quantile(told, 0.75)} s`,
+  );
+  const failures = all.filter(({ toldStarts }) => toldStarts !== undefined);
+  const total = (count: (run: Timed) => number): number => failures.reduce((sum, run) => sum + count(run), 0);
+  console.log(
+    `Their process starts: ${total(({ toldStarts = 0 }) => toldStarts)} until the causes, ${total(({ starts }) => starts)} in all`,
   );
   console.log(
     `${passes.length} passes: half within ${quantile(passes, 0.5)} s, all within ${quantile(passes, 1)} s`,

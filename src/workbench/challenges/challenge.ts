@@ -109,6 +109,8 @@ export interface Challenge extends Exercise {
   readonly write: string;
   /** The simplest plans, which `explain` tries first. Most incorrect programs already fail one of them. */
   readonly first: readonly string[];
+  /** One of the required `plans` that a program without timers can hardly pass. For such a program, it runs second. */
+  readonly needsTimer?: string;
   /**
    * The plan that is tried if a program has answered only with errors so far. It starts with a long pause, because some
    * programs need time to elect a leader or to create their keys.

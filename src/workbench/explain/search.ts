@@ -96,8 +96,8 @@ export async function searchPlan(plan: Plan, given: Context): Promise<Findings> 
 
 /**
  * Runs the plans of the given levels. Starting a process is the main cost, so the plans that find the most bugs per
- * process go first: the simplest plan, the other small required plans, the loads, the plans that can only warn, and the
- * bursts. Once a required plan has failed, the plans after it are cancelled.
+ * process go first: the challenge's first plans, one at a time, then the other small required plans, the loads, the plans
+ * that can only warn, and the bursts. Once a required plan has failed, the plans after it are cancelled.
  */
 export async function findCounterexamples(
   context: Context,
@@ -137,8 +137,10 @@ async function tryOthers(
   const casesOf = (level: Level, texts: readonly string[]): readonly plans.TestCase[] =>
     plans.testCasesOf(challenge, level, texts, beforehand);
   const queue = new Queue(atOnceAfter(simplest));
+  const first = plans.firstOf(challenge, simplest);
   const tryVaried = async (testCase: plans.TestCase, at: number): Promise<PlanTrace[]> => {
-    const traces = await search.tryAll(RANKS.first + 1 + at, [testCase], queue);
+    // Most incorrect programs fail one of these plans, and the processes of any plan beside it would then be wasted.
+    const traces = await search.tryAll(RANKS.first + 1 + at, [testCase], queue, 1);
     const varied = traces.flatMap((trace) =>
       levels.flatMap((level) => casesOf(level, plans.variationsOf(challenge, level, trace))),
     );
@@ -146,9 +148,7 @@ async function tryOthers(
     return traces;
   };
   const tryFirst = async (): Promise<unknown> => {
-    const traces = await Promise.all(
-      plans.testCasesOf(challenge, 'required', challenge.first.slice(1)).map(tryVaried),
-    );
+    const traces = await Promise.all(plans.testCasesOf(challenge, 'required', first).map(tryVaried));
     const operations = [simplest, ...traces.flat()].flatMap((trace) => trace.operations);
     const succeeded = new Set(operations.filter(({ outcome }) => outcome === 'ok').map(({ f }) => f));
     if (operations.every(({ f }) => succeeded.has(f))) return;
@@ -164,7 +164,7 @@ async function tryOthers(
   // Bursts start last, because they use all CPU cores. They are skipped if the nodes already send messages forever.
   const bursts = simplest.isEndless || challenge.hasLimits ? [] : plans.burstsOf(challenge);
   const turn = (atOnce?: number): Promise<void> => queue.run(async () => {}, atOnce);
-  const small = [tryFirst(), search.tryAll(RANKS.others, others.filter(isRequired), queue)];
+  const small = [tryFirst(), turn(1), search.tryAll(RANKS.others, others.filter(isRequired), queue)];
   // A load drops no messages, so endless messages would use all the CPU time that the small plans need.
   const loadsTurn = simplest.isEndless ? Promise.all(small) : turn(1);
   await search.settled([
@@ -243,11 +243,15 @@ class Search {
     this.#levels = levels;
   }
 
-  /** Runs the plans, giving them consecutive ranks from `rank`. Resolves with the traces of those that did not fail. */
+  /**
+   * Runs the plans, giving them consecutive ranks from `rank`. Resolves with the traces of those that did not fail.
+   * `atOnce` overrides the queue's limit on busy plans.
+   */
   async tryAll(
     rank: number,
     testCases: readonly plans.TestCase[],
     queue = new Queue(1),
+    atOnce?: number,
   ): Promise<PlanTrace[]> {
     const { check, startMs } = this.#context;
     const startsSlowly = check !== 'strict' && (startMs?.() ?? 0) > SLOW_START_MS;
@@ -262,7 +266,7 @@ class Search {
       else for (const list of [trials, this.#trials]) list.push(trial);
     }
     this.#cancelUnneeded();
-    await this.settled(trials.map((trial) => this.#try(trial, queue)));
+    await this.settled(trials.map((trial) => this.#try(trial, queue, atOnce)));
     return trials.flatMap(({ result }) =>
       result === undefined || result.kind === 'failed' ? [] : [result.trace],
     );
@@ -353,7 +357,7 @@ class Search {
     };
   }
 
-  async #try(trial: Trial, queue: Queue): Promise<void> {
+  async #try(trial: Trial, queue: Queue, atOnce?: number): Promise<void> {
     const { stop: stopAll } = this.#context;
     const { budget, above } = this.#scope;
     const stop = AbortSignal.any([trial.abort.signal, this.#givenUp.signal, stopAll ?? []].flat());
@@ -381,7 +385,7 @@ class Search {
         const inconclusive = this.#trials.filter((each) => each.result?.kind === 'inconclusive');
         if (budget?.aborted && inconclusive.length >= MAX_INCONCLUSIVE) this.#givenUp.abort();
         this.#cancelUnneeded();
-      });
+      }, atOnce);
       this.#showStatus();
     } catch (error) {
       if (stopAll?.aborted || !(error instanceof Interrupted)) throw error;

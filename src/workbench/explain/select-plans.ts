@@ -51,12 +51,18 @@ export const variationsOf = (
         .slice(0, MAX_HITS),
     );
 
+/** Returns the plans that follow the simplest one, beginning with the one that the program is most likely to fail. */
+export const firstOf = ({ first, needsTimer }: Challenge, simplest: PlanTrace): readonly string[] =>
+  needsTimer === undefined || simplest.hasTimers ? first.slice(1) : [needsTimer, ...first.slice(1)];
+
 /**
  * Returns the challenge's additional plans for a level. Plans that delay messages between nodes are left out if the
  * nodes sent each other nothing in the simplest plan.
  */
-export const othersOf = ({ plans }: Challenge, level: Level, simplest: PlanTrace): readonly string[] =>
-  (plans[level] ?? []).filter((plan) => simplest.events.some(isPeerMessage) || !plan.startsWith('delay'));
+export const othersOf = (challenge: Challenge, level: Level, simplest: PlanTrace): readonly string[] =>
+  (challenge.plans[level] ?? [])
+    .filter((plan) => level !== 'required' || !firstOf(challenge, simplest).includes(plan))
+    .filter((plan) => simplest.events.some(isPeerMessage) || !plan.startsWith('delay'));
 
 /**
  * The loads without partitions. The short one is enough for nodes that send no messages, whereas a race between

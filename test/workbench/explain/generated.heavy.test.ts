@@ -437,3 +437,31 @@ test('different causes at one level each get a warning, whose plan shows it agai
       { cause: { id: cause?.id } },
     ]);
 });
+
+test.each([
+  [10, ['errors']],
+  [1, []],
+])('a log that refuses %d of 11 sends under load gets the warnings %j', async (refused, levels) => {
+  const refusing: Node = (ports) => {
+    const handle = log()(ports);
+    let sends = 0;
+    return (body, src) =>
+      body['type'] === 'send' && sends++ % 11 >= 11 - refused
+        ? { type: 'error', code: 11 }
+        : handle(body, src);
+  };
+  const context = { challenge: lighter('5a'), hostsOn: hosted(refusing) };
+  const { counterexamples } = await searchPlan(planOf('load 2000', '5a'), context);
+  expect(counterexamples.map(({ level }) => level)).toEqual(levels);
+  for (const { problem } of counterexamples) expect(problem).toMatch(/^\d+ of \d+ send requests fail: n0 /);
+});
+
+test('a broadcast that sends each value once gets its cause from three runs', async () => {
+  let runs = 0;
+  const hostsOn: HostsOn = (clock) => {
+    runs++;
+    return { ...hosted(broadcast({ isStubborn: false }))(clock), hasTimers: false };
+  };
+  const { counterexamples } = await findCounterexamples({ challenge: lighter('3c'), hostsOn });
+  expect([counterexamples[0]?.cause?.id, runs]).toEqual(['told-once', 3]);
+});

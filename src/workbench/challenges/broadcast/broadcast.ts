@@ -57,6 +57,9 @@ const measured = {
   first: ['broadcast n0'],
 };
 
+/** Catches the most common mistake in 3c, which is to send each value only once. */
+const LOST_MESSAGE = 'partition n0, broadcast n1 + wait n1';
+
 /** The stages of the broadcast challenge. From 3c on, they include network partitions. */
 export const broadcast: readonly Challenge[] = [
   challenge({ ...base, name: '3a', title: 'broadcast to one node', first: alone }),
@@ -73,14 +76,11 @@ export const broadcast: readonly Challenge[] = [
     title: 'broadcast with partitions',
     course: { rate: 10, seconds: 20, hasPartitions: true },
     isAskedBy: ({ nodeIds, faults }) => nodeIds.length > 1 && faults.size > 0,
+    needsTimer: LOST_MESSAGE,
     // Some programs retry the values that they got from a client, but not the values that they forward. The second plan
     // catches this, because n2 is two hops away from n0.
     plans: {
-      required: [
-        'partition n0, broadcast n1 + wait n1',
-        'partition n2, broadcast n0',
-        'broadcast n0 + broadcast n0',
-      ],
+      required: [LOST_MESSAGE, 'partition n2, broadcast n0', 'broadcast n0 + broadcast n0'],
     },
   }),
   // The course uses the same command for 3d and 3e, so a run with that command counts as 3d.
