@@ -5,8 +5,9 @@
  * time while other nodes take their turns. In real time, `explain`'s other runs compete with the program for the CPU.
  * So unless the messages themselves prove the mistake, a failure has to be reproduced.
  *
- * `nextStep` is the whole rule, and `factsOf` reads the facts that it needs from the traces. attempt.ts performs the
- * runs that `nextStep` asks for.
+ * The decision has two parts. `factsOf` classifies the problem of a run, for example as proven or as a timeout, and most
+ * of this file serves that purpose. `nextStep` then chooses what to do, and attempt.ts performs the runs that it asks
+ * for. Each condition has a comment that names the kind of program that it is for, and a case in policy.test.ts.
  */
 import { isClient } from '../../common/sim/network.ts';
 import * as facts from '../facts/facts.ts';
@@ -60,19 +61,27 @@ export function nextStep({
 }: RunFacts): Step {
   switch (problem) {
     case 'none':
-      // A problem that disappears for no known reason may be a race, so the program has not passed either.
+      // A program with a race between threads can fail once and then pass, so a problem that disappears for no known
+      // reason gives no verdict. A longer time to settle is a known reason.
       return wasDeterministic && (run === 'real time' || run === 'confirm') ? 'no verdict' : 'pass';
     case 'proven':
       return 'fail';
     case 'timeout':
+      // A correct program that starts or answers slowly can time out while other runs use the CPU.
       return run === 'confirm' ? 'fail' : 'confirm';
     case 'unsettled':
+      // A node that gossips every 2 s usually passes once the timer that lockstep saw has fired, which saves 8 s.
       return run === 'first in lockstep' ? 'real time' : 'full settle';
     case 'slow answer':
+      // A correct node that waits 30 ms for its peers, and then answers from a cache, is wrong on a busy machine. A mere
+      // warning is not worth more runs.
       if (!isDecisive) return 'pass';
       return isLastRun ? 'no verdict' : 'confirm';
     case 'other':
+      // A node that checks the time of day, instead of setting a timer, may only work in real time.
       if (run === 'first in lockstep') return 'real time';
+      // A node that crashes when its own short timeout fires gets one run with the machine to itself. After the full
+      // time to settle, that would cost a gossiping node another 10 s.
       if (run === 'confirm' || run === 'full settle') return 'fail';
       return mayHaveTimedOut ? 'confirm' : 'fail';
   }
@@ -101,11 +110,14 @@ export interface History {
 export function factsOf(history: History): RunFacts {
   const { first, reruns, isDecisive, wasEndless } = history;
   const { plan, isRealTime, isEndless, hasTimers, shortestTimerMs, timeoutFiredEarly } = first.trace;
+  // Without /proc, or with a program that is never idle, small plans run in real time too.
   const isLockstep = !isRealTime && !isLong(plan);
+  // A node that gossips still has a timer at the end. One that retries had a timer earlier, which may have fired early.
   const hasSetTimers = hasTimers || shortestTimerMs < Infinity || timeoutFiredEarly;
   return {
     run: reruns.at(-1) ?? (isLockstep ? 'first in lockstep' : 'first in real time'),
     problem: problemOf(history),
+    // If nodes forward values forever, the network drops messages, and drops different ones in real time.
     wasDeterministic: isLockstep && !hasSetTimers && !isEndless && !wasEndless,
     mayHaveTimedOut: timeoutFiredEarly,
     isDecisive,
@@ -117,45 +129,77 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
   if (latest === undefined) return 'none';
   const { plan, hasTimers, timeoutFiredEarly, protocolProblems } = latest.trace;
   if (isLong(plan)) {
-    // A late reply silences its node, so whatever goes wrong afterwards is a consequence of that timeout.
+    // On a busy machine, a correct node can reply after its client has left. Like Maelstrom, the run then ignores all
+    // further output of that node, so the other nodes miss its values. That is treated as the timeout with which it
+    // began. During a partition, a late reply is the program's own doing: it has waited for an unreachable node.
     const wasLate = isFaultFree(plan) && protocolProblems.some(({ kind }) => kind === 'late');
     if (isTimeout(latest) || wasLate) return 'timeout';
-    // A long run has already given the nodes all the time that Maelstrom gives them.
+    // A long run has already given the nodes all the time that Maelstrom gives them, and a program with a rare race
+    // might pass a second one.
     return wasSlow(latest) ? 'slow answer' : 'proven';
   }
+  if (isCountedForever(latest)) return 'proven';
+  // Only a first run can prove a mistake by its messages. Later runs are in real time, where a node with a short
+  // timeout can go on without a reply and leave no sign of that.
   const isFirst = reruns.length === 0;
-  if (isFirst && (isCertain(latest) || (isShrinking && !hasTimers && !timeoutFiredEarly))) return 'proven';
+  if (isFirst && isCertain(latest)) return 'proven';
+  // A program that has already failed gets no second run for each smaller plan, unless it has a timer that could fix the
+  // answer, or a timeout that could have spoiled it.
+  if (isFirst && isShrinking && !hasTimers && !timeoutFiredEarly) return 'proven';
   if (isTimeout(latest)) return 'timeout';
+  // A node that gossips every few seconds gets Maelstrom's 10 s, but only once.
   if (maySettle(latest) && !reruns.includes('full settle')) return 'unsettled';
-  // Slowness is no excuse if the first run gave the same wrong answer while no node gave up waiting for a reply.
+  // A node whose reads are both slow and wrong would never get a verdict if every slow answer were excused. So a slow
+  // answer counts if it repeats the answer of the first run, and none of the node's timeouts can have fired in that run.
   const isRepeated =
     latest.problem === first.problem && !first.trace.timeoutFiredEarly && !facts.hasGivenUp(first.trace);
   return !isFirst && !isRepeated && wasSlow(latest, first.trace.shortestTimerMs) ? 'slow answer' : 'other';
 }
 
+/**
+ * Whether a counter returned more than was ever added, while its nodes forward the adds in a circle. A correct node whose
+ * timeout fires early can count an add twice, but it does not keep the add circulating.
+ */
+function isCountedForever(found: Counterexample): boolean {
+  if (found.kind !== 'violation' || !found.isPermanent) return false;
+  return found.trace.isEndless || facts.isForwardedForever(found.trace);
+}
+
 /** Whether the problem is that a node did not answer a request, `init` or `topology` in time. */
 export function isTimeout({ kind, operation, trace: { stopped } }: Counterexample): boolean {
+  // A node that answers a request or `init` with an error was not too slow.
   if (kind === 'unanswered') return operation.failure?.kind === 'timeout';
   return stopped?.kind === 'refusal' && stopped.reply === undefined;
 }
 
 /** Whether the problem is a wrong final answer that a timer might fix if the nodes had more time to settle. */
 export function maySettle(found: Counterexample): boolean {
+  // Waiting helps neither a counter that has counted too much, nor a node that has given out the same id twice.
   if (found.kind !== 'violation' || found.isPermanent || found.isContradiction) return false;
+  // It helps a node that gossips from a timer, and only with the reads that come after the wait.
   return found.trace.hasTimers && found.operation.final;
 }
 
 /** Whether no timer can be the reason for the problem, either by firing too early or by not having fired yet. */
 export function isCertain(found: Counterexample): boolean {
   const { trace } = found;
-  if (trace.hasLasted || facts.wasKilledBeforeSharing(trace)) return true;
-  // Messages that circulate forever repeat their effect hundreds of times, which no early timeout can explain.
-  if (found.kind === 'violation' && found.isPermanent && trace.isEndless) return true;
+  // A node that reads stale values and also has a timer, such as a heartbeat, gave the same answer after it had fired.
+  if (trace.hasLasted) return true;
+  // A node that keeps its count only in memory has nowhere to get it back from.
+  if (facts.wasKilledBeforeSharing(trace)) return true;
+  // With timers, each of these can be a correct program: one that gossips very often, one that polls a lock until a
+  // lease ends, or one that refuses requests until it has elected a leader.
   if (!trace.hasTimers) {
+    // The nodes forward every value to all neighbours, even if they know it already.
     if (trace.isFlooded) return true;
+    // A node waits in a loop for a lock that nobody releases.
     if (isTimeout(found) && facts.isSpinning(trace)) return true;
+    // A node answers with an error, for example because it has no handler for the request.
     if (found.kind === 'unanswered' && found.operation.failure?.kind === 'error') return true;
   }
+  // A node that sends a harmless stray reply may also just be slow, so its timeout still has to be confirmed. That does
+  // not apply to `init`, whose reply is often the broken line itself. A node that reads a stale value may still catch up
+  // by polling.
   const isSilent = found.kind === 'unanswered' && isTimeout(found);
   return !isSilent && showsMistake(found) && !maySettle(found);
 }
@@ -172,20 +216,29 @@ export const canRecheckInPlace = (found: Counterexample, isShrinking: boolean): 
 export function showsMistake(found: Counterexample): boolean {
   const { trace } = found;
   if (found.kind !== 'violation') {
-    // A message before `init` proves nothing, because a timer can fire that early on a slow machine.
+    // A node that logs to stdout breaks the protocol, and one without a handler says so. But a message before `init`
+    // proves nothing, because the gossip timer of a correct node can fire that early on a slow machine. Nor does the
+    // second reply of a node that has given up waiting, and then gets its answer after all.
     const isBreach =
       facts.hasBrokenProtocol(trace) && trace.protocolProblems.every(({ kind }) => kind !== 'early');
     return (isBreach || facts.missingHandlerIn(trace) !== undefined) && !facts.hasGivenUp(trace);
   }
   const { operation, isContradiction = false, isPermanent = false } = found;
+  // A node has given out an id twice, or a read in the middle of the plan has missed an add. No later timer undoes that.
   if ((isContradiction || !operation.final) && !trace.timeoutFiredEarly) return true;
+  // A node writes the totals that it hears from its peers into their keys, over newer totals. No timeout excuses that.
   if (facts.hasLoweredOthersTotal(trace)) return true;
   const misusesStore =
+    // The node reads seq-kv without changing it first.
     facts.reliedOnStaleData(trace, operation) ||
+    // The nodes read a shared key and write the sum back, without a cas.
     facts.hasLostUpdate(trace) ||
+    // The node keeps its count in lww-kv.
     facts.lossyWriteIn(trace) !== undefined ||
+    // The node acknowledges a write although its cas was rejected. A read that only swaps to refresh may do that.
     trace.operations.some((each) => each.f === found.challenge.write && facts.ignoredRefusalIn(trace, each));
   // On a slow machine, a short timeout makes a correct node continue without a reply, so what follows proves nothing.
+  // Otherwise, a duplicate id or a sum that is too high proves a mistake even in real time.
   return (isContradiction || isPermanent || misusesStore) && !facts.hasGivenUp(trace);
 }
 
@@ -197,17 +250,20 @@ const PROMPT_MS = 8;
  * have fired. `shortestTimerMs` is the shortest timer that lockstep saw the program set.
  */
 function wasSlow(found: Counterexample, shortestTimerMs = Infinity): boolean {
+  // A log that gives two messages the same offset is wrong however long it took.
   if (found.kind !== 'violation' || found.isContradiction) return false;
   const { events, plan } = found.trace;
   const { node, invoked, completed, final } = found.operation;
-  // Requests are expected to be slow during a fault or a load, and so are the final polls of a long log.
+  // A node that counts an unreachable peer as 0 is slow in every partition, and any node is slow under load.
   if (!final && (isLong(plan) || !isFaultFree(plan))) return false;
+  // A log that fetches each message from a store always needs long for its final polls after a load.
   if (isLong(plan) && found.challenge.hasMore !== undefined) return false;
+  // A node that answers from memory waits for nothing, so it has no timeout that could fire.
   const hasAsked = sentBy(events, node, invoked.index, completed.index).some(
     ({ delivery }) => !isClient(delivery.message.dest),
   );
   // If the answer took longer than `limitMs`, one of the node's own timeouts may have fired. Lockstep cannot see every
-  // timer, so the limit is `PROMPT_MS` if it saw none.
+  // timer, so the limit is `PROMPT_MS` if it saw none. A node that polls every millisecond gets the same limit.
   const limitMs = shortestTimerMs === Infinity ? PROMPT_MS : Math.max(PROMPT_MS, shortestTimerMs / 2);
   return hasAsked && completed.timeMs - invoked.timeMs > limitMs;
 }

@@ -1,10 +1,16 @@
 /** The rule that decides whether a failed run fails the program, and the facts that the rule is based on. */
 import { describe, expect, test } from 'vitest';
+import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import type { Level } from '../../../src/workbench/challenges/challenge.ts';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
-import { counterexampleIn, levelOfProblem } from '../../../src/workbench/explain/counterexample.ts';
 import {
+  type Counterexample,
+  counterexampleIn,
+  levelOfProblem,
+} from '../../../src/workbench/explain/counterexample.ts';
+import {
+  canRecheckInPlace,
   factsOf,
   type History,
   nextStep,
@@ -77,7 +83,7 @@ async function problemIn(
   changes: Partial<PlanTrace> = {},
 ) {
   const cluster = lighter(stage);
-  const options = { cluster, hostsOn: hosted(node), settleMs: 1000, storeModel: 'latest' } as const;
+  const options = { cluster, hostsOn: hosted(node), settleMs: 1000, storeModel: 'stalest' } as const;
   const found = counterexampleIn(
     { ...(await runPlan(planOf(text, stage), options)), ...changes },
     cluster,
@@ -117,6 +123,119 @@ const slowRead = ['4', 'add n0', returning(0, 'lin-kv', 30)] as const;
 const NO_TIMERS = { hasTimers: false };
 const EARLY = { timeoutFiredEarly: true };
 const flooding = ['3b', 'broadcast n0', broadcast()] as const;
+
+const tooHigh = ['4', 'add n0', returning(9)] as const;
+const RERUN = { reruns: ['real time'] } as const;
+const AFTER_FULL_SETTLE = { reruns: ['full settle'] } as const;
+const protocolProblem = (kind: 'line' | 'early' | 'late'): Partial<PlanTrace> => ({
+  protocolProblems: [{ node: 'n0', timeMs: 0, kind, text: '', silenced: true }],
+});
+
+/** A counter that sends these requests for an add, one after another, and whose reads return `value`. */
+const adding =
+  (value: number, ...requests: readonly (readonly [dest: string, body: Body])[]): Node =>
+  ({ ask }) =>
+  async ({ type }, src) => {
+    if (type === 'add' && src.startsWith('c')) for (const [dest, body] of requests) await ask(dest, body);
+    return { type: `${String(type)}_ok`, ...(type === 'read' && { value }) };
+  };
+const write = (value: number) => ['lin-kv', { type: 'write', key: 'k', value }] as const;
+const READ = ['lin-kv', { type: 'read', key: 'k' }] as const;
+
+/** Makes a node ask a store twice for every request, as if its timeout had fired before the first reply. */
+const impatient =
+  (node: Node): Node =>
+  (ports) => {
+    const handle = node(ports);
+    return async (body, src) => {
+      await Promise.all([1, 2].map(() => ports.ask('lin-kv', { type: 'read', key: 'other' })));
+      return handle(body, src);
+    };
+  };
+
+/** Makes a node ask a store and wait for 30 ms before every request. */
+const slowly =
+  (node: Node): Node =>
+  (ports) => {
+    const handle = node(ports);
+    return async (body, src) => {
+      await ports.ask(...READ);
+      await pause(ports.clock, 30);
+      return handle(body, src);
+    };
+  };
+
+/** n0 stores its add, and n1 then reads a state in which the key does not exist. */
+const readingStale: Node = (ports) => returning(ports.node === 'n0' ? 2 : 0, 'seq-kv')(ports);
+const staleRead = ['4', 'add n0', readingStale] as const;
+const swappingInReads: Node = (ports) => async (body, src) => {
+  if (body['type'] === 'read') await ports.ask('lin-kv', { type: 'cas', key: 'k', from: 0, to: 0 });
+  return returning(0)(ports)(body, src);
+};
+const EXIT = { kind: 'exit', node: 'n0', text: '', status: 1, stderr: [] } as const;
+const sameId = ids(() => 7);
+const twoIds = (node: Node) => ['2', 'generate n0, generate n0', node] as const;
+const noHandler: Node = () => () => Promise.reject(new Error('No handler for add'));
+const lowering: Node = (ports) => adding(0, write(ports.node === 'n0' ? 4 : 2))(ports);
+const circling: Node = ({ node, tell, clock }) => {
+  let value = 0;
+  return ({ type, delta }, src) => {
+    if (type === 'read') return { type: 'read_ok', value };
+    value += Number(delta);
+    clock.after(20, () => tell(node === 'n0' ? 'n1' : 'n0', { type, delta }));
+    return src.startsWith('c') ? { type: 'add_ok' } : undefined;
+  };
+};
+
+const historyOf = (first: Counterexample, changes: Partial<History> = {}): History => ({
+  first,
+  latest: first,
+  reruns: [],
+  isDecisive: true,
+  isShrinking: false,
+  wasEndless: false,
+  ...changes,
+});
+
+describe('the first run of a plan', () => {
+  test.each([
+    ['first in lockstep', false],
+    ['first in real time', true],
+  ])('is of the kind "%s" if its nodes run freely: %s', async (run, isRealTime) => {
+    expect(factsOf(historyOf(await problemIn(forgets, { isRealTime }))).run).toBe(run);
+  });
+
+  test.each<[string, boolean, Partial<PlanTrace>, Partial<History>?]>([
+    ['no timers', true, {}],
+    ['a timer that is still pending', false, { hasTimers: true }],
+    ['a timer that has fired', false, { shortestTimerMs: 100 }],
+    ['a timeout that fired early', false, EARLY],
+    ['endless messages', false, { isEndless: true }],
+    ['endless messages in an earlier plan', false, {}, { wasEndless: true }],
+    ['nodes in real time', false, { isRealTime: true }],
+    ['a load', false, { plan: planOf('load 500', '4') }],
+  ])('with %s is deterministic: %s', async (_, isDeterministic, changes, history) => {
+    const first = await problemIn(forgets, { ...NO_TIMERS, ...changes });
+    expect(factsOf(historyOf(first, history)).wasDeterministic).toBe(isDeterministic);
+  });
+
+  test.each([
+    ['add n0', false],
+    ['load 500', true],
+  ])('"%s" may be repeated only once: %s', async (text, isLastRun) => {
+    const first = await problemIn(['4', text, returning(0)]);
+    expect(factsOf(historyOf(first, { reruns: ['confirm'] })).isLastRun).toBe(isLastRun);
+  });
+
+  test.each<[string, boolean, Parameters<typeof problemIn>[0], Partial<PlanTrace>, boolean]>([
+    ['a low read', false, forgets, {}, false],
+    ['a low read while shrinking', true, forgets, {}, true],
+    ['a stale read', true, staleRead, {}, false],
+    ['a stale read without timers', false, staleRead, NO_TIMERS, false],
+  ])('after %s, only asks the node again: %s', async (_, isEnough, run, changes, isShrinking) => {
+    expect(canRecheckInPlace(await problemIn(run, changes), isShrinking)).toBe(isEnough);
+  });
+});
 
 describe('the problem of a run', () => {
   test.each<
@@ -175,10 +294,164 @@ describe('the problem of a run', () => {
       EARLY,
       { reruns: ['real time'] },
     ],
+    ['a low final read while shrinking, with timers', 'unsettled', forgets, {}, { isShrinking: true }],
+    [
+      'a low final read in a rerun while shrinking',
+      'other',
+      forgets,
+      NO_TIMERS,
+      { ...RERUN, isShrinking: true },
+    ],
+    ['a low final read with endless messages', 'unsettled', forgets, { isEndless: true }],
+    ['a sum that is too high in a rerun', 'other', tooHigh, {}, RERUN],
+    [
+      'a sum that is too high after a node gave up waiting',
+      'other',
+      ['4', 'add n0', impatient(returning(9))],
+      {},
+    ],
+    [
+      'a sum that is too high in a rerun with endless messages',
+      'proven',
+      tooHigh,
+      { isEndless: true },
+      RERUN,
+    ],
+    [
+      'a sum that is too high because an add circulates slowly',
+      'proven',
+      ['4', 'add n0', circling],
+      {},
+      RERUN,
+    ],
+    ['a duplicate id in real time', 'proven', twoIds(sameId), EARLY],
+    ['a duplicate id after a retry that the machine did not cause', 'proven', twoIds(impatient(sameId)), {}],
+    ['a duplicate id after a timeout that fired early', 'other', twoIds(impatient(sameId)), EARLY],
+    ['a duplicate id in the final requests', 'proven', ['2', 'generate n0', impatient(sameId)], {}],
+    ['a slow duplicate id in a rerun', 'other', twoIds(slowly(sameId)), EARLY, RERUN],
+    ['a low read in the middle of a plan', 'proven', ['4', 'add n0, read n1', returning(0), 'strict'], {}],
+    ['a stale read, without timers', 'proven', staleRead, NO_TIMERS],
+    ['a stale read, with timers', 'unsettled', staleRead, {}],
+    [
+      'a write over an unread value',
+      'proven',
+      ['4', 'add n0', adding(0, READ, write(9), write(8))],
+      NO_TIMERS,
+    ],
+    ['a write over the higher total of another node', 'proven', ['4', 'add n0, add n1', lowering], NO_TIMERS],
+    [
+      'an add that is acknowledged after a rejected cas',
+      'proven',
+      ['4', 'add n0', adding(0, ['lin-kv', { type: 'cas', key: 'k', from: 0, to: 2 }])],
+      NO_TIMERS,
+    ],
+    ['a crash for lack of a handler', 'proven', ['4', 'add n0', noHandler], {}],
+    ['the same after a node gave up waiting', 'other', ['4', 'add n0', impatient(noHandler)], {}],
+    ['a line that is not a message', 'proven', ['4', 'add n0', crashing], protocolProblem('line')],
+    ['a message before init', 'other', ['4', 'add n0', crashing], protocolProblem('early')],
+    [
+      'no answer from a node that also broke the protocol',
+      'timeout',
+      ['4', 'add n0', silent],
+      protocolProblem('line'),
+    ],
+    ['no answer from a node that spins with timers', 'timeout', ['4', 'add n0', spinning], {}],
+    [
+      'an error in reply to init',
+      'other',
+      forgets,
+      { stopped: { kind: 'refusal', node: 'n0', reply: { type: 'error' }, text: '' } },
+    ],
+    [
+      'a wrong read after a late reply during a partition',
+      'proven',
+      ['4', 'load 500 + partition n0', returning(0)],
+      protocolProblem('late'),
+    ],
+    [
+      'a wrong read under load, with a stray line',
+      'proven',
+      ['4', 'load 500', returning(0)],
+      protocolProblem('line'),
+    ],
+    ['a slow wrong read in a first run', 'other', slowRead, { ...NO_TIMERS, ...EARLY }],
+    [
+      'a slow wrong read after a node gave up waiting in the first run',
+      'slow answer',
+      ['4', 'add n0', impatient(slowRead[2])],
+      {},
+      AFTER_FULL_SETTLE,
+    ],
+    [
+      'a slow wrong read from memory',
+      'other',
+      ['4', 'add n0', returning(0, undefined, 30)],
+      EARLY,
+      AFTER_FULL_SETTLE,
+    ],
+    [
+      'a prompt wrong read of a node with a timer of 1 ms',
+      'other',
+      ['4', 'add n0', returning(0, 'lin-kv')],
+      { ...EARLY, shortestTimerMs: 1 },
+      AFTER_FULL_SETTLE,
+    ],
+    [
+      'a slow wrong read in the middle of a plan',
+      'slow answer',
+      ['4', 'add n0, read n1', slowRead[2], 'strict'],
+      EARLY,
+      RERUN,
+    ],
+    ['a slow wrong read in the middle of a load', 'proven', ['4', 'load 2000', slowRead[2], 'strict'], {}],
+    [
+      'a slow wrong read after a partition',
+      'slow answer',
+      ['4', 'partition n0, add n0', slowRead[2]],
+      EARLY,
+      AFTER_FULL_SETTLE,
+    ],
+    [
+      'a write to lww-kv that no read follows',
+      'proven',
+      ['4', 'add n0', adding(0, ['lww-kv', write(2)[1]])],
+      NO_TIMERS,
+    ],
+    [
+      'a low read that ignores a rejected cas of its own',
+      'other',
+      ['4', 'add n0', swappingInReads],
+      NO_TIMERS,
+    ],
+    [
+      'a crash after many calls that change nothing',
+      'other',
+      ['4', 'add n0', spinning],
+      { ...NO_TIMERS, stopped: EXIT },
+    ],
+    [
+      'no answer to init from a node that broke the protocol',
+      'proven',
+      forgets,
+      { ...protocolProblem('line'), stopped: { kind: 'refusal', node: 'n0', reply: undefined, text: '' } },
+    ],
+    [
+      'an error from a node that broke the protocol',
+      'proven',
+      ['2', 'generate n0', refusing],
+      protocolProblem('line'),
+    ],
+    ['a rerun that passes', 'none', forgets, {}, { ...RERUN, latest: undefined }],
   ])('%s is "%s"', async (_, problem, run, changes, history) => {
-    const first = await problemIn(run, changes);
-    const defaults = { reruns: [], isDecisive: true, isShrinking: false, wasEndless: false };
-    expect(factsOf({ ...defaults, first, latest: first, ...history }).problem).toBe(problem);
+    expect(factsOf(historyOf(await problemIn(run, changes), history)).problem).toBe(problem);
+  });
+
+  test('a slow wrong read that differs from the read of the first run is "slow answer"', async () => {
+    const history = historyOf(await problemIn(tooHigh), {
+      ...AFTER_FULL_SETTLE,
+      latest: await problemIn(slowRead),
+    });
+    expect(factsOf(history).problem).toBe('slow answer');
   });
 
   test.each<[string, Level, Level, Parameters<typeof problemIn>[0], Partial<PlanTrace>?]>([
@@ -445,15 +718,11 @@ test.each([
 });
 
 test('a slow final poll of a long log is no excuse, because such polls are always slow', async () => {
-  const slow = await problemIn(['4', 'load 500', slowRead[2]]);
-  const first = { ...slow, challenge: lighter('5b') };
-  const history = {
-    first,
-    latest: first,
-    reruns: [],
-    isDecisive: true,
-    isShrinking: false,
-    wasEndless: false,
-  };
-  expect(factsOf(history).problem).toBe('proven');
+  const first = { ...(await problemIn(['4', 'load 500', slowRead[2]])), challenge: lighter('5b') };
+  expect(factsOf(historyOf(first)).problem).toBe('proven');
+});
+
+test('a slow final poll of a short log may be the result of a timeout', async () => {
+  const first = { ...(await problemIn(slowRead, EARLY)), challenge: lighter('5b') };
+  expect(factsOf(historyOf(first, AFTER_FULL_SETTLE)).problem).toBe('slow answer');
 });
