@@ -164,7 +164,7 @@ async function tryOthers(
   // Bursts start last, because they use all CPU cores. They are skipped if the nodes already send messages forever.
   const bursts = simplest.isEndless || challenge.hasLimits ? [] : plans.burstsOf(challenge);
   const turn = (atOnce?: number): Promise<void> => queue.run(async () => {}, atOnce);
-  const small = [tryFirst(), turn(1), search.tryAll(RANKS.others, others.filter(isRequired), queue)];
+  const small = [tryFirst(), search.tryAll(RANKS.others, others.filter(isRequired), queue)];
   // A load drops no messages, so endless messages would use all the CPU time that the small plans need.
   const loadsTurn = simplest.isEndless ? Promise.all(small) : turn(1);
   await search.settled([
