@@ -35,7 +35,7 @@ export type Diagnosed = Counterexample & {
  * conditions, and resolves with that second run if it also fails and shows a cause.
  */
 export async function diagnose(found: Counterexample, context: Context): Promise<Diagnosed> {
-  const first = withCause(found);
+  const first = withCause(found, context);
   if (found.kind !== 'violation' || isLong(found.trace.plan)) return first;
   const { level, trace } = found;
   // Stale reads can hide the real mistake, so the second run uses a store that always returns the latest value.
@@ -52,7 +52,7 @@ export async function diagnose(found: Counterexample, context: Context): Promise
     true,
   );
   if (again.kind !== 'failed' || again.counterexample.kind !== 'violation') return first;
-  const second = withCause({ ...again.counterexample, level });
+  const second = withCause({ ...again.counterexample, level }, context);
   return second.cause === undefined ? first : second;
 }
 
@@ -65,8 +65,8 @@ const OMISSIONS = new Set<CauseId>(['tells-nobody', 'no-timer', 'not-passed-on']
 /** Causes that no error on stderr can explain, because an error makes a node send less and not more. */
 const EXCESSES = new Set<CauseId>(['passed-on', 'never-stops']);
 
-function withCause(found: Counterexample): Diagnosed {
-  const [likeliest] = candidatesFor(found);
+function withCause(found: Counterexample, context: Context): Diagnosed {
+  const [likeliest] = candidatesFor(found, context);
   const [error] = errorOnStderr(
     found.trace,
     involvedIn(found).map(({ node }) => node),
@@ -103,7 +103,7 @@ function withCause(found: Counterexample): Diagnosed {
 }
 
 /** Returns the causes that the trace shows, with the most likely one first. */
-function candidatesFor(found: Counterexample): Finding[] {
+function candidatesFor(found: Counterexample, { wasEndless = false }: Context): Finding[] {
   const { trace, challenge, operation } = found;
   // In a long run, many operations overlap, so a message between servers cannot be attributed to one of them. Causes
   // that depend on tracing such messages would be guesses.
@@ -124,8 +124,9 @@ function candidatesFor(found: Counterexample): Finding[] {
   // A second reply to init that did not silence its node has no consequences. It gets a warning of its own.
   const protocolProblems = trace.protocolProblems.filter(({ kind, silenced }) => silenced || kind !== 'init');
   // A request that waits behind forwarded messages looks like one that its node has forgotten, or answers late.
+  // Under load, many messages are normal, so only a small run can have shown that they never end.
   const isBacklog =
-    operation?.failure?.kind === 'timeout' && !isLong(trace.plan) && isForwardedForever(trace);
+    operation?.failure?.kind === 'timeout' && (isLong(trace.plan) ? wasEndless : isForwardedForever(trace));
   return [
     ...(isBacklog ? whyEndless({ ...trace, isEndless: true }) : []),
     ...(challenge.isAvailable ? waitsForOthers(trace) : []),

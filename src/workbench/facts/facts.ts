@@ -136,29 +136,32 @@ export function endlessCasLoopsIn({ events }: Trace): StoreCall[] {
   return [...loops.values()].filter(({ rejections }) => rejections > LOOP).map(({ first }) => first);
 }
 
-/** If nodes forward only new values, a write comes back at most once from each node. This limit leaves a margin. */
-const RETURNS_PER_NODE = 3;
+/**
+ * How often a write may come back from each node before it counts as circulating. Nodes that forward only new values
+ * send it back at most once. But they are right to repeat a request that has had no reply, so that limit is higher.
+ */
+const [MAX_RETURNS, MAX_UNANSWERED_RETURNS] = [3, 100];
 
 /**
- * Whether the nodes forward an add or a broadcast forever: the fields of the client's request keep coming back to the
- * node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to flood the network. The
- * limit grows with the number of writes, because several adds can have the same amount.
+ * Whether the nodes of a small run forward an add or a broadcast forever: the fields of the client's request keep coming
+ * back to the node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to flood the
+ * network.
  */
-export function isForwardedForever({ events, operations, nodeIds, isEndless }: Trace): boolean {
-  // Unless the network is flooded, requests without a reply do not count, because a node is right to repeat them.
-  const forwarded = messagesOf(events)
-    .exchanges.filter(({ request, replies }) => isEndless || !request.body['msg_id'] || replies.length > 0)
-    .map(({ request }) => request)
-    .filter(({ src, receivedMs }) => isNode(src) && receivedMs !== undefined);
+export function isForwardedForever({ events, operations, nodeIds }: Trace): boolean {
   const writes = operations.filter(({ f }) => f === 'add' || f === 'broadcast');
-  return writes
-    .map(({ node, fields }) =>
-      forwarded.filter(
-        ({ dest, body }) =>
-          dest === node && Object.entries(fields).every(([name, value]) => body[name] === value),
-      ),
-    )
-    .some((returns) => returns.length > RETURNS_PER_NODE * nodeIds.length * writes.length);
+  return writes.some(({ node, fields }) => {
+    const returns = messagesOf(events).exchanges.filter(
+      ({ request: { src, dest, body, receivedMs } }) =>
+        isNode(src) &&
+        dest === node &&
+        receivedMs !== undefined &&
+        Object.entries(fields).every(([name, value]) => body[name] === value),
+    );
+    const settled = returns.filter(({ request, replies }) => !request.body['msg_id'] || replies.length > 0);
+    // Several adds can have the same amount, so the limits apply to each write.
+    const sources = nodeIds.length * writes.length;
+    return settled.length > MAX_RETURNS * sources || returns.length > MAX_UNANSWERED_RETURNS * sources;
+  });
 }
 
 /**

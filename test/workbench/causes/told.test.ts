@@ -104,6 +104,17 @@ describe('a node that handles 20 messages a second, and forwards every write tha
   });
 });
 
+test('nodes that each wait for the next before they acknowledge an add are told that they forward it forever', async () => {
+  const chained: Node =
+    ({ node, ask, clock }) =>
+    async ({ type, delta }) => {
+      await pause(clock, 1);
+      void ask(node === 'n0' ? 'n1' : 'n0', { type, delta });
+      return undefined;
+    };
+  expect((await foundIn('4', 'add n0', chained)).cause?.id).toBe('never-stops');
+});
+
 test.each<[string, (ports: Ports, other: string, message: unknown) => Promise<unknown>]>([
   ['retry a request that gets no reply', ({ ask }, other, message) => ask(other, { type: 'tell', message })],
   [

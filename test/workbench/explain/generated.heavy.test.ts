@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
 import { asJson, failureLines, inShort, render } from '../../../src/workbench/commands/explain-output.ts';
+import { attempt } from '../../../src/workbench/explain/attempt.ts';
+import { diagnose } from '../../../src/workbench/explain/diagnose.ts';
 import { explain, type Explained } from '../../../src/workbench/explain/explain.ts';
 import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import { smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
@@ -201,6 +203,20 @@ test('messages that multiply fail a program', async () => {
     verdict: 'broken',
     counterexamples: [{ level: 'required', cause: { id: 'never-stops' } }],
   });
+});
+
+test('a timeout under load is put down to endless messages if a small run has shown them', async () => {
+  const challenge = lighter('3b');
+  const node: Node = (ports) => {
+    const handle = broadcast()(ports);
+    return (body, src) => (body['type'] === 'read' ? undefined : handle(body, src));
+  };
+  const plan = planOf('load 8000', '3b');
+  const context = { challenge, hostsOn: hosted(node) };
+  const result = await attempt({ level: 'required', plan }, context);
+  const causeIf = async (wasEndless: boolean) =>
+    result.kind === 'failed' && (await diagnose(result.counterexample, { ...context, wasEndless })).cause?.id;
+  expect([await causeIf(false), await causeIf(true)]).toEqual([undefined, 'never-stops']);
 });
 
 test('the warnings of a stage that passes are kept when the next one fails, a line for each', async () => {
