@@ -1,5 +1,6 @@
 /**
- * Measures how soon `explain` reports a cause or a pass, in seconds and in process starts: `npm run bench -- explain [FOLDER]`.
+ * Measures how soon `explain` reports a cause or a pass, in seconds and in process starts: `npm run bench -- explain
+ * [FOLDER]`.
  *
  * It takes the executable files of a folder, or else the programs of docs/course.md with and without their mistakes.
  */

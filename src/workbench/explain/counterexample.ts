@@ -168,8 +168,8 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
   const warnings: Counterexample[] = [];
   if (hasBrokenProtocol(trace))
     warnings.push({ ...base, level: 'protocol', problem: 'a node broke the protocol' });
-  // Timeouts only produce a warning under load. If a small plan had a timeout and passed nevertheless, its second run had
-  // none, so the machine was to blame. During a partition, requests are allowed to fail.
+  // Timeouts only produce a warning under load. If a small plan had a timeout and passed nevertheless, its second run
+  // had none, so the machine was to blame. During a partition, requests are allowed to fail.
   const isUnderLoad = isLong(trace.plan) && isFaultFree(trace.plan);
   const operation = trace.operations.find(
     ({ final, failure }) =>

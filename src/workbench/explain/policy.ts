@@ -5,9 +5,9 @@
  * time while other nodes take their turns. In real time, `explain`'s other runs compete with the program for the CPU.
  * So unless the messages themselves prove the mistake, a failure has to be reproduced.
  *
- * The decision has two parts. `factsOf` classifies the problem of a run, for example as proven or as a timeout, and most
- * of this file serves that purpose. `nextStep` then chooses what to do, and attempt.ts performs the runs that it asks
- * for. Each condition has a comment that names the kind of program that it is for, and a case in policy.test.ts.
+ * The decision has two parts. `factsOf` classifies the problem of a run, for example as proven or as a timeout, and
+ * most of this file serves that purpose. `nextStep` then chooses what to do, and attempt.ts performs the runs that it
+ * asks for. Each condition has a comment that names the kind of program that it is for, and a case in policy.test.ts.
  */
 import { isClient } from '../../common/sim/network.ts';
 import * as facts from '../facts/facts.ts';
@@ -73,8 +73,8 @@ export function nextStep({
       // A node that gossips every 2 s usually passes once the timer that lockstep saw has fired, which saves 8 s.
       return run === 'first in lockstep' ? 'real time' : 'full settle';
     case 'slow answer':
-      // A correct node that waits 30 ms for its peers, and then answers from a cache, is wrong on a busy machine. A mere
-      // warning is not worth more runs.
+      // A correct node that waits 30 ms for its peers, and then answers from a cache, is wrong on a busy machine. A
+      // mere warning is not worth more runs.
       if (!isDecisive) return 'pass';
       return isLastRun ? 'no verdict' : 'confirm';
     case 'other':
@@ -143,22 +143,23 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
   // timeout can go on without a reply and leave no sign of that.
   const isFirst = reruns.length === 0;
   if (isFirst && isCertain(latest)) return 'proven';
-  // A program that has already failed gets no second run for each smaller plan, unless it has a timer that could fix the
-  // answer, or a timeout that could have spoiled it.
+  // A program that has already failed gets no second run for each smaller plan, unless it has a timer that could fix
+  // the answer, or a timeout that could have spoiled it.
   if (isFirst && isShrinking && !hasTimers && !timeoutFiredEarly) return 'proven';
   if (isTimeout(latest)) return 'timeout';
   // A node that gossips every few seconds gets Maelstrom's 10 s, but only once.
   if (maySettle(latest) && !reruns.includes('full settle')) return 'unsettled';
   // A node whose reads are both slow and wrong would never get a verdict if every slow answer were excused. So a slow
-  // answer counts if it repeats the answer of the first run, and none of the node's timeouts can have fired in that run.
+  // answer counts if it repeats the answer of the first run, and none of the node's timeouts can have fired in that
+  // run.
   const isRepeated =
     latest.problem === first.problem && !first.trace.timeoutFiredEarly && !facts.hasGivenUp(first.trace);
   return !isFirst && !isRepeated && wasSlow(latest, first.trace.shortestTimerMs) ? 'slow answer' : 'other';
 }
 
 /**
- * Whether a counter returned more than was ever added, while its nodes forward the adds in a circle. A correct node whose
- * timeout fires early can count an add twice, but it does not keep the add circulating.
+ * Whether a counter returned more than was ever added, while its nodes forward the adds in a circle. A correct node
+ * whose timeout fires early can count an add twice, but it does not keep the add circulating.
  */
 function isCountedForever(found: Counterexample): boolean {
   if (found.kind !== 'violation' || !found.isPermanent) return false;
@@ -198,8 +199,8 @@ export function isCertain(found: Counterexample): boolean {
     if (found.kind === 'unanswered' && found.operation.failure?.kind === 'error') return true;
   }
   // A node that sends a harmless stray reply may also just be slow, so its timeout still has to be confirmed. That does
-  // not apply to `init`, whose reply is often the broken line itself. A node that reads a stale value may still catch up
-  // by polling.
+  // not apply to `init`, whose reply is often the broken line itself. A node that reads a stale value may still catch
+  // up by polling.
   const isSilent = found.kind === 'unanswered' && isTimeout(found);
   return !isSilent && showsMistake(found) && !maySettle(found);
 }
@@ -224,7 +225,8 @@ export function showsMistake(found: Counterexample): boolean {
     return (isBreach || facts.missingHandlerIn(trace) !== undefined) && !facts.hasGivenUp(trace);
   }
   const { operation, isContradiction = false, isPermanent = false } = found;
-  // A node has given out an id twice, or a read in the middle of the plan has missed an add. No later timer undoes that.
+  // A node has given out an id twice, or a read in the middle of the plan has missed an add. No later timer undoes
+  // that.
   if ((isContradiction || !operation.final) && !trace.timeoutFiredEarly) return true;
   // A node writes the totals that it hears from its peers into their keys, over newer totals. No timeout excuses that.
   if (facts.hasLoweredOthersTotal(trace)) return true;

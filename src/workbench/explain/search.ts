@@ -96,8 +96,8 @@ export async function searchPlan(plan: Plan, given: Context): Promise<Findings> 
 
 /**
  * Runs the plans of the given levels. Starting a process is the main cost, so the plans that find the most bugs per
- * process go first: the challenge's first plans, one at a time, then the other small required plans, the loads, the plans
- * that can only warn, and the bursts. Once a required plan has failed, the plans after it are cancelled.
+ * process go first: the challenge's first plans, one at a time, then the other small required plans, the loads, the
+ * plans that can only warn, and the bursts. Once a required plan has failed, the plans after it are cancelled.
  */
 export async function findCounterexamples(
   context: Context,

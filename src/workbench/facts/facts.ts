@@ -143,9 +143,9 @@ export function endlessCasLoopsIn({ events }: Trace): StoreCall[] {
 const [MAX_RETURNS, MAX_UNANSWERED_RETURNS] = [3, 100];
 
 /**
- * Whether the nodes of a small run forward an add or a broadcast forever: the fields of the client's request keep coming
- * back to the node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to flood the
- * network.
+ * Whether the nodes of a small run forward an add or a broadcast forever: the fields of the client's request keep
+ * coming back to the node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to
+ * flood the network.
  */
 export function isForwardedForever({ events, operations, nodeIds }: Trace): boolean {
   const writes = operations.filter(({ f }) => f === 'add' || f === 'broadcast');

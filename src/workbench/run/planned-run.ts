@@ -108,7 +108,9 @@ export interface PlanOptions {
   readonly timeoutMs?: number | undefined;
   /** Whether the nodes sent messages to each other endlessly in an earlier run of the same program. */
   readonly wasEndless?: boolean | undefined;
-  /** Whether the nodes have shown in an earlier run that they catch up with `seq-kv` by polling it while they settle. */
+  /**
+   * Whether the nodes have shown in an earlier run that they catch up with `seq-kv` by polling it while they settle.
+   */
   readonly catchesUp?: boolean | undefined;
   /**
    * Returns a final answer that is incorrect now, but that the program's timers might still fix. The run then waits and
