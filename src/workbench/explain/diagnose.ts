@@ -116,6 +116,8 @@ function candidatesFor(found: Counterexample, { wasEndless = false }: Context): 
     const own = found.why?.() ?? found.whyFromReplies?.();
     // The plan has no faults, so the message was only lost because the run dropped it to stop an endless exchange.
     if (own?.id === 'told-once' && trace.isEndless && isFaultFree(trace.plan)) return whyEndless(trace);
+    // Likewise, a node that was sending endlessly only stopped because the run dropped the messages that prompted it.
+    if (own?.id === 'gives-up' && trace.isEndless) return whyEndless(trace);
     return [own ?? writes.flatMap((write) => whyRefusalIgnored(trace, write) ?? [])].flat();
   }
   if (found.kind === 'warning')

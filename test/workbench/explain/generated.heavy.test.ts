@@ -205,6 +205,12 @@ test('messages that multiply fail a program', async () => {
   });
 });
 
+test('nodes are not said to give up when the network has dropped their endless messages', async () => {
+  const context = { challenge: stage('3c'), hostsOn: hosted(passesOn(4)) };
+  const { counterexamples } = await searchPlan(planOf('partition n0, broadcast n1', '3c'), context);
+  expect(counterexamples).toMatchObject([{ cause: { id: 'never-stops' } }]);
+});
+
 test('a timeout under load is put down to endless messages if a small run has shown them', async () => {
   const challenge = lighter('3b');
   const node: Node = (ports) => {
