@@ -185,12 +185,11 @@ async function withFullSettle(
   // A cluster with endless messages keeps a CPU core busy, so it gets only one run.
   const shorter = SHORTER_SETTLE_MS.filter((ms) => ms > triedMs && !first.trace.isEndless).map(settleFor);
   const ended = Promise.allSettled([...shorter, full]);
-  // If the nodes only lacked fresh data, later plans give them that at their first poll, and need no extra time.
   const wasStale = latest.operation !== undefined && reliedOnStaleData(latest.trace, latest.operation);
   try {
     for (const pending of [...shorter, full]) {
       const run = await pending;
-      if (run.kind === 'passed') return wasStale ? { ...run, settleMs: triedMs, hasCaughtUp: true } : run;
+      if (run.kind === 'passed') return { ...run, hasCaughtUp: wasStale };
     }
     return await full;
   } finally {

@@ -96,7 +96,7 @@ export async function searchPlan(plan: Plan, given: Context): Promise<Findings> 
 
 /**
  * Runs the plans of the given levels. Starting a process is the main cost, so the plans that find the most bugs per
- * process go first: the challenge's first plans, one at a time, then the other small required plans, the loads, the
+ * process go first: the challenge's first plans, then the other small required plans, the loads, the
  * plans that can only warn, and the bursts. Once a required plan has failed, the plans after it are cancelled.
  */
 export async function findCounterexamples(
@@ -140,7 +140,9 @@ async function tryOthers(
   const first = plans.firstOf(challenge, simplest);
   const tryVaried = async (testCase: plans.TestCase, at: number): Promise<PlanTrace[]> => {
     // Most incorrect programs fail one of these plans, and the processes of any plan beside it would then be wasted.
-    const traces = await search.tryAll(RANKS.first + 1 + at, [testCase], queue, 1);
+    // Programs with timers take too long over each plan to run them one at a time.
+    const atOnce = simplest.hasTimers ? undefined : 1;
+    const traces = await search.tryAll(RANKS.first + 1 + at, [testCase], queue, atOnce);
     const varied = traces.flatMap((trace) =>
       levels.flatMap((level) => casesOf(level, plans.variationsOf(challenge, level, trace))),
     );
@@ -339,7 +341,11 @@ class Search {
       const smallest = isWorthIt && found.kind !== 'warning' ? await shrink(found, context) : found;
       return smallest === found ? found : withCause(smallest, context);
     });
-    const warnings = distinct(await Promise.all(shrunk));
+    // A warning without a cause reads like a repetition of one of the same kind that has a cause.
+    const warnings = distinct(await Promise.all(shrunk)).filter(
+      (found, _, all) =>
+        found.cause ?? !all.some((other) => other.cause && anomalyOf(other) === anomalyOf(found)),
+    );
     return warnings.some(isRequired) ? warnings.filter(isRequired).slice(0, 1) : warnings;
   }
 
@@ -413,15 +419,15 @@ class Search {
 }
 
 /**
- * Removes duplicates, keeping the first problem of each level and cause. A problem without a cause is removed if
- * another problem of the same kind comes before it or has a cause, because the user could not tell the two apart.
+ * Removes duplicates, keeping the first problem of each level and cause. A problem without a cause is kept only if no
+ * earlier problem is of the same kind.
  */
 export function distinct(all: readonly Diagnosed[]): Diagnosed[] {
-  const repeats = (found: Diagnosed, other: Diagnosed, isEarlier: boolean): boolean =>
+  const repeats = (found: Diagnosed, other: Diagnosed): boolean =>
     found.cause
-      ? isEarlier && other.level === found.level && other.cause?.id === found.cause.id
-      : (isEarlier || other.cause !== undefined) && anomalyOf(other) === anomalyOf(found);
-  return all.filter((found, at) => !all.some((other, index) => repeats(found, other, index < at)));
+      ? other.level === found.level && other.cause?.id === found.cause.id
+      : anomalyOf(other) === anomalyOf(found);
+  return all.filter((found, at) => !all.slice(0, at).some((other) => repeats(found, other)));
 }
 
 /** Whether a small plan without faults timed out in its first run, but not when its clients waited Maelstrom's 5 s. */

@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
 import { recognise } from '../../../src/workbench/explain/recognise.ts';
 import { lighter } from '../challenges/nodes.ts';
-import { distinct, findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
+import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
 import { smallestLines, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import { withSmallestRun } from '../../../src/workbench/explain/whole-run.ts';
@@ -918,9 +918,13 @@ test('a harmless second reply to init is not given as the cause of another probl
 });
 
 test('a warning without a cause is left out if a warning of the same kind has one', async () => {
-  const [found] = (await explained(nodeWith(TellsAtIntervals))).counterexamples;
-  const all = found === undefined ? [] : [{ ...found, cause: undefined }, found, found];
-  expect(distinct(all)).toEqual([found]);
+  const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(SumsLater))(clock), intervalMs: 200 });
+  const context = { challenge: counter, hostsOn };
+  const { counterexamples } = await findCounterexamples(context, {
+    levels: ['required', 'strict'],
+    isSmallOnly: true,
+  });
+  expect(counterexamples.map(({ cause }) => cause !== undefined)).toEqual([true]);
 });
 
 test('a wrong run whose mistake no small run shows ends with the command that looks for longer', async () => {
