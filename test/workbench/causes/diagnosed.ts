@@ -1,4 +1,4 @@
-/** A simulated run with its diagnoses. */
+/** Simulates a run and returns its results, including the diagnosed causes. */
 import type { Results } from '../../../src/workbench/challenges/results.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import { withCauses } from '../../../src/workbench/explain/whole-run.ts';

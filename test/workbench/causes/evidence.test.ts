@@ -53,32 +53,41 @@ test.each<[what: string, node: Node]>([
   ['a counter', spinning('length', 0, 1)],
   ['a list that is stored as a string', spinning('log', '[]', '[101]')],
   ['a logical clock', spinning('clock', 0, 1)],
-])('a cas that is repeated on %s is not taken for a lock', async (_, node) => {
-  const { cause } = await foundIn('5a', 'send k1 n0, send k1 n0', node);
-  expect(cause).toMatchObject({
-    id: 'swap-given-up',
-    evidence: expect.stringContaining('never read the key again'),
-  });
-  expect(`${cause?.evidence} ${cause?.remedy}`).not.toMatch(/\block/);
-});
+])(
+  'a cas that is retried forever on %s is diagnosed as swap-given-up, not as a lock that is never released',
+  async (_, node) => {
+    const { cause } = await foundIn('5a', 'send k1 n0, send k1 n0', node);
+    expect(cause).toMatchObject({
+      id: 'swap-given-up',
+      evidence: expect.stringContaining('never read the key again'),
+    });
+    expect(`${cause?.evidence} ${cause?.remedy}`).not.toMatch(/\block/);
+  },
+);
 
 test.each<[what: string, node: Node]>([
   ['was released before', spinning('turn', 0, 1, [101])],
   ['is named as a lock', spinning('writeLock', 0, 1)],
   ['holds a boolean', spinning('busy', false, true)],
   ['holds the name of its owner', spinning('turn', '', 'n0')],
-])('a key that %s is a lock', async (_, node) => {
-  expect((await foundIn('5a', 'send k1 n0 *3', node)).cause?.id).toBe('lock-kept');
-});
+])(
+  'a cas that is retried forever on a key that %s is diagnosed as a lock that is never released (lock-kept)',
+  async (_, node) => {
+    expect((await foundIn('5a', 'send k1 n0 *3', node)).cause?.id).toBe('lock-kept');
+  },
+);
 
-test('a race between transactions has a cause in a long run with messages between the nodes', async () => {
+test('transactions without isolation get a cause and advice to use a lock, even in a long run that is not shrunk', async () => {
   const found = await foundUnshrunk('6c', 'load 1000', transactions({ isIsolated: false, isOrdered: false }));
   expect(found.cause?.id).toMatch(/^(?:half-applied|in-circles)$/);
   expect(found.cause?.remedy).toContain('one lock for the whole transaction');
   expect(linesOf(found).filter((line) => line.includes('returned') && line.includes('…'))).toEqual([]);
 });
 
-/** Takes offsets 0 at n0 and 1 at n1, copies each message to the other node, and returns messages as they arrived. */
+/**
+ * Assigns offset 0 at n0 and offset 1 at n1, copies each message to the other node, and answers polls with the messages
+ * in their order of arrival.
+ */
 const inArrivalOrder: Node = ({ node, others, tell }) => {
   const entries: unknown[] = [];
   return ({ type, msg, entry, offsets }): Body | undefined => {
@@ -95,7 +104,7 @@ const inArrivalOrder: Node = ({ node, others, tell }) => {
   };
 };
 
-test('a poll in the order of arrival is named, and the story says which number is the key', async () => {
+test('a poll that returns messages in arrival order is diagnosed, and the story labels the key and the message', async () => {
   const text = textOf(await foundIn('5b', 'send k1 n0 + send k1 n1', inArrivalOrder));
   expect(text).toContain('send message 101 to key 1 at n0');
   expect(text).toContain('n1 returned offset 1 before offset 0 for key 1');
@@ -123,13 +132,13 @@ test.each<[what: string, stage: string, plan: string, node: Node, advice: string
     refusing('txn', { type: 'error', code: 10 }),
     'Find the code that sends this error',
   ],
-])('%s without a proven cause gets general advice', async (_, stage, plan, node, advice) => {
+])('for %s without a proven cause, the output gives general advice', async (_, stage, plan, node, advice) => {
   const found = await foundUnshrunk(stage, plan, node);
   expect(found.cause).toBeUndefined();
   expect(textOf(found)).toContain(`Try: ${advice}`);
 });
 
-test('a long wrong value is wrapped, not cut off', async () => {
+test('a long incorrect value is printed in full and wrapped at 80 columns', async () => {
   const wrong = `${'word '.repeat(30)}end`;
   const found = await foundIn(
     '1',
@@ -142,7 +151,7 @@ test('a long wrong value is wrapped, not cut off', async () => {
   expect(linesOf(found).filter((line) => line.length > 80 && !line.startsWith('Again'))).toEqual([]);
 });
 
-test('the story shows the poll that the cause is about', async () => {
+test('the story includes the poll that the cause refers to', async () => {
   const node: Node =
     () =>
     ({ type }) =>
@@ -157,7 +166,7 @@ test('the story shows both final reads that disagree', async () => {
   for (const node of ['n0', 'n1']) expect(text).toContain(`["r",3,null]] at ${node} returned`);
 });
 
-test('a message that the run drops after a partition has healed is not said to be lost', () => {
+test('the story says that a message is lost during a partition, but dropped if the run discards it afterwards', () => {
   const lost = (id: number): Event => ({
     kind: 'message',
     delivery: {
@@ -206,7 +215,7 @@ const exitingAt =
     };
   };
 
-test('a program that exits at startup is not blamed for how it handles init', async () => {
+test('a program that exits before it writes any message is diagnosed as a crash, with advice about a syntax error', async () => {
   const { cause } = await foundOn('1', 'echo n0', exitingAt('init', ['SyntaxError: invalid syntax']));
   expect(cause).toMatchObject({
     id: 'crashes',
@@ -229,14 +238,14 @@ const resultWith = (found: Diagnosed, verdict: NamedResult['verdict']): NamedRes
   attempts: new Map(),
 });
 
-test('a warning about a node that exits quotes its reason in whole sentences', async () => {
+test('a warning about a node that exits gives its exit status and quotes its stderr, in complete sentences', async () => {
   const found = await foundOn('1', 'echo n0', exitingAt('echo', ['queue is full']));
   expect(render(resultWith(found, 'right'), false).join(' ').replaceAll(/ +/g, ' ')).toContain(
     'n0 exited with status 1. The stderr of n0 says “queue is full”.',
   );
 });
 
-test('the line for a program in a folder has the error, but no stack trace', async () => {
+test('the one-line summary of a crashed program in a folder quotes the error without the stack trace', async () => {
   const stderr = ['panic: index out of range', '', 'goroutine 7 [running]:', '\t/src/main.go:31 +0x1d'];
   const found = await foundOn('1', 'echo n0', exitingAt('echo', stderr));
   expect(inShort(resultWith(found, 'broken'))).toBe(
@@ -244,7 +253,7 @@ test('the line for a program in a folder has the error, but no stack trace', asy
   );
 });
 
-test('a large id that has kept all of its digits is not said to be rounded', () => {
+test('a duplicate 19-digit id that has kept all its digits is diagnosed as repeated, not as rounded', () => {
   const id = new ExactNumber('1700000000123456789');
   const challenge = challengeNamed('2');
   assert(challenge);
@@ -258,7 +267,7 @@ test('a large id that has kept all of its digits is not said to be rounded', () 
   expect(causeOf(first)?.id).toBe('repeats-id');
 });
 
-test('a crash under load also names the last message from another node, with its length', async () => {
+test('the evidence for a crash quotes the last message from another node, with its length', async () => {
   const node: Node =
     ({ others, tell }) =>
     (body) => {
@@ -272,7 +281,7 @@ test('a crash under load also names the last message from another node, with its
   );
 });
 
-test('a poll that is out of order because a rejected cas was ignored names that cas', async () => {
+test('an out-of-order poll is diagnosed as swap-given-up if the node ignored a rejected cas', async () => {
   const ignoring: Node = (ports) => {
     const entries: [number, unknown][] = [];
     return async (body) => {

@@ -1,4 +1,4 @@
-/** What is recognised in simulated runs of planted bugs. */
+/** Tests which causes are diagnosed in simulated runs of nodes with planted bugs. */
 import { expect, test } from 'vitest';
 import type { RunOptions } from '../../../src/workbench/run/options.ts';
 import { diagnosed } from './diagnosed.ts';
@@ -9,7 +9,7 @@ import { mutantNamed } from '../../mutants/node.ts';
 const calm: RunOptions = { ...challenge(3), timeLimitMs: 3000, recoveryTimeMs: 1000, faults: new Set() };
 const nodeNamed = (name: string) => designNodes[name] ?? mutantNamed(name);
 
-/** What is recognised in at least one of ten seeds. */
+/** Returns the ids of the causes that are diagnosed with at least one of ten seeds. */
 async function recognised(name: string, options: RunOptions): Promise<Set<string>> {
   const ids = new Set<string>();
   for (let seed = 1; seed <= 10; seed++) {
@@ -22,12 +22,15 @@ async function recognised(name: string, options: RunOptions): Promise<Set<string
 test.each<[string, RunOptions, string]>([
   ['shared-key', calm, 'shared-key'],
   ['answer-late', { ...calm, timeLimitMs: 10_000 }, 'answers-late'],
-])('%s is told so', async (name, options, id) => {
-  expect(await recognised(name, options)).toContain(id);
-});
+])(
+  'the faulty node %s gets its expected diagnosis with at least one of ten seeds',
+  async (name, options, id) => {
+    expect(await recognised(name, options)).toContain(id);
+  },
+);
 
 test.each(['no-barrier', 'forget-node', 'acknowledge-early', 'join-running-sweep'])(
-  'long runs of %s say nothing of its mistake, and no other is suspected',
+  'runs of the planted bug %s without faults get no diagnosis, rather than a wrong one',
   async (name) => {
     expect([...(await recognised(name, calm))]).toEqual([]);
   },

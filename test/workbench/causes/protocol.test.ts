@@ -1,4 +1,4 @@
-/** What is recognised in messages that are written out in this file. */
+/** Tests the diagnosis of protocol mistakes, on messages that are written out in this file. */
 import { expect, test } from 'vitest';
 import type { Trace } from '../../../src/workbench/run/trace.ts';
 import { protocolCauses } from '../../../src/workbench/causes/protocol.ts';
@@ -19,7 +19,7 @@ const causesIn = (deliveries: readonly Delivery[], outputs: Trace['outputs'] = [
 
 const asked = delivery(1, 'c0', 'n0', { type: 'add', delta: 3, msg_id: 7 });
 
-test('a reply without in_reply_to is one mistake, with the number of no open request another', () => {
+test('a reply without in_reply_to and a reply whose in_reply_to matches no open request get different causes', () => {
   const reply = (body: object) => causesIn([asked, delivery(2, 'n0', 'c0', { type: 'add_ok', ...body })]);
   expect(reply({})).toEqual([
     {
@@ -33,13 +33,13 @@ test('a reply without in_reply_to is one mistake, with the number of no open req
   expect(reply({ in_reply_to: 8 })).toMatchObject([{ id: 'reply-to-wrong-request' }]);
 });
 
-test('a second reply to the same request is to the wrong one', () => {
+test('a second reply to the same request is reported as a reply to a request that was already answered', () => {
   const replies = [2, 3].map((id) => delivery(id, 'n0', 'c0', { type: 'add_ok', in_reply_to: 7 }));
   const [cause] = causesIn([asked, ...replies]);
   expect(cause?.evidence).toContain('that request had already been answered');
 });
 
-test('a node is silent only if clients wait, and has no line end only if it has not gone on', () => {
+test('silence is diagnosed only if a request has waited for seconds, and a missing newline only if the unfinished line is old', () => {
   const output = { node: 'n0', sent: 0, lastSentMs: 0, unanswered: 1, unfinished: undefined, endedMs: 5000 };
   const find = (of: Partial<Trace['outputs'][number]>) => causesIn([], [{ ...output, ...of }]);
   expect(find({})).toEqual([
@@ -55,7 +55,7 @@ test('a node is silent only if clients wait, and has no line end only if it has 
   expect(find({ unfinished: { ...unfinished, ageMs: 1 } })).toEqual([]);
 });
 
-test('the only reply to a request is late, not a second one, if its client has asked again', () => {
+test('a first reply that arrives after the client has sent its next request is diagnosed as late, not as a duplicate', () => {
   const next = delivery(5001, 'c0', 'n0', { type: 'add', delta: 1, msg_id: 8 });
   const replies = [8, 7].map((of, at) =>
     delivery(5500 + at, 'n0', 'c0', { type: 'add_ok', in_reply_to: of }),

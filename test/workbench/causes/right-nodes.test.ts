@@ -1,4 +1,4 @@
-/** No false alarms: nothing is recognised in the runs of correct nodes, whatever happens to them. */
+/** Checks for false alarms: the runs of correct nodes get no diagnosis, whatever faults are injected. */
 import { expect, test } from 'vitest';
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { drawOptions } from '../../../src/workbench/run/options.ts';
@@ -18,9 +18,9 @@ test.each<[string, CreateNode, readonly string[]]>([
   ['the shipped node with one key, combined', combinedNode, []],
   ['nodes that gossip totals', design('gossip-totals'), []],
   ['nodes that broadcast adds', design('broadcast-adds'), []],
-  // It does one thing at a time, which is right, and slow.
+  // This node handles one request at a time, which is correct but slow.
   ['a plain node that retries', nodeWith(RetryingCounter), ['far-from-best']],
-])('%s are told nothing', async (_, createNode, mayBe) => {
+])('no bug is diagnosed in random runs of %s', async (_, createNode, mayBe) => {
   const told: string[] = [];
   for (let seed = 1; seed <= SEEDS; seed++) {
     const { diagnoses } = await diagnosed(drawOptions(seed), createNode);

@@ -1,4 +1,4 @@
-/** Causes that all challenges share, and how a story and its picture show them. */
+/** Tests the causes that all challenges share, and how a story and its diagram show them. */
 import { describe, expect, test } from 'vitest';
 import { COLUMNS } from '../../../src/common/runtime/fold.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
@@ -22,7 +22,7 @@ const erring =
     };
   };
 
-test('an error on stderr is the cause of a node that tells nobody', async () => {
+test('if a node never forwards a broadcast value and has an error on stderr, that error is reported as the cause', async () => {
   const { cause } = await foundOn(
     '3b',
     'broadcast n0',
@@ -36,7 +36,7 @@ test('an error on stderr is the cause of a node that tells nobody', async () => 
   });
 });
 
-test('beside another cause it is quoted, without its colours', async () => {
+test('if there is another cause, an error on stderr is quoted in its evidence, without colour codes', async () => {
   const hostsOn = erring(broadcast({ isStubborn: false }), 'TimeoutError: \u001B[31mlate\u001B[0m');
   expect((await foundOn('3c', 'partition n0, broadcast n0', hostsOn)).cause).toMatchObject({
     id: 'told-once',
@@ -53,11 +53,11 @@ test.each([
   ['PHP Fatal error:  Uncaught TypeError: count()', true],
   ['received {"type":"error","code":20}', false],
   ['n0: no errors so far', false],
-])('%s names an error: %s', (line, isError) => {
+])('whether the stderr line "%s" is recognised as an error: %s', (line, isError) => {
   expect(lastReason([line, '    at somewhere'])).toBe(isError ? line : undefined);
 });
 
-test('a line of a log that begins with "error:" does not name an error, because no stack follows it', () => {
+test('a log line that begins with "error:" is not recognised as an error if no stack trace follows it', () => {
   expect(lastReason(['error: timeout', 'retrying'])).toBeUndefined();
 });
 
@@ -78,7 +78,7 @@ test.each([
   expect(exitReason({ ...traceOf([]), stopped })).toBe(`“${reason}”`);
 });
 
-describe('a node that handles 20 messages a second, and forwards every write that it gets,', () => {
+describe('a node that handles 20 messages a second and forwards every write that it receives', () => {
   /** If `answersReads` is false, a read waits forever, as it does behind a long backlog. */
   const forwarding =
     (answersReads: boolean): Node =>
@@ -98,13 +98,16 @@ describe('a node that handles 20 messages a second, and forwards every write tha
     ['counts too much', '4', 'add n0', true, 'passed-on'],
     ['times out as a counter', '4', 'add n0', false, 'never-stops'],
     ['times out as a broadcast', '3b', 'broadcast n0', false, 'never-stops'],
-  ])('is told so if it %s, whatever is on its stderr', async (_, stage, plan, answersReads, id) => {
-    const { cause } = await foundOn(stage, plan, erring(forwarding(answersReads), 'KeyError: msg_id'));
-    expect(cause).toMatchObject({ id, remedy: expect.not.stringContaining('Fix that error') });
-  });
+  ])(
+    'is diagnosed as forwarding too much if it %s, even with an unrelated error on its stderr',
+    async (_, stage, plan, answersReads, id) => {
+      const { cause } = await foundOn(stage, plan, erring(forwarding(answersReads), 'KeyError: msg_id'));
+      expect(cause).toMatchObject({ id, remedy: expect.not.stringContaining('Fix that error') });
+    },
+  );
 });
 
-test('nodes that each wait for the next before they acknowledge an add are told that they forward it forever', async () => {
+test('nodes that pass an add back and forth without ever acknowledging it are diagnosed as never-stops', async () => {
   const chained: Node =
     ({ node, ask, clock }) =>
     async ({ type, delta }) => {
@@ -124,7 +127,7 @@ test.each<[string, (ports: Ports, other: string, message: unknown) => Promise<un
       return pause(clock, 100);
     },
   ],
-])('nodes that %s are not said to forward forever when they hang', async (_, send) => {
+])('nodes that hang while they %s are not diagnosed as forwarding forever (never-stops)', async (_, send) => {
   const hanging: Node = (ports) => {
     let isKnown = false;
     const repeat = async (other: string): Promise<void> => {
@@ -143,27 +146,30 @@ test.each([
   ['seq-kv', 'init', 'seq-kv replied, but n0 still did not answer'],
   ['n1', 'init', 'n1 did not reply'],
   ['lin-kv', 'topology', 'n0 received topology, and sent read to lin-kv'],
-])('a node that waits for %s in %s is told so', async (dest, type, words) => {
-  const hostsOn: HostsOn = () => ({
-    hasTimers: false,
-    startHost: (src, { onMessage }) => ({
-      deliver({ src: client, body }) {
-        if (body['type'] === type) onMessage({ src, dest, body: { type: 'read', key: 'a', msg_id: 1 } });
-        else if (body['type'] === 'init')
-          onMessage({ src, dest: client, body: { type: 'init_ok', in_reply_to: 1 } });
-      },
-      async kill() {},
-      pause() {},
-      resume() {},
-    }),
-  });
-  expect((await foundOn('3b', 'broadcast n0', hostsOn)).cause).toMatchObject({
-    id: 'waits-in-init',
-    evidence: expect.stringContaining(words),
-  });
-});
+])(
+  'a node that waits for %s instead of answering %s is diagnosed as waits-in-init',
+  async (dest, type, words) => {
+    const hostsOn: HostsOn = () => ({
+      hasTimers: false,
+      startHost: (src, { onMessage }) => ({
+        deliver({ src: client, body }) {
+          if (body['type'] === type) onMessage({ src, dest, body: { type: 'read', key: 'a', msg_id: 1 } });
+          else if (body['type'] === 'init')
+            onMessage({ src, dest: client, body: { type: 'init_ok', in_reply_to: 1 } });
+        },
+        async kill() {},
+        pause() {},
+        resume() {},
+      }),
+    });
+    expect((await foundOn('3b', 'broadcast n0', hostsOn)).cause).toMatchObject({
+      id: 'waits-in-init',
+      evidence: expect.stringContaining(words),
+    });
+  },
+);
 
-test('a node that keeps the answer of another to itself is told so', async () => {
+test('the evidence says so if a node forwards a request and does not pass the reply on to its client', async () => {
   const node: Node = (ports) => {
     const handle = log({ store: '' })(ports);
     return (body, src) => {
@@ -177,7 +183,7 @@ test('a node that keeps the answer of another to itself is told so', async () =>
   );
 });
 
-/** Sends n1 twenty probes, and then the value in a long message, once. */
+/** Sends n1 twenty probes, and then sends the value once, in a long message. */
 const talkative: Node = (ports) => {
   const handle = broadcast({ tells: () => [] })(ports);
   return (body, src) => {
@@ -188,7 +194,7 @@ const talkative: Node = (ports) => {
   };
 };
 
-test('a story keeps the message that its cause speaks of, with its fate, and the picture marks it', async () => {
+test('among many messages, the story shows in full the lost message that the cause refers to, and the diagram marks it', async () => {
   const found = await foundIn('3c', 'partition n1, broadcast n0 + wait n0', talkative);
   const { story } = smallestRun(found, ['node']);
   expect(found.cause?.id).toBe('told-once');

@@ -1,4 +1,4 @@
-/** A cause of a lost or endless broadcast is named only if the trace has its evidence. */
+/** A lost or endless broadcast gets a cause only if the trace has evidence for that cause. */
 import { expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
@@ -9,7 +9,7 @@ import { traceOf } from './histories.ts';
 import { broadcast, echo, type Node } from './nodes.ts';
 import { foundIn } from './told.ts';
 
-/** n0 and n1 send these bodies in turn. */
+/** Returns the cause of an endless run in which n0 and n1 take turns to send these bodies. */
 function endlessCause(...bodies: readonly Body[]) {
   const events = bodies.map((body, id): Event => {
     const message = { src: `n${id % 2}`, dest: `n${1 - (id % 2)}`, body };
@@ -21,7 +21,7 @@ function endlessCause(...bodies: readonly Body[]) {
 const tell = { type: 'tell', msg_id: 1 };
 const kept = { type: 'tell_ok', msg_id: 1, in_reply_to: 1 };
 
-test('a reply that keeps its msg_id is not taken for the request', () => {
+test('in an endless exchange, a reply that reuses the msg_id of its request is not mistaken for the request', () => {
   expect(endlessCause(tell, kept, tell, tell, kept, kept)).toMatchObject({
     id: 'never-stops',
     evidence: expect.not.stringContaining('tell_ok'),
@@ -29,11 +29,17 @@ test('a reply that keeps its msg_id is not taken for the request', () => {
   expect(endlessCause(tell, kept, kept, kept)?.id).toBe('answers-answers');
 });
 
-test.each([[{ Type: 'tell' }], [{ ...tell, in_reply_to: 0 }]])('%j is no answer', (body) => {
-  expect(endlessCause(body, body, body)?.id).toBe('never-stops');
-});
+test.each([[{ Type: 'tell' }], [{ ...tell, in_reply_to: 0 }]])(
+  'an endlessly repeated %j is diagnosed as endless forwarding, not as replies to replies',
+  (body) => {
+    expect(endlessCause(body, body, body)?.id).toBe('never-stops');
+  },
+);
 
-/** Keeps what it is told. `spread` gets each value of a client, and undefined for a read. */
+/**
+ * A node that stores every value it receives. The function that `spread` returns is called with the value of each
+ * broadcast request, and with `undefined` for each read.
+ */
 const spreading =
   (spread: (...[ports]: Parameters<Node>) => (value: unknown) => void): Node =>
   (ports) => {
@@ -49,7 +55,7 @@ const spreading =
     };
   };
 
-test('a value that leaves only when the next message comes needs a timer', async () => {
+test('a node that forwards a value only when its next request arrives is diagnosed as no-timer', async () => {
   const node = spreading(({ others, tell: send }) => {
     let last: unknown;
     return (value) => {
@@ -63,23 +69,26 @@ test('a value that leaves only when the next message comes needs a timer', async
 test.each([
   [[0], 'told-once', 'did not send it again'],
   [[0, 10, 20], 'gives-up', '3 times'],
-])('a node that tries after %j ms gets %s', async (times, id, words) => {
-  const node = spreading(({ others, tell: send, clock }) => (message) => {
-    for (const ms of message === undefined ? [] : times)
-      for (const other of others) clock.after(ms, () => send(other, { type: 'tell', message }));
-  });
-  const { cause } = await foundIn('3c', 'partition n0, broadcast n0, pause 500', node);
-  expect(cause).toMatchObject({ id, evidence: expect.stringContaining(words) });
-});
+])(
+  'a node that sends a value only after %j ms, during a partition, is diagnosed as %s',
+  async (times, id, words) => {
+    const node = spreading(({ others, tell: send, clock }) => (message) => {
+      for (const ms of message === undefined ? [] : times)
+        for (const other of others) clock.after(ms, () => send(other, { type: 'tell', message }));
+    });
+    const { cause } = await foundIn('3c', 'partition n0, broadcast n0, pause 500', node);
+    expect(cause).toMatchObject({ id, evidence: expect.stringContaining(words) });
+  },
+);
 
 test.each<[plan: string, node: Node]>([
   ['broadcast n0', () => () => undefined],
   ['broadcast n0, kill n0', broadcast({ tells: () => [] })],
-])('the remedy for %s names no store', async (plan, node) => {
+])('the remedy for the failing plan "%s" does not mention a key-value store', async (plan, node) => {
   expect((await foundIn('3b', plan, node)).cause?.remedy).not.toContain('store');
 });
 
-test('a message without a type is told by its content', async () => {
+test('the story shows the whole body of a message that has no type', async () => {
   const node = spreading(({ tell: send }) => (value) => {
     if (value !== undefined) send('n1', { Type: 'tell' });
   });
@@ -87,14 +96,14 @@ test('a message without a type is told by its content', async () => {
   expect(storyOf(trace, undefined).map(({ text }) => text)).toContain('    n0 sends n1 {"Type":"tell"}');
 });
 
-test('a crash over a map without a lock is named', async () => {
+test('a crash with "concurrent map writes" is diagnosed as a missing lock (no-lock)', async () => {
   const node = echo(() => {
     throw new Error('fatal error: concurrent map writes');
   });
   expect((await foundIn('1', 'echo n0', node)).cause?.id).toBe('no-lock');
 });
 
-test('a 0 in a message is not taken for the value 0 if a node sends it without knowing that value', async () => {
+test('a 0 in a heartbeat is not mistaken for the broadcast value 0 if the sender does not know that value', async () => {
   const node: Node = (ports) => {
     for (const other of ports.others)
       ports.clock.after(50, () => ports.tell(other, { type: 'beat', round: 0 }));

@@ -1,4 +1,4 @@
-/** In each challenge of the course, the correct node passes, and each mistake in it is found with its cause. */
+/** In each challenge of the course, the correct node passes, and each planted mistake is found with its cause. */
 import { describe, expect, test } from 'vitest';
 import { counter } from '../../../src/workbench/challenges/counter/counter.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
@@ -17,25 +17,25 @@ import {
   transactions,
 } from './nodes.ts';
 
-/** The mistakes, each with the demand that shows it, the plan, and its cause. */
+/** The mistakes of each challenge, with the level at which each is found and the id of its cause. */
 const mistakes: Readonly<
   Record<string, readonly (readonly [what: string, node: Node, level: string, id: string | undefined])[]>
 > = {
   1: [
-    ['has another text', echo(({ echo: text }) => `${String(text)}!`), 'required', 'changes-echo'],
+    ['change the text', echo(({ echo: text }) => `${String(text)}!`), 'required', 'changes-echo'],
     [
-      'has the echo of the request before',
+      'repeat the text of the previous request',
       echo(({ echo: text }, last) => last ?? text),
       'required',
       'changes-echo',
     ],
-    ['has all of the request', echo((body) => body), 'required', 'changes-echo'],
-    ['has no echo', echo(() => undefined), 'required', 'reply-does-not-fit'],
-    ['has another type', echo(({ echo: text }) => text, 'ok'), 'required', 'reply-does-not-fit'],
+    ['contain the whole request', echo((body) => body), 'required', 'changes-echo'],
+    ['lack the echo field', echo(() => undefined), 'required', 'reply-does-not-fit'],
+    ['have the wrong type', echo(({ echo: text }) => text, 'ok'), 'required', 'reply-does-not-fit'],
   ],
   2: [
-    ['are counted alike', ids((_, count) => count), 'required', 'shared-ids'],
-    ['are times', ids(({ node, clock }) => `${node} ${clock.nowMs()}`), 'required', 'repeats-id'],
+    ['come from the same sequence at every node', ids((_, count) => count), 'required', 'shared-ids'],
+    ['are timestamps', ids(({ node, clock }) => `${node} ${clock.nowMs()}`), 'required', 'repeats-id'],
     [
       'are read and written in two steps',
       ids(async ({ node, ask }) => {
@@ -47,10 +47,10 @@ const mistakes: Readonly<
       'clients',
       'repeats-id',
     ],
-    ['are the same long text', ids(() => `${2 ** 60}`), 'required', 'repeats-id'],
-    ['are large numbers', ids((_, count) => 2 ** 60 + count), 'required', 'rounds-id'],
+    ['are always the same long string', ids(() => `${2 ** 60}`), 'required', 'repeats-id'],
+    ['are numbers above 2^53', ids((_, count) => 2 ** 60 + count), 'required', 'rounds-id'],
     [
-      'are counted from the start of the node',
+      'come from a counter that a restart resets',
       ids(({ node }, count) => `${node} ${count}`),
       'faults',
       'begins-anew',
@@ -68,41 +68,46 @@ const mistakes: Readonly<
     ],
   ],
   3: [
-    ['are told to nobody', broadcast({ tells: () => [] }), 'required', 'tells-nobody'],
-    ['are told once', broadcast({ isStubborn: false }), 'required', 'told-once'],
+    ['are never sent to other nodes', broadcast({ tells: () => [] }), 'required', 'tells-nobody'],
+    ['are sent once without a retry', broadcast({ isStubborn: false }), 'required', 'told-once'],
     [
-      'are told to one node',
+      'are sent to only one other node',
       broadcast({ tells: (others) => others.slice(0, 1) }),
       'required',
       'not-passed-on',
     ],
     ['are forgotten if they are 0', broadcast({ keeps: Boolean }), 'required', 'forgets'],
     [
-      'are neither kept nor told if they are 0',
+      'are neither stored nor sent if they are 0',
       broadcast({ keeps: Boolean, tells: (others, value) => (value ? others : []) }),
       'required',
       'forgets',
     ],
-    ['are told once, after 3 s', broadcast({ isStubborn: false, delayMs: 3000 }), 'required', 'told-once'],
-    ['become text', broadcast({ returns: String }), 'required', 'changes-value'],
+    ['are sent once after 3 s', broadcast({ isStubborn: false, delayMs: 3000 }), 'required', 'told-once'],
+    ['are returned as strings', broadcast({ returns: String }), 'required', 'changes-value'],
   ],
   5: [
-    ['are kept by each node', log({ store: '' }), 'required', 'own-logs'],
-    ['are counted without a swap', log({ isSwapped: false }), 'required', 'lost-update'],
-    ['are skipped while they are on their way', log({ endsAtGap: false }), 'required', 'skips-gap'],
-    ['are in a store that may be old', log({ store: 'seq-kv' }), 'strict', 'stale-read'],
+    ['are stored separately by each node', log({ store: '' }), 'required', 'own-logs'],
+    ['get their offsets without a cas', log({ isSwapped: false }), 'required', 'lost-update'],
+    ['a poll skips while they are being written', log({ endsAtGap: false }), 'required', 'skips-gap'],
+    ['are stored in seq-kv and read stale', log({ store: 'seq-kv' }), 'strict', 'stale-read'],
     ['cannot be committed', refusing('commit_offsets', { type: 'error', code: 10 }), 'required', undefined],
-    ['end the node when commits are listed', refusing('list_committed_offsets'), 'required', 'crashes'],
-    ['have commits that are forgotten', log({ remembers: false }), 'strict', 'forgets-commit'],
+    [
+      'are stored by a node that crashes on list_committed_offsets',
+      refusing('list_committed_offsets'),
+      'required',
+      'crashes',
+    ],
+    ['lose their committed offsets', log({ remembers: false }), 'strict', 'forgets-commit'],
   ],
   6: [
     ['wait for the other node', transactions({ tells: 'first' }), 'required', 'waits-for-others'],
-    ['are told in parts', transactions({ tells: 'parts' }), 'required', 'half-applied'],
-    ['see each other', transactions({ isIsolated: false }), 'required', 'in-circles'],
-    ['are told to nobody', transactions({ tells: 'never' }), 'strict', 'tells-nobody'],
-    ['end with whatever came last', transactions({ isOrdered: false }), 'strict', 'last-arrived'],
+    ['are replicated one write at a time', transactions({ tells: 'parts' }), 'required', 'half-applied'],
+    ["see each other's uncommitted writes", transactions({ isIsolated: false }), 'required', 'in-circles'],
+    ['are never replicated', transactions({ tells: 'never' }), 'strict', 'tells-nobody'],
+    ['are applied in order of arrival', transactions({ isOrdered: false }), 'strict', 'last-arrived'],
     [
-      'have no writes in their answer',
+      'lack their first operation in the reply',
       transactions({ answers: (txn) => txn.slice(1) }),
       'required',
       'changes-transaction',
@@ -122,18 +127,21 @@ describe.each<[name: string, title: string, right: Node]>([
     return { found: counterexamples.map(({ level, cause }) => [level, cause?.id]), inconclusive };
   };
 
-  test('the right node passes', async () => {
+  test('the correct node passes', async () => {
     expect(await judged(right)).toEqual({ found: [], inconclusive: [] });
   });
 
-  test.each(mistakes[name.slice(0, 1)] ?? [])(`${title} that %s are found`, async (_, node, level, id) => {
-    // A race needs the course's rate, and its run ends when it shows.
-    const { found } = await judged(node, level === 'required' ? challengeNamed(name) : undefined);
-    expect(found[0]).toEqual([level, id]);
-  });
+  test.each(mistakes[name.slice(0, 1)] ?? [])(
+    `${title} that %s are reported at the expected level, with the expected cause`,
+    async (_, node, level, id) => {
+      // A race only shows at the course's full request rate. Such a run is still quick, because it ends at the race.
+      const { found } = await judged(node, level === 'required' ? challengeNamed(name) : undefined);
+      expect(found[0]).toEqual([level, id]);
+    },
+  );
 });
 
-test('a program that ends is told with its error, and with the message that it could not handle', async () => {
+test('the evidence for a crash quotes the error and the last message that the node received', async () => {
   const fails = echo(() => {
     throw new TypeError('no such text');
   });
@@ -146,7 +154,7 @@ test('a program that ends is told with its error, and with the message that it c
   );
 });
 
-test('a log whose polls are answered from a copy passes', async () => {
+test('a log that answers polls from a stale cache passes challenge 5a', async () => {
   const challenge = lighter('5a');
   expect((await findCounterexamples({ challenge, hostsOn: hosted(fromCopy) })).counterexamples).toEqual([]);
 });
@@ -154,6 +162,6 @@ test('a log whose polls are answered from a copy passes', async () => {
 test.each([
   ['3b', 'broadcast hello n0'],
   ['5b', 'send three n0'],
-])('in challenge %s, %j is no plan', (name, plan) => {
+])('in challenge %s, %j is rejected as an invalid plan', (name, plan) => {
   expect(planFrom(plan, challengeNamed(name) ?? counter)).toBeUndefined();
 });

@@ -1,4 +1,4 @@
-/** A new challenge needs only a handful of fields. */
+/** A new challenge needs only a few fields, because the others have defaults. */
 import { expect, test } from 'vitest';
 import { challenge, succeeded } from '../../../src/workbench/challenges/challenge.ts';
 import { findCounterexamples } from '../../../src/workbench/explain/search.ts';
@@ -21,7 +21,7 @@ const largest = challenge({
   },
 });
 
-/** Keeps the number in lin-kv. */
+/** Stores the largest number in lin-kv. If `triesAgain` is false, the node ignores a rejected cas. */
 const swapping =
   (triesAgain: boolean): Node =>
   ({ ask }) =>
@@ -35,7 +35,7 @@ const swapping =
     }
   };
 
-test('a challenge with the defaults passes a right node, after small runs and long ones', async () => {
+test('a new challenge that relies on the defaults passes a correct node, after more than 100 generated plans', async () => {
   const { counterexamples, generated } = await findCounterexamples({
     challenge: largest,
     hostsOn: hosted(swapping(true)),
@@ -43,7 +43,7 @@ test('a challenge with the defaults passes a right node, after small runs and lo
   expect([counterexamples, generated > 100]).toEqual([[], true]);
 });
 
-test('it finds an ignored refusal of a swap, with no code of its own for that', async () => {
+test('a new challenge that relies on the defaults diagnoses a node that ignores a rejected cas', async () => {
   const { counterexamples } = await findCounterexamples({
     challenge: largest,
     hostsOn: hosted(swapping(false)),

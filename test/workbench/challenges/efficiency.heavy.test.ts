@@ -1,4 +1,4 @@
-/** A broadcast among 25 nodes gets a breakdown of its messages and its time, and advice that helps. */
+/** A broadcast among 25 nodes gets a breakdown of its messages and its latency, and advice that improves them. */
 import { expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
@@ -10,11 +10,11 @@ import { type Node, wholeRun } from './nodes.ts';
 
 interface Design {
   readonly shape?: 'hub' | 'grid' | 'total';
-  /** Without it, each value is sent at once. */
+  /** The interval between batches. If it is undefined, each value is sent immediately. */
   readonly batchMs?: number;
   readonly retryMs?: number;
   readonly sendsBack?: boolean;
-  /** Whether each batch has all values, confirmed or not. */
+  /** Whether each batch contains all values, including those that are already acknowledged. */
   readonly sendsAll?: boolean;
   readonly pack?: (values: readonly number[], nth: number) => Body;
   readonly unpack?: (body: Body) => readonly number[];
@@ -22,7 +22,7 @@ interface Design {
 
 const ALL = nodeNames(25);
 
-/** Passes values on until they are confirmed, by a message without in_reply_to. */
+/** Resends values until they are acknowledged. An acknowledgement is a message without `in_reply_to`. */
 const gossip =
   (design: Design): Node =>
   ({ node, clock, tell }) => {
@@ -66,7 +66,7 @@ const runOf = (design: Design, flags = {}): Promise<CheckedRun> =>
   wholeRun('3d', gossip(design), { 'time-limit': '2', 'recovery-time': '2', ...flags });
 const adviceIn = ({ results }: CheckedRun): string[] => results.diagnoses.map(({ id }) => id);
 
-test('a hub needs 24 messages with news and 24 replies for each value, and two hops', async () => {
+test('a hub of 25 nodes is measured at 24 new messages and 24 replies per value, with a slowest path of two hops', async () => {
   const { results, spread } = await runOf({});
   const each = 24 * (results.stats['broadcast']?.count ?? 0);
   expect(results.figures).toMatchObject({
@@ -85,18 +85,21 @@ test.each<[id: string, before: Design, after: Design, figure: 'messages' | 'late
   ['sends-back', { sendsBack: true }, {}, 'messages'],
   ['sends-no-news', { batchMs: 30, sendsAll: true }, { batchMs: 30 }, 'messages'],
   ['single-values', {}, { batchMs: 100 }, 'messages'],
-])('%s comes first where it is true, and following it helps', async (id, before, after, figure) => {
-  const figureOf = ({ results }: CheckedRun): number =>
-    figure === 'messages'
-      ? results.messages.serversPerOperation
-      : Object(results.figures?.['stableLatencyMs']).max;
-  const [first, second] = [await runOf(before), await runOf(after)];
-  expect(adviceIn(first)[0]).toBe(id);
-  expect(adviceIn(second)).not.toContain(id);
-  expect(figureOf(second)).toBeLessThan(0.7 * figureOf(first));
-});
+])(
+  '%s is the first advice for a design with that flaw, and following it improves the figure by over 30 percent',
+  async (id, before, after, figure) => {
+    const figureOf = ({ results }: CheckedRun): number =>
+      figure === 'messages'
+        ? results.messages.serversPerOperation
+        : Object(results.figures?.['stableLatencyMs']).max;
+    const [first, second] = [await runOf(before), await runOf(after)];
+    expect(adviceIn(first)[0]).toBe(id);
+    expect(adviceIn(second)).not.toContain(id);
+    expect(figureOf(second)).toBeLessThan(0.7 * figureOf(first));
+  },
+);
 
-test('a flood over all links is told of its links', async () => {
+test('a node that floods every link gets too-many-links as its first advice', async () => {
   expect(adviceIn(await runOf({ shape: 'total', batchMs: 200 }, { 'time-limit': '1' }))[0]).toBe(
     'too-many-links',
   );
@@ -107,15 +110,15 @@ test('a node that meets all limits gets no advice', async () => {
   expect([run.results.figures?.['meets'], adviceIn(run)]).toEqual([{ '3d': true, '3e': true }, []]);
 });
 
-test('with partitions, the limits do not apply', async () => {
+test('a run with partitions is not held to the efficiency limits, and gets no advice', async () => {
   const run = await runOf({}, { nemesis: 'partition' });
   expect([run.results.figures?.['meets'], adviceIn(run)]).toEqual([{}, []]);
 });
 
 test.each<[how: string, design: Design]>([
-  ['beside a sequence number', { pack: (values, nth) => ({ values, seq: nth, round: 0 }) }],
+  ['next to a sequence number', { pack: (values, nth) => ({ values, seq: nth, round: 0 }) }],
   [
-    'as text',
+    'as strings',
     {
       pack: (values) => ({ values: values.map(String) }),
       unpack: (body) => Object(body['values']).map(Number),
@@ -128,12 +131,12 @@ test.each<[how: string, design: Design]>([
       unpack: (body) => Object.keys(Object(body['set'])).map(Number),
     },
   ],
-])('values are found %s', async (_, design) => {
+])('the figures are the same if messages carry the values %s', async (_, design) => {
   const [plain, packed] = [await runOf({ sendsBack: true }), await runOf({ ...design, sendsBack: true })];
   expect(packed.results.figures).toEqual(plain.results.figures);
 });
 
-test('values that cannot be found in the messages give figures and general advice, but no ways', async () => {
+test('if the values cannot be recognised in the messages, a run gets figures and general advice, but no paths', async () => {
   const run = await runOf({
     pack: (values) => ({ packed: `v${values.join('v')}` }),
     unpack: (body) => String(body['packed']).split('v').slice(1).map(Number),
@@ -142,7 +145,7 @@ test('values that cannot be found in the messages give figures and general advic
   expect(run.tables[0]?.notes).toContainEqual(expect.stringContaining('could not be found in the messages'));
 });
 
-test('a machine that cannot keep up is named, and the program is not blamed for its times', async () => {
+test('if the machine cannot keep up, a note says so, and missed latency limits do not fail the program', async () => {
   const { trace, results: idle } = await runOf({ batchMs: 700 });
   const described = {
     options: { ...idle.options, faults: new Set([]) },
@@ -159,7 +162,7 @@ test('a machine that cannot keep up is named, and the program is not blamed for 
   expect(busy.tables[0]?.rows[1]?.[2]).toBe('< 400 ms unsure');
 });
 
-test('a rate that is not reached is put down to the machine only if its cores were busy', async () => {
+test('a request rate that is not reached is blamed on the machine only if its cores were busy', async () => {
   const { trace, results } = await runOf({});
   const described = {
     options: { ...results.options, rate: 200, faults: new Set([]) },
@@ -180,12 +183,12 @@ test.each([
   ['medianMs', 412, 'close'],
   ['medianMs', 441, 'MISSED'],
   ['messagesPerOperation', 31, 'MISSED'],
-] as const)('a %s of %d is %s in 3d', (key, value, standing) => {
+] as const)('a %s of %d is rated as %s against the limits of challenge 3d', (key, value, standing) => {
   const limits = { messagesPerOperation: 30, medianMs: 400, maxMs: 600 };
   expect(standingOf(key, { speed: { ...limits, [key]: value }, limits, isOverloaded: false })).toBe(standing);
 });
 
-test('a broadcast so slow that values are missing at the end gets advice', async () => {
+test('a broadcast that is so slow that values are missing at the end fails, with the advice waits-at-nodes', async () => {
   const slow: Node = ({ node, clock, tell }) => {
     const known = new Set<unknown>();
     let queue = Promise.resolve();
@@ -201,7 +204,7 @@ test('a broadcast so slow that values are missing at the end gets advice', async
   expect([run.results.valid, adviceIn(run)]).toEqual([false, expect.arrayContaining(['waits-at-nodes'])]);
 });
 
-test('a latency close to its limit fails nobody, and is said to be close', async () => {
+test('a latency close to its limit passes, with a remark that it is close', async () => {
   const { trace, results } = await runOf({ batchMs: 310 });
   const options = { ...results.options, faults: new Set([]) };
   const described = { options, program: [], check: 'strict', stage: '3d' } as const;

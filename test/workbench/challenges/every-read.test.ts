@@ -105,7 +105,7 @@ describe('a read', () => {
     expect(problemsOf(unknown, read(2, 6, 4), read(3, 5, 0))).toEqual([]);
   });
 
-  test('without a value is no problem, unless it is final', () => {
+  test('may fail without being reported, unless it is a final read', () => {
     const asked = unansweredRead(2, 3);
     expect(problemsOf(add(0, 1, 1), asked)).toEqual([]);
     expect(problemsOf(add(0, 1, 1), final(asked))).toEqual(['n1 failed its final read: no reply']);
@@ -114,7 +114,7 @@ describe('a read', () => {
     ]);
   });
 
-  test('is called final in the report if it is', () => {
+  test('is called a "final read" in the text of the problem if it is final', () => {
     expect(problemsOf(add(0, 1, 1), final(read(2, 3, 0)))).toEqual([
       'the final read of 0 from n1 (process 1, 2.000–3.000 s) misses 1 of the 1 acknowledged before it began',
     ]);
@@ -125,7 +125,7 @@ test('an empty history is valid', () => {
   expect(checkEveryRead([])).toEqual([]);
 });
 
-test('an unknown add that one read included does not excuse a later loss of the same size', () => {
+test('an add of unknown outcome that a read has included cannot hide the later loss of an add of the same size', () => {
   const problems = checkEveryRead([add(0, 1, 3, 'info'), read(2, 3, 3), add(4, 5, 3), read(6, 7, 3)]);
   expect(problems.map((problem) => problem.text)).toEqual([
     'the read of 3 from n1 (process 1, 6.000–7.000 s) goes back: before it began, the read of 3 from n1 (process 1, 2.000–3.000 s) had ended and 3 more had been added and acknowledged',
@@ -146,15 +146,15 @@ test('every problem is reported once, with its read', () => {
   expect(problems.map((problem) => problem.operation)).toEqual([wrong[0], wrong[1], read(8, 9, 9), wrong[2]]);
 });
 
-/** What one of three processes does next, with every random choice about it. */
+/** The next step of one of three processes, with all the random choices for that step. */
 interface Turn {
   readonly process: number;
   readonly f: 'add' | 'read';
   readonly delta: number;
   readonly outcome: Outcome;
-  /** When an add that is not acknowledged happens, if it does. */
+  /** Whether and when an unacknowledged add takes effect. */
   readonly effect: 'early' | 'late' | 'never';
-  /** What a read returns: the right value, an old one, or a wrong one. */
+  /** What a read returns: the current value, an old value, or an incorrect value. */
   readonly look: 'now' | 'past' | 'wrong';
   readonly final: boolean;
 }
@@ -171,8 +171,8 @@ const turnLooking = (...looks: Turn['look'][]): fc.Arbitrary<Turn> =>
   });
 
 /**
- * A history that a counter could have produced, except for the reads that are to be wrong: every process has one operation
- * open at a time, and each turn begins or ends one.
+ * Returns a history that a correct counter could have produced, except for the reads that are chosen to be stale or
+ * incorrect. Each process has at most one open operation, and each turn begins or ends an operation.
  */
 function play(turns: readonly Turn[]): Operation[] {
   const operations: Operation[] = [];
@@ -230,7 +230,7 @@ const mostlyRight = turnLooking('now', 'now', 'now', 'now', 'now', 'now', 'now',
 
 const history = fc.array(mostlyRight, { maxLength: 30, size: 'max' }).map(play);
 
-/** The sums of `base` and of every subset of `adds`. */
+/** Returns the sum of `base` and each subset of `adds`. */
 function sums(base: number, adds: readonly Operation[]): Set<number> {
   const [first, ...rest] = adds;
   if (first === undefined) return new Set([base]);
@@ -239,7 +239,7 @@ function sums(base: number, adds: readonly Operation[]): Set<number> {
 
 const total = (adds: readonly Operation[]): number => adds.reduce((sum, each) => sum + deltaOf(each), 0);
 
-/** The reads with a problem, by the definitions, one read at a time. */
+/** A reference checker: returns the incorrect reads by applying the definitions to one read at a time. */
 function wrongReads(operations: readonly Operation[]): Operation[] {
   const adds = operations.filter((operation) => operation.f === 'add');
   const reads = operations.filter((operation) => operation.f === 'read');
@@ -265,7 +265,7 @@ const byInvocation = (reads: readonly Operation[]): Operation[] =>
 const blamed = (problems: readonly Problem[]): Operation[] =>
   problems.map((problem) => problem.operation).filter((operation) => operation.f === 'read');
 
-test('the checker finds exactly the reads that violate a definition checked read by read', () => {
+test('on random histories, the checker reports exactly the same reads as a brute-force reference checker', () => {
   fc.assert(
     fc.property(history, (operations) => {
       expect(byInvocation(blamed(checkEveryRead(operations)))).toEqual(byInvocation(wrongReads(operations)));
@@ -274,7 +274,7 @@ test('the checker finds exactly the reads that violate a definition checked read
   );
 });
 
-test('the order of the operations in a history makes no difference', () => {
+test('the checker reports the same reads if the list of operations is reversed', () => {
   fc.assert(
     fc.property(history, (operations) => {
       expect(byInvocation(blamed(checkEveryRead(operations.toReversed())))).toEqual(
@@ -284,7 +284,7 @@ test('the order of the operations in a history makes no difference', () => {
   );
 });
 
-test('the histories these properties see are right and wrong in good share, and for every reason', () => {
+test('the random histories include many valid and many invalid ones, and cover every kind of problem', () => {
   const sample = fc.sample(history, { numRuns: 1000, seed: 1 });
   const right = sample.filter((operations) => wrongReads(operations).length === 0);
   expect(right.length).toBeGreaterThan(200);
@@ -301,7 +301,7 @@ test('the histories these properties see are right and wrong in good share, and 
   }
 });
 
-test('a history whose reads are right is valid, however many outcomes are unknown', () => {
+test('reads that return the current value are never reported, however many adds have an unknown outcome', () => {
   const right = fc.array(turnLooking('now'), { maxLength: 60, size: 'max' });
   fc.assert(
     fc.property(right, (turns) => {

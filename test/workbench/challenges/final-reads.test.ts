@@ -1,4 +1,4 @@
-/** Maelstrom's own check, on final reads, against a definition in its words. */
+/** Tests the check that Maelstrom applies to final reads, and compares it with a direct version of its definition. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { includes } from '../../../src/common/sim/ranges.ts';
@@ -25,7 +25,7 @@ const read = (value: number | undefined, final = true): Operation => ({
   outcome: value === undefined ? 'fail' : 'ok',
 });
 
-test('a final read is the sum of all acknowledged adds, with or without each that may have happened', () => {
+test('a final read must be the sum of all acknowledged adds, plus any of the adds whose outcome is unknown', () => {
   const history = [add(2), add(10, 'info'), add(3)];
   expect(checkFinalReads([...history, read(5), read(15)]).problems).toEqual([]);
   expect(checkFinalReads([...history, read(12)]).problems).toEqual([
@@ -33,12 +33,12 @@ test('a final read is the sum of all acknowledged adds, with or without each tha
   ]);
 });
 
-test('an add with a definite error may have happened as well', () => {
+test('a final read may include or omit an add that failed with a definite error', () => {
   for (const value of [1, 5])
     expect(checkFinalReads([add(1), add(4, 'fail'), read(value)]).problems).toEqual([]);
 });
 
-test('no other read is judged', () => {
+test('reads that are not final are not checked', () => {
   expect(checkFinalReads([add(1), read(77, false), read(1)]).problems).toEqual([]);
 });
 

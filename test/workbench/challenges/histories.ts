@@ -1,10 +1,10 @@
-/** Writes down traces without messages, for the checkers. */
+/** Builds traces without messages, as input for the checkers. */
 import type { Violation } from '../../../src/workbench/challenges/challenge.ts';
 import type { Fields, Moment, Operation, Trace } from '../../../src/workbench/run/trace.ts';
 
 export type Step = readonly [f: string, fields: Fields, value?: unknown, more?: Partial<Operation>];
 
-/** A trace of operations one after the other: each takes 10 ms, and begins 10 ms after the last has ended. */
+/** Returns a trace of sequential operations. Each takes 10 ms, and begins 10 ms after the previous one has ended. */
 export function traceOf(steps: readonly Step[]): Trace {
   const at = (index: number): Moment => ({ index, timeMs: 10 * index });
   const operations = steps.map(([f, fields, value, more], nth): Operation => ({
@@ -45,7 +45,7 @@ export const poll = (from: number, entries: readonly (readonly number[])[], more
   { 1: entries },
   more,
 ];
-/** `r1=2 w1=3` */
+/** Parses a transaction such as `r1=2 w1=3`, which reads 2 from key 1 and then writes 3 to key 1. */
 export function txn(text: string, more: Partial<Operation> = {}): Step {
   const parts = text.split(' ').map((part) => [part[0], ...part.slice(1).split('=').map(Number)]);
   return ['txn', { txn: parts }, more.outcome === undefined ? parts : undefined, more];

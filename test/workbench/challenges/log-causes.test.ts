@@ -1,4 +1,4 @@
-/** A cause of a wrong log is named only if the trace has its evidence. */
+/** An incorrect log gets a cause only if the trace has evidence for that cause. */
 import { expect, test } from 'vitest';
 import { anomaliesInLog, overlookedInLog } from '../../../src/workbench/challenges/log/checker.ts';
 import { causeOf, FINAL, poll, send, type Step, traceOf } from './histories.ts';
@@ -9,29 +9,29 @@ const N1 = { node: 'n1' };
 
 // prettier-ignore
 test.each<[what: string, steps: readonly Step[], anomaly: string, id: string | undefined]>([
-  ['offsets in the order of text', [send(1, 1), send(2, 2), send(3, 10), poll(0, [[1, 1], [10, 3], [2, 2]])], 'int-nonmonotonic-poll', 'sorted-as-text'],
-  ['the same after a gap', [send(1, 1), send(2, 2), send(3, 10), poll(0, [[1, 1], [10, 3]]), poll(0, [[10, 3], [2, 2]])], 'int-nonmonotonic-poll', 'sorted-as-text'],
-  ['offsets that are compared as text', [poll(10, [[2, 2], [10, 3]])], 'nonmonotonic-poll', 'sorted-as-text'],
-  ['offsets in another order', [poll(0, [[2, 2], [1, 1]])], 'int-nonmonotonic-poll', 'unsorted-poll'],
+  ['offsets that are sorted as strings', [send(1, 1), send(2, 2), send(3, 10), poll(0, [[1, 1], [10, 3], [2, 2]])], 'int-nonmonotonic-poll', 'sorted-as-text'],
+  ['offsets that are sorted as strings, after a gap', [send(1, 1), send(2, 2), send(3, 10), poll(0, [[1, 1], [10, 3]]), poll(0, [[10, 3], [2, 2]])], 'int-nonmonotonic-poll', 'sorted-as-text'],
+  ['offsets that are compared as strings', [poll(10, [[2, 2], [10, 3]])], 'nonmonotonic-poll', 'sorted-as-text'],
+  ['offsets in descending order', [poll(0, [[2, 2], [1, 1]])], 'int-nonmonotonic-poll', 'unsorted-poll'],
   ['an offset twice in a poll', [poll(0, [[1, 1], [1, 1]])], 'int-nonmonotonic-poll', undefined],
   ['a gap at a message that was stored', [send(2, 1), poll(0, [[0, 1], [2, 3]])], 'int-poll-skip', undefined],
-  ['a gap at a message of another log', [send(2, 1, N1), poll(0, [[0, 1], [2, 3]])], 'int-poll-skip', 'own-logs'],
-  ['an offset twice at one of two nodes', [send(1, 0), send(2, 0), poll(0, [], N1)], 'inconsistent-offsets', undefined],
-  ['a send with another offset', [send(7, 1), poll(0, [[0, 7]], FINAL)], 'duplicate', 'wrong-offset'],
+  ['a gap at a message that was sent to another node', [send(2, 1, N1), poll(0, [[0, 1], [2, 3]])], 'int-poll-skip', 'own-logs'],
+  ['an offset that one of two nodes assigns twice', [send(1, 0), send(2, 0), poll(0, [], N1)], 'inconsistent-offsets', undefined],
+  ['a message that is polled at a different offset than its send returned', [send(7, 1), poll(0, [[0, 7]], FINAL)], 'duplicate', 'wrong-offset'],
   ['a message twice in a poll', [send(7, 1), poll(0, [[0, 7], [1, 7]], FINAL)], 'duplicate', 'stores-twice'],
-  ['polls that count from 0', [send(7, 1), poll(0, [[0, 7]]), poll(0, [[1, 7]], FINAL)], 'duplicate', undefined],
-  ['swapped pairs of small numbers', [send(1, 0), send(2, 1), poll(0, [[1, 0], [2, 1]], FINAL)], 'inconsistent-offsets', 'swaps-pair'],
+  ['a message that two polls return at different offsets', [send(7, 1), poll(0, [[0, 7]]), poll(0, [[1, 7]], FINAL)], 'duplicate', undefined],
+  ['a poll that returns [message, offset] instead of [offset, message]', [send(1, 0), send(2, 1), poll(0, [[1, 0], [2, 1]], FINAL)], 'inconsistent-offsets', 'swaps-pair'],
   ['a lost message that equals an offset', [send(1, 0), send(2, 1), poll(0, [[1, 2]], FINAL)], 'lost-write', undefined],
-  ['nothing from below the first offset', [send(7, 1000), poll(0, [], FINAL)], 'unseen', 'needs-exact-offset'],
-  ['nothing from a hole', [send(7, 0), send(8, 10), poll(0, [[0, 7]], FINAL), poll(1, [], FINAL)], 'unseen', 'needs-exact-offset'],
-  ['nothing from the offset of the message', [send(7, 0), poll(0, [], FINAL)], 'unseen', undefined],
+  ['an empty poll from below the first offset', [send(7, 1000), poll(0, [], FINAL)], 'unseen', 'needs-exact-offset'],
+  ['an empty poll from an unused offset', [send(7, 0), send(8, 10), poll(0, [[0, 7]], FINAL), poll(1, [], FINAL)], 'unseen', 'needs-exact-offset'],
+  ['an empty poll from the exact offset of a message', [send(7, 0), poll(0, [], FINAL)], 'unseen', undefined],
   ['a refused send that is polled', [send(1, undefined, { outcome: 'fail' }), poll(0, [[0, 1]])], 'G1a', 'refused-but-stored'],
-])('%s', (_, steps, anomaly, id) => {
+])('a log with %s gets the expected anomaly, and a cause only if there is evidence', (_, steps, anomaly, id) => {
   const [first] = anomaliesInLog(traceOf(steps));
   expect([first?.anomaly, causeOf(first)?.id]).toEqual([anomaly, id]);
 });
 
-test('a gap that a later send fills is not said to have been taken', () => {
+test('if a later send fills an offset that a poll skipped, the evidence says that the offset was still unused', () => {
   const [first] = anomaliesInLog(
     traceOf([
       poll(0, [
@@ -47,7 +47,7 @@ test('a gap that a later send fills is not said to have been taken', () => {
   });
 });
 
-test('a node that passes a send on and answers another offset is told both', async () => {
+test('if a node forwards a send and replies with a different offset, the evidence gives both offsets', async () => {
   const node: Node = (ports) => {
     const handle = log({ store: '' })(ports);
     return async (body, src) => {
@@ -62,7 +62,7 @@ test('a node that passes a send on and answers another offset is told both', asy
   });
 });
 
-test('commits that are written twice are not blamed for a wrong send', async () => {
+test('a send that returns an incorrect offset is not blamed on two unrelated commits of the same key', async () => {
   const node: Node = (ports) => {
     const handle = log()(ports);
     return (body, src) => (body['msg'] === 103 ? { type: 'send_ok', offset: 0 } : handle(body, src));
@@ -71,7 +71,7 @@ test('commits that are written twice are not blamed for a wrong send', async () 
   expect((await foundIn('5b', plan, node)).cause).toBeUndefined();
 });
 
-test('a missing message is named with its key', () => {
+test('the problem text for a missing message gives the message and its key', () => {
   const [first] = overlookedInLog(traceOf([send(101, 0), poll(0, [], FINAL)]));
   expect(first?.problem).toBe('n0 did not return message 101 of key 1');
 });

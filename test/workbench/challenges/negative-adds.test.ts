@@ -1,4 +1,4 @@
-/** A node that cannot count down, under the workload pn-counter. */
+/** Tests the warnings about a node that refuses negative adds under the pn-counter workload. */
 import { expect, test } from 'vitest';
 import { reach } from '../../../src/workbench/commands/started-as.ts';
 import { formatResults } from '../../../src/workbench/commands/run-output.ts';
@@ -29,7 +29,7 @@ const said = (...operations: Operation[]): string[] => {
   return texts;
 };
 
-test('it is said once, after three negative adds were refused', () => {
+test('a warning is printed once, after three negative adds have been refused', () => {
   const refused = add(-1, 'fail');
   expect(said(refused, refused)).toEqual([]);
   const texts = said(refused, add(1, 'ok'), refused, refused, refused, refused);
@@ -37,14 +37,14 @@ test('it is said once, after three negative adds were refused', () => {
   expect(texts[0]).toMatch(/^every negative add has been refused so far: no\. /);
 });
 
-test('it is not said if one succeeded, nor about silence, nor about adds that are not negative', () => {
+test('there is no warning if a negative add succeeded, if the adds timed out, or if the refused adds are not negative', () => {
   const refused = add(-1, 'fail');
   expect(said(refused, add(-2, 'ok'), refused, refused, refused)).toEqual([]);
   expect(said(...Array.from({ length: 9 }, () => add(-1, 'info')))).toEqual([]);
   expect(said(...Array.from({ length: 9 }, () => add(0, 'fail')))).toEqual([]);
 });
 
-test('both verdicts on the run say it', async () => {
+test('if all negative adds are refused, both verdicts are valid but have a remark that says so', async () => {
   const { results } = await simulate({ ...standard, workload: 'pn-counter' }, shippedNode);
   const remark = expect.stringMatching(/^all \d+ negative adds were refused$/);
   expect(results.verdicts.strict).toMatchObject({
@@ -60,7 +60,7 @@ test('both verdicts on the run say it', async () => {
   );
 });
 
-test('a node that counts down gets no remark', async () => {
+test('a node that accepts negative adds gets no warning', async () => {
   const { trace } = await simulate({ ...standard, workload: 'pn-counter' }, shippedPnNode);
   expect(negativeAddWarnings(trace.operations)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Nodes for each challenge of the course, in memory, each with the mistakes that can be switched on. */
+/** In-memory nodes for each challenge of the course. Their options switch on typical mistakes. */
 import type { Given } from '../../../src/common/cli/settings.ts';
 import type { Body, Message } from '../../../src/common/message.ts';
 import { type Clock, pause } from '../../../src/common/runtime/clock.ts';
@@ -16,14 +16,14 @@ import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 export interface Ports {
   readonly node: string;
   readonly others: readonly string[];
-  /** Another number at each start. */
+  /** A number that is different each time a node starts. */
   readonly start: number;
   readonly clock: Clock;
   readonly tell: (dest: string, body: Body) => void;
   /** Resolves with the answer, or undefined if none comes within 200 ms. */
   readonly ask: (dest: string, body: Body) => Promise<Body | undefined>;
 }
-/** Returns the answer to a request, without its ids; undefined for none. */
+/** Returns the reply to a request, without message ids, or `undefined` to send no reply. */
 type Handle = (body: Body, src: string) => Body | undefined | Promise<Body | undefined>;
 export type Node = (ports: Ports) => Handle;
 
@@ -81,7 +81,7 @@ export const hosted =
     },
   });
 
-/** A stage with fewer requests than the course has, which is quicker and enough for nodes without threads. */
+/** Returns a stage with fewer requests than in the course. It is quicker, and enough for nodes without threads. */
 export function lighter(name: string): Challenge {
   const stage = challengeNamed(name);
   if (stage === undefined) throw new Error(`no challenge ${name}`);
@@ -108,7 +108,7 @@ export const ids =
   };
 
 interface Telling {
-  /** Whether a value is told again until it is confirmed. */
+  /** Whether a value is sent again until it is acknowledged. */
   readonly isStubborn?: boolean;
   readonly delayMs?: number;
   readonly tells?: (others: readonly string[], value: unknown) => readonly string[];
@@ -143,7 +143,7 @@ export const broadcast =
 interface Logging {
   readonly store?: string;
   readonly isSwapped?: boolean;
-  /** Whether a poll ends at an offset without a message. */
+  /** Whether a poll stops at the first offset that has no message yet. */
   readonly endsAtGap?: boolean;
   readonly remembers?: boolean;
 }
@@ -200,7 +200,7 @@ export const log =
     };
   };
 
-/** A log that answers a type of request with an error, or ends. */
+/** A log that answers requests of the given type with `error`, or crashes on them if `error` is undefined. */
 export const refusing =
   (type: string, error?: Body): Node =>
   (ports) => {
@@ -212,7 +212,7 @@ export const refusing =
     };
   };
 
-/** A log that answers polls with what it knew, and then looks for more. */
+/** A log that answers each poll from a cache, and then refreshes the cache. */
 export const fromCopy: Node = (ports) => {
   const handle = log()(ports);
   const known = new Map<string, Body | undefined>();
@@ -273,7 +273,7 @@ export const transactions =
     };
   };
 
-/** Simulates the course's command for a stage, with other flags if they are given. */
+/** Simulates the course's command for a stage. `flags` override the flags of that command. */
 export function wholeRun(stage: string, node: Node, flags: Given = {}): Promise<CheckedRun> {
   const { values } = withCourseFlags({ challenge: stage, ...flags }, [maelstromFlags]);
   return simulate(

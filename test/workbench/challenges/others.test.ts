@@ -1,4 +1,4 @@
-/** A violation names the other operations that contradict it. */
+/** A violation lists the other operations that contradict the failing operation. */
 import { expect, test } from 'vitest';
 import type { Level } from '../../../src/workbench/challenges/challenge.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
@@ -25,7 +25,7 @@ test.each<[anomaly: string, stage: string, steps: readonly Step[], others: reado
   ['G1b', '6c', [txn('w2=1'), txn('w1=1 w1=2'), txn('r1=1')], [1]],
   ['G1c', '6c', [txn('w1=1 r3=1'), txn('w4=1'), txn('w2=1 r1=1'), txn('w3=1 r2=1')], [0, 2]],
   ['divergence', '6c', [txn('w1=1'), txn('w2=1'), txn('w1=2'), txn('r1=1 r2=1', FINAL), txn('r1=2 r2=1', FINAL)], [0, 2, 3], 'strict'],
-])('%s in challenge %s names them', (anomaly, stage, steps, others, level = 'required') => {
+])('the anomaly %s in challenge %s lists the other operations that are involved', (anomaly, stage, steps, others, level = 'required') => {
   const trace = traceOf(steps);
   const found = [...(challengeNamed(stage)?.check(trace, level) ?? [])].find((each) => each.anomaly === anomaly);
   expect(found?.others?.map((other) => trace.operations.indexOf(other)).toSorted((a, b) => a - b)).toEqual(others);

@@ -1,11 +1,11 @@
-/** Which operations each check judges, and when a pass says that it proves little. */
+/** Tests which operations each check judges, and when a pass has a remark that it proves little. */
 import { expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../src/workbench/run/trace.ts';
 import { add, inputOf, read } from '../../support/workbench/report-runs.ts';
 
 const resultsOf = (operations: readonly Operation[]) => inputOf(operations).results;
 
-test("operations that only the strict check has change nothing for Maelstrom's", () => {
+test("the extra operations of the strict check do not affect Maelstrom's verdict or the statistics", () => {
   const seen = [add(0, 1, 2), read(2, 3, 2, { final: true })];
   const extra = { final: true, extra: true };
   const stale = [...seen, add(4, 5, 1, extra), read(6, 7, 2, extra)];
@@ -19,7 +19,7 @@ test("operations that only the strict check has change nothing for Maelstrom's",
   expect([without.verdicts.strict.valid, results.verdicts.strict.valid]).toEqual([true, false]);
 });
 
-test('a pass with many operations that did not succeed says how many did', () => {
+test('a pass in which many adds did not succeed has a remark with the number that did', () => {
   const adds = (count: number, outcome: Outcome = 'ok'): Operation[] =>
     Array.from({ length: count }, (_, i) => add(10 * i, 10 * i + 1, 0, { outcome }));
   const end = read(1000, 1001, 0, { final: true });
@@ -31,7 +31,7 @@ test('a pass with many operations that did not succeed says how many did', () =>
   expect(most.verdicts.maelstrom.remarks).toEqual([]);
 });
 
-test('adds that fail until the faults heal are in vain to Maelstrom alone', () => {
+test("if only the strict check's extra add succeeds, Maelstrom's check fails and the strict check passes", () => {
   const failed = add(0, 1, 0, { outcome: 'info' });
   const extra = { final: true, extra: true };
   const { maelstrom, strict } = resultsOf([
@@ -43,7 +43,7 @@ test('adds that fail until the faults heal are in vain to Maelstrom alone', () =
   expect(strict).toMatchObject({ valid: true, problems: [] });
 });
 
-test('a pass that rests on few final reads, or none, says so', () => {
+test('a pass has a remark if some final reads were not answered, or if there were none', () => {
   const remarksWith = (...outcomes: Outcome[]) =>
     resultsOf([
       add(0, 1, 1),

@@ -16,14 +16,14 @@ const operation = (latencyMs: number, outcome: Outcome = 'ok'): Operation => ({
 
 const latencies = fc.array(fc.nat(1000), { minLength: 1, maxLength: 300, size: 'max' });
 
-/** The smallest value that at least `percent` of all values do not exceed, found by trying each. */
+/** Returns the smallest value that is at least as large as `percent` percent of the values, by trying each value. */
 function percentile(values: readonly number[], percent: number): number | undefined {
   return values
     .toSorted((a, b) => a - b)
     .find((value) => 100 * values.filter((other) => other <= value).length >= percent * values.length);
 }
 
-test('quantiles are by nearest rank', () => {
+test('latency quantiles follow the nearest-rank method', () => {
   fc.assert(
     fc.property(latencies, (values) => {
       expect(functionStats(values.map((value) => operation(value))).latencyMs).toEqual({
@@ -36,12 +36,12 @@ test('quantiles are by nearest rank', () => {
   );
 });
 
-test('the pth quantile of 1 to 100 is p', () => {
+test('for latencies of 1 to 100 ms, the pth percentile is p ms', () => {
   const operations = Array.from({ length: 100 }, (_, i) => operation(100 - i));
   expect(functionStats(operations).latencyMs).toEqual({ p50: 50, p95: 95, p99: 99, max: 100 });
 });
 
-test('a single operation is every quantile', () => {
+test('with a single operation, every quantile equals its latency', () => {
   expect(functionStats([operation(7)]).latencyMs).toEqual({ p50: 7, p95: 7, p99: 7, max: 7 });
 });
 

@@ -1,4 +1,4 @@
-/** Runs a written plan with a node in memory, and returns the first thing that is wrong. */
+/** Runs a written plan against an in-memory node, and returns the first counterexample with its diagnosis. */
 import assert from 'node:assert';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
 import type { Diagnosed } from '../../../src/workbench/explain/diagnose.ts';

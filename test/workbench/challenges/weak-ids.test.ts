@@ -1,4 +1,4 @@
-/** The strict check remarks on ids that are unique in a small run, and may fail in Maelstrom. */
+/** The strict check warns about ids that are unique in a small run, but may fail in Maelstrom. */
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import type { Level } from '../../../src/workbench/challenges/challenge.ts';
@@ -21,32 +21,32 @@ function causes(idOf: IdOf, level: Level = 'strict', length = 1002): unknown[] {
 }
 
 test.each<[what: string, idOf: IdOf, id: string]>([
-  ['numbers below 100 million', (nth) => dice(nth, 1e8), 'few-bits'],
-  ['signed 32 bits', (nth) => dice(nth, 2 ** 32) - 2 ** 31, 'few-bits'],
-  ['eight hex digits', (nth) => hex(nth, 8), 'few-bits'],
-  ['a name and a number', (nth, node) => `${node}-${dice(nth, 1e8)}`, 'few-bits'],
+  ['random numbers below 100 million', (nth) => dice(nth, 1e8), 'few-bits'],
+  ['random signed 32-bit numbers', (nth) => dice(nth, 2 ** 32) - 2 ** 31, 'few-bits'],
+  ['eight random hex digits', (nth) => hex(nth, 8), 'few-bits'],
+  ['a node name and a small random number', (nth, node) => `${node}-${dice(nth, 1e8)}`, 'few-bits'],
   ['objects', (nth, node) => ({ node, nth }), 'object-id'],
-])('%s get one remark', (_, idOf, id) => {
+])('ids that are %s get one warning at the strict level, and none at the required level', (_, idOf, id) => {
   expect([causes(idOf), causes(idOf, 'required')]).toEqual([[id], []]);
 });
 
 test.each<[what: string, idOf: IdOf]>([
   ['counters', (nth) => nth],
-  ['counters that fall', (nth) => -nth],
+  ['decreasing counters', (nth) => -nth],
   ['counters as text', (nth, node) => `${nth.toString(36)}-${node}`],
   ['lists', (nth, node) => [node, nth]],
   ['large counters', (nth) => new ExactNumber(String(2n ** 60n + BigInt(nth)))],
-  ['dice before a counter', (nth) => `${hex(nth, 4)}-${nth}`],
-  ['times with dice', (nth) => `${1.7e12 + Math.floor(nth / 50)}-${hex(nth, 6)}`],
-  ['seconds with dice', (nth) => `1700000000-${hex(nth, 8)}`],
-  ['fractions', (nth) => dice(nth, 2 ** 52) / 2 ** 52],
-  ['48 bits', (nth) => dice(nth, 2 ** 48)],
+  ['a random prefix and a counter', (nth) => `${hex(nth, 4)}-${nth}`],
+  ['milliseconds with a random suffix', (nth) => `${1.7e12 + Math.floor(nth / 50)}-${hex(nth, 6)}`],
+  ['seconds with a random suffix', (nth) => `1700000000-${hex(nth, 8)}`],
+  ['random fractions', (nth) => dice(nth, 2 ** 52) / 2 ** 52],
+  ['48 random bits', (nth) => dice(nth, 2 ** 48)],
   ['UUIDs', (nth) => hex(nth, 32)],
-])('%s get none', (_, idOf) => {
+])('ids that are %s get no warning', (_, idOf) => {
   expect([causes(idOf), causes(idOf, 'strict', 5000)]).toEqual([[], []]);
 });
 
-test('fewer than 1,000 ids show no range, and duplicates count at every level', () => {
+test('fewer than 1,000 ids get no warning about a small range, but duplicates are reported even among two ids', () => {
   expect(causes((nth) => dice(nth, 1e8), 'strict', 999)).toEqual([]);
   expect(causes(() => 1, 'strict', 2)).toEqual(['shared-ids']);
 });

@@ -1,4 +1,4 @@
-/** The course's commands pass correct nodes, and name what is wrong with others as Maelstrom does. */
+/** The course's commands pass correct nodes, and report the anomalies of incorrect nodes under Maelstrom's names. */
 import { expect, test } from 'vitest';
 import { formatResults } from '../../../src/workbench/commands/run-output.ts';
 import { report } from '../../../src/workbench/report/report.ts';
@@ -18,13 +18,16 @@ test.each<[stage: string, node: Node, claim: RegExp]>([
   ['5b', log(), /^\d+ messages, each polled at its offset$/],
   ['6b', transactions(), /^\d+ transactions, read-uncommitted$/],
   ['6c', transactions(), /^\d+ transactions, read-committed$/],
-])('a right node passes both checks of %s', async (stage, node, claim) => {
-  const { results } = await wholeRun(stage, node, SHORT);
-  const valid = { valid: true, problems: [], remarks: [] };
-  expect(results.verdicts).toMatchObject({ maelstrom: valid, strict: valid });
-  expect(results.claim).toMatch(claim);
-  expect(results.stats.all.count).toBeGreaterThan(300);
-});
+])(
+  "a correct node passes both Maelstrom's check and the strict check of challenge %s",
+  async (stage, node, claim) => {
+    const { results } = await wholeRun(stage, node, SHORT);
+    const valid = { valid: true, problems: [], remarks: [] };
+    expect(results.verdicts).toMatchObject({ maelstrom: valid, strict: valid });
+    expect(results.claim).toMatch(claim);
+    expect(results.stats.all.count).toBeGreaterThan(300);
+  },
+);
 
 test.each<[stage: string, anomaly: string, node: Node, flags?: Record<string, string>]>([
   ['1', 'wrong-echo', echo(() => 'hello')],
@@ -34,14 +37,17 @@ test.each<[stage: string, anomaly: string, node: Node, flags?: Record<string, st
   ['5b', 'inconsistent-offsets', log({ store: '' })],
   ['5b', 'inconsistent-offsets', log({ isSwapped: false }), { latency: '2' }],
   ['6c', 'G1b', transactions({ isIsolated: false })],
-])('%s finds %s', async (stage, anomaly, node, flags = {}) => {
-  const { results, problems } = await wholeRun(stage, node, { ...SHORT, ...flags });
-  expect(results.valid).toBe(false);
-  expect(Object.keys(results.anomalies ?? {})).toContain(anomaly);
-  expect(problems.some(({ text }) => text.startsWith(`${anomaly} at `))).toBe(true);
-});
+])(
+  'a run of challenge %s with a buggy node fails with the anomaly %s',
+  async (stage, anomaly, node, flags = {}) => {
+    const { results, problems } = await wholeRun(stage, node, { ...SHORT, ...flags });
+    expect(results.valid).toBe(false);
+    expect(Object.keys(results.anomalies ?? {})).toContain(anomaly);
+    expect(problems.some(({ text }) => text.startsWith(`${anomaly} at `))).toBe(true);
+  },
+);
 
-test('what Maelstrom overlooks fails only the strict check', async () => {
+test('a lost commit, which Maelstrom overlooks, fails only the strict check', async () => {
   const { verdicts } = (await wholeRun('5b', log({ remembers: false }), { 'time-limit': '2' })).results;
   expect([verdicts.maelstrom.valid, verdicts.strict.valid]).toEqual([true, false]);
   expect(verdicts.strict.problems[0]).toMatch(/^lost-commit at /);
@@ -54,19 +60,19 @@ test('a kind of request that never succeeds fails the run', async () => {
   expect(verdicts.maelstrom.problems).toContainEqual(expect.stringMatching(/^none of \d+ commit operations/));
 });
 
-test('transactions that come back without their writes show nothing, and fail as in Maelstrom', async () => {
+test('transactions whose replies omit the writes fail with empty-transaction-graph, as in Maelstrom', async () => {
   const node = transactions({ answers: (txn) => txn.filter((part) => Object(part)[0] === 'r') });
   const { verdicts } = (await wholeRun('6a', node, SHORT)).results;
   expect(verdicts.maelstrom.problems).toContainEqual(expect.stringMatching(/^empty-transaction-graph/));
 });
 
-test('transactions that read 0 everywhere have a graph, as in Elle: some read a key and then write it', async () => {
+test('transactions whose reads all return 0 pass 6a, as in Elle, because a read and a later write give the graph an edge', async () => {
   const zeroed = (part: unknown): unknown => (Object(part)[0] === 'r' ? ['r', Object(part)[1], 0] : part);
   const node = transactions({ answers: (txn) => txn.map(zeroed) });
   expect((await wholeRun('6a', node, SHORT)).results.valid).toBe(true);
 });
 
-test('a broadcast without values has no verdict', async () => {
+test('a broadcast run without any values has the verdict "unknown"', async () => {
   expect((await wholeRun('3b', broadcast(), { rate: '0' })).results.valid).toBe('unknown');
 });
 
@@ -77,7 +83,7 @@ test('only workloads with final operations wait for the cluster to settle', asyn
   expect(await lastMs('3a', broadcast())).toBeGreaterThanOrEqual(12_000);
 });
 
-test('transactions keep to their length, their number of keys, and the writes of each key', async () => {
+test('generated transactions respect --max-txn-length, --key-count and --max-writes-per-key', async () => {
   const flags = { ...SHORT, 'max-txn-length': '2', 'key-count': '1', 'max-writes-per-key': '3' };
   const { operations } = (await wholeRun('6a', transactions(), flags)).trace;
   const txns = operations.map(({ fields }): unknown[][] => Object(fields['txn']));
@@ -88,7 +94,7 @@ test('transactions keep to their length, their number of keys, and the writes of
   );
 });
 
-test('a log is told its messages by kind, and how many swaps were refused; a commit is a part of its poll', async () => {
+test('the results of a log count messages by kind and rejected cas requests, and leave commits out of the total of operations', async () => {
   const { results, tables } = await wholeRun('5c', log(), { 'time-limit': '1', latency: '1' });
   const { stats, figures } = results;
   expect(stats['commit']?.count).toBeGreaterThan(0);
@@ -108,12 +114,15 @@ test.each([
   ['tree', { n0: ['n1', 'n2'], n1: ['n0', 'n3', 'n4'], n4: ['n1'] }],
   ['tree3', { n0: ['n1', 'n2', 'n3'], n1: ['n0', 'n4'] }],
   ['total', { n2: ['n0', 'n1', 'n3', 'n4'] }],
-])('each node is offered the topology %s', async (topology, neighbours) => {
-  const { events } = (await wholeRun('3b', broadcast(), { topology, 'time-limit': '1' })).trace;
-  const offers = deliveriesIn(events).filter(({ message }) => message.body['type'] === 'topology');
-  expect(offers.map(({ message }) => message.dest)).toEqual(['n0', 'n1', 'n2', 'n3', 'n4']);
-  expect(offers[0]?.message.body['topology']).toMatchObject(neighbours);
-});
+])(
+  'each node receives a topology message, with the neighbours for --topology %s',
+  async (topology, neighbours) => {
+    const { events } = (await wholeRun('3b', broadcast(), { topology, 'time-limit': '1' })).trace;
+    const offers = deliveriesIn(events).filter(({ message }) => message.body['type'] === 'topology');
+    expect(offers.map(({ message }) => message.dest)).toEqual(['n0', 'n1', 'n2', 'n3', 'n4']);
+    expect(offers[0]?.message.body['topology']).toMatchObject(neighbours);
+  },
+);
 
 test.each<[stage: string, node: Node, spread: boolean]>([
   ['1', echo(() => '<script>'), false],
@@ -121,7 +130,7 @@ test.each<[stage: string, node: Node, spread: boolean]>([
   ['5b', log({ store: '' }), false],
   ['6c', transactions({ isIsolated: false }), false],
 ])(
-  'the report and the terminal show a run of %s, in words that are not a counter’s',
+  'the report and the terminal output for challenge %s have the expected charts, and no wording that is meant for counters',
   async (stage, node, spread) => {
     const checked = await wholeRun(stage, node, SHORT);
     const { trace, problems } = checked;
@@ -140,7 +149,7 @@ test.each<[stage: string, node: Node, spread: boolean]>([
   },
 );
 
-test('a node that answers nothing is noticed in any challenge, though it fails few requests', async () => {
+test("a log node that answers nothing fails the strict check, and gets a remark in Maelstrom's check", async () => {
   const lone: Node = (ports) => (ports.node === 'n0' ? log()(ports) : () => undefined);
   const { maelstrom, strict } = (await wholeRun('5b', lone, SHORT)).results.verdicts;
   expect([maelstrom.valid, strict.valid]).toEqual([true, false]);
