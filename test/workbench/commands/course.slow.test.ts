@@ -1,4 +1,4 @@
-/** `test` runs the commands of the course with real processes, and exits as Maelstrom does. */
+/** `test` runs the commands of the course with real processes, and exits with the same status as Maelstrom. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -16,21 +16,24 @@ const latest = (file: string): string => readFileSync(join(workbench.path, 'stor
 test.each([
   ['1', 'echo.mjs', 'echo'],
   ['5a', 'log.mjs', 'kafka'],
-])('challenge %s passes %s, started by a command', async (stage, program, workload) => {
-  const { status, stdout } = await workbench.run(['test', '--challenge', stage, 'node', program, ...SHORT]);
-  expect({ status, stdout }).toEqual({
-    status: 0,
-    stdout: expect.stringMatching(/^Maelstrom's check +VALID/m),
-  });
-  expect(parseJson(latest('results.json'))).toMatchObject({
-    valid: true,
-    anomalies: {},
-    options: { workload },
-  });
-  expect(latest('report.html')).toContain('id="latency-raw"');
-});
+])(
+  'test --challenge %s passes the correct program %s, given as a command with arguments, and records the run',
+  async (stage, program, workload) => {
+    const { status, stdout } = await workbench.run(['test', '--challenge', stage, 'node', program, ...SHORT]);
+    expect({ status, stdout }).toEqual({
+      status: 0,
+      stdout: expect.stringMatching(/^Maelstrom's check +VALID/m),
+    });
+    expect(parseJson(latest('results.json'))).toMatchObject({
+      valid: true,
+      anomalies: {},
+      options: { workload },
+    });
+    expect(latest('report.html')).toContain('id="latency-raw"');
+  },
+);
 
-test('a wrong answer exits with 1, and is in the history', async () => {
+test('an incorrect echo makes test exit with 1, and is recorded in history.jsonl', async () => {
   const program = readFileSync(join(workbench.path, 'echo.mjs'), 'utf8');
   writeFileSync(join(workbench.path, 'wrong.mjs'), program.replace('body.echo', "'hello'"));
   const { status, stdout } = await workbench.run([
@@ -50,7 +53,7 @@ test('a wrong answer exits with 1, and is in the history', async () => {
   );
 });
 
-test('a broadcast that shows nothing exits with 2', async () => {
+test('a broadcast run without requests has the verdict UNKNOWN, and test exits with 2', async () => {
   const { status, stdout } = await workbench.run([
     'test',
     '--challenge',

@@ -1,4 +1,7 @@
-/** Each mistake of the manual and of mistakes.md is recognised in a program that makes it, and none in the same program without it. */
+/**
+ * Each mistake in the manual and in mistakes.md is diagnosed in a program that makes it. The same program without the
+ * mistake gets no diagnosis.
+ */
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -11,7 +14,7 @@ import { textOf } from '../../support/docs/documents.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
 import { environmentOfNodes, WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
-/** What the programs of the course solve. To find that out takes longer than to find the mistake. */
+/** The stage that each program of the course solves. Detecting the stage would take longer than finding the mistake. */
 const stages: Readonly<Record<string, string>> = {
   'echo.mjs': '1',
   'ids.mjs': '2',
@@ -24,7 +27,8 @@ const isOfCourse = ({ name }: { readonly name: string }): boolean => name in sta
 
 const all = lessonsIn(allMistakes);
 /**
- * Only one in eight of those of the course: they start five nodes for each run, and ../challenges/course.test.ts has them in memory.
+ * Only one in eight of the course's mistakes is tested here, because each run starts five processes.
+ * ../challenges/course.heavy.test.ts tests such mistakes with in-memory nodes.
  */
 const lessons = all.filter((lesson, index) => !isOfCourse(lesson) || index % 8 === 0);
 
@@ -37,7 +41,7 @@ function written(name: string, program: string): string {
   return file;
 }
 
-/** Returns the mistake that a program is told first, and what else is known of it. */
+/** Runs `explain`, and returns the id of the first cause that it reports, along with its verdict and its output. */
 async function explained(bin: string, options: readonly string[]) {
   const { stdout } = await workbench.run(['explain', '--json', '--bin', bin, ...options]);
   const [result] = listFrom(parseJson(stdout)).map(objectFrom);
@@ -46,7 +50,7 @@ async function explained(bin: string, options: readonly string[]) {
   return { id, passed: result?.['passed'], verdict: result?.['verdict'], stdout };
 }
 
-/** Judges a program with all finding of causes switched off. */
+/** Returns the verdict on a program when the diagnosis of causes is switched off. */
 async function verdictWithoutCauses(bin: string, stage: string, flags: readonly string[]) {
   const given = (flag: string) => (flags.includes(flag) ? flags[flags.indexOf(flag) + 1] : undefined);
   const [result] = await explain([bin], {
@@ -60,10 +64,11 @@ async function verdictWithoutCauses(bin: string, stage: string, flags: readonly 
   return result?.verdict;
 }
 
-describe('a program with the mistake', () => {
-  // One after the other: side by side, they starve each other, and `explain` cannot judge a program with short timeouts.
+describe('a program with a documented mistake', () => {
+  // These tests run one at a time. In parallel they would starve each other of CPU, and `explain` could not judge a
+  // program with short timeouts.
   test.each(lessons.filter(({ command }) => command === 'explain'))(
-    'a small run of $name shows $id, and its verdict does not depend on that',
+    'explain diagnoses $id in $name, and gives the same verdict if diagnosis is switched off',
     async ({ id, name, wrong, flags }) => {
       const bin = written(`${id}-${name}`, wrong);
       const stage = stages[name] ?? '4';
@@ -76,7 +81,7 @@ describe('a program with the mistake', () => {
   );
 
   test.concurrent.each(lessons.filter(({ command }) => command === 'test'))(
-    'a long run of $name shows $id',
+    'test diagnoses $id in a long run of $name, and diagnoses nothing once the mistake is removed',
     async ({ id, name, wrong, flags }) => {
       const { stdout, ids, report } = await judged(written(`${id}-${name}`, wrong), flags);
       // With one key, a node can also mistake another node's add of the same amount for its own, and lose an add.
@@ -90,7 +95,7 @@ describe('a program with the mistake', () => {
   );
 });
 
-/** Runs a program for longer, and returns what is recognised. */
+/** Runs `test` on a program, and returns the output, the report and the ids of the diagnosed causes. */
 async function judged(bin: string, flags: readonly string[]) {
   const directory = new WorkbenchDirectory();
   const { stdout } = await directory.run(['test', '-w', 'g-counter', '--bin', bin, ...flags]);
@@ -100,17 +105,17 @@ async function judged(bin: string, flags: readonly string[]) {
   return { stdout, report, ids: listFrom(results['diagnoses']).map((each) => objectFrom(each)['id']) };
 }
 
-/** The programs that those mistakes are made in. Each small run starts three of them. */
+/** The correct programs into which the mistakes are inserted. Each small run starts three processes of a program. */
 const programs = [...programsIn(allMistakes)]
   .filter(([program]) => all.some(({ name }) => name === program))
   .map(([name, program]) => ({ name, bin: written(name, program) }));
 
-test.each(programs)('$name passes every small run', async ({ bin }) => {
+test.each(programs)('the correct program $name passes explain', async ({ bin }) => {
   const told = await explained(bin, []);
   expect(told).toEqual({ ...told, passed: true });
 });
 
-test('the tutorial ends in success', async () => {
+test("the program of the tutorial in docs/explain.md passes challenge 3c once the tutorial's fix is applied", async () => {
   const page = textOf('docs/explain.md');
   const [, before = '', added = ''] = /^```diff\n (.*\n)\+(.*\n)/m.exec(page) ?? [];
   const mended = programsIn(page).get('my-node.mjs')?.replace(before, `${before}${added}`) ?? '';

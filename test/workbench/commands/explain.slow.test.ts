@@ -1,4 +1,4 @@
-/** `explain` runs programs of any language step by step, and tells the smallest run that fails. */
+/** `explain` runs programs in any language step by step, and prints the smallest run that fails. */
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
@@ -17,7 +17,7 @@ import { join } from 'node:path';
 const directory = new WorkbenchDirectory();
 afterAll(() => directory.remove());
 
-/** Writes a node in Python, whose `handle` returns the answer to a body. */
+/** Writes a node in Python. `handle` is the body of a function that returns the reply to a message. */
 function program(name: string, handle: string): string {
   const path = join(directory.path, name);
   mkdirSync(join(path, '..'), { recursive: true });
@@ -52,7 +52,7 @@ const crashing = program(
   `if body["type"] == "add": raise KeyError("delta")
 return {"type": body["type"] + "_ok"}`,
 );
-/** Tells its total to all others, who merge the larger one. */
+/** A correct node. It sends its total to all other nodes, which keep the largest total that they have seen. */
 const right = program(
   'right',
   `if body["type"] == "init":
@@ -72,9 +72,9 @@ return {"type": "read_ok", "value": sum(totals.values())}`,
 
 const explain = (...args: readonly string[]) => directory.run(['explain', ...args]);
 
-// Elsewhere, the run is played in real time, and takes 10 s.
+// On other systems, the plan runs in real time and takes 10 s.
 test.runIf(canSeeThreads)(
-  'on Linux, a wrong program is told the smallest run that fails, the cause and the remedy, the same each time',
+  'on Linux, prints the smallest failing run of a buggy program with its cause and remedy, identically each time',
   async () => {
     const bin = 'programs/memory';
     const [first, second] = [await explain('--bin', bin), await explain('--bin', bin)];
@@ -102,7 +102,7 @@ test.runIf(canSeeThreads)(
   },
 );
 
-test('a plan can be repeated, and one that the program passes ends with status 0', async () => {
+test('--plan exits with 1 if the program fails the plan, 0 if it passes, and 2 if the plan is invalid', async () => {
   expect(await explain('--bin', inMemory, '--plan', 'add n0')).toMatchObject({ status: 1 });
   expect(await explain(right, '--plan', 'add n0 + add n1, read n1')).toMatchObject({ status: 0 });
   const { status, stderr } = await explain('--bin', right, '--plan', 'add n7');
@@ -112,7 +112,7 @@ test('a plan can be repeated, and one that the program passes ends with status 0
   });
 });
 
-/** Tells the others each new total without waiting, and they believe the last one. */
+/** A node that sends each new total to the other nodes without waiting. They keep the last total that arrives. */
 const inOrder = (name: string, told: string): string =>
   program(
     name,
@@ -132,17 +132,20 @@ if body["type"] == "total":
 return {"type": "read_ok", "value": total}`,
   );
 
-test.each(['total', 'str(total)'])('messages of one moment stay in order: %s', async (told) => {
-  const { status, stdout } = await explain(
-    '--bin',
-    inOrder(`in-order-${told.length}`, told),
-    '--plan',
-    'add 12 n0',
-  );
-  expect({ status, stdout }).toEqual({ status: 0, stdout });
-});
+test.each(['total', 'str(total)'])(
+  'messages that a node sends at the same instant are delivered in order (with the payload %s)',
+  async (told) => {
+    const { status, stdout } = await explain(
+      '--bin',
+      inOrder(`in-order-${told.length}`, told),
+      '--plan',
+      'add 12 n0',
+    );
+    expect({ status, stdout }).toEqual({ status: 0, stdout });
+  },
+);
 
-test('a request that an error left without an answer is told that error', async () => {
+test('if a node writes an error to stderr instead of replying, the output quotes that error', async () => {
   const bin = program(
     'silent',
     `if body["type"] != "add": return {"type": body["type"] + "_ok", **({"value": 0} if body["type"] == "read" else {})}
@@ -155,8 +158,8 @@ return None`,
   );
 });
 
-test('in real time, a node that starts slowly finds init alone, without what quicker nodes have told it', async () => {
-  // A slow machine must not end the wait for its start.
+test('in real time, a starting node receives only init, and messages from other nodes are held back until it writes', async () => {
+  // Fake timers keep the startup timeout from expiring on a slow machine.
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   onTestFinished(() => void vi.useRealTimers());
   const countsLines = `import json, os
@@ -177,7 +180,7 @@ while lines := os.read(0, 9999).count(10): print(json.dumps({"src": "n0", "dest"
     host.deliver({ src: 'n1', dest: 'n0', body: { type: 'total' } });
   });
   expect(found).toEqual([1, 1]);
-  // No rest has to wait for a node that was killed.
+  // The time for settling does not have to allow for the timers of a node that was killed.
   expect(hosting.hasTimers).toBe(false);
 });
 
@@ -212,7 +215,7 @@ test('the error of a node is quoted without its colours', async () => {
   expect(stdout).not.toContain('[31m');
 });
 
-test('a folder of programs is graded in one command, for people, as JSON and as JUnit', async () => {
+test('judges every program in a folder, with output as text, as JSON and as JUnit', async () => {
   const folder = join(directory.path, 'programs');
   symlinkSync('nowhere', join(folder, 'dead-link'));
   const { status, stdout } = await explain('--bin', folder, '--json', '--junit', 'result.xml');
@@ -229,7 +232,7 @@ test('a folder of programs is graded in one command, for people, as JSON and as 
   expect(early).toMatchObject({ status: 255, stdout: '', stderr: expect.stringContaining('no-such-folder') });
 });
 
-test('--svg draws the run that fails, or says that none does', async () => {
+test('--svg draws the failing run, or says that no run fails', async () => {
   const drawn = async (plan: string): Promise<string> => {
     await explain('--bin', inMemory, '--plan', plan, '--svg', 'run.svg');
     return readFileSync(join(directory.path, 'run.svg'), 'utf8');
@@ -238,7 +241,7 @@ test('--svg draws the run that fails, or says that none does', async () => {
   expect(await drawn('read n0')).toContain('No small run fails');
 });
 
-test('simulate --bin runs any program in virtual time, the same for the same seed', async () => {
+test('simulate --bin runs an external program in virtual time, and records the same history for the same seed', async () => {
   const histories: string[] = [];
   for (let run = 0; run < 2; run++) {
     const { status } = await directory.run([
@@ -256,7 +259,7 @@ test('simulate --bin runs any program in virtual time, the same for the same see
   expect(histories[0]).toBe(histories[1]);
 });
 
-test('a command is explained under its own name, also with the flags of the course', async () => {
+test("accepts a command with arguments followed by the course's flags, and names that command in the output", async () => {
   const course = ['-w', 'g-counter', '--node-count', '3', '--rate', '100', '--nemesis', 'partition'];
   const { status, stdout } = await explain('python3', '-u', 'programs/memory', ...course);
   expect(status).toBe(1);
@@ -267,12 +270,15 @@ test.each([
   [['--challenge', 'kafka'], '5a'],
   [['--challenge', '3'], '3a'],
   [['-w', 'kafka', '--node-count', '2', '--concurrency', '2n'], '5b'],
-])('%j names the stages to judge by, down to %s', async (flags, challenge) => {
-  const { stdout } = await explain(inMemory, '--json', ...flags);
-  expect(parseJson(stdout)).toMatchObject([{ challenge, passed: false }]);
-});
+])(
+  'with %j, a program that fails every stage is reported for the lowest matching stage, %s',
+  async (flags, challenge) => {
+    const { stdout } = await explain(inMemory, '--json', ...flags);
+    expect(parseJson(stdout)).toMatchObject([{ challenge, passed: false }]);
+  },
+);
 
-test('two programs are refused, and so is a folder of Go sources with its script', async () => {
+test('refuses two programs, and refuses a folder of Go sources even if it has a script', async () => {
   expect(await explain(inMemory, right)).toMatchObject({
     status: 2,
     stderr: expect.stringContaining('takes one program'),

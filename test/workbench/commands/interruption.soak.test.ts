@@ -1,4 +1,4 @@
-/** Ctrl-C, whenever it comes: the right status, and what there is is kept. */
+/** Whenever Ctrl-C arrives, the workbench exits with the correct status and keeps what it has recorded. */
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
@@ -22,7 +22,7 @@ const results = (): unknown =>
 const short = ['test', '-w', 'g-counter', '--node-count', '3', '--rate', '100', '--recovery-time', '0'];
 const one = ['test', '-w', 'g-counter', '--node-count', '1', '--rate', '100'];
 
-test('while nodes are starting', async () => {
+test('Ctrl-C while the nodes are starting exits with 130 and records the verdict UNKNOWN', async () => {
   const silent = directory.program('silent', `: > ${directory.path}/started; exec sleep 60`);
   const started = (): boolean => existsSync(join(directory.path, 'started'));
   const { status, stdout, stderr } = await directory.interrupt([...one, '--bin', silent], started);
@@ -45,7 +45,7 @@ test('Ctrl-C ends the run at once, without a verdict, and leaves no process behi
   }
 });
 
-test('operations in flight when a run is cut short are not held against the node', async () => {
+test('operations that are in flight at Ctrl-C are recorded with an unknown outcome, and do not fail the node', async () => {
   const silent = directory.program('silent', `${answerInit}sleep 60`);
   const { status, stdout } = await directory.interrupt(
     [...short, '--node-count', '1', '--concurrency', '10n', '--bin', silent, '--log-net-send'],
@@ -60,7 +60,7 @@ test('operations in flight when a run is cut short are not held against the node
   expect(outcomes).toContain('info');
 });
 
-test('problems before a run is cut short still count', async () => {
+test('incorrect reads before Ctrl-C still make the run INVALID, with exit status 1', async () => {
   const flags = ['--check', 'strict', '--time-limit', '60', '--log-net-recv'];
   const args = [...short, '--bin', mutant, ...flags, '--', 'forget-node'];
   const { status, stdout } = await directory.interrupt(args, (stderr) => {
@@ -73,7 +73,7 @@ test('problems before a run is cut short still count', async () => {
   expect(status).toBe(1);
 });
 
-test('during the recovery', async () => {
+test('Ctrl-C during the recovery time exits with 130 and records the verdict UNKNOWN', async () => {
   const args = [...one, '--bin', node, '--time-limit', '1', '--recovery-time', '600'];
   const { status, stdout } = await directory.interrupt(args, (output) => output.includes('recovering'));
   expect(stdout).toMatch(/^Maelstrom's check +UNKNOWN/m);
@@ -81,7 +81,7 @@ test('during the recovery', async () => {
   expect(results()).toMatchObject({ valid: 'unknown' });
 });
 
-test('between two programs that are compared', async () => {
+test('Ctrl-C while compare runs the first program exits with 2 and never starts the second program', async () => {
   const second = directory.program('second', `: > ${directory.path}/second-started; exec sleep 60`);
   const args = ['compare', node, second, '--node-count', '1', '--time-limit', '600'];
   const { status, stdout } = await directory.interrupt(args, (output) => unfolded(output).includes('600 s'));
@@ -90,7 +90,7 @@ test('between two programs that are compared', async () => {
   expect(existsSync(join(directory.path, 'second-started'))).toBe(false);
 });
 
-test('during a simulated run', async () => {
+test('Ctrl-C during a simulated run exits with 2 and records the verdict UNKNOWN', async () => {
   const args = ['simulate', '--node-count', '3', '--rate', '1000', '--time-limit', '100000'];
   const { status, stdout, stderr } = await directory.interrupt(args, (output) =>
     output.includes('simulating'),
@@ -100,7 +100,7 @@ test('during a simulated run', async () => {
   expect(results()).toMatchObject({ valid: 'unknown' });
 });
 
-test('during a search', async () => {
+test('Ctrl-C during a search over seeds exits with 2 and prints how many seeds have run', async () => {
   const args = ['simulate', '--seeds', '100000'];
   const { status, stdout, stderr } = await directory.interrupt(args, (output) =>
     output.includes('simulating'),
@@ -111,7 +111,7 @@ test('during a search', async () => {
   expect({ status, stderr }).toEqual({ status: 2, stderr: '' });
 });
 
-test('while the failure that a search has found is shrunk', async () => {
+test('Ctrl-C while a failing seed is being shrunk exits with 1 and prints a command that reproduces the failure', async () => {
   const args = [
     'simulate',
     '--seeds',
@@ -130,7 +130,7 @@ test('while the failure that a search has found is shrunk', async () => {
   expect(status).toBe(1);
 });
 
-test('during a simulated cluster of servers, of which nothing is kept', async () => {
+test('Ctrl-C during a simulated cluster of servers exits with 2 and prints no results', async () => {
   const args = ['simulate', '-w', 'peers', '--time-limit', '100000'];
   const { status, stdout, stderr } = await directory.interrupt(args, (output) =>
     output.includes('simulating'),
@@ -139,7 +139,7 @@ test('during a simulated cluster of servers, of which nothing is kept', async ()
   expect({ status, stderr }).toEqual({ status: 2, stderr: 'g-counter-workbench: interrupted\n' });
 });
 
-test('during a replay', async () => {
+test('Ctrl-C during a replay exits with 2 and prints only "interrupted"', async () => {
   const fixture = join(directory.path, 'fixture.jsonl');
   writeFileSync(
     fixture,
@@ -157,7 +157,7 @@ test('during a replay', async () => {
   });
 });
 
-test('a second one does not wait for anything', async () => {
+test('a second signal ends the workbench immediately, without printing results', async () => {
   const args = ['simulate', '--node-count', '3', '--rate', '1000', '--time-limit', '100000'];
   const workbench = directory.start(args);
   await workbench.until(() => workbench.stdout.includes('simulating'));

@@ -6,7 +6,7 @@ import { temporaryDirectory } from '../../support/process/program.ts';
 
 const directory = temporaryDirectory();
 
-test('where the planted bugs are not built, their launcher says what builds them', () => {
+test('if the planted bugs are not built, their launcher exits with 1 and prints the command that builds them', () => {
   const launcher = join(directory, 'test/mutants/mutant');
   mkdirSync(join(directory, 'test/mutants'), { recursive: true });
   cpSync('test/mutants/mutant', launcher);

@@ -1,4 +1,6 @@
-/** Programs that are no proper nodes: each is named with what it has done, and what Maelstrom makes of it. */
+/**
+ * Tests programs that do not behave like nodes. The output says what each one did, and how Maelstrom would judge it.
+ */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
@@ -15,7 +17,7 @@ const node = resolve('bin/g-counter');
 
 test.each([
   [
-    'dies at start',
+    'exits at startup',
     'echo "no such luck" >&2; exit 3',
     'n0 exited with status 3\nThe end of its stderr:\n  no such luck',
   ],
@@ -25,7 +27,7 @@ test.each([
     'n0 answered init with {"type":"no","in_reply_to":1} instead of init_ok',
   ],
   [
-    'dies half-way',
+    'exits after init',
     `read line; echo '{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'; read line; echo alas >&2; exit 9`,
     'n0 exited with status 9\nThe end of its stderr:\n  alas',
   ],
@@ -34,9 +36,9 @@ test.each([
     `exec yes '{"src":"n0","dest":"n0","body":{"type":"noise"}}'`,
     'n0 floods the network: it sent',
   ],
-  ['wraps what does not end', 'sleep 60 & exit 3', 'n0 exited with status 3'],
+  ['exits and leaves a child process running', 'sleep 60 & exit 3', 'n0 exited with status 3'],
 ])(
-  'a node that %s ends the run and is named; Maelstrom has no verdict on it but an error',
+  "a node that %s ends the run with a description of the problem, no verdict from Maelstrom's check, and status 255",
   async (name, script, complaint) => {
     const bad = workbenches.program(name.replaceAll(' ', '-'), script);
     const { status, stdout } = await workbenches.run([...single, '--bin', bad]);
@@ -47,7 +49,7 @@ test.each([
   },
 );
 
-test('by the strict check, such a run is not valid', async () => {
+test('with --check strict, a node that crashes makes test exit with 1', async () => {
   const bad = workbenches.program('dies', 'exit 3');
   expect((await workbenches.run([...single, '--bin', bad, '--check', 'strict'])).status).toBe(1);
 });
@@ -64,13 +66,16 @@ test.each([
     'if True:\n  pass\n',
     'exited with status 2, because it ran as a shell script: add a first line such as',
   ],
-])('a script without its interpreter ends the run with that reason: %s', async (name, text, reason) => {
-  const script = join(workbenches.path, name);
-  writeFileSync(script, text, { mode: 0o755 });
-  const { status, stdout } = await workbenches.run([...short, '--node-count', '1', '--bin', script]);
-  expect(stdout.replaceAll('\n  ', ' ')).toContain(`n0 ${reason}`);
-  expect(status).toBe(255);
-});
+])(
+  'a script with a missing or broken #! line ends the run with an explanation: %s',
+  async (name, text, reason) => {
+    const script = join(workbenches.path, name);
+    writeFileSync(script, text, { mode: 0o755 });
+    const { status, stdout } = await workbenches.run([...short, '--node-count', '1', '--bin', script]);
+    expect(stdout.replaceAll('\n  ', ' ')).toContain(`n0 ${reason}`);
+    expect(status).toBe(255);
+  },
+);
 
 test.concurrent.each([
   ['a line that is not JSON', 'hello', 'wrote a line that is not a message: hello'],
@@ -85,9 +90,9 @@ test.concurrent.each([
     'sent a message to n99, which does not exist: {',
   ],
 ])(
-  'a node that writes %s is silenced: Maelstrom accepts the run, every read does not',
+  "after a node writes %s, its output is ignored: Maelstrom's check passes, and the strict check fails",
   async (_, line, complaint) => {
-    // The shipped node, except that n0 goes wrong after its sixth message.
+    // This is the shipped node, except that n0 writes the bad line after its sixth message.
     const odd = workbenches.program(
       `odd-${complaint.length}`,
       `n=0; ${commandLine([node])} | while IFS= read -r out; do printf '%s\\n' "$out"; n=$((n+1)); ` +
@@ -105,7 +110,7 @@ test.concurrent.each([
   },
 );
 
-test.concurrent('a line that goes on after its message counts for Maelstrom, and not for the strict check', async () => {
+test.concurrent("extra text after a message on the same line passes Maelstrom's check, but fails the strict check", async () => {
   const talkative = workbenches.program('talkative', `${commandLine([node])} | sed -u 's/$/ and so on/'`);
   const { status, stdout } = await workbenches.run([...short, '--bin', talkative, '--time-limit', '1']);
   expect(stdout).toMatch(/^- n0 wrote more after a message, on the same line: and so on$/m);
@@ -114,7 +119,7 @@ test.concurrent('a line that goes on after its message counts for Maelstrom, and
   expect(status).toBe(0);
 });
 
-test.concurrent('a program gets its first message some time after its start, as from Maelstrom', async () => {
+test.concurrent('the first message is delivered only after a delay from the start of the process, as in Maelstrom', async () => {
   const bin = workbenches.program('echo', 'exec cat');
   const startHost = processHosts({ bin, args: [], logDirectory: workbenches.path, firstMessageMs: 300 });
   const sinceMs = systemClock.nowMs();
@@ -126,19 +131,19 @@ test.concurrent('a program gets its first message some time after its start, as 
   expect(systemClock.nowMs() - sinceMs).toBeGreaterThanOrEqual(299);
 });
 
-test.concurrent('half a line written before a kill is not held against the node', async () => {
+test.concurrent('a partial line that a node wrote before the nemesis killed it is not reported as invalid output', async () => {
   const halfSpoken = workbenches.program('half-spoken', `${answerInit}printf '{"src":"n0"'; sleep 60`);
   const nemesis = ['--nemesis', 'kill', '--nemesis-interval', '0.2', '--time-limit', '2', '--seed', '1'];
   const own = new WorkbenchDirectory();
   const { stdout } = await own.run([...short, '--node-count', '1', '--bin', halfSpoken, ...nemesis]);
-  // The run reaches its end, and the node is killed and started again on the way.
+  // The run completes, and the node is killed and restarted during the run.
   expect(stdout).toMatch(/^- n0 answered nothing after init$/m);
   expect(stdout).not.toContain('not a message');
   const messages = readFileSync(join(own.path, 'store', 'latest', 'messages.jsonl'), 'utf8');
   expect(messages.match(/"init_ok"/g)?.length).toBeGreaterThan(1);
 });
 
-test('a folder is graded to its end, also if a program in it is never idle', async () => {
+test('explain judges every program in a folder, even if one of them never becomes idle', async () => {
   const folder = join(workbenches.path, 'graded');
   mkdirSync(folder);
   for (const [name, script] of [

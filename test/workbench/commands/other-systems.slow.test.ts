@@ -1,4 +1,4 @@
-/** The workbench on imitations of macOS and Windows. */
+/** Runs the workbench on imitations of macOS and Windows. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -14,14 +14,14 @@ function write(name: string, content: string): string {
   return path;
 }
 
-/** Runs the workbench after `imitation`, which is JavaScript. */
+/** Runs the workbench with `imitation` preloaded, which is JavaScript that patches Node.js. */
 function run(imitation: string, ...args: readonly string[]) {
   const words = ['-r', write('imitation.cjs', imitation), resolve('bin/g-counter-workbench'), ...args];
   const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd: directory, encoding: 'utf8' });
   return { status, stderr, text: stdout.replaceAll(/\s+/g, ' ') };
 }
 
-/** macOS answers EPERM for a group of zombies. Here every group has just become one. */
+/** macOS fails with EPERM when a process group of zombies is signalled. This imitation does so for every group. */
 const ZOMBIES = `const kill = process.kill.bind(process);
 process.kill = (pid, signal) => {
   if (pid > 0) return kill(pid, signal);
@@ -29,7 +29,7 @@ process.kill = (pid, signal) => {
   throw Object.assign(new Error('kill EPERM'), { code: 'EPERM', syscall: 'kill' });
 };`;
 
-/** macOS does not hand a file that it cannot run to a shell. */
+/** Unlike Linux, macOS does not fall back to a shell for a file that it cannot execute. */
 const refusing = (code: string, errno: number): string => `const processes = require('node:child_process');
 const { spawn } = processes;
 processes.spawn = (file, ...rest) => {
@@ -56,7 +56,7 @@ test('on macOS, a shell runs a script without #!, with its arguments', () => {
   expect({ status, text }).toEqual({ status: 3, text: expect.stringContaining('status 9') });
 });
 
-test('a universal Node does not make a compiled program foreign', () => {
+test('if Node.js is a universal macOS binary, a native program is not reported as built for another processor', () => {
   const { status, text } = run(UNIVERSAL, 'explain', 'false');
   expect({ status, text }).toEqual({ status: 3, text: expect.not.stringContaining('another processor') });
 });
@@ -64,7 +64,7 @@ test('a universal Node does not make a compiled program foreign', () => {
 test.each([
   ['an x86 program without Rosetta', '\xcf\xfa\xed\xfe', refusing('Unknown system error -86', -86)],
   ['a program for Linux', '\x7fELF', refusing('ENOEXEC', -8)],
-])('on macOS, %s is built for another processor', (_, magic, imitation) => {
+])('on macOS, %s is reported as built for another processor', (_, magic, imitation) => {
   write('foreign', `${magic.padEnd(32, '\0')}\n`);
   expect(run(UNIVERSAL + imitation, 'explain', './foreign').text).toContain('another processor');
 });

@@ -1,4 +1,4 @@
-/** A run of processes on a terminal, and its end. */
+/** Tests what a run of real processes leaves on the terminal, and how the run stops. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -35,7 +35,7 @@ const runOn = (screen: TestScreen, stop: AbortController, of: Partial<ProcessRun
 
 const ERASE = '\r\x1b[K';
 
-test('nothing is left of the progress after a run', async () => {
+test('the progress line is erased when a run ends', async () => {
   const screen = new TestScreen(80);
   const { results } = await runOn(screen, new AbortController());
   expect(results.valid).toBe(true);
@@ -43,14 +43,14 @@ test('nothing is left of the progress after a run', async () => {
   expect(screen.rows).toEqual(['']);
 });
 
-test('what is logged is not mixed with the progress', async () => {
+test('logged messages never share a row with the progress line', async () => {
   const screen = new TestScreen(1000);
   await runOn(screen, new AbortController(), { logSend: true, logReceive: true });
   const odd = screen.rows.filter((row) => !/^(?:send|recv) \{.*\}$/.test(row));
   expect(odd).toEqual(['']);
 });
 
-test('nothing is left of the progress, nor of ^C, when a run is interrupted', async () => {
+test('the progress line and the echoed ^C are erased when a run is interrupted', async () => {
   const screen = new TestScreen(60);
   const stop = new AbortController();
   screen.onText = (text) => {
@@ -63,14 +63,14 @@ test('nothing is left of the progress, nor of ^C, when a run is interrupted', as
   expect(screen.rows).toEqual(['']);
 });
 
-test('a run that is to stop before it has begun does not begin', async () => {
+test('a run that is aborted before it starts performs no operations, and has the verdict "unknown"', async () => {
   const stop = new AbortController();
   stop.abort();
   const { results } = await runOn(new TestScreen(80), stop);
   expect(results).toMatchObject({ valid: 'unknown', stats: { all: { count: 0 } } });
 });
 
-test('a signal while results are being written changes nothing about them', async () => {
+test('an abort while the results are being written affects neither the verdict nor the files', async () => {
   const screen = new TestScreen(80);
   const stop = new AbortController();
   screen.onText = (text) => {

@@ -1,4 +1,4 @@
-/** `g-counter-workbench replay`: fixtures against the shipped node, and against one that departs from them. */
+/** Tests `g-counter-workbench replay` with the shipped node, and with nodes that deviate from the fixtures. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
@@ -10,7 +10,7 @@ const mutant = resolve('test/mutants/mutant');
 
 const fixture = (name: string): string => resolve('test/fixtures', name);
 
-test('the node does what the fixtures say', async () => {
+test('the shipped node sends exactly the messages that the fixtures expect', async () => {
   const withStore = ['cas-conflict.jsonl', 'lost-cas-answer.jsonl', 'restart.jsonl', 'errors.jsonl'].map(
     fixture,
   );
@@ -25,7 +25,7 @@ test('the node does what the fixtures say', async () => {
   });
 });
 
-test('a fixture with only what the node receives is printed with what it sends, and then passes', async () => {
+test('for a fixture with only incoming messages, replay prints a complete fixture, which then passes', async () => {
   const received = fixture('maelstrom-run.jsonl');
   const remark =
     `g-counter-workbench: ${received} does not say what the node must send, so there is nothing to compare; ` +
@@ -41,7 +41,7 @@ test('a fixture with only what the node receives is printed with what it sends, 
   });
 });
 
-test('a node that ends at once is found out, also by a fixture that has nothing of it', async () => {
+test('a node that exits at startup fails, even if the fixture expects no messages from it', async () => {
   const broken = workbenches.program('broken', 'echo why >&2; exit 3');
   const { status, stdout } = await workbenches.run([
     'replay',
@@ -53,7 +53,7 @@ test('a node that ends at once is found out, also by a fixture that has nothing 
   expect(stdout).toContain('received the node exited with status 3\nThe end of its stderr:\n  why\n');
 });
 
-test('a fixture may begin with a byte-order mark', async () => {
+test('a fixture may begin with a UTF-8 byte order mark, but a fixture in UTF-16 is refused', async () => {
   const marked = join(workbenches.path, 'marked.jsonl');
   const challenge = readFileSync(fixture('challenge.jsonl'), 'utf8').replaceAll(/^#.*\n|^\n/gm, '');
   writeFileSync(marked, `\ufeff${challenge}`);
@@ -65,7 +65,7 @@ test('a fixture may begin with a byte-order mark', async () => {
   );
 });
 
-test('the first difference is shown with its line', async () => {
+test('the first difference from the fixture is printed with its line number', async () => {
   const changed = join(workbenches.path, 'changed.jsonl');
   writeFileSync(changed, readFileSync(fixture('challenge.jsonl'), 'utf8').replace('1234', '1235'));
   const { status, stdout } = await workbenches.run(['replay', changed, '--', '--store', 'memory']);
@@ -77,7 +77,7 @@ test('the first difference is shown with its line', async () => {
   );
 });
 
-test('a node that does something else is found out', async () => {
+test('a node with a planted bug fails the fixture, with exit status 1', async () => {
   const args = ['replay', fixture('lost-cas-answer.jsonl'), '--bin', mutant, '--', 'no-barrier'];
   const { status, stdout } = await workbenches.run(args);
   expect(status).toBe(1);
@@ -87,7 +87,7 @@ test('a node that does something else is found out', async () => {
 test.each([
   ['', 'the first message must be an init with a node_id'],
   ['{"src":"c1"}', 'line 1 is not a JSON message with src, dest and body'],
-])('%j is not a fixture', async (text, complaint) => {
+])('a file that contains %j is refused as not a fixture, with exit status 2', async (text, complaint) => {
   const file = join(workbenches.path, 'bad.jsonl');
   writeFileSync(file, text);
   expect(await workbenches.run(['replay', file])).toMatchObject({

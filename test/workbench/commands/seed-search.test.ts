@@ -1,4 +1,4 @@
-/** The search over seeds, with threads that fail as they are told. */
+/** Tests the search over seeds, with fake worker threads that fail at the seeds that each test chooses. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
@@ -21,7 +21,7 @@ beforeAll(() => {
   );
 });
 
-/** A clock on which each look takes a millisecond. */
+/** Returns a clock that advances by a millisecond each time it is read. */
 function tickingClock(): Clock {
   let nowMs = 0;
   return { nowMs: () => nowMs++, after: () => ({ cancel: () => {} }) };
@@ -33,7 +33,7 @@ interface Threads {
   readonly endless?: number;
 }
 
-/** A search on a screen that shows what is logged as well. */
+/** Returns a search that writes both its progress and its log to `screen`. */
 function searchOn(
   screen: TestScreen,
   { wrong = [], ...others }: Threads,
@@ -53,7 +53,7 @@ function searchOn(
   };
 }
 
-test('nothing is left of the progress when the search ends', async () => {
+test('the progress line is erased when the search ends, and a summary remains', async () => {
   const screen = new TestScreen(80);
   expect(await simulateSeeds(searchOn(screen, {}))).toEqual([]);
   expect(screen.text).toContain('\r\x1b[K7 of 20 seeds, 70 operations');
@@ -64,27 +64,27 @@ test('nothing is left of the progress when the search ends', async () => {
   ]);
 });
 
-test('the progress fits a narrow terminal', async () => {
+test('the progress line is truncated to fit a narrow terminal', async () => {
   const screen = new TestScreen(30);
   await simulateSeeds(searchOn(screen, {}, { log: () => {} }));
   expect(screen.text).toContain('7 of 20 seeds, 70 operatio…');
   expect(screen.rows).toEqual(['']);
 });
 
-test('failures that are listed are not mixed with the progress', async () => {
+test('with keepGoing, each failing seed is printed on its own row, apart from the progress line', async () => {
   const screen = new TestScreen(80);
   const failures = await simulateSeeds(searchOn(screen, { wrong: [3, 5] }, { keepGoing: true }));
   expect(new Set(failures)).toEqual(new Set([3, 5]));
   expect(screen.rows.slice(1, 3).toSorted()).toEqual(['seed 3 fails', 'seed 5 fails']);
 });
 
-test('the first failure ends a search that does not keep going', async () => {
+test('without keepGoing, the search ends at the first failing seed', async () => {
   const screen = new TestScreen();
   const failures = await simulateSeeds(searchOn(screen, { wrong: [3] }, { count: 1_000_000 }));
   expect(failures).toEqual([3]);
 });
 
-test('a thread that breaks down ends the search, and nothing is left of the progress', async () => {
+test('an exception in a worker thread rejects the search, and the progress line is erased', async () => {
   const screen = new TestScreen(80);
   await expect(simulateSeeds(searchOn(screen, { broken: 7 }, { log: () => {} }))).rejects.toThrow(
     'out of order',
@@ -92,7 +92,7 @@ test('a thread that breaks down ends the search, and nothing is left of the prog
   expect(screen.rows).toEqual(['']);
 });
 
-test('a search that is to stop ends its threads in the midst of a seed', async () => {
+test('an abort ends the worker threads in the middle of a seed, and returns the failures so far', async () => {
   const screen = new TestScreen(80);
   const stop = new AbortController();
   const of = { stop: stop.signal, log: () => {} };

@@ -1,4 +1,4 @@
-/** The server as the program starts it, with requests of browsers and of attackers. */
+/** Tests the `serve` command, with requests from browsers and from attackers. */
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { connect } from 'node:net';
@@ -68,7 +68,7 @@ function ask(path: string, method = 'GET', host = 'localhost'): Promise<HttpResp
 }
 
 describe('serve', () => {
-  test('lists the runs, newest first, and latest only once', async () => {
+  test('lists the runs, newest first, without listing the "latest" link as another run', async () => {
     const { status: code, type, body } = await ask('/');
     expect([code, type]).toEqual([200, 'text/html; charset=utf-8']);
     expect(body.match(/\d{8}T102838/g)?.[0]).toBe('20261123T102838');
@@ -96,7 +96,7 @@ describe('serve', () => {
     'evil.example%2f.localhost',
     '2130706433',
     'a b',
-  ])('refuses a page that lets %s lead here', async (host) => {
+  ])('answers 421 to the foreign host name %s, to prevent DNS rebinding', async (host) => {
     expect(await ask('/', 'GET', host)).toMatchObject({ status: 421 });
     expect(await ask(`/g-counter/${timestamp}/results.json`, 'GET', host)).toMatchObject({ status: 421 });
     expect(await ask(`http://${host.replace(' ', '@')}/`)).toMatchObject({ status: 421 });
@@ -108,7 +108,7 @@ describe('serve', () => {
     'GET / HTTP/1.1\r\nHost:',
     'GET / HTTP/1.0\r\nHost: evil.example',
     'GET / HTTP/1.0',
-  ])('refuses what does not say one name of its own: %j', async (head) => {
+  ])('answers 421 unless a request has exactly one allowed Host header: %j', async (head) => {
     const answer = await exchangeBytes({ port }, `${head}\r\nConnection: close\r\n\r\n`);
     expect(lastResponse(answer).status).toBe(421);
   });
@@ -121,7 +121,7 @@ describe('serve', () => {
     '[::1]:80',
     'runs.example:443',
     'a.localhost',
-  ])('is known as %s', async (host) => {
+  ])('accepts requests for the host %s', async (host) => {
     expect(await ask('/', 'GET', host)).toMatchObject({ status: 200 });
     expect(await ask(`http://${host}/g-counter/${timestamp}/results.json`)).toMatchObject({ status: 200 });
     expect(await ask(`http://${host}`)).toMatchObject({ status: 200 });
@@ -140,15 +140,15 @@ describe('serve', () => {
     `/g-counter/${timestamp}/report.html%00.svg`,
     '/%ff',
     '/%',
-  ])('refuses %s', async (path) => {
+  ])('answers 404 to %s, which is not a file inside the run directory', async (path) => {
     expect(await ask(path)).toMatchObject({ status: 404 });
   });
 
-  test.each(['POST', 'PUT', 'DELETE', 'OPTIONS'])('refuses %s', async (method) => {
+  test.each(['POST', 'PUT', 'DELETE', 'OPTIONS'])('answers 405 to the method %s', async (method) => {
     expect(await ask('/', method)).toMatchObject({ status: 405 });
   });
 
-  test('a port that is in use gives one line', async () => {
+  test('exits with 1 and a one-line error if the port is in use', async () => {
     const write = vi.spyOn(process.stderr, 'write').mockImplementation(() => true);
     expect(await serveCommand(['--port', `${port}`, '--store', store], stop.signal)).toBe(1);
     const lines = write.mock.calls.map(([text]) => String(text));
@@ -168,7 +168,7 @@ describe('serve', () => {
     await expect(serveCommand(args, stop.signal)).rejects.toThrow(UsageError);
   });
 
-  test('it answers 500 while the runs cannot be listed, and keeps running', async () => {
+  test('answers 500 while the runs cannot be listed, and keeps running', async () => {
     renameSync(store, `${store}-away`);
     writeFileSync(store, 'not a directory');
     try {
@@ -180,7 +180,7 @@ describe('serve', () => {
     expect((await ask('/')).status).toBe(200);
   });
 
-  test('it ends when it is to stop, even with a connection open', async () => {
+  test('exits with 0 when it is stopped, even with a connection open', async () => {
     const connection = connect(port, '127.0.0.1');
     connection.on('error', () => {});
     await new Promise<void>((resolve) => connection.once('connect', resolve));

@@ -1,4 +1,4 @@
-/** What command lines ask `simulate` to do. */
+/** Tests how `simulate` parses its command line. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { UsageError } from '../../../src/common/cli/arguments.ts';
@@ -23,12 +23,12 @@ import { drawPeersOptions, smallerPeersOptions } from '../../../src/server/simul
 
 const seeds = Array.from({ length: 50 }, (_, index) => index + 1);
 
-describe('the flags that are printed for a run ask for exactly this run', () => {
+describe('the flags that are printed for a run parse back to exactly the same options', () => {
   const numbers = ['rate', 'time-limit', 'recovery-time', 'latency', 'nemesis-interval'];
   const number = fc.double({ min: 0.001, max: 1000, noNaN: true }).map(String);
   const given = fc.dictionary(fc.constantFrom(...numbers), number);
 
-  /** `changed` returns options, changed by flags. */
+  /** `changed` applies flags to the options `base`. */
   function testRuns<Options extends object>(
     name: string,
     flags: Flags,
@@ -38,10 +38,10 @@ describe('the flags that are printed for a run ask for exactly this run', () => 
     defaults: (seed: number) => Options,
     print: (options: Options) => string,
   ): void {
-    test(`of ${name}`, () => {
+    test(`for a simulation of ${name}`, () => {
       fc.assert(
         fc.property(fc.nat(), given, fc.array(fc.nat(), { maxLength: 8 }), (seed, values, choices) => {
-          // What a search can come to: options that are drawn, changed by flags, and made smaller several times.
+          // A search can produce options that are drawn at random, changed by flags, and then shrunk several times.
           let options = changed(draw(seed), values);
           for (const choice of choices) {
             const candidates = [...smaller(options)];
@@ -83,16 +83,16 @@ describe('the flags that are printed for a run ask for exactly this run', () => 
   );
 });
 
-describe('the network', () => {
+describe('the network model', () => {
   const networks = (flags: Given): Set<string> =>
     new Set(seeds.map((seed) => seedOptions(seed, flags).network));
 
-  test('is drawn for each seed, except where it is given', () => {
+  test('is chosen at random for each seed of a search, unless --network is given', () => {
     expect(networks({})).toEqual(new Set(['maelstrom', 'ideal']));
     expect(networks({ network: 'ideal' })).toEqual(new Set(['ideal']));
   });
 
-  test('of a single run is that of Maelstrom', () => {
+  test("defaults to Maelstrom's network for a single run", () => {
     expect(applyFlags(maelstromDefaults(1), {}).network).toBe('maelstrom');
   });
 });
@@ -114,13 +114,13 @@ test.each([
   [{ 'time-limit': '0' }, { timeLimitMs: 0 }],
   [{ latency: '0.5' }, { latencyMs: 0.5 }],
   [{ nemesis: '' }, { faults: new Set() }],
-])('%j, which Maelstrom refuses, is accepted', (flags, options) => {
+])('simulate accepts %j, although Maelstrom refuses it', (flags, options) => {
   expect(applyFlags(maelstromDefaults(1), flags)).toMatchObject(options);
 });
 
 test.each([
   [{ concurrency: '0' }, "--concurrency takes a number like 6 or 2n, not '0'"],
   [{ 'nemesis-interval': '1/2' }, "--nemesis-interval takes a number from 0.001 to 1000000, not '1/2'"],
-])('%j, which Maelstrom accepts, is refused', (flags, complaint) => {
+])('simulate refuses %j, although Maelstrom accepts it', (flags, complaint) => {
   expect(() => applyFlags(maelstromDefaults(1), flags)).toThrow(new UsageError(complaint));
 });

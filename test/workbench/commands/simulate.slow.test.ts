@@ -42,14 +42,14 @@ test('the same seed gives the same messages, under all faults', () => {
   expect(latest('messages.jsonl')).toBe(messages);
 });
 
-test('the shipped node survives some seeds', () => {
+test('the shipped node passes a search over four seeds', () => {
   const { status, stdout } = simulate('--seeds', '4', '--time-limit', '5');
   expect(stdout).toMatch(/^VALID: 4 seeds/m);
   expect(status).toBe(0);
 });
 
 test('a failing seed is shrunk, and the printed command fails again', () => {
-  // A node that gives up before the store can reply.
+  // This node's deadline expires before the store can reply.
   const { status, stdout } = simulate('--seeds', '20', '--latency', '50', '--', '--deadline-ms', '10');
   expect(status).toBe(1);
   const commands = [...stdout.matchAll(/^ {2}.*g-counter-workbench'? simulate (.*)$/gm)].map(

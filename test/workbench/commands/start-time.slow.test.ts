@@ -11,7 +11,10 @@ import { programHosts } from '../../../src/workbench/hosts/program-hosts.ts';
 import { until } from '../../support/eventually.ts';
 import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
-/** Starts so many copies of a Python program at once. Returns how long it took until the first spoke, and what counts of that. */
+/**
+ * Starts `copies` copies of a Python program at once. Returns the time until the first message from any copy, and the
+ * startup time that the hosts have measured.
+ */
 async function started(copies: number, line: string) {
   const speak = `print('{"src":"n0","dest":"c1","body":{"type":"init_ok"}}', flush=True); input()`;
   const hosts = programHosts(
@@ -31,15 +34,18 @@ async function started(copies: number, line: string) {
   return { firstMs: Math.min(...(await Promise.all(spoken))), startMs: hosts.startMs() };
 }
 
-test('the time that a program sleeps counts as its start', async () => {
+test('time that a program spends sleeping counts towards its startup time', async () => {
   expect((await started(1, 'time.sleep(0.3)')).startMs).toBeGreaterThan(300);
 });
 
-test.runIf(canSeeThreads)('the time that it waits for a core does not', async () => {
-  const workOnOneCore = `os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})\nwhile time.process_time() < 0.2: pass`;
-  const { firstMs, startMs } = await started(8, workOnOneCore);
-  expect(startMs).toBeLessThan(0.75 * firstMs);
-});
+test.runIf(canSeeThreads)(
+  'time that a program spends waiting for a core does not count towards its startup time',
+  async () => {
+    const workOnOneCore = `os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})\nwhile time.process_time() < 0.2: pass`;
+    const { firstMs, startMs } = await started(8, workOnOneCore);
+    expect(startMs).toBeLessThan(0.75 * firstMs);
+  },
+);
 
 test('no more processes start at a time than there are cores, across runs in lockstep and in real time', async () => {
   const limit = Math.max(2, availableParallelism());

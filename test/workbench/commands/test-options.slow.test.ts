@@ -1,4 +1,4 @@
-/** What command lines ask `test` to do, and which it refuses: as Maelstrom v0.2.4 reads them. */
+/** Tests which command lines `test` accepts and refuses. It parses them like Maelstrom v0.2.4. */
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -36,7 +36,7 @@ function file(name: string, text: string): string {
   return path;
 }
 
-describe('nodes are put together as Jepsen does it', () => {
+describe('the list of nodes is built from the flags as in Jepsen', () => {
   const list = (): string => file('nodes', 'f1\n f2 \r\nf3\n\n');
 
   test.each([
@@ -48,21 +48,21 @@ describe('nodes are put together as Jepsen does it', () => {
     [['-n', 'a', '--node', 'b', '-nd'], 'a b d'],
     [['--nodes', 'a', '-n', 'b'], 'a b'],
     [['-n', 'b', '--nodes', 'a'], 'a b'],
-    // Only --nodes gives way to --node-count.
+    // `--node-count` overrides `--nodes`, but not `-n`.
     [['--nodes', 'a,b', '--node-count', '2'], 'n0 n1'],
     [['--node-count', '2', '-n', 'b'], 'n0 n1 b'],
-  ])('%j: %s', (args, names) => {
+  ])('%j gives the nodes %s', (args, names) => {
     expect(optionsOf(...args).nodeIds.join(' ')).toBe(names);
   });
 
-  test('names in a file come first, one a line', () => {
+  test('names from --nodes-file, one per line, come before the names from other flags', () => {
     expect(optionsOf('--nodes-file', list()).nodeIds).toEqual(['f1', 'f2', 'f3']);
     const all = ['-n', 'a', '--nodes', 'b', '--nodes-file', list()];
     expect(optionsOf(...all).nodeIds).toEqual(['f1', 'f2', 'f3', 'b', 'a']);
     expect(optionsOf('--nodes-file', list(), '--node-count', '1').nodeIds).toEqual(['f1', 'f2', 'f3', 'n0']);
   });
 
-  test('a byte-order mark is no part of the first name', () => {
+  test('ignores a byte order mark at the start of --nodes-file', () => {
     expect(optionsOf('--nodes-file', file('nodes', '\ufeffa\r\nb\r\n')).nodeIds).toEqual(['a', 'b']);
   });
 
@@ -83,14 +83,14 @@ describe('nodes are put together as Jepsen does it', () => {
     expect(() => planOf(...args)).toThrow(new UsageError(complaint));
   });
 
-  test('a file that cannot be read keeps the run from starting', () => {
+  test('an unreadable --nodes-file keeps the run from starting', () => {
     const plan = (): TestPlan => planOf('--nodes-file', join(directory, 'none'));
     expect(plan).toThrow(StartError);
     expect(plan).toThrow(/^--nodes-file .*none cannot be read/);
   });
 });
 
-describe('numbers are those that Maelstrom takes', () => {
+describe('flags accept the same values as in Maelstrom', () => {
   test.each([
     [['--concurrency', '4'], { concurrency: 4 }],
     [['--concurrency', '2n', '--node-count', '3'], { concurrency: 6 }],
@@ -116,7 +116,7 @@ describe('numbers are those that Maelstrom takes', () => {
     [['-wpn-counter'], { workload: 'pn-counter' }],
     [['--workload=pn-counter'], { workload: 'pn-counter' }],
     [['--rate', '3', '--rate', '4'], { rate: 4 }],
-  ])('%j', (args, options) => {
+  ])('%j sets the corresponding option of the run', (args, options) => {
     expect(optionsOf(...args)).toMatchObject(options);
   });
 
@@ -127,7 +127,7 @@ describe('numbers are those that Maelstrom takes', () => {
     [['--availability', '0'], 0],
     [['--availability', 'total'], 1],
     [[], undefined],
-  ])('%j demands %s', (args, share) => {
+  ])('%j sets the required availability to %s', (args, share) => {
     expect(planOf(...args).availability).toBe(share);
   });
 
@@ -165,7 +165,7 @@ describe('numbers are those that Maelstrom takes', () => {
   });
 });
 
-test.each(['exponential', 'uniform'])('latencies of 0 cannot be %s, and the run does not start', (dist) => {
+test.each(['exponential', 'uniform'])('--latency-dist %s is refused unless --latency is above 0', (dist) => {
   const plan = (...args: string[]): TestPlan => planOf('--latency-dist', dist, ...args);
   const complaint = `--latency-dist ${dist} needs a --latency above 0, as in Maelstrom`;
   expect(() => plan()).toThrow(new StartError(complaint));
@@ -176,7 +176,7 @@ test.each(['exponential', 'uniform'])('latencies of 0 cannot be %s, and the run 
 describe('--nemesis all', () => {
   const all = (...args: string[]): RunOptions => optionsOf('--seed', '1', '--nemesis', 'all', ...args);
 
-  test('has the defaults of a first run', () => {
+  test('enables all faults and the adversary, with defaults for a short and intense run', () => {
     expect(all()).toMatchObject({
       adversary: true,
       faults: new Set(faultNames),
@@ -200,18 +200,18 @@ describe('--nemesis all', () => {
     [['--nemesis-interval', '10'], { nemesisIntervalMs: 10_000 }],
     [['--latency', '7'], { latencyMs: 7 }],
     [['--store-model', 'random'], { storeModel: 'random' }],
-  ])('%j wins over them', (args, options) => {
+  ])('%j overrides its default', (args, options) => {
     expect(all(...args)).toEqual({ ...all(), ...options });
   });
 
-  test('is more than all faults by name, which begin and end on their own', () => {
+  test('differs from listing every fault by name, which enables neither the adversary nor other defaults', () => {
     const named = optionsOf('--seed', '1', '--nemesis', faultNames.join(','));
     expect(named).toEqual({ ...optionsOf('--seed', '1'), faults: new Set(faultNames) });
     expect(named.adversary).toBe(false);
   });
 });
 
-describe('a near miss is told what was meant', () => {
+describe('the error for an unknown flag or value suggests a similar one, if there is any', () => {
   test.each([
     [['--nemisis', 'partition'], "Unknown option '--nemisis' (did you mean --nemesis?)"],
     [['--time-limt=3'], "Unknown option '--time-limt' (did you mean --time-limit?)"],
@@ -222,12 +222,12 @@ describe('a near miss is told what was meant', () => {
     [['-w', 'gcounter'], `--workload takes ${WORKLOADS}, not 'gcounter' (did you mean g-counter?)`],
     [['-w', 'lin-kv'], `the workload lin-kv requires Maelstrom; the workbench supports ${WORKLOADS}`],
     [['-w', 'flood'], `--workload takes ${WORKLOADS}, not 'flood'`],
-  ])('%j', (args, complaint) => {
+  ])('%j is refused with the expected message', (args, complaint) => {
     expect(() => planOf(...args)).toThrow(new UsageError(complaint));
   });
 });
 
-describe('flags of Maelstrom that have no meaning here', () => {
+describe('flags of Maelstrom that do not apply to the run', () => {
   test.each([
     ['--topology', 'tree4'],
     ['--max-txn-length', '5'],
@@ -241,13 +241,13 @@ describe('flags of Maelstrom that have no meaning here', () => {
     ['--password', 'secret'],
     ['--strict-host-key-checking'],
     ['--ssh-private-key', 'id_rsa'],
-  ])('%s is accepted and named', (...args) => {
+  ])('%s is accepted, listed as ignored, and has no effect', (...args) => {
     const { meaningless, runs } = planOf('--seed', '1', ...args);
     expect(meaningless).toEqual([args[0]]);
     expect(runs).toEqual(planOf('--seed', '1').runs);
   });
 
-  test('they are named in the order in which they are given, and only they', () => {
+  test('only the ignored flags are listed, in the order in which they were given', () => {
     expect(planOf('--username', 'x', '--rate', '3', '--no-ssh').meaningless).toEqual([
       '--username',
       '--no-ssh',
@@ -264,12 +264,12 @@ describe('flags of Maelstrom that have no meaning here', () => {
       '1.5',
       "--max-writes-per-key takes a whole number from 1 to 9007199254740991, not '1.5'",
     ],
-  ])('%s %s is refused, as there', (flag, value, complaint) => {
+  ])('%s %s is refused as invalid, as in Maelstrom', (flag, value, complaint) => {
     expect(() => planOf(flag, value)).toThrow(new UsageError(complaint));
   });
 });
 
-test('arguments without a flag are for the node, before -- and after it', () => {
+test('positional arguments are passed to the node, both before and after --', () => {
   expect(planOf('node.js', '--rate', '3', 'x', '--', '--rate', 'y').nodeArguments).toEqual([
     'node.js',
     'x',
@@ -279,14 +279,14 @@ test('arguments without a flag are for the node, before -- and after it', () => 
   expect(planOf().nodeArguments).toEqual([]);
 });
 
-test('--log-stderr, --log-net-send and --log-net-recv ask for what they say', () => {
+test('--log-stderr, --log-net-send and --log-net-recv each enable only their own log', () => {
   expect(planOf()).toMatchObject({ logStderr: false, logSend: false, logReceive: false });
   expect(planOf('--log-stderr')).toMatchObject({ logStderr: true, logSend: false, logReceive: false });
   expect(planOf('--log-net-send')).toMatchObject({ logStderr: false, logSend: true, logReceive: false });
   expect(planOf('--log-net-recv')).toMatchObject({ logStderr: false, logSend: false, logReceive: true });
 });
 
-test('a flag without an argument ignores one, and those of the node stay as they are', () => {
+test('a boolean flag ignores a value after "=", but arguments after -- reach the node unchanged', () => {
   const { logStderr, logSend, meaningless, nodeArguments } = planOf(
     '--log-stderr=true',
     '--no-ssh=1',
@@ -297,7 +297,7 @@ test('a flag without an argument ignores one, and those of the node stay as they
   expect(nodeArguments).toEqual(['--log-net-send=true']);
 });
 
-test('Maelstrom decides, unless every read is to, and its network is the default', () => {
+test('--check and --network default to "maelstrom", can be overridden, and refuse unknown values', () => {
   expect(planOf().check).toBe('maelstrom');
   expect(planOf('--check', 'strict').check).toBe('strict');
   expect(optionsOf().network).toBe('maelstrom');
@@ -319,26 +319,26 @@ test('--test-count makes that many runs, each with the next seed', () => {
   );
 });
 
-test.each(['-h', '--help'])('%s asks for help, whatever else is missing', (flag) => {
+test.each(['-h', '--help'])('%s asks for help, even if required flags are missing', (flag) => {
   expect(testPlan([flag])).toBeUndefined();
 });
 
-describe('the program', () => {
+describe('finding the program to test', () => {
   const plan = (bin: string) => testPlan(['-w', 'g-counter', '--bin', bin]);
 
   test('a name without a slash is looked for on the PATH', () => {
     expect(plan('sh')?.bin).toMatch(/^\/.*\/sh$/);
   });
 
-  test('a path is taken as it is', () => {
+  test('a path to an existing file is used as given, without searching the PATH', () => {
     expect(plan('bin/g-counter')?.bin).toBe('bin/g-counter');
-    // package.json is in the current directory: it is this file that is meant, and no other on the PATH.
+    // package.json exists in the current directory, so that file is used, and the PATH is not searched.
     expect(() => plan('package.json')).toThrow(
       new StartError('package.json is not executable: run chmod +x package.json'),
     );
   });
 
-  test('not found, not executable and a directory are told apart', () => {
+  test('a missing file, a file that is not executable and a directory each get their own error', () => {
     const script = file('script', '#!/bin/sh\n');
     expect(() => plan(script)).toThrow(new StartError(`${script} is not executable: run chmod +x ${script}`));
     chmodSync(script, 0o755);
@@ -354,7 +354,7 @@ describe('the program', () => {
     expect(() => plan('')).toThrow(StartError);
   });
 
-  test('a command runs, with the full path of its script, since nodes start elsewhere', () => {
+  test('in a command with arguments, the script gets an absolute path, because nodes start in another directory', () => {
     const command = {
       bin: expect.stringMatching(/\/sh$/),
       nodeArguments: ['-e', resolve('maelstrom.sh'), 'x'],
@@ -371,12 +371,12 @@ describe('the program', () => {
     ['main.rs', 'is source code: compile it, and then test the executable'],
     ['node.jar', 'is not executable: pass the command that runs it instead, such as java -jar FILE'],
     ['node.py', 'is not executable: pass the command that runs it instead, such as python3 FILE'],
-  ])('%s is told how it becomes a program', (name, advice) => {
+  ])('the error for the non-executable file %s says how to build or run it', (name, advice) => {
     const source = file(name, 'text\n');
     expect(() => plan(source)).toThrow(new StartError(`${source} ${advice.replace('FILE', source)}`));
   });
 
-  test('a folder of Go sources is told how to build it', () => {
+  test('the error for a folder of Go sources gives the command that builds it', () => {
     const folder = join(directory, 'go');
     mkdirSync(folder);
     writeFileSync(join(folder, 'go.mod'), '');
@@ -386,7 +386,7 @@ describe('the program', () => {
   });
 });
 
-describe('the course', () => {
+describe('stages of the course', () => {
   const runOf = (...args: readonly string[]): RunOptions | undefined =>
     testPlan([...args, '--seed', '1', '--bin', node])?.runs[0];
 
@@ -396,9 +396,9 @@ describe('the course', () => {
       expect(runOf('--challenge', name)).toEqual(runOf(...course.split(' ')));
   });
 
-  test.each(stageNames)('the command of %s belongs to its own stage', (name) => {
+  test.each(stageNames)('the options of --challenge %s are recognised as that stage', (name) => {
     const options = runOf('--challenge', name);
-    // 3d and 3e have one command.
+    // Stages 3d and 3e have the same command.
     expect(options && challengeOf(options)).toBe(challengeNamed(name === '3e' ? '3d' : name));
   });
 
@@ -413,7 +413,7 @@ describe('the course', () => {
     });
   });
 
-  test('a flag has a meaning only for its workloads', () => {
+  test('a flag applies only to its own workloads, so a kafka run uses --key-count and ignores --topology', () => {
     const plan = testPlan(['--challenge', '5a', '--key-count', '3', '--topology', 'line', node]);
     expect(plan).toMatchObject({ meaningless: ['--topology'], runs: [{ keyCount: 3, maxWritesPerKey: 16 }] });
   });
@@ -432,6 +432,6 @@ describe('the course', () => {
 test.each([
   [['--bin', node], '-w is missing: name a workload (-w broadcast) or a stage (--challenge 3b)'],
   [['-w', 'g-counter'], '--bin is missing: name the program to test'],
-])('%j is not enough', (args, complaint) => {
+])('%j is refused, because a required flag is missing', (args, complaint) => {
   expect(() => testPlan(args)).toThrow(new UsageError(complaint));
 });

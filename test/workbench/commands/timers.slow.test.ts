@@ -1,11 +1,14 @@
-/** `explain` sees until when a program sleeps, whichever way it does. Time would jump over a timer that it misses. */
+/**
+ * `explain` detects until when a program sleeps, whichever system call the program uses. If it missed a timer, virtual
+ * time would jump past that timer.
+ */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { machineMs } from '../../../src/common/runtime/system.ts';
 import { canSeeThreads, Threads, UNSEEN_TIMER_MS } from '../../../src/workbench/hosts/linux-idle.ts';
 import { until } from '../../support/eventually.ts';
 import { Program } from '../../support/process/program.ts';
 
-/** Longer than any test, so no timer goes off. */
+/** This is longer than any test, so no timer fires. */
 const SECONDS = 1000;
 const PRELUDE = `import ctypes, os, select, signal, time
 libc, S = ctypes.CDLL(None), ${SECONDS}
@@ -15,7 +18,7 @@ const isIntel = process.arch === 'x64';
 const futex = (operation: number, time: string) =>
   `libc.syscall(${isIntel ? 202 : 98}, longs(0), ${operation}, 0, longs(${time}, 0), None, -1)`;
 
-/** Runs a line of Python. Returns until when it sleeps, and the times between which it fell asleep. */
+/** Runs a line of Python. Returns the detected wake-up time, and two times between which the program fell asleep. */
 async function sleeping(line: string) {
   const fromMs = machineMs();
   const program = new Program('python3', ['-c', `${PRELUDE}print('ready', flush=True)\n${line}`], {
@@ -48,7 +51,7 @@ describe.runIf(canSeeThreads)('a program', () => {
       'fd = libc.timerfd_create(1, 0); libc.timerfd_settime(fd, 0, longs(0, 0, S, 0), None); select.select([fd], [], [])',
     ],
     ['a child process', 'os.wait() if os.fork() else select.select([0], [], [], S)'],
-  ])('that waits in %s is seen to wake in time', async (_, line) => {
+  ])('that sleeps in %s has its wake-up time detected to within two seconds', async (_, line) => {
     const { fromMs, untilMs, toMs } = await sleeping(line);
     expect(untilMs).toBeGreaterThan(fromMs + (SECONDS - 2) * 1000);
     expect(untilMs).toBeLessThan(toMs + (SECONDS + 1) * 1000);
@@ -63,10 +66,13 @@ describe.runIf(canSeeThreads)('a program', () => {
     ['an alarm in sigwait', 'signal.alarm(S); signal.sigwait([signal.SIGALRM])'],
     ['a clock that we do not read', 'libc.clock_nanosleep(11, 1, longs(time.time() + S, 0), None)'],
     ['a file other than stdin', 'os.read(os.pipe()[0], 1)'],
-  ])('that waits for %s may wake at any time', async (_, line) => {
-    const { untilMs, toMs } = await sleeping(line);
-    expect(untilMs).toBeLessThanOrEqual(toMs + UNSEEN_TIMER_MS);
-  });
+  ])(
+    'that waits for %s is assumed to wake up soon, because its wake-up time cannot be read',
+    async (_, line) => {
+      const { untilMs, toMs } = await sleeping(line);
+      expect(untilMs).toBeLessThanOrEqual(toMs + UNSEEN_TIMER_MS);
+    },
+  );
 
   // The threads of any process exit one by one, so every launcher is in this state briefly when its child ends.
   test('is busy while a thread of its child works, although the main thread of that child has exited', async () => {
@@ -89,7 +95,7 @@ else: threading.Thread(target=work).start(); libc.syscall(${isIntel ? 60 : 93}, 
   test.each([
     ['alone', 'input()'],
     ['with a child that has ended', 'input() if os.fork() else os._exit(0)'],
-  ])('that reads stdin, %s, has no timer', async (_, line) => {
+  ])('that blocks on stdin, %s, is detected as having no timer', async (_, line) => {
     expect((await sleeping(line)).untilMs).toBe(Infinity);
   });
 });

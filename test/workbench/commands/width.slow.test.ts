@@ -1,4 +1,4 @@
-/** What the workbench prints fits a terminal of 80 columns. */
+/** The output of the workbench fits a terminal of 80 columns. */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { compareHelp } from '../../../src/workbench/commands/compare-command.ts';
@@ -24,10 +24,13 @@ const helps = {
   serve: serveHelp,
 };
 
-test.each(Object.entries(helps))('the help of %s', (_, help) => {
-  expect(help).toMatch(/^Usage: /);
-  expect(tooWide(help)).toEqual([]);
-});
+test.each(Object.entries(helps))(
+  'the help of %s begins with a usage line and fits in 80 columns',
+  (_, help) => {
+    expect(help).toMatch(/^Usage: /);
+    expect(tooWide(help)).toEqual([]);
+  },
+);
 
 test('--help and -h show the help of a command', () => {
   expect([helpOf('test', '--help'), helpOf('serve', '-h')]).toEqual([`${testHelp}\n`, `${serveHelp}\n`]);
@@ -46,7 +49,7 @@ const described = (...args: string[]): string => {
   return plan?.runs.map(describeOptions).join('\n') ?? '';
 };
 
-test('a run is described by what is not as usual', () => {
+test('the description of a run mentions the workload, faults, latency, store and network only if they are not the defaults', () => {
   expect(described()).toBe('n1 n2 n3 n4 n5, 5 clients, 5 operations/s for 60 s, seed 1');
   expect(described('--node-count', '1', '--nemesis', 'kill,loss', '--store-model', 'latest')).toBe(
     'n0, 1 client, 5 operations/s for 60 s, kill loss every 10 s, latest store, seed 1',
@@ -56,7 +59,7 @@ test('a run is described by what is not as usual', () => {
   );
 });
 
-test('many nodes are described by the first, the last and their number', () => {
+test('the description of a run abbreviates a list of eight or more nodes', () => {
   expect(described('--node-count', '8')).toMatch(/^n0 n1 … n7 \(8 nodes\), 8 clients/);
   expect(described('--node-count', '7')).toMatch(/^n0 n1 n2 n3 n4 n5 n6, 7 clients/);
 });
@@ -64,6 +67,6 @@ test('many nodes are described by the first, the last and their number', () => {
 test.each([
   [['--node-count', '7', '--nemesis', 'all', '--latency', '100', '--latency-dist', 'exponential']],
   [['--nodes', `${'a'.repeat(100)},${'b'.repeat(100)}`]],
-])('the description of a run with %j is folded', (args) => {
+])('the description of a run with %j is wrapped at 80 columns', (args) => {
   expect(tooWide(fold(`bin/g-counter: ${described(...args)}`).join('\n'))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** The workbench as a user starts it: real processes, short runs. */
+/** Runs the workbench as a user does, with real processes and short runs. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -19,7 +19,7 @@ const program = (name: string, script: string): string => workbenches.program(na
 const short = ['test', '-w', 'g-counter', '--node-count', '3', '--rate', '100', '--recovery-time', '0'];
 const node = resolve('bin/g-counter');
 
-/** A node that needs no time to start. It answers each type of request with a part of a body. */
+/** Writes a node that starts instantly. `bodies` has the fixed JSON fields of its reply to each type of request. */
 function canned(name: string, bodies: Readonly<Record<string, string>>): string {
   const rules = Object.entries({ init: '"type":"init_ok"', ...bodies }).map(([type, body]) => {
     const [request, reply] = [
@@ -34,7 +34,7 @@ function canned(name: string, bodies: Readonly<Record<string, string>>): string 
 const forgetful = canned('forgetful', { add: '"type":"add_ok"', read: '"type":"read_ok","value":0' });
 const refusing = canned('refusing', { add: '"type":"error","code":11', read: '"type":"read_ok","value":0' });
 
-describe('test', () => {
+describe('the test command', () => {
   test('a valid run exits with 0, shows its figures, and records its results', async () => {
     const nemesis = ['--nemesis', 'partition', '--nemesis-interval', '0.5'];
     const args = [...short, '--bin', node, '--time-limit', '2', '--seed', '5', ...nemesis];
@@ -90,7 +90,7 @@ describe('test', () => {
     expect(stdout).toMatch(/^every read +INVALID: \d+ problems?, in \d+ of \d+ reads$/m);
   });
 
-  describe('with nodes, logs and arguments of their own', () => {
+  describe('with custom node names, logging flags and arguments for the node', () => {
     let finished: Exit;
     const latest = (file: string): string => join(directory, 'store', 'latest', file);
     beforeAll(async () => {
@@ -122,14 +122,14 @@ describe('test', () => {
       expect(new Set(services)).toEqual(new Set(['lin-kv']));
     });
 
-    test('--log-net-send, --log-net-recv and --log-stderr show what they say', () => {
+    test('--log-net-send, --log-net-recv and --log-stderr print the messages and the stderr of the nodes', () => {
       expect(finished.stderr).toMatch(/^send {"id":0,"src":"c0","dest":"a","body":{"type":"init",/m);
       expect(finished.stderr).toMatch(/^recv {"id":\d+,"src":"a","dest":"c0","body":{"type":"init_ok",/m);
       expect(finished.stderr).toMatch(/^b: noise$/m);
       expect(readFileSync(latest('node-logs/b.log'), 'utf8')).toBe('noise\n');
     });
 
-    test('flags without meaning here are named in one line', () => {
+    test('flags that do not apply to the run are listed in a one-line warning', () => {
       expect(finished.stderr).toMatch(
         /^g-counter-workbench: ignoring flags that do not apply to this run: --topology, --username$/m,
       );
@@ -145,7 +145,7 @@ describe('test', () => {
     );
   });
 
-  test('a run directory that cannot be written gives one line', async () => {
+  test('exits with 255 and a one-line error if the run directory cannot be written', async () => {
     const cwd = join(directory, 'x');
     mkdirSync(cwd);
     writeFileSync(join(cwd, 'store'), '');
@@ -169,7 +169,7 @@ describe('test', () => {
     });
   });
 
-  test('--test-count runs a test until a run is not valid', async () => {
+  test('--test-count repeats the run with consecutive seeds, and stops at the first run that is not valid', async () => {
     const args = ['-w', 'g-counter', '--node-count', '1', '--time-limit', '1', '--recovery-time', '0'];
     const good = await workbench(['test', ...args, '--bin', node, '--test-count', '2', '--seed', '3']);
     expect(good.stdout).toMatch(/^run 1 of 2$[^]*seed 3$[^]*^run 2 of 2$[^]*seed 4$/m);
@@ -181,7 +181,7 @@ describe('test', () => {
     expect(status).toBe(255);
   });
 
-  test('without clients at work, nothing is asked, and the verdicts say so', async () => {
+  test('with --concurrency 0, the run passes with a remark that no read was answered', async () => {
     const args = [...short, '--bin', forgetful, '--time-limit', '1', '--concurrency', '0'];
     const { status, stdout } = await workbench(args);
     expect(unfolded(stdout)).toMatch(/, 0 clients, /);
@@ -190,7 +190,7 @@ describe('test', () => {
   });
 });
 
-describe('compare', () => {
+describe('the compare command', () => {
   test('two programs are shown side by side, and the worse one decides the exit status', async () => {
     const flags = [
       '-w',
@@ -213,7 +213,7 @@ describe('compare', () => {
     expect(stdout).toMatch(/^read, ms \(p50 \/ p95 \/ p99\)( +[\d.]+ \/ [\d.]+ \/ [\d.]+){2}$/m);
   });
 
-  test('blanks may stand in the path of a program, and before its arguments', async () => {
+  test('the path of a program may contain spaces, and may be followed by arguments in the same string', async () => {
     mkdirSync(join(directory, 'a  folder'));
     const bad = program('a  folder/bad node', 'exit 3');
     const { stdout } = await workbench(['compare', bad, `${bad} one  two`, '-w', 'g-counter']);
@@ -221,7 +221,7 @@ describe('compare', () => {
     expect(programs).toEqual(['bad node', 'bad node one two']);
   });
 
-  test('one program is not enough', async () => {
+  test('exits with 2 if it is given only one program', async () => {
     expect(await workbench(['compare', node])).toMatchObject({
       status: 2,
       stderr: 'g-counter-workbench: compare takes two programs, not 1; see --help\n',

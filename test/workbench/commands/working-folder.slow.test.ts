@@ -1,4 +1,4 @@
-/** Each run of `explain` has a working folder of its own. */
+/** Each run of `explain` has its own working folder. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -7,7 +7,7 @@ import { temporaryDirectory } from '../../support/process/program.ts';
 
 const directory = temporaryDirectory();
 
-/** A counter that is right only if the nodes of a run share a folder that starts empty. */
+/** A counter that is correct only if the nodes of a run share a folder that starts empty. */
 const IN_FILES = `const fs = require('node:fs');
 const isTemporary = fs.realpathSync(process.env.TMPDIR) === process.cwd();
 fs.appendFileSync(__dirname + '/starts', isTemporary + '\\n');
@@ -38,7 +38,7 @@ test.each([
   ['explain', '--plan', 'add n0', '--bin', resolve('bin/g-counter')],
   ['test', '-w', 'g-counter', '--time-limit', '1', '--recovery-time', '0', '--bin', resolve('bin/g-counter')],
   ['replay', resolve('test/fixtures/restart.jsonl')],
-])('%s blames no program for a TMPDIR that is no folder', (...args) => {
+])('%s still succeeds if TMPDIR is missing or is not a folder', (...args) => {
   writeFileSync(join(directory, 'file'), '');
   for (const name of ['missing', 'file']) {
     const { status, stdout, stderr } = spawnSync(
