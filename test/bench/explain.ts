@@ -2,7 +2,8 @@
  * Measures how soon `explain` reports a cause or a pass, in seconds and in process starts: `npm run bench -- explain
  * [FOLDER]`.
  *
- * It takes the executable files of a folder, or else the programs of docs/course.md with and without their mistakes.
+ * It measures the executable files in FOLDER. Without a folder, it measures the programs of docs/course.md, with and
+ * without their mistakes.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -29,9 +30,9 @@ function programsOfManual(): string[] {
 }
 
 interface Timed {
-  /** Until the last failure was on the screen; undefined if there was none. */
+  /** The seconds until the last failure was printed, or `undefined` if there was no failure. */
   readonly toldS: number | undefined;
-  /** How many processes had been started by then. Unlike seconds, this hardly depends on the machine. */
+  /** The number of processes that had been started by then. Unlike seconds, this hardly depends on the machine. */
   readonly toldStarts: number | undefined;
   readonly endS: number;
   readonly status: number | null;

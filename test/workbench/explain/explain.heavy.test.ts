@@ -1,4 +1,4 @@
-/** Small plans find what is wrong with a node, and name the mistake. Correct nodes never fail. */
+/** Small plans find the bug in a counter node and diagnose its cause. Correct nodes never fail. */
 import { expect, test, vi } from 'vitest';
 import { attempt } from '../../../src/workbench/explain/attempt.ts';
 import { recognise } from '../../../src/workbench/explain/recognise.ts';
@@ -34,9 +34,9 @@ const slowed = (clock: Clock, times: number): Clock => ({
 const explained = (node: CreateNode) => findCounterexamples({ challenge: counter, hostsOn: inMemory(node) });
 
 test.each([
-  ['per node', shippedNode],
-  ['combined', combinedNode],
-])('the shipped node passes every plan: %s', async (_, node) => {
+  ['a key for each node', shippedNode],
+  ['--counter combined', combinedNode],
+])('the shipped node passes every plan, with %s', async (_, node) => {
   const { counterexamples, passed } = await explained(node);
   expect(counterexamples).toEqual([]);
   expect(passed.length).toBeGreaterThan(10);
@@ -47,7 +47,7 @@ test.each([
   ['swap-same-value', 'stale-read', 'add n0, add n1'],
   ['forget-node', 'reads-own-key', 'add n2'],
   ['cache-reads', 'reads-memory', 'read n1, add n0'],
-])('%s returns a wrong sum: %s', async (name, id, plan) => {
+])('the planted bug %s fails a required plan, with the cause %s', async (name, id, plan) => {
   const { counterexamples } = await explained(nodeNamed(name));
   expect(counterexamples).toMatchObject([
     { level: 'required', cause: { id }, trace: { plan: { text: plan } } },
@@ -60,17 +60,20 @@ test.each<[name: string, reads: string | undefined, faults?: string]>([
   ['ask-nodes', 'silent-node-as-zero'],
   ['add-again-on-timeout', undefined, 'added-twice'],
   ['write-zero-at-start', undefined, 'lost-update'],
-])('%s returns the sum, and does not do more than Maelstrom asks for', async (name, reads, faults) => {
-  const { counterexamples } = await explained(nodeNamed(name));
-  const found = counterexamples.map(({ level, cause }) => [level, cause?.id]);
-  const expected = [
-    ['strict', reads],
-    ['faults', faults],
-  ].filter(([, id]) => id !== undefined);
-  expect(found).toEqual(expected);
-});
+])(
+  'the node %s passes the required plans, and only gets warnings about strict reads or about faults',
+  async (name, reads, faults) => {
+    const { counterexamples } = await explained(nodeNamed(name));
+    const found = counterexamples.map(({ level, cause }) => [level, cause?.id]);
+    const expected = [
+      ['strict', reads],
+      ['faults', faults],
+    ].filter(([, id]) => id !== undefined);
+    expect(found).toEqual(expected);
+  },
+);
 
-/** Writes its total without waiting for the write before. */
+/** Writes its total without waiting for the previous write to finish. */
 class OvertakingWrites extends PlainCounter {
   #total = 0;
 
@@ -80,7 +83,7 @@ class OvertakingWrites extends PlainCounter {
   }
 }
 
-/** Tells its total to all, which take what they heard last. */
+/** Sends its total to all other nodes, which keep whichever total arrives last. */
 class OvertakingTotals implements MutantCounter {
   readonly handlers = new Map([['total', (body: Body) => this.#hear(body)]]);
   readonly #totals = new Map<unknown, number>();
@@ -110,7 +113,7 @@ class OvertakingTotals implements MutantCounter {
   }
 }
 
-/** Tells all totals that it knows to all, which believe each of them, also of their own. */
+/** Sends all the totals that it knows to the other nodes. They accept every total, even an old copy of their own. */
 class OvertakingTables implements MutantCounter {
   readonly handlers = new Map([['totals', (body: Body) => this.#hear(body)]]);
   readonly #totals = new Map<string, number>();
@@ -146,7 +149,7 @@ class OvertakingTables implements MutantCounter {
   }
 }
 
-/** Tells its adds to all, which pass them on once, and count all that they hear. */
+/** Sends each add to all other nodes, which forward it once and count every copy that they receive. */
 class PassedOnAdds implements MutantCounter {
   protected readonly isPassedOnAgain: boolean = false;
   readonly handlers = new Map([['added', (body: Body) => this.#hear(body)]]);
@@ -181,7 +184,7 @@ class PassedOnAdds implements MutantCounter {
   }
 }
 
-/** Tells its total at intervals. The others write what they heard under its key, also over a newer total. */
+/** Sends its total at intervals. The other nodes write that total under the sender's key, even over a newer total. */
 class WrittenBack extends PlainCounter {
   readonly handlers = new Map([['total', (body: Body) => this.#keep(body)]]);
   readonly #options: MutantOptions;
@@ -207,12 +210,12 @@ class WrittenBack extends PlainCounter {
   }
 }
 
-test('overwriting a newer total is a lost update, even if its owner may write it again', async () => {
+test("overwriting another node's newer total is diagnosed as a lost update, even if its owner may write it again", async () => {
   const { counterexamples } = await explained(nodeWith(WrittenBack));
   expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'lost-update' } }]);
 });
 
-/** Swaps one key for all nodes. Before a read, it swaps the total for itself. */
+/** Adds to one shared key with a cas. Before a read, it does a cas from the total to the same total. */
 class SharedSwap extends PlainCounter {
   override async read() {
     await this.barrier();
@@ -229,7 +232,7 @@ class SharedSwap extends PlainCounter {
   }
 }
 
-test('a swap of an old value for itself overwrites nothing', async () => {
+test('a cas from a stale total to the same total is diagnosed as a stale read, not as a lost update', async () => {
   const plan = planFrom('add n0, add n1, read n0', counter);
   if (plan === undefined) throw new Error('no plan');
   const { counterexamples } = await searchPlan(plan, {
@@ -239,7 +242,7 @@ test('a swap of an old value for itself overwrites nothing', async () => {
   expect(counterexamples).toMatchObject([{ cause: { id: 'stale-read' } }]);
 });
 
-/** Takes a missing key for a failure. */
+/** Treats a missing key as a failure. */
 class NeedsKey extends PlainCounter {
   protected override async sum(keys: readonly string[]) {
     for (const key of keys)
@@ -286,14 +289,17 @@ test.each([
     'n0 did not answer an add within 5 s',
     'n0 received the add request, and sent nothing while its client waited.',
   ],
-])('a program that answers adds with %s does not pass', async (_, kind, id, text, problem, evidence) => {
-  const { counterexamples } = await explained(nodeWith(kind));
-  expect(counterexamples).toMatchObject([
-    { level: 'required', problem, cause: { id, evidence }, trace: { plan: { text } } },
-  ]);
-});
+])(
+  'a node that answers adds with %s fails a required plan, with the expected cause and evidence',
+  async (_, kind, id, text, problem, evidence) => {
+    const { counterexamples } = await explained(nodeWith(kind));
+    expect(counterexamples).toMatchObject([
+      { level: 'required', problem, cause: { id, evidence }, trace: { plan: { text } } },
+    ]);
+  },
+);
 
-/** All nodes read one total, and write the sum back. */
+/** All nodes read one shared total and write the new sum back, without a cas. */
 class SharedWrites extends PlainCounter {
   override async read() {
     await this.barrier();
@@ -305,14 +311,14 @@ class SharedWrites extends PlainCounter {
   }
 }
 
-test('a mistake that takes two adds at once is shown at two nodes, as Maelstrom meets it', async () => {
+test('a race between two concurrent adds is shown with the adds at two different nodes, as it occurs in Maelstrom', async () => {
   const { counterexamples } = await explained(nodeWith(SharedWrites));
   expect(counterexamples).toMatchObject([
     { problem: 'n0 returned 4, but 6 had been added', trace: { plan: { text: 'add n0 + add n1' } } },
   ]);
 });
 
-/** Refuses adds until it has started. */
+/** Refuses adds during its first 3 s. */
 const startingSlowly = (Kind: MutantKind): MutantKind =>
   class implements MutantCounter {
     readonly #counter: MutantCounter;
@@ -340,14 +346,14 @@ test('a program that refuses adds while it starts is judged by what it does afte
   ]);
 });
 
-/** Counts adds, not their amounts. */
+/** Adds 1 for each add, whatever its amount. */
 class CountsAdds extends PlainCounter {
   protected override raise() {
     return super.raise(1);
   }
 }
 
-/** Adds each amount to its total, and once more when it writes that. */
+/** Adds each amount to its total, and adds it again when it writes the total. */
 class AddsToSum extends PlainCounter {
   #total = 0;
 
@@ -357,7 +363,7 @@ class AddsToSum extends PlainCounter {
   }
 }
 
-/** Keeps its total as text that no read finds, in one key for all. */
+/** Stores its total as a JSON string, and returns 0 for every read. */
 class WritesText extends PlainCounter {
   protected override async raise(delta: number) {
     await this.store.write(this.key(this.nodeId), JSON.stringify({ [this.nodeId]: delta }));
@@ -376,10 +382,13 @@ test.each([
     'reads-memory',
     'The add is stored under key counter-n0 in seq-kv, but n0 answered from memory.',
   ],
-])('a node that writes is not told that it did not: %o', async (kind, id, evidence) => {
-  const { counterexamples } = await explained(nodeWith(kind));
-  expect(counterexamples).toMatchObject([{ cause: { id, evidence } }]);
-});
+])(
+  'a node that stores a wrong amount, or never reads its add back, gets evidence that names the key it wrote: %o',
+  async (kind, id, evidence) => {
+    const { counterexamples } = await explained(nodeWith(kind));
+    expect(counterexamples).toMatchObject([{ cause: { id, evidence } }]);
+  },
+);
 
 /** Keeps its total in a store that may lose it. */
 class LastWriteWins extends PlainCounter {
@@ -404,31 +413,34 @@ class ConstantBarrier extends PlainCounter {
 
 test.each([
   [
-    'an older total of its own from another',
+    'accepts an old copy of its own total from a peer',
     OvertakingTables,
     'told-out-of-order',
     /^n\d counted the add of \d, then received a message without that add from n\d, and returned a sum without it\.$/,
   ],
   [
-    'an add from several nodes',
+    'counts the same add from several peers',
     PassedOnAdds,
     'told-twice',
     'n0 received 2 messages with its own add of 2, from n1 and n2, and counted it again.',
   ],
   [
-    'an old state after writing what the key held',
+    'reads stale data after a barrier that writes the same value again',
     ConstantBarrier,
     'stale-read',
     /Writing 1 to barrier-n\d again changes nothing, so it does not help\.$/,
   ],
-  ['a store that forgets', LastWriteWins, 'loses-writes', /^n\d keeps its count in lww-kv\. /],
-])('a node that believes %s is told so', async (_, kind, id, evidence) => {
-  const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
-  expect(counterexample).toMatchObject({ level: 'required', cause: { id } });
-  expect(counterexample?.cause?.evidence).toMatch(evidence);
-});
+  ['keeps its total in lww-kv', LastWriteWins, 'loses-writes', /^n\d keeps its count in lww-kv\. /],
+])(
+  'a node that %s fails a required plan, with the matching cause and evidence',
+  async (_, kind, id, evidence) => {
+    const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
+    expect(counterexample).toMatchObject({ level: 'required', cause: { id } });
+    expect(counterexample?.cause?.evidence).toMatch(evidence);
+  },
+);
 
-/** Tells the others its total every 300 ms. */
+/** Sends its total to the other nodes every 300 ms. */
 class TellsAtIntervals implements MutantCounter {
   readonly handlers = new Map([['total', (body: Body) => this.#hear(body)]]);
   readonly #totals = new Map<unknown, number>();
@@ -469,7 +481,7 @@ test('a node that gossips at intervals is not reported as sending nothing', asyn
   expect(counterexamples[0]).toMatchObject({ level: 'strict', cause: { id: 'acknowledged-early' } });
 });
 
-/** Tells its total once, a while after an add. */
+/** Sends its total only once, `delayMs` after an add. */
 const tellingOnceAfter = (delayMs: number) =>
   class extends OvertakingTotals {
     constructor(options: MutantOptions) {
@@ -483,12 +495,15 @@ const tellingOnceAfter = (delayMs: number) =>
     }
   };
 
-test.each([200, 2000])('a partition also loses what a timer sends after %d ms', async (delayMs) => {
-  const { counterexamples } = await explained(nodeWith(tellingOnceAfter(delayMs)));
-  expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'told-once' } }]);
-});
+test.each([200, 2000])(
+  'a node that sends its total only once, %d ms after an add, fails because a partition loses that message',
+  async (delayMs) => {
+    const { counterexamples } = await explained(nodeWith(tellingOnceAfter(delayMs)));
+    expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'told-once' } }]);
+  },
+);
 
-test('a node that gossips every 3 s passes a longer partition', async () => {
+test('a node that gossips every 3 s passes the required plans, including a load with a long partition', async () => {
   const { counterexamples, passed } = await explained((ports) =>
     nodeWith(TellsAtIntervals)({ ...ports, clock: slowed(ports.clock, 10) }),
   );
@@ -496,7 +511,7 @@ test('a node that gossips every 3 s passes a longer partition', async () => {
   expect(passed.map(({ text }) => text)).toContain('load 9000 + pause 1500 + partition n0, pause 2500');
 });
 
-/** Hosts a node whose timers nobody sees: time jumps over them. */
+/** Hosts a node whose timers lockstep cannot see, so virtual time jumps over them and they never fire. */
 const unseenTimers =
   (node: CreateNode): HostsOn =>
   (clock) => {
@@ -518,14 +533,14 @@ test('a problem that only shows in lockstep does not fail a program', async () =
   );
   expect(counterexamples).toEqual([]);
   expect(inconclusive.length).toBeGreaterThan(0);
-  // That is what protects it.
+  // Without the rerun in real time, the same node fails.
   expect(
     (await findCounterexamples({ challenge: counter, hostsOn }, { levels: ['required'] })).counterexamples,
   ).toMatchObject([{ cause: { id: 'memory-only' } }]);
 });
 
 test.each([false, true])(
-  'a mistake that the messages prove needs no second run; timers: %s',
+  'a stale read that the messages prove is reported without a rerun in real time (the node has timers: %s)',
   async (hasTimers) => {
     const inRealTime = (): never => {
       throw new Error('played again');
@@ -536,7 +551,7 @@ test.each([false, true])(
   },
 );
 
-/** Waits for the store for less than a message takes, then returns what it knows. */
+/** Waits for the store for less time than a message takes, and then returns 0. */
 class Impatient extends PlainCounter {
   readonly #clock: MutantOptions['clock'];
 
@@ -553,7 +568,7 @@ class Impatient extends PlainCounter {
   }
 }
 
-test('a time-out that goes off too early proves nothing', async () => {
+test('a failure after a timeout that fired too early is discarded if the rerun in real time passes', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(Impatient))(clock), timeoutFiredEarly: true });
   const subject = { challenge: counter, hostsOn, inRealTime: inMemory(shippedNode) };
   expect(await findCounterexamples(subject, { levels: ['required'] })).toMatchObject({
@@ -562,7 +577,7 @@ test('a time-out that goes off too early proves nothing', async () => {
   });
 });
 
-test('a search that is out of time gives up after a few plans without a verdict', async () => {
+test('a search that has used up its time budget stops after a few inconclusive plans', async () => {
   const node = nodeWith(TellsAtIntervals);
   const context = { challenge: counter, hostsOn: unseenTimers(node), inRealTime: inMemory(node) };
   const late = await findCounterexamples(context, { budget: AbortSignal.abort() });
@@ -572,7 +587,7 @@ test('a search that is out of time gives up after a few plans without a verdict'
   expect(late.passed.length).toBeLessThan(patient.passed.length);
 });
 
-test('a search that is out of time still repeats a single plan without a verdict', async () => {
+test('a search that has used up its time budget still reruns an inconclusive plan if it is the only one', async () => {
   const node = nodeWith(TellsAtIntervals);
   const hostsOn = vi.fn<HostsOn>(inMemory(node)).mockImplementationOnce(unseenTimers(node));
   const context = { challenge: counter, hostsOn, inRealTime: inMemory(node) };
@@ -583,7 +598,7 @@ test('a search that is out of time still repeats a single plan without a verdict
   expect([inconclusive, passed[0]?.text]).toEqual([[], 'add n0']);
 });
 
-/** Keeps one total for all nodes: the largest that it has heard of. */
+/** Keeps a single total for all nodes, namely the largest that it has received. */
 class LargestTotal implements MutantCounter {
   readonly handlers = new Map([['total', (body: Body) => this.#hear(body)]]);
   readonly #options: MutantOptions;
@@ -612,12 +627,12 @@ class LargestTotal implements MutantCounter {
   }
 }
 
-/** Passes each add on, also one that another node passed on. */
+/** Forwards every add, even an add that another node has forwarded. */
 class PassedOnForEver extends PassedOnAdds {
   protected override readonly isPassedOnAgain = true;
 }
 
-/** Answers reads with what it reads in the store at intervals. */
+/** Answers reads with a sum that it polls from the store at intervals. */
 class Polls extends PlainCounter {
   #seen = 0;
 
@@ -671,20 +686,20 @@ test.each([
   [500, true],
   [3000, false],
 ])(
-  'a node that polls every %d ms passes if it catches up within Maelstrom’s 10 s: %s',
+  'a node that polls the store every %d ms passes only if it catches up within Maelstrom’s 10 s (passes: %s)',
   async (everyMs, passes) => {
     const { passed } = await searchPlan(oneAdd, { challenge: counter, hostsOn: inMemory(polling(everyMs)) });
     expect(passed.length > 0).toBe(passes);
   },
 );
 
-test('a node that polls often catches up in a short time to settle, too', async () => {
+test('a node that polls every 100 ms returns the correct final reads after settling for only 1 s', async () => {
   const setting = { challenge: counter, hostsOn: inMemory(polling(100)), settleMs: 1000 };
   const { trace } = await attempt({ level: 'required', plan: oneAdd }, setting);
   expect(trace.operations.map(({ value }) => value)).toEqual([undefined, 2, 2, 2]);
 });
 
-test('one run in real time passes a node whose timer is longer than the time to settle', async () => {
+test('a node whose timer is longer than the time to settle passes after one rerun in real time, which settles for longer', async () => {
   const inRealTime = vi.fn<HostsOn>(inMemory(nodeWith(TellsAtIntervals)));
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(TellsAtIntervals))(clock), pendingMs: 300 });
   const setting = { challenge: counter, hostsOn, inRealTime, settleMs: 100 };
@@ -693,8 +708,8 @@ test('one run in real time passes a node whose timer is longer than the time to 
   expect(inRealTime).toHaveBeenCalledOnce();
 });
 
-test('a slow answer is not confirmed by a run in real time that only settled too briefly', async () => {
-  // It tells the others every 6 s, and acknowledges after 3 s.
+test('a slow node passes if its rerun in real time only failed because the time to settle was too short', async () => {
+  // This node sends its total to the other nodes every 6 s, and acknowledges an add after 3 s.
   const slow: CreateNode = ({ clock, random, send }) =>
     nodeWith(TellsAtIntervals)({
       random,
@@ -706,7 +721,7 @@ test('a slow answer is not confirmed by a run in real time that only settled too
   expect(kind).toBe('passed');
 });
 
-/** Reads whatever state it gets, and comes to the present after five seconds. */
+/** Reads without a barrier, so its reads can be stale. It writes its only barrier after five seconds. */
 class LateBarrier extends PlainCounter {
   readonly #keys: readonly string[];
 
@@ -729,7 +744,7 @@ test('a stale read that a long timer fixes within Maelstrom’s 10 s is a warnin
   });
 });
 
-/** Answers reads from a key with the sum, which it begins to write after 4 s. */
+/** Answers reads from a key that holds the sum. It only begins to write that key after 4 s. */
 class SumsLater extends PlainCounter {
   constructor(options: MutantOptions) {
     super(options);
@@ -745,12 +760,12 @@ class SumsLater extends PlainCounter {
   }
 }
 
-test('a node that reads a sum from one key passes', async () => {
+test('a node that answers reads from a precomputed sum, which it first writes after 4 s, passes', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(SumsLater))(clock), intervalMs: 200 });
   expect(await searchPlan(oneAdd, { challenge: counter, hostsOn })).toMatchObject({ passed: [oneAdd] });
 });
 
-/** Stores its total, and answers with the one in its memory. */
+/** Stores its total, but answers reads from memory and never loads the total. */
 class NeverLoads extends OvertakingTotals {
   readonly #store: MutantOptions['store'];
 
@@ -765,7 +780,7 @@ class NeverLoads extends OvertakingTotals {
   }
 }
 
-test('a node that stores its total and does not load it after a kill is told so', async () => {
+test('if a node does not load its stored total after a restart, the evidence names the key that it should have read', async () => {
   const plan = planFrom('add n0, kill n0', counter) ?? oneAdd;
   const { counterexamples } = await searchPlan(plan, {
     challenge: counter,
@@ -776,7 +791,7 @@ test('a node that stores its total and does not load it after a kill is told so'
   );
 });
 
-/** Takes a lock in the store for each add, and keeps it. */
+/** Takes a lock in the store for each add, and never releases it. */
 class KeepsLock extends PlainCounter {
   override async add(delta: number) {
     while ((await this.store.compareAndSwap('lock', 0, 1, true)) !== 'ok');
@@ -786,20 +801,25 @@ class KeepsLock extends PlainCounter {
 
 test.each([
   [
-    'one total for all nodes',
+    'keeps only the largest total of any node',
     LargestTotal,
     'one-total',
     /received \d from n\d\. It returned only the latter, not the sum of both\.$/,
   ],
   [
-    'adds that are passed on for ever',
+    'forwards adds forever',
     PassedOnForEver,
     'passed-on',
     /^The nodes never stop forwarding what they receive/,
   ],
-  ['a poll of an old state', Polls, 'stale-read', /^n0 polls key counter-n0 in seq-kv/],
-  ['a lock that is kept', KeepsLock, 'lock-kept', /^n0 set key lock in seq-kv to 1, and never set it back\./],
-])('%s has words of its own', async (_, kind, id, evidence) => {
+  ['polls stale data', Polls, 'stale-read', /^n0 polls key counter-n0 in seq-kv/],
+  [
+    'never releases a lock',
+    KeepsLock,
+    'lock-kept',
+    /^n0 set key lock in seq-kv to 1, and never set it back\./,
+  ],
+])('a node that %s is diagnosed with its own specific cause and evidence', async (_, kind, id, evidence) => {
   const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
   expect(counterexample?.cause?.id).toBe(id);
   expect(counterexample?.cause?.evidence).toMatch(evidence);
@@ -818,12 +838,15 @@ test.each([
     'told-out-of-order',
     'n1 received the add of 4 from n0, then received a message without that add, and returned a sum without it.',
   ],
-])('a total that a smaller one overtakes is lost: %s', async (_, kind, id, evidence) => {
-  const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
-  expect(counterexample).toMatchObject({ level: 'clients', cause: { id, evidence } });
-  expect(counterexample?.trace.plan.text).toMatch(/^delay \d+, add n0 \+ add n0$/);
-  expect(counterexample?.problem).toMatch(/ had been added, with two clients at n0 \(--concurrency 2n\)$/);
-});
+])(
+  'a total that an older total overwrites %s is found with two concurrent clients at one node',
+  async (_, kind, id, evidence) => {
+    const [counterexample] = (await explained(nodeWith(kind))).counterexamples;
+    expect(counterexample).toMatchObject({ level: 'clients', cause: { id, evidence } });
+    expect(counterexample?.trace.plan.text).toMatch(/^delay \d+, add n0 \+ add n0$/);
+    expect(counterexample?.problem).toMatch(/ had been added, with two clients at n0 \(--concurrency 2n\)$/);
+  },
+);
 
 test.each([
   [{ type: 'ok' }, 'its type must be read_ok'],
@@ -832,22 +855,25 @@ test.each([
   [{ value: new ExactNumber('2.0') }, 'its value must be an integer, without quotes or a decimal point'],
   [{ msg_id: 'x' }, 'its msg_id must be a whole number'],
   [{ node: 'n0' }, 'read_ok has no field node'],
-])('a reply that does not fit is told what is wrong: %o', async (changes, flaw) => {
-  const { counterexamples } = await explained((ports) =>
-    shippedNode({
-      ...ports,
-      send(message) {
-        const isRead = message.body['type'] === 'read_ok' && message.dest.startsWith('c');
-        ports.send(isRead ? { ...message, body: { ...message.body, ...changes } } : message);
-      },
-    }),
-  );
-  expect(counterexamples).toMatchObject([
-    { problem: expect.stringMatching(`^n0 replied with .*; ${flaw}$`) },
-  ]);
-});
+])(
+  'for a read_ok with the invalid fields %o, the problem says which rule it breaks',
+  async (changes, flaw) => {
+    const { counterexamples } = await explained((ports) =>
+      shippedNode({
+        ...ports,
+        send(message) {
+          const isRead = message.body['type'] === 'read_ok' && message.dest.startsWith('c');
+          ports.send(isRead ? { ...message, body: { ...message.body, ...changes } } : message);
+        },
+      }),
+    );
+    expect(counterexamples).toMatchObject([
+      { problem: expect.stringMatching(`^n0 replied with .*; ${flaw}$`) },
+    ]);
+  },
+);
 
-test('a program whose reply to init goes astray is asked for one challenge only, and told so', async () => {
+test('if init_ok lacks in_reply_to, recognition stops after one run, and the cause is reply-without-in-reply-to', async () => {
   const hostsOn = vi.fn<HostsOn>(
     inMemory((ports) =>
       shippedNode({ ...ports, send: (message) => ports.send({ ...message, body: { type: 'init_ok' } }) }),
@@ -864,7 +890,7 @@ test('a program whose reply to init goes astray is asked for one challenge only,
 });
 
 test.each([10, 1000])(
-  'a breach of the protocol is told once, with a message of %d characters',
+  'a message to an unknown node is reported only once in the output, if its type has %d characters',
   async (length) => {
     const { counterexamples } = await explained((ports) =>
       shippedNode({
@@ -880,7 +906,7 @@ test.each([10, 1000])(
   },
 );
 
-/** Sends each reply of a type again, after some time. */
+/** Sends each reply of the given type a second time, after `afterMs`. */
 const repeating =
   (type: string, afterMs: number): CreateNode =>
   (ports) =>
@@ -896,9 +922,9 @@ const repeating =
 
 test.each([
   ['init', 'init_ok', 0],
-  ['strict', 'read_ok', 0],
-  ['adds after a while', 'add_ok', 500],
-])('a program that answers %s twice passes, and is told', async (_, type, afterMs) => {
+  ['reads', 'read_ok', 0],
+  ['adds, with a delay,', 'add_ok', 500],
+])('a program that answers %s twice passes, with a warning about the protocol', async (_, type, afterMs) => {
   const { counterexamples } = await explained(repeating(type, afterMs));
   expect(counterexamples).toMatchObject([{ level: 'protocol', cause: { id: 'reply-to-wrong-request' } }]);
 });
@@ -927,7 +953,7 @@ test('a warning without a cause is left out if a warning of the same kind has on
   expect(counterexamples.map(({ cause }) => cause !== undefined)).toEqual([true]);
 });
 
-test('a wrong run whose mistake no small run shows ends with the command that looks for longer', async () => {
+test('if a run is invalid but no small plan fails, the output ends with the explain command for a full search', async () => {
   const { results } = await simulate({ ...standard, timeLimitMs: 1000 }, shippedNode);
   const wrong = {
     ...results,
@@ -941,7 +967,7 @@ test('a wrong run whose mistake no small run shows ends with the command that lo
   ).toMatch(/For a full search, run:\n {2}\.\/workbench explain --challenge 4 --bin \S+$/m);
 });
 
-test('a wrong run is not explained by a problem that a second run does not reproduce', async () => {
+test('an invalid run gets no smallest failing run if the rerun in real time does not reproduce the failure', async () => {
   const { results } = await simulate({ ...standard, timeLimitMs: 1000 }, nodeWith(TellsAtIntervals));
   const hosts = { hostsOn: unseenTimers(nodeWith(TellsAtIntervals)), inRealTime: inMemory(shippedNode) };
   expect(results.verdicts.strict.valid).toBe(false);
@@ -949,7 +975,7 @@ test('a wrong run is not explained by a problem that a second run does not repro
   expect((await withSmallestRun(asMaelstrom, hosts, counter)).smallest).toBeNull();
 });
 
-test('a correct node passes a plan with any number of adds', async () => {
+test('a correct node passes a plan with 150 adds', async () => {
   const plan = planFrom('add n0 *150', counter) ?? { text: '', steps: [] };
   const { counterexamples, passed } = await searchPlan(plan, {
     challenge: counter,
@@ -958,7 +984,7 @@ test('a correct node passes a plan with any number of adds', async () => {
   expect([counterexamples, passed]).toEqual([[], [plan]]);
 });
 
-test('the story tells each step, what the node asked the store, and what came of it', async () => {
+test('the story lists each step, each request to the store, and each result', async () => {
   const { counterexamples } = await explained(nodeNamed('add-again-on-timeout'));
   const [counterexample] = counterexamples;
   expect(counterexample && smallestRun(counterexample, ['./my node', '--fast'])).toMatchInlineSnapshot(`
@@ -989,7 +1015,7 @@ test('the story tells each step, what the node asked the store, and what came of
   `);
 });
 
-/** Writes the time in nanoseconds before each read, and then adds up nothing. */
+/** Writes a time in nanoseconds before each read, and then returns 0. */
 class NanosecondBarrier extends PlainCounter {
   override async read() {
     await this.store.write('time', new ExactNumber('1797885739123456789'));
@@ -997,14 +1023,14 @@ class NanosecondBarrier extends PlainCounter {
   }
 }
 
-test('numbers with more digits than JavaScript keeps have names too', async () => {
+test('the story replaces a 19-digit number with a placeholder such as random-1', async () => {
   const [counterexample] = (await explained(nodeWith(NanosecondBarrier))).counterexamples;
   expect(counterexample && smallestRun(counterexample, []).story).toContain(
     '    n0 writes time = random-1 in seq-kv: ok',
   );
 });
 
-test('random values have the same names in every run', async () => {
+test('the story is identical in two runs, because random values get the same placeholders', async () => {
   const stories = await Promise.all(
     [1, 2].map(async () => {
       const { counterexamples } = await explained(nodeNamed('add-again-on-timeout'));

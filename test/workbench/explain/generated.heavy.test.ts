@@ -1,4 +1,4 @@
-/** Generated runs find what no written plan shows, and what they find is shrunk, or told as an excerpt. */
+/** Generated plans find bugs that no written plan shows. A failing run is shrunk, or else shown as an excerpt. */
 import { expect, test } from 'vitest';
 import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
@@ -25,7 +25,7 @@ async function firstOf(name: string, node: Node) {
   return found;
 }
 
-/** A log in memory, which keeps no commits, and sorts its offsets as text or as numbers. */
+/** An in-memory log that forgets commits. It sorts its offsets as strings if `isText` is true. */
 const ownLog =
   (isText: boolean): Node =>
   () => {
@@ -46,7 +46,7 @@ const ownLog =
     };
   };
 
-test('a mistake from the eleventh message on shrinks to eleven messages', async () => {
+test('a bug that first shows at the eleventh message is shrunk to a plan with eleven sends', async () => {
   expect(await firstOf('5a', ownLog(true))).toMatchObject({
     level: 'required',
     cause: { id: 'sorted-as-text' },
@@ -54,7 +54,7 @@ test('a mistake from the eleventh message on shrinks to eleven messages', async 
   });
 });
 
-test('a race becomes a plan with a delay, which fails again when it is run alone', async () => {
+test('a race is shrunk to a plan with a delay and four requests, which fails again when it is run alone', async () => {
   const node = log({ endsAtGap: false });
   const { plan } = (await firstOf('5b', node)).trace;
   expect([plan.text, requestsIn(plan)]).toEqual([expect.stringMatching(/^delay \d+ by \d+, /), 4]);
@@ -63,7 +63,7 @@ test('a race becomes a plan with a delay, which fails again when it is run alone
   });
 });
 
-/** Tries for five seconds to tell each node. */
+/** Retries each message to another node for five seconds, and then gives up. */
 const givesUp: Node = (ports) =>
   broadcast({ isStubborn: false })({
     ...ports,
@@ -73,7 +73,7 @@ const givesUp: Node = (ports) =>
     },
   });
 
-test('retries that end sooner than a partition of Maelstrom fail, with one request', async () => {
+test('a node that stops retrying before a partition of Maelstrom would heal fails, in a plan with one broadcast', async () => {
   const { level, cause, trace } = await firstOf('3c', givesUp);
   expect([level, cause?.id, trace.plan.text]).toEqual([
     'required',
@@ -82,7 +82,7 @@ test('retries that end sooner than a partition of Maelstrom fail, with one reque
   ]);
 });
 
-test('a mistake that no small plan shows is shown by the requests that contradict each other', async () => {
+test('a bug that only a long run finds is shown as an excerpt with the two requests that contradict each other', async () => {
   const found = await firstOf(
     '2',
     ids(({ node }, count) => `${node} ${count % 1000}`),
@@ -94,8 +94,8 @@ test('a mistake that no small plan shows is shown by the requests that contradic
   expect(command).toMatch(/--plan '.*(load|burst) \d+/);
 });
 
-test('nodes that send no messages get all the requests of the course, however slow the machine is', async () => {
-  // Three clients get 150 answers a second, and the ids begin anew after 900.
+test("nodes that send each other no messages get the course's full number of requests, even if they answer slowly", async () => {
+  // Three clients get 150 replies a second, and the ids repeat after 900 requests.
   const slow = ids(async ({ node, clock }, count) => {
     await new Promise<void>((resolve) => void clock.after(18, resolve));
     return `${node} ${count % 300}`;
@@ -108,7 +108,7 @@ test('nodes that send no messages get all the requests of the course, however sl
   expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'repeats-id' } }]);
 });
 
-test('a final read that was slow, and may have run into a timeout, gives no verdict', async () => {
+test('an incorrect final read that was slow enough for a timeout to have fired makes the plan inconclusive', async () => {
   const impatient: Node =
     ({ ask, clock }) =>
     async ({ type }) => {
@@ -126,7 +126,7 @@ test('a final read that was slow, and may have run into a timeout, gives no verd
   });
 });
 
-test('what only a crowd of clients breaks is a warning', async () => {
+test('a crash that needs more than 100 concurrent requests is only a warning', async () => {
   const fragile: Node = (ports) => {
     let open = 0;
     const handle = transactions({ tells: 'never' })(ports);
@@ -144,7 +144,7 @@ test('what only a crowd of clients breaks is a warning', async () => {
   expect(counterexamples).toMatchObject([{ level: 'clients', kind: 'stopped' }]);
 });
 
-test('under load, messages are late, and those between two servers keep their order', async () => {
+test('under load, some messages are delayed, but messages between the same two servers stay in order', async () => {
   const options = {
     cluster: stage('5b'),
     hostsOn: hosted(log()),
@@ -166,7 +166,7 @@ test.each([
   'pause 10000',
   'lose 1 by 2',
   'constructor n0',
-])('%j is no plan', (text) => {
+])('%j is rejected as an invalid plan', (text) => {
   expect(planFrom(text, stage('5b'))).toBeUndefined();
 });
 
@@ -183,7 +183,7 @@ const explained = async (hostsOn: HostsOn, stages: readonly string[], inRealTime
   return { ...result, name: './node' };
 };
 
-/** Passes on every value, known or not, to so many neighbours. */
+/** Forwards every value to `fanOut` neighbours, even if it knows the value already. */
 const passesOn =
   (fanOut: number): Node =>
   ({ node, others, tell }) => {
@@ -197,7 +197,7 @@ const passesOn =
     };
   };
 
-test('messages that multiply fail a program', async () => {
+test('a node that forwards every value to two neighbours, even known values, fails 3b with the cause never-stops', async () => {
   expect(await explained(hosted(passesOn(2)), ['3a', '3b'])).toMatchObject({
     solved: { name: '3a' },
     verdict: 'broken',
@@ -205,13 +205,13 @@ test('messages that multiply fail a program', async () => {
   });
 });
 
-test('nodes are not said to give up when the network has dropped their endless messages', async () => {
+test('endless forwarding is diagnosed as never-stops, not as giving up, even if the network drops the excess messages', async () => {
   const context = { challenge: stage('3c'), hostsOn: hosted(passesOn(4)) };
   const { counterexamples } = await searchPlan(planOf('partition n0, broadcast n1', '3c'), context);
   expect(counterexamples).toMatchObject([{ cause: { id: 'never-stops' } }]);
 });
 
-test('a timeout under load is put down to endless messages if a small run has shown them', async () => {
+test('a timeout under load is attributed to endless forwarding only if an earlier small run has shown endless messages', async () => {
   const challenge = lighter('3b');
   const node: Node = (ports) => {
     const handle = broadcast()(ports);
@@ -225,7 +225,7 @@ test('a timeout under load is put down to endless messages if a small run has sh
   expect([await causeIf(false), await causeIf(true)]).toEqual([undefined, 'never-stops']);
 });
 
-test('the warnings of a stage that passes are kept when the next one fails, a line for each', async () => {
+test('if stage 5a passes with a warning and 5b fails, the output still includes the warning of 5a', async () => {
   const stages = ['5a', '5b'].map(lighter);
   const hostsOn = hosted(ownLog(false));
   const [result] = await explain(['./node'], {
@@ -246,7 +246,7 @@ test('the warnings of a stage that passes are kept when the next one fails, a li
   ]);
 });
 
-test('a plan that fails a stage is not run again for the stage below, which has it too', async () => {
+test('a plan that fails stage 3c is not run again for stage 3b, which has the same plan', async () => {
   const played = new Set<string>();
   const results = await explain(['./node'], {
     hostsOn: hosted(broadcast({ tells: () => [] })),
@@ -275,7 +275,7 @@ test('a single node that sends no messages gets the short load, also where runs 
   expect(passed.map(({ text }) => text)).toContain('load 2000');
 });
 
-test('a program that is never idle is judged in real time, and a pass of 3c names 3d', async () => {
+test('a program that is never idle is judged in real time, and its pass of 3c suggests trying 3d', async () => {
   const stepped: HostsOn = (clock) => ({
     ...hosted(broadcast())(clock),
     takeTurn: once(() => Promise.reject(new NeverIdle())),
@@ -290,7 +290,7 @@ function once(first: () => Promise<boolean>): () => Promise<boolean> {
   return () => (turns++ === 0 ? first() : Promise.resolve(false));
 }
 
-test('a message to a node that only 3d has names that stage', async () => {
+test('a message to a node that exists only in 3d and 3e makes the output suggest --challenge 3d', async () => {
   const result = await explained(hosted(broadcast({ tells: () => ['n12'] })), ['3a']);
   expect(render(result, false).slice(-2)).toEqual([
     expect.stringMatching(/^That node exists only in 3d and 3e/),
@@ -298,7 +298,7 @@ test('a message to a node that only 3d has names that stage', async () => {
   ]);
 });
 
-/** Tells each value to all others, in batches, until they confirm. */
+/** Sends values in batches through the hub n0, and resends them until they are acknowledged. */
 const batches =
   (everyMs: number): Node =>
   ({ node, others, ask, clock }) => {
@@ -324,7 +324,7 @@ const batches =
     };
   };
 
-test('3d and 3e hold 25 nodes to the limits of the course, and to a partition', async () => {
+test("stages 3d and 3e enforce the course's latency limits on 25 nodes, and also test a partition", async () => {
   const slow = await explained(hosted(batches(400)), ['3e', '3d']);
   expect([slow.solved?.name, slow.verdict]).toEqual(['3e', 'wrong']);
   expect(inShort(slow)).toMatch(/^solves 3e; 3d: wrong: median stable latency/);
@@ -335,7 +335,7 @@ test('3d and 3e hold 25 nodes to the limits of the course, and to a partition', 
   });
 });
 
-/** Tells each value to its neighbours in the grid, and again only to the one at `place` among them. */
+/** Sends each value to its neighbours in the grid, but only retries for the neighbour at index `place`. */
 const retriesOne =
   (place: number): Node =>
   (ports) => {
@@ -357,7 +357,7 @@ const retriesOne =
   };
 
 test.each([0, -1])(
-  'a node that repeats to one neighbour only fails, whichever that is: %d',
+  'a node that retries for only one of its neighbours fails, whichever neighbour that is (index %d)',
   async (place) => {
     const { level, cause, trace } = await firstOf('3c', retriesOne(place));
     expect([level, cause?.id, requestsIn(trace.plan)]).toEqual(['required', 'told-once', 1]);
@@ -399,7 +399,7 @@ test('a failure is reported before the stage below is tried, and only once', asy
   expect(result && render({ ...result, name: './node' }, false, told)[0]).toMatch(/^It solves challenge 5a /);
 });
 
-test('a problem without a cause is not reported again for the stage below', async () => {
+test('a failure without a cause gets only one line if the stage below fails for the same reason', async () => {
   let told: (Explained & { name: string }) | undefined;
   const [result] = await explain(['./node'], {
     ...assignment,
@@ -413,7 +413,7 @@ test('a problem without a cause is not reported again for the stage below', asyn
   ]);
 });
 
-test('while a timer may fix an answer, the status says what was seen and why it waits', async () => {
+test('while a timer may still fix an answer, the status line shows the incorrect answer and the reason for waiting', async () => {
   const statuses: string[] = [];
   const hostsOn = hosted(broadcast({ tells: () => [] }));
   await findCounterexamples({
@@ -445,7 +445,7 @@ test('a program that starts slowly gets fewer plans that can only warn, but all 
   expect((await judged(900, 'strict')).leftOut).toBe(0);
 });
 
-test('different causes at one level each get a warning, whose plan shows it again', async () => {
+test('two different causes at the same level each get a warning, with a plan that reproduces it', async () => {
   const readsFirst = (txn: readonly unknown[]) =>
     txn.toSorted((a, b) => Number(Object(a)[0] === 'w') - Number(Object(b)[0] === 'w'));
   const subject = {
@@ -478,7 +478,7 @@ test.each([
   for (const { problem } of counterexamples) expect(problem).toMatch(/^\d+ of \d+ send requests fail: n0 /);
 });
 
-test('a broadcast that sends each value once gets its cause from three runs', async () => {
+test('a broadcast node that never retries is diagnosed after only three runs', async () => {
   let runs = 0;
   const hostsOn: HostsOn = (clock) => {
     runs++;

@@ -1,4 +1,4 @@
-/** The rule that decides whether a failed run fails the program, and the facts that the rule is based on. */
+/** Tests the rule that decides whether a failed run fails the program, and the facts that the rule is based on. */
 import { describe, expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
@@ -58,18 +58,21 @@ test.each<[RunFacts['run'], RunFacts['problem'], Flag[], Step]>([
   ['real time', 'other', ['mayHaveTimedOut'], 'confirm'],
   ['full settle', 'other', ['mayHaveTimedOut'], 'fail'],
   ['confirm', 'other', ['mayHaveTimedOut'], 'fail'],
-])('after the run "%s" with the problem "%s" and %j, the next step is "%s"', (run, problem, flags, step) => {
-  expect(
-    nextStep({
-      run,
-      problem,
-      wasDeterministic: flags.includes('wasDeterministic'),
-      mayHaveTimedOut: flags.includes('mayHaveTimedOut'),
-      isDecisive: !flags.includes('isWarning'),
-      isLastRun: flags.includes('isLastRun'),
-    }),
-  ).toBe(step);
-});
+])(
+  'after a run of the kind "%s" with the problem "%s" and the flags %j, the next step is "%s"',
+  (run, problem, flags, step) => {
+    expect(
+      nextStep({
+        run,
+        problem,
+        wasDeterministic: flags.includes('wasDeterministic'),
+        mayHaveTimedOut: flags.includes('mayHaveTimedOut'),
+        isDecisive: !flags.includes('isWarning'),
+        isLastRun: flags.includes('isLastRun'),
+      }),
+    ).toBe(step);
+  },
+);
 
 function planOf(text: string, stage: string): Plan {
   const plan = planFrom(text, lighter(stage));
@@ -131,7 +134,7 @@ const protocolProblem = (kind: 'line' | 'early' | 'late'): Partial<PlanTrace> =>
   protocolProblems: [{ node: 'n0', timeMs: 0, kind, text: '', silenced: true }],
 });
 
-/** A counter that sends these requests for an add, one after another, and whose reads return `value`. */
+/** A counter that sends these requests one after another for each add, and whose reads return `value`. */
 const adding =
   (value: number, ...requests: readonly (readonly [dest: string, body: Body])[]): Node =>
   ({ ask }) =>
@@ -201,7 +204,7 @@ describe('the first run of a plan', () => {
   test.each([
     ['first in lockstep', false],
     ['first in real time', true],
-  ])('is of the kind "%s" if its nodes run freely: %s', async (run, isRealTime) => {
+  ])('is of the kind "%s" when isRealTime is %s', async (run, isRealTime) => {
     expect(factsOf(historyOf(await problemIn(forgets, { isRealTime }))).run).toBe(run);
   });
 
@@ -214,7 +217,7 @@ describe('the first run of a plan', () => {
     ['endless messages in an earlier plan', false, {}, { wasEndless: true }],
     ['nodes in real time', false, { isRealTime: true }],
     ['a load', false, { plan: planOf('load 500', '4') }],
-  ])('with %s is deterministic: %s', async (_, isDeterministic, changes, history) => {
+  ])('with %s has wasDeterministic = %s', async (_, isDeterministic, changes, history) => {
     const first = await problemIn(forgets, { ...NO_TIMERS, ...changes });
     expect(factsOf(historyOf(first, history)).wasDeterministic).toBe(isDeterministic);
   });
@@ -222,7 +225,7 @@ describe('the first run of a plan', () => {
   test.each([
     ['add n0', false],
     ['load 500', true],
-  ])('"%s" may be repeated only once: %s', async (text, isLastRun) => {
+  ])('is followed by at most one rerun only if the plan is long (plan "%s": %s)', async (text, isLastRun) => {
     const first = await problemIn(['4', text, returning(0)]);
     expect(factsOf(historyOf(first, { reruns: ['confirm'] })).isLastRun).toBe(isLastRun);
   });
@@ -232,21 +235,35 @@ describe('the first run of a plan', () => {
     ['a low read while shrinking', true, forgets, {}, true],
     ['a stale read', true, staleRead, {}, false],
     ['a stale read without timers', false, staleRead, NO_TIMERS, false],
-  ])('after %s, only asks the node again: %s', async (_, isEnough, run, changes, isShrinking) => {
-    expect(canRecheckInPlace(await problemIn(run, changes), isShrinking)).toBe(isEnough);
-  });
+  ])(
+    'that ends in %s has canRecheckInPlace = %s, which says whether asking the node again can replace a rerun',
+    async (_, isEnough, run, changes, isShrinking) => {
+      expect(canRecheckInPlace(await problemIn(run, changes), isShrinking)).toBe(isEnough);
+    },
+  );
 });
 
-describe('the problem of a run', () => {
+describe('classifying the problem of a run', () => {
   test.each<
     [string, RunFacts['problem'], Parameters<typeof problemIn>[0], Partial<PlanTrace>, Partial<History>?]
   >([
     ['a low final read, with timers', 'unsettled', forgets, {}],
     ['a low final read, without timers', 'other', forgets, NO_TIMERS],
-    ['a low final read that is the same later', 'proven', forgets, { hasLasted: true }],
+    [
+      'a low final read that is unchanged when the node is asked again',
+      'proven',
+      forgets,
+      { hasLasted: true },
+    ],
     ['a low final read after 10 s', 'other', forgets, {}, { reruns: ['full settle'] }],
     ['a low final read while shrinking', 'proven', forgets, NO_TIMERS, { isShrinking: true }],
-    ['the same after an early timeout', 'other', forgets, { ...NO_TIMERS, ...EARLY }, { isShrinking: true }],
+    [
+      'a low final read while shrinking, after a timeout that fired early',
+      'other',
+      forgets,
+      { ...NO_TIMERS, ...EARLY },
+      { isShrinking: true },
+    ],
     ['a sum that is too high', 'proven', ['4', 'add n0', returning(9)], {}],
     [
       'a sum that is too high, with endless messages',
@@ -280,13 +297,19 @@ describe('the problem of a run', () => {
     ['a slow wrong read in a long run', 'slow answer', ['4', 'load 500', slowRead[2]], {}],
     ['a slow wrong read in a rerun', 'slow answer', slowRead, EARLY, { reruns: ['full settle'] }],
     [
-      'the same, if the timers are much longer',
+      'a slow wrong read in a rerun, if the timers of the node are much longer',
       'other',
       slowRead,
       { ...EARLY, shortestTimerMs: 1000 },
       { reruns: ['full settle'] },
     ],
-    ['the same, if lockstep gave that answer too', 'other', slowRead, {}, { reruns: ['full settle'] }],
+    [
+      'a slow wrong read in a rerun, if lockstep gave the same answer',
+      'other',
+      slowRead,
+      {},
+      { reruns: ['full settle'] },
+    ],
     [
       'a slow wrong read during a partition',
       'other',
@@ -346,7 +369,12 @@ describe('the problem of a run', () => {
       NO_TIMERS,
     ],
     ['a crash for lack of a handler', 'proven', ['4', 'add n0', noHandler], {}],
-    ['the same after a node gave up waiting', 'other', ['4', 'add n0', impatient(noHandler)], {}],
+    [
+      'a crash for lack of a handler, after a node gave up waiting',
+      'other',
+      ['4', 'add n0', impatient(noHandler)],
+      {},
+    ],
     ['a line that is not a message', 'proven', ['4', 'add n0', crashing], protocolProblem('line')],
     ['a message before init', 'other', ['4', 'add n0', crashing], protocolProblem('early')],
     [
@@ -442,11 +470,11 @@ describe('the problem of a run', () => {
       protocolProblem('line'),
     ],
     ['a rerun that passes', 'none', forgets, {}, { ...RERUN, latest: undefined }],
-  ])('%s is "%s"', async (_, problem, run, changes, history) => {
+  ])('%s is classified as "%s"', async (_, problem, run, changes, history) => {
     expect(factsOf(historyOf(await problemIn(run, changes), history)).problem).toBe(problem);
   });
 
-  test('a slow wrong read that differs from the read of the first run is "slow answer"', async () => {
+  test('a slow wrong read in a rerun is classified as "slow answer" if the first run returned a different value', async () => {
     const history = historyOf(await problemIn(tooHigh), {
       ...AFTER_FULL_SETTLE,
       latest: await problemIn(slowRead),
@@ -457,7 +485,7 @@ describe('the problem of a run', () => {
   test.each<[string, Level, Level, Parameters<typeof problemIn>[0], Partial<PlanTrace>?]>([
     ['a wrong sum with two clients', 'clients', 'clients', ['4', 'add n0 + add n0', returning(0), 'clients']],
     [
-      'the same in lww-kv',
+      'a wrong sum in lww-kv with two clients',
       'clients',
       'required',
       ['4', 'add n0 + add n0', returning(0, 'lww-kv'), 'clients'],
@@ -476,7 +504,7 @@ describe('the problem of a run', () => {
       ['4', 'burst 9 by 9', crashing, 'clients'],
     ],
     ['a wrong final read after a burst', 'required', 'clients', ['4', 'burst 20', returning(0)]],
-  ])('%s counts at the level of its plan, %s, or at %s', async (_, planned, counted, run) => {
+  ])('%s, found by a plan of the level "%s", counts at the level "%s"', async (_, planned, counted, run) => {
     expect(levelOfProblem(await problemIn(run), planned)).toBe(counted);
   });
 });
@@ -525,7 +553,7 @@ test('a program that only times out while other runs are in progress passes ever
   expect(passed.map(({ text }) => text)).toEqual(idle.passed.map(({ text }) => text));
 });
 
-test('a program whose replies take 1.6 s times out in only one plan, because later plans wait the full 5 s', async () => {
+test('a program whose replies take 1.6 s passes and times out in only one plan, because later plans wait the full 5 s', async () => {
   const slow: Node = (ports) => {
     const handle = broadcast()(ports);
     return async (body, src) => {
@@ -550,27 +578,30 @@ test('a program whose replies take 1.6 s times out in only one plan, because lat
 test.each([
   [8000, 'passed'],
   [11_000, 'failed'],
-])('a node that waits 30 s to be spawned, and then %d ms to answer init, has %s', async (startMs, kind) => {
-  const hostsOn: HostsOn = (clock) => {
-    const hosting = hosted(ids(({ node }, count) => `${node} ${count}`))(clock);
-    return {
-      ...hosting,
-      startHost(name, events) {
-        const host = hosting.startHost(name, events);
-        return {
-          ...host,
-          spawnedMs: () => (clock.nowMs() < 30_000 ? Infinity : 30_000),
-          deliver: (message) =>
-            void clock.after(Math.max(0, 30_000 + startMs - clock.nowMs()), () => host.deliver(message)),
-        };
-      },
+])(
+  'a node that waits 30 s to be spawned and then takes %d ms to answer init has %s, as the 10 s limit starts at the spawn',
+  async (startMs, kind) => {
+    const hostsOn: HostsOn = (clock) => {
+      const hosting = hosted(ids(({ node }, count) => `${node} ${count}`))(clock);
+      return {
+        ...hosting,
+        startHost(name, events) {
+          const host = hosting.startHost(name, events);
+          return {
+            ...host,
+            spawnedMs: () => (clock.nowMs() < 30_000 ? Infinity : 30_000),
+            deliver: (message) =>
+              void clock.after(Math.max(0, 30_000 + startMs - clock.nowMs()), () => host.deliver(message)),
+          };
+        },
+      };
     };
-  };
-  const testCase = { level: 'required', plan: planOf('generate n0', '2') } as const;
-  expect((await attempt(testCase, { challenge: lighter('2'), hostsOn })).kind).toBe(kind);
-});
+    const testCase = { level: 'required', plan: planOf('generate n0', '2') } as const;
+    expect((await attempt(testCase, { challenge: lighter('2'), hostsOn })).kind).toBe(kind);
+  },
+);
 
-test('the story comes from real time if the nodes only talk to each other there', async () => {
+test('the counterexample comes from the rerun in real time if the nodes only send each other messages in that run', async () => {
   const timerless =
     (node: Node): HostsOn =>
     (clock) => ({ ...hosted(node)(clock), hasTimers: false });
@@ -583,7 +614,7 @@ test('the story comes from real time if the nodes only talk to each other there'
 });
 
 describe('in a long run', () => {
-  /** Makes n0 wait for `delayMs` before it handles those of its requests whose number `isSlow` selects. */
+  /** Makes n0 wait for `delayMs` before it handles a client's request, if `isSlow` selects the request's number. */
   const delaying =
     (node: Node, delayMs: number, isSlow: (count: number) => boolean): Node =>
     (ports) => {
@@ -600,7 +631,7 @@ describe('in a long run', () => {
     return counterexamples.map(({ level }) => level);
   };
 
-  test.each([6000, 60_000])('one reply that takes %d ms only warns', async (delayMs) => {
+  test.each([6000, 60_000])('a single reply that takes %d ms causes only a warning', async (delayMs) => {
     const levels = await levelsIn(
       '3a',
       delaying(broadcast(), delayMs, (count) => count === 5),
@@ -619,7 +650,7 @@ describe('in a long run', () => {
     ).toEqual(['required']);
   });
 
-  test('a node that stops answering for good fails', async () => {
+  test('a node that permanently stops answering fails', async () => {
     expect(
       await levelsIn(
         '3a',
@@ -643,8 +674,8 @@ describe('in a long run', () => {
   });
 
   test.each([
-    ['repeats a rejected cas that has never worked fails', 5, true],
-    ['waits for a lock that earlier requests got only warns', 1, false],
+    ['keeps retrying a cas that has never succeeded fails the program', 5, true],
+    ['waits for a lock that an earlier request acquired does not fail the program', 1, false],
   ])('a request that %s', async (_, firstUse, isFailure) => {
     const blocked: Node = (ports) => {
       const handle = broadcast()(ports);
@@ -677,7 +708,7 @@ describe('in a long run', () => {
       return (body, src) => {
         isBroken ||= Number(body['missed']) > 20;
         if (body['type'] === 'beat') return { type: 'beat_ok' };
-        // Only a request shows the damage. Final reads do not, so that they cannot be what finds it.
+        // Only a write triggers the crash. Final reads do not, so the test shows that requests follow the partition.
         if (isBroken && src.startsWith('c') && body['type'] !== 'read') throw new Error('backlog too long');
         return handle(body, src);
       };
@@ -687,42 +718,48 @@ describe('in a long run', () => {
     ['2', ids(({ node }, count) => `${node} ${count}`)],
     ['3c', broadcast()],
     ['6c', transactions({ tells: 'never' })],
-  ])('requests continue after a long partition heals: challenge %s', async (stage, node) => {
-    const context = { challenge: lighter(stage), hostsOn: hosted(crashingOnBacklog(node)) };
-    const { counterexamples } = await findCounterexamples(context, { levels: ['required'] });
-    expect(counterexamples).toMatchObject([{ level: 'required', kind: 'stopped' }]);
-  });
+  ])(
+    'requests continue after a long partition heals, and so reveal a crash that the backlog causes: challenge %s',
+    async (stage, node) => {
+      const context = { challenge: lighter(stage), hostsOn: hosted(crashingOnBacklog(node)) };
+      const { counterexamples } = await findCounterexamples(context, { levels: ['required'] });
+      expect(counterexamples).toMatchObject([{ level: 'required', kind: 'stopped' }]);
+    },
+  );
 });
 
 test.each([
   ['add n0', false],
   ['delay 9, add n0', true],
-])('a lost update that a stale store hides is found with a fresh store: %s', async (text, hasTimers) => {
-  // n1 overwrites the total of n0 with 0. Only n0 reads from the store, and a stale store shows it its own write.
-  const overwriting: Node =
-    ({ node, ask }) =>
-    async ({ type, delta }) => {
-      if (type === 'reset') await ask('seq-kv', { type: 'write', key: 'total', value: 0 });
-      if (type === 'add') {
-        await ask('seq-kv', { type: 'write', key: 'total', value: delta });
-        await ask('n1', { type: 'reset' });
-      }
-      if (type !== 'read') return { type: `${String(type)}_ok` };
-      const stored = node === 'n0' ? await ask('seq-kv', { type: 'read', key: 'total' }) : undefined;
-      return { type: 'read_ok', value: stored?.['value'] ?? 2 };
-    };
-  const hostsOn: HostsOn = (clock) => ({ ...hosted(overwriting)(clock), hasTimers });
-  const testCase = { level: 'required', plan: planOf(text, '4') } as const;
-  const { kind, trace } = await attempt(testCase, { challenge: lighter('4'), hostsOn });
-  expect([kind, trace.storeModel]).toEqual(['failed', 'latest']);
-});
+])(
+  'a lost update that a stale seq-kv hides is found by a run in which seq-kv returns the latest state: plan "%s"',
+  async (text, hasTimers) => {
+    // n1 overwrites the total of n0 with 0. Only n0 reads from the store, and a stale store returns n0's own write.
+    const overwriting: Node =
+      ({ node, ask }) =>
+      async ({ type, delta }) => {
+        if (type === 'reset') await ask('seq-kv', { type: 'write', key: 'total', value: 0 });
+        if (type === 'add') {
+          await ask('seq-kv', { type: 'write', key: 'total', value: delta });
+          await ask('n1', { type: 'reset' });
+        }
+        if (type !== 'read') return { type: `${String(type)}_ok` };
+        const stored = node === 'n0' ? await ask('seq-kv', { type: 'read', key: 'total' }) : undefined;
+        return { type: 'read_ok', value: stored?.['value'] ?? 2 };
+      };
+    const hostsOn: HostsOn = (clock) => ({ ...hosted(overwriting)(clock), hasTimers });
+    const testCase = { level: 'required', plan: planOf(text, '4') } as const;
+    const { kind, trace } = await attempt(testCase, { challenge: lighter('4'), hostsOn });
+    expect([kind, trace.storeModel]).toEqual(['failed', 'latest']);
+  },
+);
 
-test('a slow final poll of a long log is no excuse, because such polls are always slow', async () => {
+test('a slow wrong final answer of a log after a load is classified as "proven", because such polls are always slow', async () => {
   const first = { ...(await problemIn(['4', 'load 500', slowRead[2]])), challenge: lighter('5b') };
   expect(factsOf(historyOf(first)).problem).toBe('proven');
 });
 
-test('a slow final poll of a short log may be the result of a timeout', async () => {
+test('a slow wrong final answer of a log in a small plan is classified as "slow answer", because a timeout may have fired', async () => {
   const first = { ...(await problemIn(slowRead, EARLY)), challenge: lighter('5b') };
   expect(factsOf(historyOf(first, AFTER_FULL_SETTLE)).problem).toBe('slow answer');
 });

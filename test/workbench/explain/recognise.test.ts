@@ -1,11 +1,11 @@
-/** A program is judged by each challenge that it answers, however it treats requests that it does not know. */
+/** `recognise` detects each challenge that a program implements, however the program treats unknown requests. */
 import { describe, expect, test, vi } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { recognise } from '../../../src/workbench/explain/recognise.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { hosted, type Node } from '../challenges/nodes.ts';
 
-/** The fields of the answer to each type of request; undefined for a request that hangs. */
+/** The fields of the reply to each type of request. A handler returns `undefined` to leave a request unanswered. */
 type Handlers = Readonly<Record<string, (body: Body, kept: unknown[]) => Body | undefined>>;
 
 const otherwise: Readonly<Record<string, (body: Body) => Body | undefined>> = {
@@ -23,7 +23,7 @@ const counter: Handlers = { add: () => ({}), read: () => ({ value: 0 }) };
 
 const programs: readonly (readonly [what: string, handlers: Handlers, expected: string])[] = [
   ['an echo', echo, '1'],
-  ['a counter whose nodes send each other broadcast', { ...counter, broadcast: () => ({}) }, '4'],
+  ['a counter that also handles broadcast messages', { ...counter, broadcast: () => ({}) }, '4'],
   ['a log with malformed polls', { send: () => ({ offset: 0 }), poll: () => ({ msgs: [7] }) }, '5a'],
   ['a broadcast with a misnamed field', { broadcast: () => ({}), read: () => ({ message: [] }) }, '3a'],
   [
@@ -45,7 +45,7 @@ const programs: readonly (readonly [what: string, handlers: Handlers, expected: 
     'lin-kv',
   ],
   [
-    'lists in transactions',
+    'a store of lists with transactions',
     {
       txn({ txn }, kept) {
         const [[f, key, value]] = Object(txn);
@@ -57,25 +57,28 @@ const programs: readonly (readonly [what: string, handlers: Handlers, expected: 
   ],
 ];
 
-describe.each(Object.entries(otherwise))('in a program that %s at unknown requests', (_, unknown) => {
-  test.each(programs)('%s is recognised', async (__, handlers, expected) => {
-    const node: Node = () => {
-      const kept: unknown[] = [];
-      return (body) => {
-        const handle = handlers[String(body['type'])];
-        if (handle === undefined) return unknown(body);
-        const fields = handle(body, kept);
-        return fields && { ...fields, type: `${String(body['type'])}_ok` };
+describe.each(Object.entries(otherwise))(
+  'if a program %s when it receives an unknown request',
+  (_, unknown) => {
+    test.each(programs)('the workload of %s is recognised', async (__, handlers, expected) => {
+      const node: Node = () => {
+        const kept: unknown[] = [];
+        return (body) => {
+          const handle = handlers[String(body['type'])];
+          if (handle === undefined) return unknown(body);
+          const fields = handle(body, kept);
+          return fields && { ...fields, type: `${String(body['type'])}_ok` };
+        };
       };
-    };
-    const known = await recognise({ hostsOn: hosted(node) }, new AbortController().signal);
-    expect(
-      known.kind === 'other' ? known.workload : known.challenges.map(([first]) => first?.name).join(' '),
-    ).toBe(expected);
-  });
-});
+      const known = await recognise({ hostsOn: hosted(node) }, new AbortController().signal);
+      expect(
+        known.kind === 'other' ? known.workload : known.challenges.map(([first]) => first?.name).join(' '),
+      ).toBe(expected);
+    });
+  },
+);
 
-test('a program that answers every request with its own body is an echo only', async () => {
+test('a program that answers every request with a copy of its body is recognised only as an echo server', async () => {
   const node: Node = () => (body) => ({ ...body, type: `${String(body['type'])}_ok` });
   expect(await recognise({ hostsOn: hosted(node) }, new AbortController().signal)).toMatchObject({
     challenges: [[{ name: '1' }]],
@@ -86,17 +89,22 @@ test.each([
   ['is silent', 1],
   ['sends error 10', 1],
   ['ends', 8],
-])('a counter that %s at unknown requests is recognised with %d starts', async (way, starts) => {
-  const node: Node = () => (body) => {
-    const fields = counter[String(body['type'])]?.(body, []);
-    return fields === undefined ? otherwise[way]?.(body) : { ...fields, type: `${String(body['type'])}_ok` };
-  };
-  const hostsOn = vi.fn<HostsOn>(hosted(node));
-  await recognise({ hostsOn }, new AbortController().signal);
-  expect(hostsOn.mock.calls.length).toBe(starts);
-});
+])(
+  'a counter that %s when it receives an unknown request is recognised with %d process starts',
+  async (way, starts) => {
+    const node: Node = () => (body) => {
+      const fields = counter[String(body['type'])]?.(body, []);
+      return fields === undefined
+        ? otherwise[way]?.(body)
+        : { ...fields, type: `${String(body['type'])}_ok` };
+    };
+    const hostsOn = vi.fn<HostsOn>(hosted(node));
+    await recognise({ hostsOn }, new AbortController().signal);
+    expect(hostsOn.mock.calls.length).toBe(starts);
+  },
+);
 
-test('a request that blocks a node does not hide the challenges that are asked after it', async () => {
+test('a probe request that blocks a node does not hide the challenges that are probed after it', async () => {
   const node: Node = () => (body) =>
     body['type'] === 'echo' ? { type: 'echo_ok', echo: body['echo'] } : undefined;
   const hostsOn: HostsOn = (clock) => ({

@@ -1,4 +1,4 @@
-/** How `explain` judges programs whose answers depend on how stale `seq-kv` is. */
+/** Tests how `explain` judges programs whose answers depend on how stale `seq-kv` is. */
 import { describe, expect, test } from 'vitest';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { findCounterexamples } from '../../../src/workbench/explain/search.ts';
@@ -9,7 +9,7 @@ import { foundIn } from '../challenges/told.ts';
 const challenge = lighter('4');
 const READ = { type: 'read', key: 'total' };
 
-/** Adds to the one key of all nodes, and resolves with the new total. */
+/** Adds to the key that all nodes share, and resolves with the new total. */
 async function addTo({ ask }: Ports, delta: unknown): Promise<number> {
   for (;;) {
     const from = Number((await ask('seq-kv', READ))?.['value'] ?? 0);
@@ -68,7 +68,7 @@ describe('a counter that polls seq-kv', () => {
     expect(counterexamples).toMatchObject([{ level: 'required' }]);
   });
 
-  test('has to show in only one small plan that it catches up', async () => {
+  test('is rerun to prove that it catches up in only one of the small plans', async () => {
     const { attempts } = await findCounterexamples(
       { challenge, hostsOn: withInterval(polling(1000), 1000) },
       { levels: ['required'], isSmallOnly: true },
@@ -96,7 +96,7 @@ test.each([
   ['at the start', true],
   ['by the first add', false],
 ])(
-  'error 20 does not hide a stale read from the small plans, if the key is created %s',
+  'passing on "key does not exist" to clients does not hide a stale read from the small plans, if the key is created %s',
   async (_, isEarly) => {
     const { counterexamples } = await findCounterexamples(
       { challenge, hostsOn: hosted(passingOnErrors(isEarly)) },
@@ -106,7 +106,7 @@ test.each([
   },
 );
 
-describe('the cause of a wrong sum', () => {
+describe('the cause of a wrong sum from a node that reads seq-kv without a barrier', () => {
   const readsStale: Node = (ports) => async (body) => {
     if (body['type'] === 'read')
       return { type: 'read_ok', value: (await ports.ask('seq-kv', READ))?.['value'] ?? 0 };
@@ -121,8 +121,8 @@ describe('the cause of a wrong sum', () => {
     expect((await foundIn('4', plan, readsStale)).cause?.id).toBe(id);
   });
 
-  // The total 2 lacks the bit of the add of 1, although it contains both adds.
-  test('is not traced by bits if two adds share a bit', async () => {
+  // Adds are normally traced by their bits. The total 2 lacks the bit of an add of 1, although it contains both adds.
+  test('is stale-read or unknown, and never another cause, if two adds have the same amount', async () => {
     expect((await foundIn('4', 'add 1 n0, add 1 n0', readsStale)).cause?.id).toBeOneOf([
       'stale-read',
       undefined,
