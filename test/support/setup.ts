@@ -1,4 +1,7 @@
-/** Runs before each test file: tells server-process.ts where etcd is, and has all ended that the file starts. */
+/**
+ * Runs before each test file. It passes the address of etcd to server-process.ts, and makes sure that all processes
+ * that the file starts are ended after its last test.
+ */
 import { afterAll, inject } from 'vitest';
 import { endAll } from './process/program.ts';
 

@@ -1,8 +1,9 @@
 /**
- * How long a test goes on depends on the suite that it runs in. A file `x.soak.test.ts` that imports `x.test.ts` runs
- * the same tests in `npm run test:soak` or `test:simulation`, at the length that is given for it.
+ * Lets a randomized test do more work in the long suites, `soak` and `simulation`, for which vitest.config.ts sets
+ * `SUITE` to `soak`. To run a test file at both lengths, import it from a file with the suffix `.soak.test.ts` or
+ * `.simulation.test.ts`. For example, `seeds.simulation.test.ts` imports `seeds.heavy.test.ts`.
  */
 
-/** A count for the soak tests, and one for every other suite. */
+/** Returns `counts.soak` in the suites `soak` and `simulation`, and `counts.test` in every other suite. */
 export const bySuite = <T>(counts: { readonly test: T; readonly soak: T }): T =>
   process.env['SUITE'] === 'soak' ? counts.soak : counts.test;

@@ -1,4 +1,4 @@
-/** Histories to report on, and the input for reports on them. */
+/** Builds histories of operations, and the input for reports on those histories. */
 import type { Check } from '../../../src/workbench/challenges/challenge.ts';
 import { checkRun } from '../../../src/workbench/challenges/results.ts';
 import { diagramWindow, type ReportInput } from '../../../src/workbench/report/view.ts';
@@ -65,7 +65,7 @@ export const delivery = (
   ...of,
 });
 
-/** What happened beside the operations, and who judged them. */
+/** What happened in a run apart from its operations, which check decides, and which program ran. */
 interface Circumstances {
   readonly stopped?: Stop;
   readonly protocolProblems?: readonly ProtocolProblem[];
@@ -73,7 +73,7 @@ interface Circumstances {
   readonly program?: readonly string[];
 }
 
-/** The input for a report on these operations, as a run directory assembles it. */
+/** Returns the input for a report on these operations, as the workbench assembles it for a run directory. */
 export function inputOf(
   operations: readonly Operation[],
   of: Partial<ReportInput> = {},
@@ -103,7 +103,7 @@ export function inputOf(
 
 const outcomes: readonly Outcome[] = ['ok', 'ok', 'ok', 'info', 'fail'];
 
-/** Adds and reads one after the other; every `wrongEvery`th read misses an add. */
+/** Returns sequential adds and reads. A read misses an add if its index is a multiple of `wrongEvery`. */
 export function longHistory(count: number, wrongEvery: number): Operation[] {
   let acknowledged = 0;
   return Array.from({ length: count }, (_, i): Operation => {
@@ -111,7 +111,7 @@ export function longHistory(count: number, wrongEvery: number): Operation[] {
     if (i % 3 === 0) {
       const outcome = i % 1000 === 0 ? (outcomes[(i / 1000) % outcomes.length] ?? 'ok') : 'ok';
       if (outcome === 'ok') acknowledged += 2;
-      // An add with an unknown outcome could make up for what is missing.
+      // Unacknowledged adds have the amount 0, because they could otherwise hide the add that a read misses.
       return add(2 * i, 2 * i + 1, outcome === 'ok' ? 2 : 0, { ...of, outcome });
     }
     return read(2 * i, 2 * i + 1, i % wrongEvery === 0 ? acknowledged - 2 : acknowledged, of);

@@ -9,7 +9,7 @@ import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import type { RunOptions } from '../../../src/workbench/run/options.ts';
 import { nodeNames } from '../../../src/common/sim/network.ts';
 
-/** The standard challenge, ten seconds of it. */
+/** The options for ten seconds of the standard counter challenge. */
 export const standard: RunOptions = {
   seed: 1,
   workload: 'g-counter',
@@ -27,7 +27,7 @@ export const standard: RunOptions = {
   storeModel: 'random',
 };
 
-/** The challenge as Maelstrom's documents run it, on its network. */
+/** Returns the options with which Maelstrom's documentation runs the challenge, on Maelstrom's network model. */
 export const challenge = (nodeCount: number): RunOptions => ({
   ...standard,
   nodeIds: nodeNames(nodeCount),
@@ -43,9 +43,9 @@ const shippedNodeFor =
   (ports) =>
     createCounterNode({ ...ports, ...counterNodeDefaults, workload, counter, log: silent });
 
-/** The node we ship. */
+/** The node that g-counter ships. */
 export const shippedNode = shippedNodeFor('g-counter');
 export const shippedPnNode = shippedNodeFor('pn-counter');
-/** The same with --counter combined. */
+/** The shipped node with `--counter combined`. */
 export const combinedNode = shippedNodeFor('g-counter', 'combined');
 export const combinedPnNode = shippedNodeFor('pn-counter', 'combined');

@@ -1,8 +1,8 @@
-/** What the lines of a node mean to Maelstrom 0.2.4: each was tried there. */
+/** Tests how a line on a node's stdout is parsed. Each case was also tried on Maelstrom 0.2.4. */
 import { expect, test } from 'vitest';
 import { receiveLine, toJson } from '../../../src/workbench/hosts/node-lines.ts';
 
-/** What the workbench makes of a line: the message, as other nodes get it, and what it says of the rest. */
+/** Parses a line. Returns the message as other nodes would receive it, and the complaint about any other text. */
 function received(line: string): { readonly message?: string; readonly said?: string } {
   const all: { message?: string; said?: string } = {};
   const say = (text: string): void => void (all.said = text);
@@ -21,7 +21,7 @@ const withBody = (body: string): string => `{"src":"n0","dest":"c1","body":${bod
 test.each([
   ['an id that is a whole number', message.replace('{', '{"id":7,')],
   ['white space around it', ` ${message}\t\r`],
-])('a message is taken with %s', (_, line) => {
+])('a message with %s is accepted', (_, line) => {
   expect(received(line)).toEqual({ message });
 });
 
@@ -29,12 +29,15 @@ test.each([
   ['text', ' and so on'],
   ['another message', message],
   ['a bracket', '}'],
-])('of a line that goes on with %s, the message is taken, and the rest is told', (_, rest) => {
-  expect(received(message + rest)).toEqual({
-    message,
-    said: `wrote more after a message, on the same line: ${rest.trim()}`,
-  });
-});
+])(
+  'if a message is followed by %s on the same line, the message is accepted and the rest is reported',
+  (_, rest) => {
+    expect(received(message + rest)).toEqual({
+      message,
+      said: `wrote more after a message, on the same line: ${rest.trim()}`,
+    });
+  },
+);
 
 test.each([
   ['no JSON', 'hello'],
@@ -53,38 +56,41 @@ test.each([
   ['a body that is nested too deeply', withBody(`{"a":${'['.repeat(2000)}${']'.repeat(2000)}}`)],
   ['a body that is a number', withBody('5.0')],
   ['a body that is text', withBody('"hi"')],
-])('a line with %s ends all reading', (_, line) => {
+])('a line with %s is reported as not a message', (_, line) => {
   expect(received(line)).toEqual({ said: `wrote a line that is not a message: ${line.slice(0, 500)}` });
 });
 
-test('a node that does not know its name yet sends messages without a source', () => {
+test('a message whose src is null, as from a node before init, is accepted with an empty src', () => {
   expect(received('{"src":null,"dest":"n1","body":{}}')).toEqual({
     message: '{"src":"","dest":"n1","body":{}}',
   });
 });
 
-test('a message with another key ends all reading, and is told which', () => {
+test('a message with an unknown top-level key is rejected, and the complaint names the key', () => {
   const line = message.replace('{', '{"in_reply_to":1,');
   expect(received(line)).toEqual({ said: `wrote a message with in_reply_to outside of body: ${line}` });
 });
 
-test.each(['null', '[]', '""'])('a body of %s is empty', (body) => {
-  expect(received(withBody(body))).toEqual({ message: withBody('{}') });
-  expect(received('{"src":"n0","dest":"c1"}')).toEqual({ message: withBody('{}') });
-});
+test.each(['null', '[]', '""'])(
+  'a body of %s, like a missing body, is treated as an empty object',
+  (body) => {
+    expect(received(withBody(body))).toEqual({ message: withBody('{}') });
+    expect(received('{"src":"n0","dest":"c1"}')).toEqual({ message: withBody('{}') });
+  },
+);
 
-test('strings may have tabs in them', () => {
+test('an unescaped tab inside a string is accepted', () => {
   expect(received(withBody('{"text":"a\tb"}'))).toEqual({ message: withBody('{"text":"a\\tb"}') });
 });
 
-test('numbers reach others as they were written', () => {
+test('large integers and decimals such as 5.0 are passed on exactly, and 1e3 becomes 1000.0', () => {
   const body =
     '{"msg_id":5577006791947779410,"value":5.0,"all":[1,2.5,-3.0,9007199254740993],"text":"5.0 \\u0000 \\"1e3"}';
   expect(received(withBody(body))).toEqual({ message: withBody(body) });
   expect(received(withBody('{"value":1e3}'))).toEqual({ message: withBody('{"value":1000.0}') });
 });
 
-test('a message may be long', () => {
+test('a message of several megabytes is accepted', () => {
   const body = `{"text":"${'\\n2.0'.repeat(2 ** 20)}","tab":"\t","value":5.0}`;
   expect(received(withBody(body)).message?.length).toBe(withBody(body).length + 1);
 });

@@ -1,4 +1,4 @@
-/** A run begins only while few processes are starting, and then all its nodes start together. */
+/** A run begins only while few processes are starting, and then all of its nodes start together. */
 import { expect, test } from 'vitest';
 import type { HostEvents } from '../../../src/workbench/hosts/host.ts';
 import type { StartProcess } from '../../../src/workbench/hosts/process-host.ts';
@@ -26,7 +26,7 @@ function setUp() {
   return { run, answer, spawned, received, order: () => [...spawned.keys()].join(' ') };
 }
 
-test('a run waits until enough processes have written a message, ended or been killed', async () => {
+test('a run waits to start until enough earlier processes have written a message, exited or been killed', async () => {
   const { run, answer, spawned, order } = setUp();
   const [, , third] = run(['a0', 'a1', 'a2', 'a3']);
   run(['b0', 'b1', 'b2']);
@@ -49,7 +49,7 @@ test('a waiting process gets its messages when it is spawned, and is never spawn
   expect([order(), received]).toEqual(['a0 a1 b1', ['b1']]);
 });
 
-test('a run with a higher priority goes first', () => {
+test('a waiting run with a higher priority starts first', () => {
   const { run, answer, order } = setUp();
   run(['a0', 'a1', 'a2'], -1);
   run(['b0']);

@@ -1,4 +1,7 @@
-/** How a recorded conversation is read, and what counts after its last line; test/workbench/commands replays whole ones. */
+/**
+ * Tests how a fixture is parsed, and how a node's output is judged, especially after the fixture's last line.
+ * ../commands/replay.soak.test.ts replays whole fixtures with real processes.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { counterNodeDefaults, createCounterNode } from '../../../src/node/options.ts';
@@ -13,7 +16,7 @@ import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 const init = '{"src":"c1","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}';
 const initOk = '{"src":"n1","dest":"c1","body":{"type":"init_ok","in_reply_to":1}}';
 
-test('comments and empty lines are skipped, and lines keep the numbers that an editor shows', () => {
+test('comments and empty lines in a fixture are skipped, and messages keep their original line numbers', () => {
   const { nodeId, lines } = parseFixture(
     `# The story.\n\n${init}\n  \t# "src" is who sends.\n \n${initOk}\n#`,
   );
@@ -26,17 +29,17 @@ test('comments and empty lines are skipped, and lines keep the numbers that an e
 
 test.each([
   [
-    'a # after a message is not a comment',
+    'a # after a message on the same line',
     `${init} # why`,
     'line 1 is not a JSON message with src, dest and body',
   ],
   [
-    'a line that is neither a message nor a comment is named',
+    'a line that is neither a message nor a comment',
     `# so\n${init}\nwhy`,
     'line 3 is not a JSON message with src, dest and body',
   ],
-  ['comments alone are not a conversation', '# so', 'the first message must be an init with a node_id'],
-])('%s', (_, text, complaint) => {
+  ['only comments', '# so', 'the first message must be an init with a node_id'],
+])('a fixture with %s is rejected, with an error that says why', (_, text, complaint) => {
   expect(() => parseFixture(text)).toThrow(new FixtureError(complaint));
 });
 
@@ -51,11 +54,14 @@ const errorTo2 = (code: number): string =>
 interface Behaviour {
   readonly afterAdd: readonly string[];
   readonly afterInput?: readonly string[];
-  /** How long each of that takes. */
+  /** How long each of those steps takes. */
   readonly stepMs?: number;
 }
 
-/** Replays lines to nodes, one for each run; the last is for all further runs. Resolves with what was wrong. */
+/**
+ * Replays a fixture. Each run uses the next of `nodes`, and the last node serves for all further runs. Resolves with
+ * the unexpected message or event, or with `undefined` if the node matches the fixture.
+ */
 async function replayTo(lines: readonly string[], ...nodes: readonly Behaviour[]) {
   const clock = new VirtualClock();
   let runs = 0;
@@ -90,7 +96,7 @@ async function replayTo(lines: readonly string[], ...nodes: readonly Behaviour[]
 const answered = [init, initOk, add, addOk];
 
 test.each([0, 90, 110, 3000])(
-  'a node that takes %i ms for each step is judged as any other',
+  'extra messages and a crash after the last expected message are detected if a node takes %i ms per step',
   async (stepMs) => {
     expect(await replayTo(answered, { stepMs, afterAdd: [addOk] })).toBeUndefined();
     expect(await replayTo(answered, { stepMs, afterAdd: [addOk, addOk] })).toBe(addOk);
@@ -100,18 +106,18 @@ test.each([0, 90, 110, 3000])(
   },
 );
 
-test('a node may fail because its input ends', async () => {
+test('a node that exits with an error only after its stdin is closed still passes', async () => {
   const node = { afterAdd: [addOk], afterInput: ['exits with status 1'] };
   expect(await replayTo(answered, node)).toBeUndefined();
 });
 
-test('a node may go on when its input has ended, and then only its replies count', async () => {
+test('a node may keep running and sending requests after its stdin is closed, but an extra reply fails it', async () => {
   expect(await replayTo(answered, { afterAdd: [addOk], afterInput: [] })).toBeUndefined();
   expect(await replayTo(answered, { afterAdd: [addOk], afterInput: [swap] })).toBeUndefined();
   expect(await replayTo(answered, { afterAdd: [addOk], afterInput: [addOk] })).toBe(addOk);
 });
 
-test('a node may give up or repeat what the fixture leaves open, and nothing else', async () => {
+test('a node may repeat an unanswered request, or fail a pending request with error 0 or 11, but may send nothing else', async () => {
   const open = [init, initOk, add, swap];
   const ending = (...lines: string[]): Behaviour => ({
     afterAdd: [swap],
@@ -127,18 +133,18 @@ test('a node may give up or repeat what the fixture leaves open, and nothing els
   expect(await replayTo([...open, swapOk, addOk], repeating)).toBe(swap);
 });
 
-test('a node that repeats a request without end is stopped', async () => {
+test('a node that repeats a request endlessly is reported as flooding the network', async () => {
   const node = { stepMs: 0, afterAdd: Array.from({ length: 13_000 }, () => swap) };
   expect(await replayTo([init, initOk, add, swap, addOk], node)).toBe('the node floods the network');
 });
 
-test('an error that a node sends before its input ends counts, also if it is late in some runs', async () => {
+test('an unexpected error reply before stdin is closed fails a node, even if it only comes that early in some runs', async () => {
   const afterAdd = [swap, errorTo2(11)];
   const [slow, quick] = [{ stepMs: 200, afterAdd }, { afterAdd }];
   expect(await replayTo([init, initOk, add, swap], slow, slow, quick)).toBe(errorTo2(11));
 });
 
-test('a request that a node sends in some runs only is a matter of time', async () => {
+test('an unexpected request is tolerated if the node sends it in only some runs, but not if it does so in every run', async () => {
   const [impatient, patient] = [{ afterAdd: [swap, addOk] }, { afterAdd: [addOk] }];
   expect(await replayTo(answered, impatient, impatient, patient)).toBeUndefined();
   expect(await replayTo(answered, impatient)).toBe(swap);
@@ -153,13 +159,13 @@ test.each([
   ['maelstrom-run', 'combined'],
   ['restart', 'per-node'],
 ] as const)(
-  'what a node sends when %s has none of it makes a fixture that it passes, %s',
+  'recording the incoming messages of the fixture %s gives a repeatable fixture that the node passes, with --counter %s',
   async (name, counter) => {
     const clock = new VirtualClock();
     const inMemory = memoryHosts(clock, 1, (ports) =>
       createCounterNode({ ...counterNodeDefaults, counter, workload: 'g-counter', log: silent, ...ports }),
     );
-    // As a process does, it reads a message after that has been sent.
+    // Like a real process, the node receives a message asynchronously, after the send has returned.
     const startHost: StartHost = (nodeId, events) => {
       const host = inMemory(nodeId, events);
       return { ...host, deliver: (message) => void clock.after(0, () => host.deliver(message)) };

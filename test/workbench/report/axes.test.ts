@@ -7,8 +7,8 @@ const interval = fc
   .map(([low, width]) => [low, low + width] as const)
   .filter(([low, high]) => high - low > 1e-6 * Math.abs(low));
 
-describe('ticks', () => {
-  test('lie within the domain, ascend in equal steps, and are few', () => {
+describe('the ticks of an axis', () => {
+  test('lie within the domain, ascend in equal steps, and exceed the requested number by at most one', () => {
     fc.assert(
       fc.property(interval, fc.integer({ min: 1, max: 20 }), ([low, high], count) => {
         const ticks = linearTicks([low, high], count);
@@ -37,11 +37,11 @@ describe('ticks', () => {
     );
   });
 
-  test('of a count are whole numbers', () => {
+  test('are whole numbers if the minimum step is 1', () => {
     expect(linear([0, 1], [0, 100], 6, 1).ticks).toEqual([0, 1]);
   });
 
-  test('of a logarithmic axis are powers of ten, with 2 and 5 between where these are few', () => {
+  test('are powers of ten on a logarithmic axis, with multiples of 2 and 5 added if the range is small', () => {
     expect(logarithmic([1, 1e6], [0, 100]).ticks).toEqual([1, 10, 100, 1000, 10_000, 100_000, 1_000_000]);
     expect(logarithmic([1, 20], [0, 100]).ticks).toEqual([1, 2, 5, 10, 20]);
   });
@@ -55,12 +55,12 @@ describe('a scale', () => {
     }
   });
 
-  test('of an empty domain is widened', () => {
+  test('with a domain of zero width maps its only value to the start of the range', () => {
     expect(linear([5, 5], [0, 100], 5).at(5)).toBe(0);
     expect(logarithmic([0, 0], [0, 100]).at(0)).toBe(0);
   });
 
-  test('that is logarithmic places nothing below its range', () => {
+  test('that is logarithmic clamps values below its domain to the start of the range', () => {
     expect(logarithmic([1, 100], [0, 100]).at(0)).toBe(0);
     expect(logarithmic([1, 100], [0, 100]).at(10)).toBeCloseTo(50);
   });

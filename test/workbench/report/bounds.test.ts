@@ -5,7 +5,7 @@ import type { Operation } from '../../../src/workbench/run/trace.ts';
 import { boundsOf } from '../../../src/workbench/report/value.ts';
 import { add, read } from '../../support/workbench/report-runs.ts';
 
-test('the bounds are the sum of acknowledged adds, and that of all adds that have not failed', () => {
+test('the lower bound of a read is the sum of the acknowledged adds, and the upper bound includes all adds that have not failed', () => {
   const { steps } = boundsOf([
     add(0, 3, 2),
     add(1, 4, 3, { outcome: 'fail' }),
@@ -55,7 +55,7 @@ const histories = fc
       ),
   );
 
-test('a read outside of its bounds is a problem to the checker as well', () => {
+test('every read outside the bounds that the report draws is also reported by the checker', () => {
   fc.assert(
     fc.property(histories, (operations) => {
       const problems = new Set(checkEveryRead(operations).map((problem) => problem.operation));

@@ -1,4 +1,4 @@
-/** The report says why a run went as it did, and what to try. */
+/** The report shows the cause of a failure, and what to try. */
 import { expect, test } from 'vitest';
 import type { Cause } from '../../../src/workbench/causes/causes.ts';
 import { report } from '../../../src/workbench/report/report.ts';
@@ -19,11 +19,11 @@ function inputWith(diagnoses: readonly Cause[]): ReportInput {
   return { ...input, results: { ...input.results, diagnoses } };
 }
 
-test('a run without a diagnosis has no such section', () => {
+test('the report has no "what to try" section if there is no diagnosis', () => {
   expect(report(inputWith([])).html).not.toContain('what to try');
 });
 
-test('a diagnosis is told with how often it happened, what to try and where there is more', () => {
+test('the report shows a diagnosis with its count, its evidence, its remedy and its page in the manual', () => {
   const { html } = report(inputWith([stale]));
   for (const text of [
     'Why, and what to try',

@@ -4,7 +4,7 @@ import { diagramWindow } from '../../../src/workbench/report/view.ts';
 import { picture, visible } from './report-pictures.ts';
 import { add, delivery, inputOf, longHistory, read } from '../../support/workbench/report-runs.ts';
 
-describe('messages', () => {
+describe('in the message diagram, messages', () => {
   const window = { fromMs: 0, toMs: 20 };
 
   test('that were lost end in a cross, the others do not', () => {
@@ -33,7 +33,7 @@ describe('messages', () => {
     expect(loud.every((title) => title?.includes('c1'))).toBe(true);
   });
 
-  test('have a lane for each participant, with one lane for all clients', () => {
+  test('are drawn between one lane for each node and service, and a shared lane for all clients', () => {
     const deliveries = [
       delivery(1, 'c0', 'n0', { type: 'add', delta: 3 }),
       delivery(2, 'c7', 'n0', { type: 'add', delta: 3 }),
@@ -44,7 +44,7 @@ describe('messages', () => {
   });
 });
 
-describe('the window', () => {
+describe('the time window of the message diagram', () => {
   test('contains the first wrong read and the add before it', () => {
     const operations = longHistory(3000, 500);
     const problems = checkEveryRead(operations);

@@ -3,7 +3,7 @@ import type { ReportInput } from '../../../src/workbench/report/view.ts';
 
 export const picture = (input: ReportInput, name: string): string => report(input).pictures.get(name) ?? '';
 
-/** The text that a reader sees, without markup and tooltips. */
+/** Returns the text that a reader sees, without markup and tooltips. */
 export const visible = (markup: string): string =>
   markup
     .replaceAll(/<(style|title)[^>]*>[^]*?<\/\1>/g, '')

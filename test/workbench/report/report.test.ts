@@ -16,7 +16,7 @@ const missing = [add(0, 1, 3), add(2, 3, 4, { node: 'n2' }), read(4, 5, 3)];
 /** An add that may have happened at any time. */
 const maybe = (delta: number): Operation => add(0, 99, delta, { outcome: 'info' });
 
-/** A line of n0 that silences it. */
+/** Returns a protocol problem: n0 wrote an invalid line, after which its output is ignored. */
 const silencing = (line: number): ProtocolProblem => ({
   node: 'n0',
   timeMs: 2,
@@ -34,7 +34,7 @@ const pictureNames = [
   'value.svg',
 ];
 
-/** The number of loud crosses in a picture. */
+/** Returns the number of crosses that mark incorrect reads in a picture. */
 const crosses = (svg: string): number =>
   [...svg.matchAll(/<(?:g|path) class="stroke thick bad"[^]*?(?:<\/g>|\/>)/g)].flatMap(([group]) => [
     ...group.matchAll(/m-3 -3l6 6m0 -6l-6 6/g),
@@ -50,7 +50,7 @@ function isBalanced(markup: string): boolean {
   return open.length === 0;
 }
 
-describe('the first screen', () => {
+describe('the summary at the top of the report', () => {
   const before = (html: string): string => visible(html.slice(0, html.indexOf('id="value"')));
 
   test('says that a read misses adds, and which', () => {
@@ -70,7 +70,7 @@ describe('the first screen', () => {
   test.each<[string, Operation[], string]>([
     ['returns too much', [add(0, 1, 3), read(2, 3, 6)], 'n1 answered 6; no more than 3 had ever been added'],
     [
-      'returns what no set of adds comes to',
+      'returns a sum that no subset of the adds has',
       [add(0, 1, 1), add(2, 9, 5, { outcome: 'info' }), read(4, 5, 3)],
       'n1 answered 3, but no combination of the adds has that sum',
     ],
@@ -80,7 +80,7 @@ describe('the first screen', () => {
       'n1 answered 0 after 5 had already been reached',
     ],
     [
-      'fails at the end, although it is an add',
+      'is a final add without an acknowledgement',
       [add(0, 1, 1, { outcome: 'info', final: true })],
       'n0 left its final add without a successful answer',
     ],
@@ -90,12 +90,12 @@ describe('the first screen', () => {
       'n1 answered 5 after 7 had already been reached',
     ],
     [
-      'fails at the end',
+      'is a final read without a reply',
       [unanswered(0, 1, { final: true })],
       'n1 left its final read without a successful answer',
     ],
     [
-      'returns a sum that is right only later',
+      'returns a sum that only becomes correct later',
       [read(0, 1, 3), add(2, 3, 3)],
       'no more than 0 had ever been added',
     ],
@@ -103,7 +103,7 @@ describe('the first screen', () => {
     expect(before(report(inputOf(operations)).html)).toContain(headline);
   });
 
-  test('is calm about a valid run', () => {
+  test('says VALID for a valid run, with the number of reads that were checked', () => {
     const text = before(report(inputOf([add(0, 1, 3), read(2, 3, 3), read(4, 5, 3, { final: true })])).html);
     expect(text).toContain('VALID');
     expect(text).not.toContain('INVALID');
@@ -117,7 +117,7 @@ describe('the first screen', () => {
     }
   });
 
-  test('names the program as one would type it', () => {
+  test('shows the command of the program with shell quoting and HTML escaping', () => {
     const program = ['./my node', '--greeting', "it's <me>", ''];
     const { html } = report(inputOf(missing, {}, {}, { program }));
     expect(html).toContain(
@@ -136,7 +136,7 @@ describe('the first screen', () => {
     expect([...pictures.keys()]).toEqual(['messages.svg']);
   });
 
-  test('lists the broken rules that it does not show at length', () => {
+  test('lists all protocol violations, although it shows only some of them in detail', () => {
     const protocolProblems = Array.from({ length: 9 }, (_, i) => silencing(i));
     const { html } = report(inputOf(missing, {}, {}, { protocolProblems }));
     expect(before(html)).toContain('The check “every read” found 10 problems');
@@ -146,7 +146,7 @@ describe('the first screen', () => {
 });
 
 describe('the verdicts', () => {
-  /** What the card of a verdict says, and how it looks. */
+  /** Returns the CSS class and the text of a verdict's card. */
   function verdict(html: string, name: string): { readonly look: string; readonly text: string } {
     const [, look = '', text = ''] =
       new RegExp(`class="verdict (\\w+)"><h2>(${name}[^]*?)</div>`).exec(html) ?? [];
@@ -159,7 +159,7 @@ describe('the verdicts', () => {
 
   test.each<[string, ReportInput, string, string]>([
     [
-      'a right run',
+      'a correct run',
       inputOf([...right, final(3)]),
       'good VALID 1 final read, each an acceptable sum.',
       'good VALID 2 reads, each with all adds acknowledged before it.',
@@ -206,44 +206,53 @@ describe('the verdicts', () => {
       'unsure UNKNOWN The run was cut short.',
       'unsure UNKNOWN The run was cut short; until then, nothing was wrong',
     ],
-  ])('on %s are both given, each with a sentence', (_, input, maelstrom, strict) => {
-    const { html } = report(input);
-    const both = ["Maelstrom's check", 'every read'].map((name) => {
-      const { look, text } = verdict(html, name);
-      return `${look} ${text.replace(name, '').replace('decides the exit status', '').trim()}`;
-    });
-    expect(both).toEqual([expect.stringContaining(maelstrom), expect.stringContaining(strict)]);
-  });
+  ])(
+    'of both checks are shown for %s, each with a style and an explanation',
+    (_, input, maelstrom, strict) => {
+      const { html } = report(input);
+      const both = ["Maelstrom's check", 'every read'].map((name) => {
+        const { look, text } = verdict(html, name);
+        return `${look} ${text.replace(name, '').replace('decides the exit status', '').trim()}`;
+      });
+      expect(both).toEqual([expect.stringContaining(maelstrom), expect.stringContaining(strict)]);
+    },
+  );
 
   test.each([
     ['maelstrom', "Maelstrom's check", 'every read'],
     ['strict', 'every read', "Maelstrom's check"],
-  ] as const)('%s is marked if it decides the exit status', (check, deciding, other) => {
-    const { html } = report(inputOf(missing, {}, {}, { check }));
-    expect(verdict(html, deciding).text).toContain('decides the exit status');
-    expect(verdict(html, other).text).not.toContain('decides');
-  });
+  ] as const)(
+    'mark only the deciding check with "decides the exit status", under --check %s',
+    (check, deciding, other) => {
+      const { html } = report(inputOf(missing, {}, {}, { check }));
+      expect(verdict(html, deciding).text).toContain('decides the exit status');
+      expect(verdict(html, other).text).not.toContain('decides');
+    },
+  );
 
   test.each<[string, Operation[], boolean]>([
-    ['where Maelstrom accepts what every read does not', [...stale, final(3)], true],
-    ['where both are valid', [...right, final(3)], false],
-    ['where both are invalid', [...stale, final(2)], false],
-  ])('%s, the page says what it means for the node, and only there', (_, operations, says) => {
-    expect(report(inputOf(operations)).html.includes('enough for the challenge')).toBe(says);
-  });
+    ["if only Maelstrom's check passes", [...stale, final(3)], true],
+    ['if both checks pass', [...right, final(3)], false],
+    ['if both checks fail', [...stale, final(2)], false],
+  ])(
+    'have a note about what is enough for the challenge only when they disagree (%s)',
+    (_, operations, says) => {
+      expect(report(inputOf(operations)).html.includes('enough for the challenge')).toBe(says);
+    },
+  );
 });
 
-describe('wrong reads', () => {
+describe('in the chart of values, incorrect reads', () => {
   test('are all drawn, however many operations there are', () => {
     const operations = longHistory(10_000, 100);
     const input = inputOf(operations);
     const offenders = new Set(input.problems.map(({ operation: { completed } }) => completed.timeMs));
     expect(offenders.size).toBeGreaterThan(60);
-    // Once as it is, once as its distance; and one in the legend.
+    // Each read is drawn twice, as its value and as its deviation. The legend has one more cross.
     expect(crosses(picture(input, 'value.svg'))).toBe(2 * offenders.size + 1);
   });
 
-  test('are drawn at the edge if they are far outside, and do not flatten the rest', () => {
+  test('are drawn at the edge if they are far out of range, so that they do not distort the scale', () => {
     const operations = [...longHistory(300, 1000), read(700, 701, 10 ** 12)];
     const svg = picture(inputOf(operations), 'value.svg');
     expect(crosses(svg)).toBe(3);
@@ -251,10 +260,10 @@ describe('wrong reads', () => {
   });
 });
 
-describe('text from outside', () => {
+describe('untrusted text, such as node names, errors and message bodies,', () => {
   const evil = `</title><script>alert('"&')</script>\u0000\uD800`;
 
-  test('is escaped wherever it comes from', () => {
+  test('is escaped in the page and in every picture', () => {
     const operations = [
       add(0, 1, 3, { node: evil, outcome: 'fail', error: evil }),
       read(2, 3, 9, { node: evil }),
@@ -283,8 +292,8 @@ describe('text from outside', () => {
   });
 });
 
-describe('files', () => {
-  test('the page refers to nothing outside itself and runs nothing', () => {
+describe('the files of a report', () => {
+  test('the page has no scripts and no external references, and all its internal links have a target', () => {
     const { html } = report(inputOf(longHistory(1000, 50)));
     expect(html).not.toMatch(/<(?:script|link|img|iframe|object|embed|base)\b/i);
     expect(html).not.toMatch(/\b(?:src|srcset|action|xlink:href)=|url\(|@import/i);
@@ -292,7 +301,7 @@ describe('files', () => {
     for (const [, target] of html.matchAll(/\bhref="#([^"]*)"/g)) expect(html).toContain(`id="${target}"`);
   });
 
-  test('each picture stands on its own, in light and dark', () => {
+  test('each picture is a standalone SVG file that supports light and dark mode', () => {
     const { pictures } = report(inputOf(missing));
     expect([...pictures.keys()].toSorted()).toEqual(pictureNames);
     for (const svg of pictures.values()) {
@@ -326,7 +335,7 @@ describe('files', () => {
     for (const svg of pictures.values()) expect(isBalanced(svg)).toBe(true);
   });
 
-  test('50,000 operations stay under 3 MB, even if a third of the reads are wrong', () => {
+  test('the page for 50,000 operations stays under 3 MB, even if many of the reads are incorrect', () => {
     const input = inputOf(longHistory(50_000, 2));
     const { html } = report(input);
     expect(Buffer.byteLength(html)).toBeLessThan(3_000_000);

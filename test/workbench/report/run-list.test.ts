@@ -12,7 +12,7 @@ const run = (timestamp: string, of: Partial<StoredRun> = {}): StoredRun => ({
 
 const listed = (results: unknown): string => runListPage([run('20261122T102838.041Z', { results })]);
 
-/** The text of each cell, without what only a narrow screen shows. */
+/** Returns the text of each table cell. */
 const cells = (page: string): string[] =>
   [...page.matchAll(/<td[^>]*>([^]*?)<\/td>/g)].map(([, content = '']) =>
     content
@@ -21,13 +21,13 @@ const cells = (page: string): string[] =>
       .trim(),
   );
 
-/** The verdicts of each run, from Maelstrom's check on. */
+/** Returns the verdicts of each run, with that of Maelstrom's check first. */
 const verdicts = (page: string): string[] =>
   [...page.matchAll(/<td class="verdict [^>]*>([^]*?)<\/td>/g)].map(([, content = '']) =>
     content.replaceAll(/<[^>]+>/g, ' ').trim(),
   );
 
-test('the newest run comes first, whatever it tested', () => {
+test('runs are listed newest first, across all workloads', () => {
   const runs = [
     run('20261122T102838.041Z'),
     run('20261124T102838.041Z', { test: 'pn-counter', results: undefined }),
@@ -40,7 +40,7 @@ test('the newest run comes first, whatever it tested', () => {
   ]);
 });
 
-test('each run has both verdicts, and says which decides', () => {
+test('each run shows the verdicts of both checks, and marks the check that decides the exit status', () => {
   const stale = [add(0, 1, 3), read(2, 3, 0), read(4, 5, 3, { final: true })];
   expect(verdicts(listed(inputOf(stale, {}, {}, { check: 'maelstrom' }).results))).toEqual([
     'VALID decides',
@@ -49,12 +49,12 @@ test('each run has both verdicts, and says which decides', () => {
   expect(verdicts(listed(inputOf(stale).results))).toEqual(['VALID', 'INVALID decides']);
 });
 
-test('a pass that proves little is not listed as a clean one', () => {
+test('a pass with a remark is listed as "VALID, though" with that remark', () => {
   const { results } = inputOf([add(0, 1, 3), read(2, 3, 3), unanswered(4, 5, { final: true })]);
   expect(verdicts(listed(results))[0]).toBe('VALID, though no final read was answered');
 });
 
-test('of many doubts, the list shows the first and the number of the others', () => {
+test('a pass with several remarks shows the first remark and the number of the others', () => {
   const protocolProblems = [1, 2].map((timeMs) => ({
     node: `n${timeMs}`,
     timeMs,
@@ -71,7 +71,7 @@ test('of many doubts, the list shows the first and the number of the others', ()
   expect(verdicts(listed(results))[0]).toBe('VALID, though no final read was answered, and 2 more');
 });
 
-test('a run that has not finished says so', () => {
+test('a run without results is listed as unfinished', () => {
   expect(verdicts(listed(undefined))).toEqual(['unfinished']);
 });
 
@@ -85,12 +85,12 @@ test('a run that never started shows its reason in the place of its figures', ()
   expect(cells(page)).not.toContain('0');
 });
 
-test('a run names its program', () => {
+test('a run shows the command of its program, quoted and escaped', () => {
   const { results } = inputOf([], {}, {}, { program: ['test/mutants/mutant', 'no-barrier', '<b>'] });
   expect(listed(results)).toContain('<code>test/mutants/mutant no-barrier &#39;&lt;b&gt;&#39;</code>');
 });
 
-test('a run from before there were two verdicts is listed with its one', () => {
+test('results in the older format, which has a single verdict, are listed with that verdict', () => {
   const { stats, messages, options } = inputOf([add(0, 1, 3), read(2, 3, 0)]).results;
   const { network: _, ...before } = options;
   const page = listed({
@@ -108,7 +108,7 @@ test('a run from before there were two verdicts is listed with its one', () => {
   expect(cells(crashed)).toContain('n1 exited');
 });
 
-test('results of another version or program are listed as far as they are understood', () => {
+test('results in an unknown format are listed as unfinished, or with the fields that can be read', () => {
   for (const results of [
     null,
     7,

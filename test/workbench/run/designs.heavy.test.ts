@@ -1,6 +1,6 @@
 /**
- * How both checks judge what people write for the challenge. On Maelstrom 0.2.4 itself, of runs of 3 s, 41 % of the
- * textbook node's 46 failed at three nodes, and 40 % of 45 at five.
+ * Tests how both checks judge typical solutions to the challenge. The "textbook node" reads seq-kv without a barrier.
+ * In runs of 3 s on Maelstrom 0.2.4 itself, it failed 41% of 46 runs with three nodes, and 40% of 45 runs with five.
  */
 import { expect, test } from 'vitest';
 import { designs, passes, situations } from '../../mutants/designs.ts';
@@ -19,18 +19,18 @@ for (const [situation, options] of Object.entries(situations)) {
   }
 
   test(`Maelstrom's check passes a node that answers late with ${situation}, but says that this proves little`, async () => {
-    // A client has to ask something else before the node is silenced.
+    // The node is only silenced once a client has moved on to another request, which takes a longer run.
     const longer = { ...options, timeLimitMs: 20_000 };
     expect(await passesOf('answer-late', longer)).toEqual({ maelstrom: RUNS, vacuous: RUNS, strict: 0 });
   });
 
-  test(`both checks condemn a node that forgets another with ${situation} every time`, async () => {
+  test(`both checks fail a node that leaves another node out of its sum, in every run with ${situation}`, async () => {
     expect(await passesOf('forget-node', options)).toEqual({ maelstrom: 0, vacuous: 0, strict: 0 });
   });
 }
 
 test.each(['3 nodes', '5 nodes'])(
-  "Maelstrom's check fails the textbook node in a fifth to three fifths of runs with %s, the strict one in all",
+  "a node without a barrier fails Maelstrom's check in 20 to 60 percent of runs with %s, and the strict check in all",
   async (situation) => {
     const options = situations[situation];
     if (options === undefined) throw new Error(`there is no situation ${situation}`);

@@ -4,7 +4,7 @@ import type { Body } from '../../../src/common/message.ts';
 import { LinearizableKv, SequentialKv, type Service } from '../../../src/workbench/run/services.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 
-/** How many states seq-kv remembers: a client further behind may read any of them. */
+/** The number of states that seq-kv remembers. A client that is further behind may read any of them. */
 const WINDOW = 32;
 
 const seeds = Array.from({ length: 100 }, (_, seed) => seed);
@@ -16,20 +16,20 @@ function write(kv: Service, client: string, key: string, value: unknown): void {
   if (reply?.['type'] !== 'write_ok') throw new Error(`a write was answered with ${JSON.stringify(reply)}`);
 }
 
-/** The value of a key, or undefined if the service has none. */
+/** Returns the value of a key, or `undefined` if the key does not exist. */
 function read(kv: Service, client: string, key: string): unknown {
   const reply = kv.handle(client, { type: 'read', key });
   if (reply?.['type'] === 'read_ok' || reply?.['code'] === 20) return reply['value'];
   throw new Error(`a read was answered with ${JSON.stringify(reply)}`);
 }
 
-/** `ok`, or the error code. */
+/** Sends a cas, and returns `ok` or the error code. */
 function swap(kv: Service, client: string, key: string, from: unknown, to: unknown): unknown {
   const reply = kv.handle(client, { type: 'cas', key, from, to });
   return reply?.['type'] === 'cas_ok' ? 'ok' : reply?.['code'];
 }
 
-/** What two clients read while another one writes. */
+/** Returns what two clients read while a third client writes. */
 const readingAlong = (kv: Service): unknown[] =>
   seeds.flatMap((value) => {
     write(kv, 'a', 'key', value);
@@ -38,12 +38,12 @@ const readingAlong = (kv: Service): unknown[] =>
 
 type State = ReadonlyMap<unknown, unknown>;
 
-/** All states so far, and for each client the earliest that it can be at, given the replies that it got. */
+/** A reference model. It holds all states so far, and the earliest state that each client's replies allow. */
 class Log {
   readonly states: State[] = [new Map()];
   readonly #positions = new Map<string, number>();
 
-  /** Takes a reply. Returns false if a client at this position must not get it. */
+  /** Records a reply. Returns false if sequential consistency does not allow the client to get that reply. */
   explains(client: string, request: Body, reply: Body): boolean {
     const { type, key, from, to } = request;
     if (reply['type'] !== 'error' && type !== 'read' && from !== to) {
@@ -59,7 +59,7 @@ class Log {
   }
 }
 
-/** Whether this is the reply to a request that changes nothing in `state`. */
+/** Returns whether `reply` is correct in `state`, for a request that changes nothing. */
 function fits(state: State, { key, from }: Body, reply: Body): boolean {
   const found = state.get(key);
   if (reply['type'] === 'read_ok') return found === reply['value'];
@@ -77,12 +77,12 @@ describe('seq-kv', () => {
     expect(new Set(answers)).toEqual(new Set([undefined, 1]));
   });
 
-  test('returns the same for the same seed', () => {
+  test('returns the same values for the same seed, and different values for another seed', () => {
     expect(readingAlong(sequential(1))).toEqual(readingAlong(sequential(1)));
     expect(readingAlong(sequential(1))).not.toEqual(readingAlong(sequential(2)));
   });
 
-  test('an effective write brings its client to the latest state', () => {
+  test('a write that changes a value brings its client to the latest state', () => {
     for (const seed of seeds) {
       const kv = sequential(seed);
       for (let value = 1; value <= 10; value++) write(kv, 'a', 'of a', value);
@@ -92,7 +92,7 @@ describe('seq-kv', () => {
     }
   });
 
-  test('an effective swap brings its client to the latest state', () => {
+  test('a cas that changes a value brings its client to the latest state', () => {
     for (const seed of seeds) {
       const kv = sequential(seed);
       write(kv, 'b', 'of b', 1);
@@ -102,7 +102,7 @@ describe('seq-kv', () => {
     }
   });
 
-  test('an effective swap acts on the latest state, even if a past state would have allowed it', () => {
+  test('a cas is rejected if it does not match the latest state, even if it matches a past state', () => {
     for (const seed of seeds) {
       const kv = sequential(seed);
       write(kv, 'a', 'key', 1);
@@ -113,7 +113,7 @@ describe('seq-kv', () => {
     }
   });
 
-  test('a swap may fail because of a past state', () => {
+  test('a cas that matches the latest state may still be rejected because of a past state', () => {
     const outcomes = seeds.map((seed) => {
       const kv = sequential(seed);
       write(kv, 'a', 'key', 1);
@@ -124,9 +124,9 @@ describe('seq-kv', () => {
   });
 
   test.each([
-    ['a swap of a value for itself', (kv: Service) => swap(kv, 'b', 'of b', 5, 5)],
-    ['a write of what is there', (kv: Service) => write(kv, 'b', 'of b', 5)],
-  ])('%s proves nothing: its client may still read a past state', (_, act) => {
+    ['a cas from a value to the same value', (kv: Service) => swap(kv, 'b', 'of b', 5, 5)],
+    ['a write of the value that is already stored', (kv: Service) => write(kv, 'b', 'of b', 5)],
+  ])('%s is not a barrier: its client may still read a past state', (_, act) => {
     const seen = seeds.map((seed) => {
       const kv = sequential(seed);
       write(kv, 'b', 'of b', 5);
@@ -137,17 +137,17 @@ describe('seq-kv', () => {
     expect(seen).toContainEqual([undefined, undefined, undefined]);
   });
 
-  test('every client sees states in order, and its own changes, whatever it requests', () => {
+  test('under random requests, every client sees the states in order, and sees its own writes', () => {
     const operation = fc.record({
       type: fc.constantFrom('read', 'read', 'write', 'cas', 'cas'),
       client: fc.constantFrom('a', 'b', 'c'),
       key: fc.constantFrom('x', 'y'),
-      /** A swap expects the value that the key had this many states ago. */
+      /** A cas expects the value that the key had this many states ago. */
       back: fc.nat(3),
-      /** A swap is for the same value. */
+      /** Whether a cas leaves the value unchanged. */
       idle: fc.boolean(),
     });
-    // So few that no client falls out of the window.
+    // There are so few operations that no client falls out of the window of remembered states.
     const operations = fc.array(operation, { maxLength: WINDOW - 1, size: 'max' });
     fc.assert(
       fc.property(fc.nat(), operations, (seed, steps) => {
@@ -166,7 +166,7 @@ describe('seq-kv', () => {
     );
   });
 
-  test('a client that keeps up never goes back, however long it runs', () => {
+  test('a client that stays within the last 32 states never reads an older value than before, however long it runs', () => {
     const operation = fc.record({ writes: fc.boolean(), client: fc.constantFrom(0, 1, 2) });
     const operations = fc.array(operation, { minLength: 100, maxLength: 400, size: 'max' });
     fc.assert(
@@ -189,7 +189,7 @@ describe('seq-kv', () => {
     );
   });
 
-  test('a client that does not keep up gets any one of the last 32 states', () => {
+  test('a client that is more than 32 states behind may read any of the last 32 states', () => {
     const versions = new Set<number>();
     for (let seed = 0; seed < 1000; seed++) {
       const kv = sequential(seed);
@@ -200,7 +200,7 @@ describe('seq-kv', () => {
     expect([...versions].toSorted((a, b) => a - b)).toEqual(last);
   });
 
-  test('a client that does not keep up is brought to the latest state by its own write', () => {
+  test('a client that is more than 32 states behind is brought to the latest state by its own write', () => {
     for (const seed of seeds) {
       const kv = sequential(seed);
       for (let version = 1; version <= 100; version++) write(kv, 'a', 'key', version);
@@ -234,7 +234,7 @@ describe('lin-kv', () => {
     );
   });
 
-  test('creates a key if create_if_not_exists is true for Clojure: anything but false and null', () => {
+  test('a cas creates a missing key if create_if_not_exists is truthy in Clojure, which is anything but false and null', () => {
     const create = (flag: unknown): unknown =>
       new LinearizableKv().handle('a', {
         type: 'cas',
@@ -251,7 +251,7 @@ describe('lin-kv', () => {
 test.each([
   ['seq-kv', () => sequential(1)],
   ['lin-kv', () => new LinearizableKv()],
-] as const)('%s does not reply to an unknown operation, and goes on', (_, create) => {
+] as const)('%s ignores an unknown operation without a reply, and keeps working', (_, create) => {
   const kv = create();
   write(kv, 'a', 'key', 1);
   for (const body of [{ type: 'delete', key: 'key' }, { type: 7 }, {}, { key: 'key' }]) {

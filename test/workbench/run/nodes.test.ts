@@ -1,4 +1,6 @@
-/** What happens to a node that breaks the protocol: it is silenced, as in Maelstrom, and the run goes on. */
+/**
+ * A node that breaks the protocol is silenced, as in Maelstrom: its further output is ignored, and the run continues.
+ */
 import { expect, test } from 'vitest';
 import type { Body, Message } from '../../../src/common/message.ts';
 import { CLIENT_TIMEOUT_MS } from '../../../src/workbench/run/client.ts';
@@ -7,7 +9,7 @@ import { Nodes } from '../../../src/workbench/run/nodes.ts';
 import { Network } from '../../../src/common/sim/network.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 
-/** Two nodes that do nothing by themselves but answer init, `initMs` after it arrives, and a client. */
+/** Starts a client and two nodes. The nodes only answer init, `initMs` after it arrives. */
 async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) {
   const settings = { initMs, lastFaultMs: -Infinity };
   const clock = new VirtualClock();
@@ -23,7 +25,7 @@ async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) 
   const delivered: string[] = [];
   const say = (src: string, dest: string, body: Body = { type: 'note' }, as = src): void =>
     events[src]?.onMessage({ src: as, dest, body });
-  // The names below c100 are for the tests' own clients.
+  // The names below c100 are reserved for the clients that the tests attach themselves.
   while (network.nextClientName() !== 'c99');
   const nodes = new Nodes({
     nodeIds: ['n0', 'n1'],
@@ -53,7 +55,7 @@ async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) 
   network.attach('c0', (message) => received.push(message));
   const advance = (durationMs: number): Promise<void> =>
     clock.run(new Promise<void>((resolve) => clock.after(durationMs, resolve)));
-  /** Whether a client gets what `node` sends. */
+  /** Returns whether a message from `node` reaches a client. */
   const isHeard = (node: string): boolean => {
     let isReceived = false;
     network.attach('c1', () => (isReceived = true));
@@ -75,7 +77,7 @@ async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) 
   };
 }
 
-test('a reply to a client that has gone silences the node, and is named with how late it was', async () => {
+test("after a reply to a client that has left, the node's output is ignored, and the problem says how late the reply was", async () => {
   const { network, protocolProblems, failures, say, advance, isHeard } = await start();
   await advance(CLIENT_TIMEOUT_MS);
   network.detach('c0');
@@ -95,7 +97,7 @@ test('a reply to a client that has gone silences the node, and is named with how
   expect(failures).toEqual([]);
 });
 
-test('on the ideal network such a reply is lost, and nothing else', async () => {
+test('on the ideal network, a reply to a client that has left is dropped without consequences', async () => {
   const { network, protocolProblems, say, isHeard } = await start({ lateRepliesSilence: false });
   network.detach('c0');
   say('n0', 'c0');
@@ -103,7 +105,7 @@ test('on the ideal network such a reply is lost, and nothing else', async () => 
   expect(isHeard('n0')).toBe(true);
 });
 
-test('a node that was paused while the client waited cannot know, and is excused', async () => {
+test('a late reply is excused if the node was paused while the client waited', async () => {
   const { network, nodes, protocolProblems, say, advance, isHeard } = await start();
   nodes.pause('n0');
   await advance(CLIENT_TIMEOUT_MS);
@@ -114,7 +116,7 @@ test('a node that was paused while the client waited cannot know, and is excused
   expect(isHeard('n0')).toBe(true);
 });
 
-test('so is a node that was starting while the client waited, but not from then on', async () => {
+test('a late reply is excused if the node was restarting while the client waited, but not for later clients', async () => {
   const { network, nodes, protocolProblems, say, advance, isHeard } = await start({ initMs: 800 });
   nodes.kill('n0');
   nodes.restart('n0');
@@ -130,7 +132,7 @@ test('so is a node that was starting while the client waited, but not from then 
   expect(protocolProblems.map(({ kind }) => kind)).toEqual(['late']);
 });
 
-test('a restarted node gets the requests of clients when it has answered init', async () => {
+test('requests from clients are held back until a restarted node has answered init, but messages from nodes are not', async () => {
   const { settings, network, nodes, delivered, advance } = await start();
   settings.initMs = 500;
   nodes.kill('n0');
@@ -148,9 +150,9 @@ test('a restarted node gets the requests of clients when it has answered init', 
 
 test.each([
   ['has left', 0, true],
-  ['is still there', 0.9, false],
+  ['is still connected', 0.9, false],
 ])(
-  'a second answer to init is told, and silences the node if the client that sent it %s',
+  "a second reply to init is reported, and the node's output is ignored only if the client has left (the client %s)",
   async (_, drawn, silenced) => {
     const { protocolProblems, say, isHeard } = await start({ drawn });
     say('n0', 'c100', { type: 'init_ok', in_reply_to: 1 });
@@ -160,14 +162,14 @@ test.each([
   },
 );
 
-test('that client leaves within 10 ms', async () => {
+test('the client that sent init leaves within 10 ms, so a second reply after that time silences the node', async () => {
   const { protocolProblems, say, advance } = await start({ drawn: 0.999 });
   await advance(10);
   say('n0', 'c100', { type: 'init_ok', in_reply_to: 1 });
   expect(protocolProblems).toMatchObject([{ kind: 'init', silenced: true }]);
 });
 
-test('a node has 10 s to answer init, after the last fault: it may need the store for its answer', async () => {
+test('the 10 s limit for answering init counts from the end of the last fault, because a node may need the store', async () => {
   const { settings, nodes, failures, advance } = await start();
   settings.initMs = 60_000;
   settings.lastFaultMs = Infinity;
@@ -181,7 +183,7 @@ test('a node has 10 s to answer init, after the last fault: it may need the stor
   expect(failures).toEqual(['n0 did not answer init within 10 s']);
 });
 
-test('a line that is not a message, or is to an unknown destination, silences a node until it is restarted', async () => {
+test('after an invalid line or a message to an unknown destination, the output of a node is ignored until it restarts', async () => {
   const { nodes, protocolProblems, events, say, isHeard } = await start();
   events['n0']?.onGarbage('wrote a line that is not a message: hello');
   say('n1', 'n9');
@@ -195,7 +197,7 @@ test('a line that is not a message, or is to an unknown destination, silences a 
   expect(isHeard('n0')).toBe(true);
 });
 
-test('a message to a killed node is lost, and no problem', async () => {
+test('a message to a killed node is dropped, and is not a protocol problem', async () => {
   const { nodes, protocolProblems, failures, say, isHeard } = await start();
   nodes.kill('n1');
   say('n0', 'n1');
@@ -203,7 +205,7 @@ test('a message to a killed node is lost, and no problem', async () => {
   expect(isHeard('n0')).toBe(true);
 });
 
-test('a message under the name of another node is an problem, and carried if there is one of that name', async () => {
+test('a message with a false src is reported, but is delivered if that src exists, and silences the sender otherwise', async () => {
   const { protocolProblems, received, say } = await start();
   say('n0', 'c0', { type: 'note' }, 'n1');
   expect(protocolProblems.map(({ text, silenced }) => [text, silenced])).toEqual([

@@ -1,4 +1,4 @@
-/** Every planted bug in nodes is found, and a run that fails is shrunk. */
+/** The simulation finds every bug that is planted in a node, and shrinks a failing run. */
 import { describe, expect, test } from 'vitest';
 import type { Workload } from '../../../src/node/options.ts';
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
@@ -9,7 +9,7 @@ import { askingMutants } from '../../mutants/asking.ts';
 import { mutantNamed, mutants, pnMutants } from '../../mutants/node.ts';
 import { eachIsFound } from '../../support/workbench/planted-bugs.ts';
 
-/** Where the search begins for what is found late. */
+/** The first seed to try for the bugs that a search from seed 1 would take long to find. */
 const firstSeeds = { 'drop-on-timeout': 8, 'repeat-barriers': 137, 'one-total': 9 };
 
 const resultsOf = async (seed: number, createNode: CreateNode, workload: Workload = 'g-counter') =>
@@ -25,7 +25,7 @@ describe('with pn-counter', () => {
   );
 });
 
-describe("by Maelstrom's check", () => {
+describe("with only Maelstrom's check", () => {
   const bugs = Object.fromEntries(Object.keys(askingMutants).map((name) => [name, mutantNamed(name)]));
   eachIsFound(
     bugs,

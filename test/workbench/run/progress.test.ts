@@ -17,7 +17,7 @@ const status: Status = {
 const pass = (clock: VirtualClock, ms: number): Promise<void> =>
   clock.run(new Promise((resolve) => clock.after(ms, resolve)));
 
-test('on a terminal, one line is redrawn four times a second, and nothing is left of it', async () => {
+test('on a terminal, the progress line is redrawn four times a second, and is erased at the end', async () => {
   const clock = new VirtualClock();
   const screen = new TestScreen(80);
   let operations = 0;
@@ -30,7 +30,7 @@ test('on a terminal, one line is redrawn four times a second, and nothing is lef
   expect(screen.rows).toEqual(['']);
 });
 
-test('a line that is longer than the terminal is wide is cut', async () => {
+test('the progress line is truncated to the width of the terminal, even after a resize', async () => {
   const clock = new VirtualClock();
   const screen = new TestScreen(60);
   const nodes = Array.from({ length: 25 }, (_, i) => `n${i}`).join(' ');
@@ -42,7 +42,7 @@ test('a line that is longer than the terminal is wide is cut', async () => {
   expect(screen.rows.at(-1)).toHaveLength(27);
 });
 
-test('a line that stays is not mixed with the status', async () => {
+test('a logged line replaces the progress line, and stays on the screen', async () => {
   const clock = new VirtualClock();
   const screen = new TestScreen(80);
   const progress = showProgress(screen, clock, () => describeStatus(status));
@@ -54,7 +54,7 @@ test('a line that stays is not mixed with the status', async () => {
   expect(screen.rows).toEqual(['n0: noise', '']);
 });
 
-test('elsewhere, a line comes after five seconds, whole, and is not repeated', async () => {
+test('without a terminal, the progress is printed as an untruncated line, and an unchanged line is not repeated', async () => {
   const clock = new VirtualClock();
   const screen = new TestScreen();
   const progress = showProgress(screen, clock, () => describeStatus({ ...status, fault: 'x'.repeat(200) }));

@@ -1,4 +1,4 @@
-/** How a run is conducted: when operations are invoked, by whom, and what comes when. */
+/** Tests how a run is scheduled: when operations are invoked, by which clients, and in which order. */
 import { expect, test } from 'vitest';
 import type { Message } from '../../../src/common/message.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
@@ -13,7 +13,7 @@ import { shippedNode, standard } from '../../support/workbench/run-options.ts';
 
 const calm: RunOptions = { ...standard, faults: new Set(), network: 'maelstrom' };
 
-/** Runs nodes that answer each request after the delay that `delayMs` returns for the time since the run began. */
+/** Runs nodes that answer each request after a delay. `delayMs` computes that delay from the time of the request. */
 async function conduct(
   options: RunOptions,
   delayMs: (nowMs: number) => number,
@@ -49,13 +49,14 @@ const invokedMs = ({ operations }: Trace): number[] =>
     .map(({ invoked }) => invoked.timeMs)
     .toSorted((a, b) => a - b);
 
-test("Maelstrom's generator begins at once, and does not make up for time in which all clients were busy", async () => {
+test("on Maelstrom's network, operations start at once, and those missed while all clients were busy are not made up", async () => {
   const options: RunOptions = { ...calm, rate: 20, timeLimitMs: 10_000 };
   const stall = (nowMs: number): number => (nowMs < 4900 ? 4900 - nowMs : 0);
   const { trace } = await conduct(options, stall);
   const times = invokedMs(trace);
   expect(times[0]).toBe(0);
-  // Three operations, one per client, until 4.9 s; one at once; then 20 a second.
+  // Each of the three clients has one operation until 4.9 s. Then one operation follows at once, and 20 a second after
+  // that.
   expect(times.filter((ms) => ms < 4900)).toHaveLength(3);
   expect(times.filter((ms) => ms === 4900)).toHaveLength(1);
   expect(times.length).toBeGreaterThan(80);
@@ -64,7 +65,7 @@ test("Maelstrom's generator begins at once, and does not make up for time in whi
   expect(ideal.length).toBeGreaterThan(170);
 });
 
-test('operations are spaced by up to twice the mean, uniformly, for all clients together', async () => {
+test('the gaps between operations, across all clients, are uniformly distributed from 0 to twice the mean', async () => {
   const { trace } = await conduct({ ...calm, rate: 10, concurrency: 30, timeLimitMs: 200_000 }, () => 0);
   const times = invokedMs(trace);
   const gaps = times.slice(1).map((ms, i) => ms - (times[i] ?? 0));
@@ -74,13 +75,13 @@ test('operations are spaced by up to twice the mean, uniformly, for all clients 
   expect(gaps.filter((ms) => ms < 100).length / gaps.length).toBeCloseTo(0.5, 1);
 });
 
-test('clients take turns, and the first also gets the turn of the nemesis, as in Jepsen', async () => {
+test('operations go to the clients in rotation, and the first client gets two per round, as in Jepsen', async () => {
   const { trace } = await conduct({ ...calm, concurrency: 6, timeLimitMs: 1000 }, () => 0);
   const processes = trace.operations.filter(({ final }) => !final).map(({ process }) => process);
   expect(processes).toEqual(processes.map((_, i) => (i % 7) % 6));
 });
 
-test('every client reads when the recovery is over, and only then adds and reads for the strict check', async () => {
+test('after the recovery time, every client does a final read, and then an extra add and read for the strict check', async () => {
   const { trace } = await conduct({ ...calm, timeLimitMs: 1000, recoveryTimeMs: 5000 }, () => 2);
   const finals = trace.operations.filter(({ final }) => final);
   const endedMs = Math.max(
@@ -94,12 +95,12 @@ test('every client reads when the recovery is over, and only then adds and reads
   ]);
 });
 
-test('a client without an answer to its final read does not wait for two more', async () => {
+test('a client whose final read times out skips the extra add and read of the strict check', async () => {
   const { trace } = await conduct({ ...calm, timeLimitMs: 1000 }, (nowMs) => (nowMs > 1500 ? 60_000 : 0));
   expect(trace.operations.filter(({ final }) => final).map(({ f }) => f)).toEqual(['read', 'read', 'read']);
 });
 
-test('a late reply finds its client until the next operation, and silences the node from then on', async () => {
+test('a late reply is tolerated until its client starts the next operation, and silences the node after that', async () => {
   const slowAdds = (options: Partial<RunOptions>, afterMs: number) =>
     conduct({ ...calm, nodeIds: ['n0'], concurrency: 1, ...options }, () => afterMs);
   // The worker is idle for a while after it has given up on an operation.
@@ -117,7 +118,7 @@ test('with fewer clients than nodes, the nodes without a client are not read', a
   expect(new Set(trace.operations.map(({ node }) => node))).toEqual(new Set(['n0']));
 });
 
-test('a client that got an error leaves, and another takes its place, on the same node', async () => {
+test('after an error reply, a client is replaced by a new client and process on the same node', async () => {
   const options = { ...calm, concurrency: 1, timeLimitMs: 1000 };
   const { trace, messages } = await conduct(
     options,
@@ -133,12 +134,15 @@ test('a client that got an error leaves, and another takes its place, on the sam
 test.each([
   ['maelstrom', (ms: number) => ms === 0],
   ['ideal', (ms: number) => ms > 0],
-] as const)('on the %s network, faults begin at once or not', async (network, holds) => {
-  const options: RunOptions = { ...calm, network, faults: new Set(['partition', 'loss']) };
-  const { run } = await conduct({ ...options, nemesisIntervalMs: 1000 }, () => 0);
-  const first = (fault: string) => run.faultIntervals.find((interval) => interval.fault === fault);
-  for (const fault of options.faults) expect(holds(first(fault)?.fromMs ?? NaN)).toBe(true);
-});
+] as const)(
+  "faults begin at time 0 on Maelstrom's network, and later on the ideal network (%s)",
+  async (network, holds) => {
+    const options: RunOptions = { ...calm, network, faults: new Set(['partition', 'loss']) };
+    const { run } = await conduct({ ...options, nemesisIntervalMs: 1000 }, () => 0);
+    const first = (fault: string) => run.faultIntervals.find((interval) => interval.fault === fault);
+    for (const fault of options.faults) expect(holds(first(fault)?.fromMs ?? NaN)).toBe(true);
+  },
+);
 
 test.each([
   ['{"type":"read_ok","value":0}', 'ok'],
@@ -150,7 +154,7 @@ test.each([
   ['{"type":"read_ok","value":0,"msg_id":"a"}', 'fail'],
   ['{"type":"read_ok","value":0,"msg_id":7.0}', 'fail'],
   ['{"type":"read_ok","value":0,"note":1}', 'fail'],
-])('the reply %s to a read: %s, and the node goes on', async (reply, outcome) => {
+])('the reply %s gives a read the outcome "%s", and does not silence the node', async (reply, outcome) => {
   const none = (): void => {};
   let body = {};
   const onMessage = (message: Message): void => void (body = message.body);
@@ -167,14 +171,14 @@ test.each([
   expect([outcomesOf('read'), outcomesOf('add')]).toEqual([new Set([outcome]), new Set(['ok'])]);
 });
 
-test('a client takes the reply from any node', async () => {
+test('a client accepts a reply whose src is a different node than the one it asked', async () => {
   const { trace } = await conduct({ ...calm, timeLimitMs: 1000 }, () => 0, undefined, 'n2');
   expect(trace.operations.filter(({ outcome }) => outcome !== 'ok')).toEqual([]);
 });
 
 test('a node that asks the store before it answers init survives a restart while the store is cut off', async () => {
   const clock = new VirtualClock();
-  /** Asks until there is an answer. */
+  /** This node repeats its request to the store until it gets a reply, and only then answers init. */
   const startHost: StartHost = (nodeId, { onMessage }) => {
     let client: string | undefined;
     let isAlive = true;

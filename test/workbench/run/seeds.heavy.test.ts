@@ -1,4 +1,4 @@
-/** A search over seeds finds no fault in what is right. */
+/** A search over many seeds finds no problem in correct nodes. */
 import { expect, test } from 'vitest';
 import type { CreateNode } from '../../../src/workbench/hosts/host.ts';
 import { drawOptions, nodesFaults, type RunOptions } from '../../../src/workbench/run/options.ts';
@@ -19,7 +19,7 @@ import { bySuite } from '../../support/suite.ts';
 const MANY = bySuite({ test: 10, soak: 50 });
 const SOME = bySuite({ test: 8, soak: 50 });
 
-/** What the strict check finds wrong, each with the seed. */
+/** Returns the problems that the strict check finds, each prefixed with the seed. */
 async function problemsOf(options: RunOptions, createNode: CreateNode): Promise<string[]> {
   const { results } = await simulate(options, createNode);
   return results.verdicts.strict.problems.map((problem) => `seed ${options.seed}: ${problem}`);
@@ -27,23 +27,29 @@ async function problemsOf(options: RunOptions, createNode: CreateNode): Promise<
 
 test.each([
   ['a key for each node', shippedNode],
-  ['one key, combined', combinedNode],
-])('the shipped node survives many seeds of every fault, with %s', async (_, createNode) => {
-  for (let seed = 1; seed <= MANY; seed++) {
-    expect(await problemsOf(drawOptions(seed), createNode)).toEqual([]);
-  }
-});
+  ['--counter combined', combinedNode],
+])(
+  'the shipped node passes the strict check under random faults for many seeds, with %s',
+  async (_, createNode) => {
+    for (let seed = 1; seed <= MANY; seed++) {
+      expect(await problemsOf(drawOptions(seed), createNode)).toEqual([]);
+    }
+  },
+);
 
 test.each([
   ['a key for each node', shippedPnNode],
-  ['one key, combined', combinedPnNode],
-])('the shipped node survives many seeds as a pn-counter, with %s', async (_, createNode) => {
-  for (let seed = 1; seed <= SOME; seed++) {
-    expect(await problemsOf({ ...drawOptions(seed), workload: 'pn-counter' }, createNode)).toEqual([]);
-  }
-});
+  ['--counter combined', combinedPnNode],
+])(
+  'the shipped node passes the strict check as a pn-counter for many seeds, with %s',
+  async (_, createNode) => {
+    for (let seed = 1; seed <= SOME; seed++) {
+      expect(await problemsOf({ ...drawOptions(seed), workload: 'pn-counter' }, createNode)).toEqual([]);
+    }
+  },
+);
 
-test('25 nodes that turn to one key when the network heals, and are far from it, all get answers', async () => {
+test('25 nodes with --counter combined pass the strict check under all faults, with high latency and the stalest store', async () => {
   const nodeIds = nodeNames(25);
   for (let seed = 1; seed <= 8; seed++) {
     const options: RunOptions = {
@@ -58,13 +64,13 @@ test('25 nodes that turn to one key when the network heals, and are far from it,
   }
 });
 
-test('the retrying counter, on which planted bugs are built, survives many seeds', async () => {
+test('the retrying counter that planted bugs are based on passes the strict check for many seeds', async () => {
   for (let seed = 1; seed <= SOME; seed++) {
     expect(await problemsOf(drawOptions(seed), nodeWith(RetryingCounter))).toEqual([]);
   }
 });
 
-test('a design whose nodes talk to each other survives all faults, with and without the adversary', async () => {
+test('a counter whose nodes query each other passes the strict check under all faults, with and without the adversary', async () => {
   for (let seed = 1; seed <= MANY; seed++) {
     const all = { ...drawOptions(seed), faults: new Set(namesOf(nodesFaults)) };
     for (const options of [

@@ -1,4 +1,4 @@
-/** The services besides seq-kv and lin-kv, as nodes find them on the network. */
+/** Tests the services other than seq-kv and lin-kv. */
 import { expect, test } from 'vitest';
 import { services } from '../../../src/workbench/run/services.ts';
 import { streams } from '../../../src/common/sim/random.ts';
@@ -9,7 +9,7 @@ const service = (name: string, seed = 1) => {
   return found;
 };
 
-test('there are the four of Maelstrom', () => {
+test('the workbench provides the same four services as Maelstrom', () => {
   expect(Object.keys(services(streams(1), 'random')).toSorted()).toEqual([
     'lin-kv',
     'lin-tso',
@@ -18,7 +18,7 @@ test('there are the four of Maelstrom', () => {
   ]);
 });
 
-test('lin-tso hands out integers from 0, each once, and answers nothing else', () => {
+test('lin-tso returns consecutive integers from 0, and ignores other requests', () => {
   const oracle = service('lin-tso');
   expect([1, 2, 3].map(() => oracle.handle('n0', { type: 'ts' }))).toEqual(
     [0, 1, 2].map((ts) => ({ type: 'ts_ok', ts })),
@@ -26,7 +26,7 @@ test('lin-tso hands out integers from 0, each once, and answers nothing else', (
   expect(oracle.handle('n0', { type: 'read', key: 'x' })).toBeUndefined();
 });
 
-test('lww-kv may miss what was written, but not for ever', () => {
+test('a read from lww-kv may miss a recent write, but eventually sees it', () => {
   const found: unknown[] = [];
   for (let seed = 1; seed <= 100; seed++) {
     const kv = service('lww-kv', seed);
@@ -35,26 +35,26 @@ test('lww-kv may miss what was written, but not for ever', () => {
     for (let i = 0; i < 50; i++) kv.handle('n0', { type: 'read', key: 'y' });
     expect(kv.handle('n0', { type: 'read', key: 'x' })).toEqual({ type: 'read_ok', value: 1 });
   }
-  // Merged into the other replica, or served by the same one: 1/4 + 3/4 · 1/2.
+  // A read sees the write if the replicas have merged, or if one replica serves both: 1/4 + 3/4 · 1/2.
   const share = found.filter((value) => value === 1).length / found.length;
   expect(share).toBeGreaterThan(0.5);
   expect(share).toBeLessThan(0.75);
 });
 
-test('of two writes to different replicas, lww-kv keeps the later one by its Lamport clocks', () => {
+test('once the replicas of lww-kv have converged, every read returns the latest of a series of writes', () => {
   for (let seed = 1; seed <= 100; seed++) {
     const kv = service('lww-kv', seed);
     const read = () => kv.handle('n0', { type: 'read', key: 'x' })?.['value'];
     for (const value of [1, 2, 3]) {
       kv.handle('n0', { type: 'write', key: 'x', value });
-      // Until both replicas have it.
+      // Other requests give the replicas time to merge.
       for (let i = 0; i < 50; i++) kv.handle('n0', { type: 'read', key: 'y' });
       expect([read(), read(), read(), read()]).toEqual([value, value, value, value]);
     }
   }
 });
 
-test('lww-kv swaps what it finds in one replica, and creates no key', () => {
+test('a cas on lww-kv compares with the stored value, and ignores create_if_not_exists', () => {
   const kv = service('lww-kv');
   const cas = (from: unknown, to: unknown) =>
     kv.handle('n0', { type: 'cas', key: 'x', from, to, create_if_not_exists: true });

@@ -16,7 +16,7 @@ const situations: Record<string, RunOptions> = {
 };
 
 for (const [name, options] of Object.entries(situations)) {
-  test(`the shipped node is valid under ${name}`, async () => {
+  test(`the shipped node passes the strict check in a simulation with ${name}`, async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const { results } = await simulate({ ...options, seed }, shippedNode);
       expect(results.verdicts.strict).toMatchObject({ valid: true, problems: [] });
@@ -24,17 +24,17 @@ for (const [name, options] of Object.entries(situations)) {
   });
 }
 
-test('the plain counter, on which planted bugs are built, is valid', async () => {
+test('the plain counter that planted bugs are based on passes the strict check', async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const { results } = await simulate({ ...slow, seed }, nodeWith(PlainCounter));
     expect(results.verdicts.strict).toMatchObject({ valid: true, problems: [] });
   }
 });
 
-// Stale reads show at once if operations are short; races need many clients and messages that overtake each other.
+// Stale reads show quickly if operations are short. Races need many clients, and messages that overtake each other.
 for (const name of Object.keys(plainMutants)) {
   for (const rate of [10, 100]) {
-    test(`${name} is found within ten runs at ${rate} operations a second`, async () => {
+    test(`the planted bug ${name} is found within ten runs at ${rate} operations a second`, async () => {
       const verdicts = [];
       for (let seed = 1; seed <= 10; seed++) {
         const situation = seed % 2 === 0 ? standard : slow;
@@ -46,7 +46,7 @@ for (const name of Object.keys(plainMutants)) {
   }
 }
 
-test('one seed gives the same messages at the same times every time, another seed gives others', async () => {
+test('the same seed gives the same messages at the same times, and another seed gives different ones', async () => {
   const trace = async (seed: number): Promise<string> => {
     const lines: string[] = [];
     await simulate({ ...slow, seed }, shippedNode, {
