@@ -46,7 +46,8 @@ test.each<[what: string, idOf: IdOf]>([
   expect([causes(idOf), causes(idOf, 'strict', 5000)]).toEqual([[], []]);
 });
 
-test('fewer than 1,000 ids get no warning about a small range, but duplicates are reported even among two ids', () => {
+test('fewer than 1,000 ids get no warning about a small range, but a duplicate is reported at both levels', () => {
   expect(causes((nth) => dice(nth, 1e8), 'strict', 999)).toEqual([]);
-  expect(causes(() => 1, 'strict', 2)).toEqual(['shared-ids']);
+  for (const level of ['required', 'strict'] as const)
+    expect(causes(() => 1, level, 2)).toEqual(['shared-ids']);
 });

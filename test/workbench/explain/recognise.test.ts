@@ -111,9 +111,13 @@ test('a probe request that blocks a node does not hide the challenges that are p
     hasTimers: false,
     startHost(id, events) {
       const host = hosted(node)(clock).startHost(id, events);
+      let isBlocked = false;
       return {
         ...host,
-        deliver: (message) => (message.body['type'] === 'generate' ? host.pause() : host.deliver(message)),
+        deliver(message) {
+          isBlocked ||= message.body['type'] === 'generate';
+          if (!isBlocked) host.deliver(message);
+        },
       };
     },
   });
