@@ -84,7 +84,7 @@ async function main(folder: string | undefined): Promise<void> {
     .filter(({ toldS, status }) => toldS === undefined && status === 0)
     .map(({ endS }) => endS);
   console.log(
-    `\n${told.length} failures: half told within ${quantile(told, 0.5)} s, three in four within ${quantile(told, 0.75)} s`,
+    `\n${told.length} failures: half reported within ${quantile(told, 0.5)} s, three in four within ${quantile(told, 0.75)} s`,
   );
   const failures = all.filter(({ toldStarts }) => toldStarts !== undefined);
   const total = (count: (run: Timed) => number): number => failures.reduce((sum, run) => sum + count(run), 0);

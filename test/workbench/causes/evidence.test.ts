@@ -15,7 +15,7 @@ import { planFrom } from '../../../src/workbench/run/plan.ts';
 import type { Event } from '../../../src/workbench/run/trace.ts';
 import { causeOf, traceOf } from '../challenges/histories.ts';
 import { broadcast, echo, hosted, log, type Node, refusing, transactions } from '../challenges/nodes.ts';
-import { foundIn, foundOn } from '../challenges/told.ts';
+import { foundIn, foundOn } from '../challenges/first-counterexample.ts';
 
 const linesOf = (found: Diagnosed): string[] =>
   smallestLines(smallestRun(found, ['node']), found.cause, { command: 'workbench', pageOf: () => undefined });

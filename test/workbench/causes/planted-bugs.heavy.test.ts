@@ -1,7 +1,7 @@
 /** Tests which causes are diagnosed in simulated runs of nodes with planted bugs. */
 import { expect, test } from 'vitest';
 import type { RunOptions } from '../../../src/workbench/run/options.ts';
-import { diagnosed } from './diagnosed.ts';
+import { diagnosed } from './simulate-with-causes.ts';
 import { challenge } from '../../support/workbench/run-options.ts';
 import { designNodes } from '../../mutants/designs.ts';
 import { mutantNamed } from '../../mutants/node.ts';

@@ -7,7 +7,7 @@ import { storyOf } from '../../../src/workbench/explain/story.ts';
 import type { Event } from '../../../src/workbench/run/trace.ts';
 import { traceOf } from './histories.ts';
 import { broadcast, echo, type Node } from './nodes.ts';
-import { foundIn } from './told.ts';
+import { foundIn } from './first-counterexample.ts';
 
 /** Returns the cause of an endless run in which n0 and n1 take turns to send these bodies. */
 function endlessCause(...bodies: readonly Body[]) {

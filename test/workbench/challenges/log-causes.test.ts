@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { anomaliesInLog, overlookedInLog } from '../../../src/workbench/challenges/log/checker.ts';
 import { causeOf, FINAL, poll, send, type Step, traceOf } from './histories.ts';
 import { log, type Node } from './nodes.ts';
-import { foundIn } from './told.ts';
+import { foundIn } from './first-counterexample.ts';
 
 const N1 = { node: 'n1' };
 

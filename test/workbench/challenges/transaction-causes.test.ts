@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { checkerOf } from '../../../src/workbench/challenges/transactions/checker.ts';
 import { causeOf, traceOf, txn } from './histories.ts';
 import { type Node, transactions } from './nodes.ts';
-import { foundIn } from './told.ts';
+import { foundIn } from './first-counterexample.ts';
 
 const tellsOnce: Node = (ports) =>
   transactions()({ ...ports, ask: async (dest, body) => (await ports.ask(dest, body)) ?? {} });

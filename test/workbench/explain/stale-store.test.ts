@@ -4,7 +4,7 @@ import { pause } from '../../../src/common/runtime/clock.ts';
 import { findCounterexamples } from '../../../src/workbench/explain/search.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { hosted, lighter, type Node, type Ports } from '../challenges/nodes.ts';
-import { foundIn } from '../challenges/told.ts';
+import { foundIn } from '../challenges/first-counterexample.ts';
 
 const challenge = lighter('4');
 const READ = { type: 'read', key: 'total' };

@@ -5,7 +5,7 @@ import { drawOptions } from '../../../src/workbench/run/options.ts';
 import { designNodes } from '../../mutants/designs.ts';
 import { nodeWith } from '../../mutants/node.ts';
 import { RetryingCounter } from '../../mutants/retrying.ts';
-import { diagnosed } from './diagnosed.ts';
+import { diagnosed } from './simulate-with-causes.ts';
 import { combinedNode, shippedNode } from '../../support/workbench/run-options.ts';
 import { bySuite } from '../../support/suite.ts';
 

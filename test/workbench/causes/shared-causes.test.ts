@@ -10,7 +10,7 @@ import { smallestPicture } from '../../../src/workbench/report/messages.ts';
 import { standalone } from '../../../src/workbench/report/svg.ts';
 import { traceOf } from '../challenges/histories.ts';
 import { broadcast, hosted, log, type Node, type Ports } from '../challenges/nodes.ts';
-import { foundIn, foundOn } from '../challenges/told.ts';
+import { foundIn, foundOn } from '../challenges/first-counterexample.ts';
 
 const erring =
   (node: Node, error: string): HostsOn =>

@@ -1,0 +1,1 @@
+import './correct-nodes.test.ts';

@@ -1,1 +1,0 @@
-import './right-nodes.test.ts';
