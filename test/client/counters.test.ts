@@ -40,7 +40,7 @@ function describeCounter<Self extends Counter<Self>>(
     expect(a.toJSON()).toEqual(b.toJSON());
   };
 
-  describe(`${name}`, () => {
+  describe(`the class ${name}`, () => {
     law(
       'merge is commutative, associative and idempotent, and the empty counter is its identity',
       (a, b, c) => {

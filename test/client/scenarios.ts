@@ -1,5 +1,5 @@
 /**
- * The client's guarantees, written as scenarios that can run both in Node.js and in a browser. client.test.ts and
+ * The client's guarantees, written as scenarios that can run both in Node.js and in a browser. client.slow.test.ts and
  * client.browser.test.ts run them on each kind of deployment. A scenario rejects if the claim in its name does not
  * hold. The scenarios share the servers, so each one uses its own keys.
  */

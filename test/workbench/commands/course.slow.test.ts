@@ -17,7 +17,7 @@ test.each([
   ['1', 'echo.mjs', 'echo'],
   ['5a', 'log.mjs', 'kafka'],
 ])(
-  'test --challenge %s passes the correct program %s, given as a command with arguments, and records the run',
+  'the command test --challenge %s passes the correct program %s, given as a command with arguments, and records the run',
   async (stage, program, workload) => {
     const { status, stdout } = await workbench.run(['test', '--challenge', stage, 'node', program, ...SHORT]);
     expect({ status, stdout }).toEqual({

@@ -81,7 +81,7 @@ describe('a program with a documented mistake', () => {
   );
 
   test.concurrent.each(lessons.filter(({ command }) => command === 'test'))(
-    'test diagnoses $id in a long run of $name, and diagnoses nothing once the mistake is removed',
+    'the command test diagnoses $id in a long run of $name, and diagnoses nothing once the mistake is removed',
     async ({ id, name, wrong, flags }) => {
       const { stdout, ids, report } = await judged(written(`${id}-${name}`, wrong), flags);
       // With one key, a node can also mistake another node's add of the same amount for its own, and lose an add.
