@@ -1,5 +1,5 @@
 /** Finds the problem in the trace of a plan, if there is one. diagnose.ts looks for its cause afterwards. */
-import type { Challenge, Level, Violation } from '../challenges/challenge.ts';
+import type { Challenge, Check, Level, Violation } from '../challenges/challenge.ts';
 import { dataRaceIn, endlessCasLoopsIn, hasBrokenProtocol, lossyWriteIn } from '../facts/facts.ts';
 import { isPeerMessage } from '../facts/peer-messages.ts';
 import { isBetweenNodes } from '../hosts/addresses.ts';
@@ -163,7 +163,7 @@ function stopsAnsweringAt(
 }
 
 /** Returns the warnings about a run that passed. */
-export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexample[] {
+export function warningsIn(trace: PlanTrace, challenge: Challenge, check?: Check): Counterexample[] {
   const base = { kind: 'warning', challenge, trace } as const;
   const warnings: Counterexample[] = [];
   if (hasBrokenProtocol(trace))
@@ -181,7 +181,10 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
         ? `${operation.node} answers ${withArticle(operation.f)} with ${endOf(operation)}`
         : describeFailed(operation, trace.plan);
     warnings.push({ ...base, level: 'errors', operation, problem });
-  } else if (isUnderLoad) warnings.push(...mostlyRefusedIn(trace).map((found) => ({ ...base, ...found })));
+  } else if (isUnderLoad && check !== 'strict') {
+    // Under the strict check, every warning fails the program, which a mere share of requests must not do.
+    warnings.push(...mostlyRefusedIn(trace).map((found) => ({ ...base, ...found })));
+  }
   if (!trace.isEndless) return warnings;
   const problem = `the nodes sent each other ${counted(trace.events.filter(isPeerMessage).length, 'message')} and did not stop`;
   return [...warnings, { ...base, level: 'endless', problem }];
@@ -191,7 +194,9 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge): Counterexamp
  * Finds a kind of request that fails more often than it succeeds. An occasional error is normal, for example after a
  * rejected cas, but a run in which most writes fail has checked very little.
  */
-function mostlyRefusedIn({ operations }: PlanTrace) {
+function mostlyRefusedIn({ operations, plan }: PlanTrace) {
+  // A burst is so short that a correct program may spend all of it electing a leader.
+  if (plan.steps.flat().some(({ f }) => f === 'burst')) return [];
   for (const f of new Set(operations.map((each) => each.f))) {
     const all = operations.filter((each) => each.f === f);
     const refused = all.filter(({ failure }) => failure?.kind === 'error');

@@ -88,7 +88,7 @@ export async function searchPlan(plan: Plan, given: Context): Promise<Findings> 
   if (first.kind === 'inconclusive') return { ...NOTHING, inconclusive: [testCase] };
   const strict = isLong(plan) ? first : await attempt({ plan, level: 'strict' }, context);
   const missed = strict.kind === 'failed' ? strict.counterexample : first.warning;
-  const warnings = [missed ?? [], warningsIn(first.trace, challenge)].flat();
+  const warnings = [missed ?? [], warningsIn(first.trace, challenge, context.check)].flat();
   const counterexamples = await Promise.all(warnings.map((found) => withCause(found, context)));
   const generated = isLong(plan) ? first.trace.operations.length : 0;
   return { ...NOTHING, counterexamples, passed: [plan], generated };
@@ -334,7 +334,9 @@ class Search {
       .filter(
         ({ plan, level }) => challenge.first.includes(plan.text) || (isLong(plan) && level === 'required'),
       )
-      .flatMap(({ result }) => (result === undefined ? [] : warningsIn(result.trace, challenge)));
+      .flatMap(({ result }) =>
+        result === undefined ? [] : warningsIn(result.trace, challenge, context.check),
+      );
     const diagnosed = [...problems, ...harmless].map((found) => withCause({ ...found, challenge }, context));
     const shrunk = distinct(await Promise.all(diagnosed)).map(async (found, at, all) => {
       const isWorthIt = isLong(found.trace.plan) || all[at - 1]?.level !== found.level;

@@ -143,24 +143,30 @@ export function endlessCasLoopsIn({ events }: Trace): StoreCall[] {
 const [MAX_RETURNS, MAX_UNANSWERED_RETURNS] = [3, 100];
 
 /**
- * Whether the nodes of a small run forward an add or a broadcast forever: the fields of the client's request keep
- * coming back to the node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to
- * flood the network.
+ * Whether the nodes of a small run forward an add or a broadcast forever: the client's request keeps coming back to the
+ * node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to flood the network.
+ *
+ * Gossip from a timer repeats the same values too, and is harmless. So if the program may have timers, only messages
+ * with the type of the client's request count, which a node handles as if they were new.
  */
-export function isForwardedForever({ events, operations, nodeIds }: Trace): boolean {
+export function isForwardedForever(trace: Trace & { readonly hasTimers?: boolean }): boolean {
+  const { events, operations, nodeIds, hasTimers = true } = trace;
   const writes = operations.filter(({ f }) => f === 'add' || f === 'broadcast');
-  return writes.some(({ node, fields }) => {
+  return writes.some(({ f, node, fields, outcome }) => {
     const returns = messagesOf(events).exchanges.filter(
       ({ request: { src, dest, body, receivedMs } }) =>
         isNode(src) &&
         dest === node &&
         receivedMs !== undefined &&
+        (!hasTimers || body['type'] === f) &&
         Object.entries(fields).every(([name, value]) => body[name] === value),
     );
     const settled = returns.filter(({ request, replies }) => !request.body['msg_id'] || replies.length > 0);
     // Several adds can have the same amount, so the limits apply to each write.
     const sources = nodeIds.length * writes.length;
-    return settled.length > MAX_RETURNS * sources || returns.length > MAX_UNANSWERED_RETURNS * sources;
+    if (returns.length > MAX_UNANSWERED_RETURNS * sources) return true;
+    // A node that has sent the write on, but has not answered its client, has another problem than a backlog.
+    return outcome === 'ok' && settled.length > MAX_RETURNS * sources;
   });
 }
 

@@ -109,7 +109,8 @@ export interface PlanOptions {
   /** Whether the nodes sent messages to each other endlessly in an earlier run of the same program. */
   readonly wasEndless?: boolean | undefined;
   /**
-   * Whether the nodes have shown in an earlier run that they catch up with `seq-kv` by polling it while they settle.
+   * Whether `seq-kv` gives its latest state to nodes that poll it while they settle. This is set once the program has
+   * shown in an earlier run that it catches up by polling, so that it need not wait for lucky polls again.
    */
   readonly catchesUp?: boolean | undefined;
   /**

@@ -89,7 +89,7 @@ describe('a node that handles 20 messages a second and forwards every write that
         if (type === 'read') return answersReads ? { type: 'read_ok', value: sum } : undefined;
         await (backlog = backlog.then(() => pause(clock, 50)));
         sum += Number(delta);
-        for (const other of others) tell(other, { type: 'pass', delta, message });
+        for (const other of others) tell(other, { type, delta, message });
         return src.startsWith('c') ? { type: `${String(type)}_ok` } : undefined;
       };
     };
@@ -105,6 +105,35 @@ describe('a node that handles 20 messages a second and forwards every write that
       expect(cause).toMatchObject({ id, remedy: expect.not.stringContaining('Fix that error') });
     },
   );
+});
+
+describe('nodes that send their values again and again from a timer are not diagnosed as forwarding forever', () => {
+  /** Sends each value to all other nodes every 200 ms, and does not answer client requests of the type `unanswered`. */
+  const resending =
+    (gossipType: string, unanswered: string): Node =>
+    ({ others, tell, clock }) => {
+      const values = new Set<unknown>();
+      const gossip = (): void => {
+        for (const message of values) for (const other of others) tell(other, { type: gossipType, message });
+        clock.after(200, gossip);
+      };
+      gossip();
+      return ({ type, message }, src) => {
+        if (message !== undefined) values.add(message);
+        if (type === unanswered || !src.startsWith('c')) return undefined;
+        return { type: `${String(type)}_ok`, messages: [...values] };
+      };
+    };
+
+  test.each([
+    ['gossip', 'broadcast'],
+    ['gossip', 'read'],
+    ['broadcast', 'broadcast'],
+  ])('if they send them as %s, and never answer a %s', async (gossipType, unanswered) => {
+    const found = await foundIn('3b', 'broadcast n0', resending(gossipType, unanswered));
+    expect(found.kind).toBe('unanswered');
+    expect(found.cause?.id).not.toBe('never-stops');
+  });
 });
 
 test('nodes that pass an add back and forth without ever acknowledging it are diagnosed as never-stops', async () => {

@@ -476,6 +476,10 @@ test.each([
   const { counterexamples } = await searchPlan(planOf('load 2000', '5a'), context);
   expect(counterexamples.map(({ level }) => level)).toEqual(levels);
   for (const { problem } of counterexamples) expect(problem).toMatch(/^\d+ of \d+ send requests fail: n0 /);
+
+  // The warning rests on a share of the requests, so it must not fail a program under the strict check.
+  const strict = await searchPlan(planOf('load 2000', '5a'), { ...context, check: 'strict' });
+  expect(strict.counterexamples).toEqual([]);
 });
 
 test('a broadcast node that never retries is diagnosed after only three runs', async () => {

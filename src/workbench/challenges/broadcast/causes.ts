@@ -72,8 +72,8 @@ function whyNotSpread(
   const sent = carryingUntil(read.invoked.index);
   const all = carryingUntil(events.length);
   const heardBy = (node: string): boolean => node === from || sent.some(isArrivalAt(node));
-  // The value 0, which one plan uses, can also be a counter or a default in a message. It must be one if a node sends
-  // it before it can know the value, and then the messages prove nothing.
+  // A number in a message can equal the value by chance, as a round number does when a plan broadcasts 0. If a node
+  // sends that number before it can have received the value, the messages do not show how the value has spread.
   const isCoincidence = ({ delivery: { message, sentMs } }: MessageEvent): boolean =>
     message.src !== from &&
     !all.filter(isArrivalAt(message.src)).some(({ delivery }) => Number(delivery.receivedMs) <= sentMs);
