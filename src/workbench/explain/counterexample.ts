@@ -182,7 +182,7 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge, check?: Check
         : describeFailed(operation, trace.plan);
     warnings.push({ ...base, level: 'errors', operation, problem });
   } else if (isUnderLoad && check !== 'strict') {
-    // Under the strict check, every warning fails the program, which a mere share of requests must not do.
+    // Under the strict check, every warning fails the program. This warning depends on a threshold, so it is left out.
     warnings.push(...mostlyRefusedIn(trace).map((found) => ({ ...base, ...found })));
   }
   if (!trace.isEndless) return warnings;

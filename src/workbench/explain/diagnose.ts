@@ -127,8 +127,11 @@ function candidatesFor(found: Counterexample, { wasEndless = false }: Context): 
   const protocolProblems = trace.protocolProblems.filter(({ kind, silenced }) => silenced || kind !== 'init');
   // A request that waits behind forwarded messages looks like one that its node has forgotten, or answers late.
   // Under load, many messages are normal, so only a small run can have shown that they never end.
+  // A backlog makes replies late, but it does not explain any other violation of the protocol.
   const isBacklog =
-    operation?.failure?.kind === 'timeout' && (isLong(trace.plan) ? wasEndless : isForwardedForever(trace));
+    operation?.failure?.kind === 'timeout' &&
+    protocolProblems.every(({ kind }) => kind === 'late') &&
+    (isLong(trace.plan) ? wasEndless : isForwardedForever(trace));
   return [
     ...(isBacklog ? whyEndless({ ...trace, isEndless: true }) : []),
     ...(challenge.isAvailable ? waitsForOthers(trace) : []),

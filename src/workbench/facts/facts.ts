@@ -147,7 +147,7 @@ const [MAX_RETURNS, MAX_UNANSWERED_RETURNS] = [3, 100];
  * node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to flood the network.
  *
  * Gossip from a timer repeats the same values too, and is harmless. So if the program may have timers, only messages
- * with the type of the client's request count, which a node handles as if they were new.
+ * with the type of the client's request count, because a node that forwards forever usually repeats that request.
  */
 export function isForwardedForever(trace: Trace & { readonly hasTimers?: boolean }): boolean {
   const { events, operations, nodeIds, hasTimers = true } = trace;
@@ -165,7 +165,7 @@ export function isForwardedForever(trace: Trace & { readonly hasTimers?: boolean
     // Several adds can have the same amount, so the limits apply to each write.
     const sources = nodeIds.length * writes.length;
     if (returns.length > MAX_UNANSWERED_RETURNS * sources) return true;
-    // A node that has sent the write on, but has not answered its client, has another problem than a backlog.
+    // If the write itself was not acknowledged, these messages are probably retries by a node that is waiting.
     return outcome === 'ok' && settled.length > MAX_RETURNS * sources;
   });
 }

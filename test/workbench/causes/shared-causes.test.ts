@@ -134,6 +134,17 @@ describe('nodes that send their values again and again from a timer are not diag
     expect(found.kind).toBe('unanswered');
     expect(found.cause?.id).not.toBe('never-stops');
   });
+
+  test('if they send them as broadcast, and reply to a read without in_reply_to', async () => {
+    const node: Node = (ports) => {
+      const handle = resending('broadcast', 'read')(ports);
+      return (body, src) => {
+        if (body['type'] === 'read') ports.tell(src, { type: 'read_ok', messages: [] });
+        return handle(body, src);
+      };
+    };
+    expect((await foundIn('3b', 'broadcast n0', node)).cause?.id).toBe('reply-without-in-reply-to');
+  });
 });
 
 test('nodes that pass an add back and forth without ever acknowledging it are diagnosed as never-stops', async () => {

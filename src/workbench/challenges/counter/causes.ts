@@ -40,7 +40,8 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | 
     whyElse: (missing, isStored) =>
       silent(missing) ?? (isStored ? undefined : (oneTotal(missing) ?? outOfOrder(missing))),
   });
-  if (value > sum && (isEndless || isForwardedForever(trace))) {
+  // A node that counts an add exactly twice may be repeating it from a timer, which has a cause of its own.
+  if ((value > sum && isEndless) || (value > 2 * sum && isForwardedForever(trace))) {
     const count = events.filter(isPeerMessage).length;
     return because(
       'passed-on',
