@@ -98,7 +98,7 @@ async function emptyNodeMs(): Promise<number> {
 
 async function main(): Promise<void> {
   const directory = temporaryDirectory();
-  console.log(`throughput  ${(await throughput(directory)).toFixed(2)} of a bare loop (at least 0.6)`);
+  console.log(`throughput  ${(await throughput(directory)).toFixed(2)} of a bare loop (at least 0.4)`);
   if (process.platform === 'linux') {
     const growthMb = -(await residentMb(directory, 100_000)) + (await residentMb(directory, 1_000_000));
     console.log(

@@ -111,6 +111,6 @@ export function withRemovalAdvice(line: string, [first, ...others]: readonly str
   const rest = others.length === 0 ? '' : `. The same goes for ${others.join(', ')}`;
   // An address in `--peers` at which no known server has answered is expected again at every start.
   const hasAddress = [first, ...others].some((id) => normalAddress(id) !== undefined);
-  const flag = hasAddress ? '. Also take such an address out of --peers, if it is listed there' : '';
+  const flag = hasAddress ? '. If --peers lists one of these addresses, remove it there too' : '';
   return `${line}. If ${first} is gone for good, remove it: ${request}${rest}${flag}`;
 }

@@ -25,7 +25,7 @@ export const isIdName = (name: string): boolean => /\b(?:id|no|nr)$/.test(wordsO
 export const isPeriodName = (name: string): boolean =>
   /\b(?:year|month|week|day|hour|date|time|timestamp|ts|at)$/.test(wordsOf(name));
 
-/** Whether a column's name is a unit of the calendar. The names `time` and `views per day` are not. */
+/** Whether a column's name is a unit of the calendar. `time` can be a duration, and `views per day` is a rate. */
 export const isCalendarName = (name: string): boolean =>
   /(?<!\b(?:per|by|this|last) )\b(?:year|quarter|month|week|day|hour|date)$/.test(wordsOf(name));
 
