@@ -125,17 +125,18 @@ function candidatesFor(found: Counterexample, { wasEndless = false }: Context): 
   if (trace.stopped === undefined && operation === undefined) return whyEndless(trace);
   // A second reply to init that did not silence its node has no consequences. It gets a warning of its own.
   const protocolProblems = trace.protocolProblems.filter(({ kind, silenced }) => silenced || kind !== 'init');
+  const violations = protocolCauses({ ...trace, protocolProblems });
   // A request that waits behind forwarded messages looks like one that its node has forgotten, or answers late.
   // Under load, many messages are normal, so only a small run can have shown that they never end.
   // A backlog makes replies late, but it does not explain any other violation of the protocol.
   const isBacklog =
     operation?.failure?.kind === 'timeout' &&
-    protocolProblems.every(({ kind }) => kind === 'late') &&
+    violations.every(({ id }) => id === 'answers-late') &&
     (isLong(trace.plan) ? wasEndless : isForwardedForever(trace));
   return [
     ...(isBacklog ? whyEndless({ ...trace, isEndless: true }) : []),
     ...(challenge.isAvailable ? waitsForOthers(trace) : []),
-    ...protocolCauses({ ...trace, protocolProblems }),
+    ...violations,
     ...(isTraceable ? causeOfSilence(trace, operation) : []),
     ...whyEndless(trace),
     ...plainCause(trace, operation),

@@ -121,7 +121,7 @@ describe('nodes that send their values again and again from a timer are not diag
       return ({ type, message }, src) => {
         if (message !== undefined) values.add(message);
         if (type === unanswered || !src.startsWith('c')) return undefined;
-        return { type: `${String(type)}_ok`, messages: [...values] };
+        return type === 'read' ? { type: 'read_ok', messages: [...values] } : { type: 'broadcast_ok' };
       };
     };
 
@@ -131,7 +131,7 @@ describe('nodes that send their values again and again from a timer are not diag
     ['broadcast', 'broadcast'],
   ])('if they send them as %s, and never answer a %s', async (gossipType, unanswered) => {
     const found = await foundIn('3b', 'broadcast n0', resending(gossipType, unanswered));
-    expect(found.kind).toBe('unanswered');
+    expect(found.operation).toMatchObject({ f: unanswered, failure: { kind: 'timeout' } });
     expect(found.cause?.id).not.toBe('never-stops');
   });
 
