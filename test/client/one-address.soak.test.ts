@@ -12,8 +12,10 @@ import { eventually } from '../support/eventually.ts';
 import { listen } from '../support/http/proxy.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { freePort } from '../support/process/servers.ts';
+import { scaled } from '../support/suite.ts';
 
-const KILLS = 20;
+/** Each of the three servers is killed at least twice. */
+const KILLS = scaled(20, 6);
 const CLIENTS = 8;
 
 /** Starts a load balancer that forwards each connection to a random ready server. Resolves with its address. */
@@ -82,5 +84,5 @@ test('while servers behind a load balancer are killed, every acknowledged increm
   });
   // A kill can only affect the increments in flight, and each of the CLIENTS loops has one at a time.
   expect(unknown).toBeLessThanOrEqual(KILLS * CLIENTS);
-  expect(acknowledged).toBeGreaterThan(1000);
+  expect(acknowledged).toBeGreaterThan(50 * KILLS);
 });

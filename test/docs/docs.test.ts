@@ -1,7 +1,7 @@
 /**
  * Checks the README and the manual against the files of the repository: links must resolve, paths and scripts must
  * exist, and flags, error codes and routes must match the code. Several checks also get an example with mistakes, to
- * show that they can fail. The checks that need a running program are in transcripts.slow.test.ts.
+ * show that they can fail. The checks that need a running program are in the other files of this folder.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, posix, resolve } from 'node:path';

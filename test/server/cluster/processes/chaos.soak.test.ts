@@ -11,6 +11,7 @@ import { temporaryDirectory } from '../../../support/process/program.ts';
 import { Link, type LinkState } from '../../../support/http/proxy.ts';
 import { type ServerProcess, startServer } from '../../../support/process/server-process.ts';
 import { freePort } from '../../../support/process/servers.ts';
+import { scaled } from '../../../support/suite.ts';
 
 let servers: readonly RestartingServer[] = [];
 
@@ -18,7 +19,7 @@ const SEED = 20_260_101;
 /** With more clients, servers on a busy machine would not answer each other in time. */
 const CLIENTS = 40;
 /** The number of rounds of faults. In each round, one server crashes. */
-const STRIKES = 10;
+const STRIKES = scaled(10, 4);
 const INCREMENTS = 1000;
 const KEYS = Array.from({ length: 20 }, (_, n) => `key-${n}`);
 

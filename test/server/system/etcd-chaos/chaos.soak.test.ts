@@ -3,8 +3,9 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { scaled } from '../../../support/suite.ts';
 
-const SECONDS = 30;
+const SECONDS = scaled(30, 15);
 
 test.skipIf(!hasEtcd)(
   `servers on etcd count exactly and keep notifying watchers while etcd members and servers are killed, paused and cut off${etcdSuffix}`,

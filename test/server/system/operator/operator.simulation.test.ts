@@ -4,10 +4,11 @@
  */
 import { expect, test } from 'vitest';
 import { shuffled, streams } from '../../../../src/common/sim/random.ts';
+import { scaled } from '../../../support/suite.ts';
 import { play } from './play.ts';
 import { sequences, textOf } from './steps.ts';
 
-const SAMPLE = 1000;
+const SAMPLE = scaled(1000);
 
 test(`no increment is lost or counted twice in ${SAMPLE} random sequences of three operator steps, such as stop, wipe or remove`, async () => {
   const found: string[] = [];

@@ -1,12 +1,13 @@
 /** Checks that clean stops, starts, moves and rolling updates have no lasting side effects while all servers answer. */
 import { expect, test } from 'vitest';
+import { scaledSample } from '../../../support/suite.ts';
 import { groupSteps, harmlessSequences, setups, tracesOf } from './traces.ts';
 
 test.each(setups)(
   'clean restarts and moves cause no new replica id, stale member, warning, slow stop or wrong count ($servers servers, discovery by $discovery, stable names: $isAdvertised, $restMs ms between steps)',
   async (setup) => {
     const found: string[] = [];
-    for (const steps of harmlessSequences(setup.restMs < 1000 ? 3 : 2, setup.servers)) {
+    for (const steps of scaledSample([...harmlessSequences(setup.restMs < 1000 ? 3 : 2, setup.servers)])) {
       const traces = await tracesOf(setup, steps);
       if (traces.length > 0) found.push(`${steps.join(', ')}: ${traces.join('; ')}`);
     }

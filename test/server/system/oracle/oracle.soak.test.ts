@@ -149,6 +149,21 @@ async function played(
   return outcomes;
 }
 
+/**
+ * Returns a function like `played` that runs each distinct combination only once. A release restarts in the same way
+ * whether the current server is restarted, upgraded or downgraded, and all releases are compared with the same restart
+ * of the current server.
+ */
+function playedOnce(etcd: string | undefined) {
+  const outcomes = new Map<string, Promise<Outcome[]>>();
+  return (event: Event, all: readonly Sequence[], from: Version, to: Version): Promise<Outcome[]> => {
+    const name = [event.server === 'stays', event.isTokenReplaced, from, to].join();
+    const outcome = outcomes.get(name) ?? played(new Site(etcd), event, all, from, to);
+    outcomes.set(name, outcome);
+    return outcome;
+  };
+}
+
 const textOf = ({ statuses, counted }: Outcome): string => `${statuses.join(', ')}, +${counted}`;
 
 /**
@@ -245,6 +260,7 @@ describe.skipIf(!hasReleases)(
         'counts a request that reuses an idempotency key the same, even after a restart, upgrade, downgrade or change of token, apart from the listed differences',
         async () => {
           const comparison = new Comparison(ofSequences, isOnEtcd);
+          const play = playedOnce(etcd);
           for (const release of ORACLES) {
             for (const event of events) {
               // Only 0.2.0 and later releases can open the data that the current server has stored.
@@ -253,8 +269,8 @@ describe.skipIf(!hasReleases)(
               const from = event.server === 'is upgraded' ? release : 'today';
               const to = event.server === 'is downgraded' ? release : 'today';
               const [before, now] = await Promise.all([
-                played(new Site(etcd), event, all, release, release),
-                played(new Site(etcd), event, all, from, to),
+                play(event, all, release, release),
+                play(event, all, from, to),
               ]);
               for (const [index, each] of all.entries())
                 comparison.add(release, each, textOfSequence(each), before[index], now[index]);
