@@ -88,6 +88,8 @@ function projectOf(name: string, suite: Suite): TestProjectInlineConfiguration {
       // support/suite.ts reads `SUITE`.
       env: { SUITE: isLong ? 'soak' : name, PATH },
       maxWorkers: workers,
+      // Simulations create many short-lived objects, and a larger young generation saves a twentieth of the CPU time.
+      execArgv: ['--max-semi-space-size=64'],
       // No module keeps state between tests, so test files can share a process and its imports. Isolating them would cost
       // a third of a second per file.
       isolate: false,
@@ -97,7 +99,8 @@ function projectOf(name: string, suite: Suite): TestProjectInlineConfiguration {
 }
 
 /** The slowest files of their suites. Vitest would otherwise estimate a file's duration from its size. */
-const LONGEST = /\/(?:(?:diagnoses|import|oracle)\.soak|planted-bugs|traces|(?:client|likes)\.browser)\./;
+const LONGEST =
+  /\/(?:(?:diagnoses|import|oracle|etcd-upgrade|installed)\.soak|import-file|planted-bugs|(?:client|likes)\.browser)\./;
 
 /** Starts the slowest files first, so that a suite does not end with one file running and the other cores idle. */
 class LongestFirst extends BaseSequencer {

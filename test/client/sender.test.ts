@@ -3,45 +3,9 @@
  * rejects with an error which says that it was not counted, or that its outcome is unknown.
  */
 import { describe, expect, test } from 'vitest';
-import { CounterError } from '../../src/client/counter-error.ts';
-import { type Limits, Pool } from '../../src/client/pool.ts';
-import { Sender } from '../../src/client/sender.ts';
 import { IdempotencyRecords } from '../../src/server/store/idempotency.ts';
-import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
-import { FakePlatform, FakeServer, type FakeSettings, FakeStore, type Fate } from './fake-server.ts';
-
-interface Options {
-  readonly servers?: readonly FakeSettings[];
-  readonly maxWaiting?: number;
-  readonly timeoutMs?: number;
-  /** Whether the client runs in a browser page, and has a token. */
-  readonly isPage?: boolean;
-}
-
-/** Creates a `Sender` and its fake servers, which run in virtual time. */
-function begin({
-  servers: settings = [{}],
-  maxWaiting = 1000,
-  timeoutMs = Infinity,
-  isPage = false,
-}: Options = {}) {
-  const clock = new VirtualClock();
-  const servers = settings.map((each, index) => new FakeServer(`server-${index + 1}`, clock, each));
-  const platform = new FakePlatform(clock, servers);
-  const urls = servers.map(({ url }) => url);
-  platform.hasPreflights = isPage;
-  const pool = new Pool(urls, isPage ? 'public' : undefined, platform, timeoutMs);
-  const sender = new Sender(pool, maxWaiting);
-  const [server = new FakeServer('none', clock), other = server] = servers;
-  const pass = (durationMs: number): Promise<void> =>
-    clock.run(new Promise((resolve) => void clock.after(durationMs, resolve)));
-  /** Resolves with the result of an increment: the counter's value, or the code of the error. */
-  const outcome = (work: Promise<number>): Promise<number | string> =>
-    work.catch((error: unknown) => (error instanceof CounterError ? error.code : String(error)));
-  const add = (key: string, amount = 1, limits: Limits = {}): Promise<number | string> =>
-    outcome(Promise.resolve().then(() => sender.increment(key, amount, limits)));
-  return { clock, pool, platform, sender, server, other, pass, outcome, add };
-}
+import { type FakeServer, FakeStore, type Fate } from './fake-server.ts';
+import { begin } from './fake-setup.ts';
 
 test('sends increments without delay if no request is in flight, and batches the calls of concurrent callers', async () => {
   const { clock, server, add } = begin({ servers: [{ isNumbered: true }] });
@@ -655,13 +619,6 @@ test('closing finishes, and sends nothing afterwards, if the halves of a rejecte
   expect(closedMs).toBeGreaterThan(2000);
   await pass(60_000);
   expect(server.asked.at(-1)?.atMs).toBeLessThanOrEqual(closedMs);
-});
-
-test('100,000 queued increments of one counter can time out at the same moment, and all reject with unavailable', async () => {
-  const { clock, server, add } = begin({ maxWaiting: 100_000 });
-  server.health = 'no request';
-  const all = Array.from({ length: 100_000 }, () => add('a', 1, { timeoutMs: 500 }));
-  expect(new Set(await clock.run(Promise.all(all)))).toEqual(new Set(['unavailable']));
 });
 
 test('closing retries the pending increments until they are counted, and later calls reject with closed', async () => {

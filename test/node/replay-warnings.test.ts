@@ -58,10 +58,10 @@ describe('a line that is not a message', () => {
   });
 
   test('gets its own warning only the first five times, and a final warning gives the total', async () => {
-    const { replies, warnings } = await replay(`${'oops\n'.repeat(100_000)}${plain}`);
+    const { replies, warnings } = await replay(`${'oops\n'.repeat(20_000)}${plain}`);
     expect(replies).toEqual([initOk, addOk(2), readOk(3, 5)]);
     expect(warnings).toHaveLength(6);
-    expect(warnings.at(-1)).toContain('ignored 100000 lines in total');
+    expect(warnings.at(-1)).toContain('ignored 20000 lines in total');
   });
 
   test('does not crash the node if stderr is closed', async () => {

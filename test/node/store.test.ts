@@ -73,7 +73,8 @@ test('the msg_ids that the node sends are integers and never repeat, even across
   expect(new Set(ids).size).toBe(ids.length);
 });
 
-test('requests fail while the store does not respond, and succeed once it responds again', async () => {
+// The next tests wait for a deadline to pass, so they run at the same time.
+test.concurrent('requests fail while the store does not respond, and succeed once it responds again', async () => {
   const node = startNode('--rpc-timeout-ms', '100', '--deadline-ms', '2000');
   const store = new LinearizableKv();
   node.send(init());
@@ -88,6 +89,31 @@ test('requests fail while the store does not respond, and succeed once it respon
   node.send(add(4, 1));
   expect((await node.nextToClient(store)).body).toEqual({ type: 'add_ok', in_reply_to: 4 });
 });
+
+test.concurrent.each([true, false])(
+  'an add whose compare-and-swap gets no reply fails with the indefinite error 0, and counts at most once (the store has applied it: %s)',
+  async (happened) => {
+    const node = startNode('--deadline-ms', '1500', '--rpc-timeout-ms', '50');
+    const store = new LinearizableKv();
+    node.send(init(), add(2, 1));
+    await node.next();
+    await node.nextToClient(store);
+    node.send(add(3, 5));
+    let reply: Message | undefined;
+    while (reply === undefined) {
+      const message = await node.next();
+      if (message.dest === 'c1') reply = message;
+      else if (happened) store.handle('n1', message.body);
+    }
+    expect(reply.body).toMatchObject({ type: 'error', code: 0, in_reply_to: 3 });
+    node.send(add(4, 10));
+    expect((await node.nextToClient(store)).body).toEqual({ type: 'add_ok', in_reply_to: 4 });
+    node.send(read(5));
+    // The unconfirmed add may still take effect, because the node retries its CAS.
+    const { value } = (await node.nextToClient(store)).body;
+    expect(happened ? [16] : [11, 16]).toContain(value);
+  },
+);
 
 test('the default deadline of a request is shorter than the 5 s after which a Maelstrom client gives up', () => {
   expect(nodeFlags.deadlineMs.absent).toBeLessThan(5000);
@@ -109,30 +135,6 @@ test('the node accepts a reply that arrives after it has retried the request, an
   expect(message).toEqual(parseJson(readOk(2, 8)));
   node.send(replyTo(second, { type: 'write_ok' }));
   expect((await node.end()).stderr).toBe('');
-});
-
-test('an add whose compare-and-swap gets no reply fails with the indefinite error 0, and counts at most once', async () => {
-  for (const happened of [true, false]) {
-    const node = startNode('--deadline-ms', '1500', '--rpc-timeout-ms', '50');
-    const store = new LinearizableKv();
-    node.send(init(), add(2, 1));
-    await node.next();
-    await node.nextToClient(store);
-    node.send(add(3, 5));
-    let reply: Message | undefined;
-    while (reply === undefined) {
-      const message = await node.next();
-      if (message.dest === 'c1') reply = message;
-      else if (happened) store.handle('n1', message.body);
-    }
-    expect(reply.body).toMatchObject({ type: 'error', code: 0, in_reply_to: 3 });
-    node.send(add(4, 10));
-    expect((await node.nextToClient(store)).body).toEqual({ type: 'add_ok', in_reply_to: 4 });
-    node.send(read(5));
-    // The unconfirmed add may still take effect, because the node retries its CAS.
-    const { value } = (await node.nextToClient(store)).body;
-    expect(happened ? [16] : [11, 16]).toContain(value);
-  }
 });
 
 test('adds and reads fail, and leave the key unchanged, if the key of the node holds something other than a total', async () => {

@@ -7,7 +7,8 @@
  *
  * The decision has two parts. `factsOf` classifies the problem of a run, for example as proven or as a timeout, and
  * most of this file serves that purpose. `nextStep` then chooses what to do, and attempt.ts performs the runs that it
- * asks for. Each condition has a comment that names the kind of program that it is for, and a case in policy.test.ts.
+ * asks for. Each condition has a comment that names the kind of program that it is for, and a case in
+ * policy.heavy.test.ts.
  */
 import { isClient } from '../../common/sim/network.ts';
 import * as facts from '../facts/facts.ts';

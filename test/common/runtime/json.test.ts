@@ -140,7 +140,7 @@ describe('a number', () => {
         expect(Number.isInteger(number)).toBe(isWhole);
         expect(Number.isNaN(number)).toBe(!isWhole && Number.isInteger(Number(token)));
       }),
-      { numRuns: 20_000 },
+      { numRuns: bySuite({ test: 2000, soak: 20_000 }) },
     );
   });
 

@@ -1,1 +1,1 @@
-import './correct-nodes.test.ts';
+import './correct-nodes.heavy.test.ts';

@@ -1,1 +1,1 @@
-import './peers.test.ts';
+import './peers.heavy.test.ts';
