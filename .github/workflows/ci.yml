@@ -4,10 +4,16 @@ on:
     # release.yml checks tags.
     branches: ['**']
   pull_request:
+  schedule:
+    - cron: '17 3 * * 1'
   workflow_call:
 
 permissions:
   contents: read
+
+env:
+  # The weekly run and a release use all seeds and rounds of the long randomized tests. Other runs use a tenth.
+  TEST_SCALE: ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '1' || '0.1' }}
 
 jobs:
   quick:

@@ -7,20 +7,22 @@
 
 /** The timeout, after which we assume that the condition will never hold. */
 const TIMEOUT_MS = 120_000;
-const INTERVAL_MS = 20;
+/** The interval between attempts grows with the time spent waiting, so that a long wait does not keep a core busy. */
+const [MIN_INTERVAL_MS, MAX_INTERVAL_MS] = [20, 300];
 
 /**
  * Calls `claim` until it does not throw, and resolves with its result. After the timeout, rejects with its last error.
  */
 export async function eventually<T>(claim: () => T | Promise<T>): Promise<T> {
-  const endMs = performance.now() + TIMEOUT_MS;
+  const startMs = performance.now();
   for (;;) {
     try {
       return await claim();
     } catch (error) {
-      if (performance.now() > endMs) throw error;
+      if (performance.now() - startMs > TIMEOUT_MS) throw error;
     }
-    await new Promise((resolve) => void setTimeout(resolve, INTERVAL_MS));
+    const intervalMs = Math.min(MIN_INTERVAL_MS + (performance.now() - startMs) / 20, MAX_INTERVAL_MS);
+    await new Promise((resolve) => void setTimeout(resolve, intervalMs));
   }
 }
 

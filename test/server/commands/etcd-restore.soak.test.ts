@@ -6,6 +6,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { maintain } from '../../support/etcd/etcd-under-test.ts';
 import { eventually, until } from '../../support/eventually.ts';
+import { scaled } from '../../support/suite.ts';
 import { ask } from '../../support/http/load.ts';
 import { Link, portOf } from '../../support/http/proxy.ts';
 import { endAll, run, temporaryDirectory } from '../../support/process/program.ts';
@@ -48,7 +49,7 @@ class Clients {
   readonly #work: Promise<unknown>;
 
   constructor(servers: readonly ServerProcess[]) {
-    this.#work = Promise.all(Array.from({ length: 12 }, (_, n) => this.#run(servers, n)));
+    this.#work = Promise.all(Array.from({ length: scaled(12, 4) }, (_, n) => this.#run(servers, n)));
   }
 
   async more(acknowledgements: number): Promise<void> {

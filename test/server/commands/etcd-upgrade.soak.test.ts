@@ -17,7 +17,9 @@ import {
 } from '../../support/process/releases.ts';
 import { ServerProcess } from '../../support/process/server-process.ts';
 import { freePort } from '../../support/process/servers.ts';
+import { scaled } from '../../support/suite.ts';
 
+const CLIENTS = scaled(16, 4);
 const KEYS = ['a', 'b', 'c', 'd'];
 
 describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix}${releasesSuffix}`, () => {
@@ -50,7 +52,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
     async (release) => {
       const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
       const old = await Promise.all(ports.slice(0, 2).map((port) => start(release, release, port).serving()));
-      const load = new Load({ clients: 16, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
+      const load = new Load({ clients: CLIENTS, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
       await load.more(50);
       const fresh = ports.slice(2).map((port) => start(release, undefined, port));
       await Promise.all(fresh.map(refuses));
@@ -72,7 +74,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
       const prefix = `rolling-${earlier}`;
       const ports = [await freePort(), await freePort(), await freePort()];
       const servers = await Promise.all(ports.map((port) => start(prefix, earlier, port).serving()));
-      const load = new Load({ clients: 16, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
+      const load = new Load({ clients: CLIENTS, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
       const increments = Array.from({ length: 230 }, (_, n) => ({ key: `${n}`.padEnd(245, 'x') }));
       const filling = {
         method: 'POST',

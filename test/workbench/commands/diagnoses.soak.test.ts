@@ -13,6 +13,7 @@ import { allMistakes, lessonsIn, programsIn } from '../../support/docs/diagnosis
 import { textOf } from '../../support/docs/documents.ts';
 import { listFrom, objectFrom } from '../../support/json.ts';
 import { environmentOfNodes, WorkbenchDirectory } from '../../support/process/workbench-process.ts';
+import { scaledSample } from '../../support/suite.ts';
 
 /** The stage that each program of the course solves. Detecting the stage would take longer than finding the mistake. */
 const stages: Readonly<Record<string, string>> = {
@@ -65,18 +66,23 @@ async function verdictWithoutCauses(bin: string, stage: string, flags: readonly 
 }
 
 describe('a program with a documented mistake', () => {
+  const ofExplain = lessons.filter(({ command }) => command === 'explain');
+  /** The mistakes that are also run without diagnosis. That run is the same code for every mistake. */
+  const runTwice = new Set(scaledSample(ofExplain));
+
   // These tests run one at a time. In parallel they would starve each other of CPU, and `explain` could not judge a
   // program with short timeouts.
-  test.each(lessons.filter(({ command }) => command === 'explain'))(
+  test.each(ofExplain)(
     'explain diagnoses $id in $name, and gives the same verdict if diagnosis is switched off',
-    async ({ id, name, wrong, flags }) => {
+    async (lesson) => {
+      const { id, name, wrong, flags } = lesson;
       const bin = written(`${id}-${name}`, wrong);
       const stage = stages[name] ?? '4';
       const [told, verdict] = await Promise.all([
         explained(bin, [...flags, '--challenge', stage]),
-        verdictWithoutCauses(bin, stage, flags),
+        runTwice.has(lesson) ? verdictWithoutCauses(bin, stage, flags) : undefined,
       ]);
-      expect(told).toEqual({ ...told, id, verdict });
+      expect(told).toEqual({ ...told, id, ...(runTwice.has(lesson) && { verdict }) });
     },
   );
 

@@ -152,9 +152,11 @@ test('explain judges every program in a folder, even if one of them never become
   ] as const) {
     writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
-  const { status, stdout } = await workbenches.run(['explain', '--bin', folder, '--junit', 'graded.xml']);
+  // Challenge 1 has only one node, so the busy program takes only one core.
+  const flags = ['--challenge', '1', '--junit', 'graded.xml'];
+  const { status, stdout } = await workbenches.run(['explain', '--bin', folder, ...flags]);
   expect(status).toBe(3);
-  expect(stdout).toMatch(/busy: 4: nothing-arrives: .+\n.+silent: 4: crashes: n0 exited with status 3/);
+  expect(stdout).toMatch(/busy: 1: nothing-arrives: .+\n.+silent: 1: crashes: n0 exited with status 3/);
   const junit = readFileSync(join(workbenches.path, 'graded.xml'), 'utf8');
   expect(junit).toContain('failures="2" errors="0"');
 });

@@ -17,7 +17,7 @@ let servers: readonly RestartingServer[] = [];
 
 const SEED = 20_260_101;
 /** With more clients, servers on a busy machine would not answer each other in time. */
-const CLIENTS = 40;
+const CLIENTS = scaled(40, 10);
 /** The number of rounds of faults. In each round, one server crashes. */
 const STRIKES = scaled(10, 4);
 const INCREMENTS = 1000;

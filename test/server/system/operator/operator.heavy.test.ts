@@ -9,11 +9,12 @@ import {
   shippedPeer,
   simulatedKeyring,
 } from '../../../../src/server/simulation/peers/peer.ts';
+import { scaledSample } from '../../../support/suite.ts';
 import { play } from './play.ts';
 import { sequences, stepsFrom } from './steps.ts';
 
-test('no increment is lost or counted twice in any sequence of one or two operator steps, such as stop, wipe or remove', async () => {
-  for (const steps of [...sequences(1), ...sequences(2)]) {
+test('no increment is lost or counted twice in sequences of one or two operator steps, such as stop, wipe or remove', async () => {
+  for (const steps of [...sequences(1), ...scaledSample([...sequences(2)])]) {
     expect(await play(steps)).toMatchObject({ problem: undefined });
   }
 });

@@ -19,7 +19,7 @@ test.each(setups.filter(({ servers }) => servers > 1))(
   'servers that take over addresses from each other cause no new replica id, stale member, warning, slow stop or wrong count (discovery by $discovery, stable names: $isAdvertised, $restMs ms between steps)',
   async (setup) => {
     const found: string[] = [];
-    for (const first of groupSteps) {
+    for (const first of scaledSample(groupSteps)) {
       const steps = [first, ...groupSteps.toReversed(), 'restart c'] as const;
       const traces = await tracesOf(setup, steps);
       if (traces.length > 0) found.push(`${steps.join(', ')}: ${traces.join('; ')}`);

@@ -21,6 +21,7 @@ import {
   type ServerProcess,
   startServer,
 } from '../../../support/process/server-process.ts';
+import { scaled, scaledSample } from '../../../support/suite.ts';
 import { type Difference, ofRequests, ofSequences, type Outcome } from './differences.ts';
 import { type Case, casesOf, type Operation, operationsOf, requestOf, textOfCase } from './requests.ts';
 import {
@@ -102,7 +103,11 @@ async function mapped<T, R>(
 }
 
 /** Sends the request of each case twice. The cases that use the shared counter run last, one at a time. */
-async function answersOf(server: ServerProcess, cases: readonly Case[]): Promise<Map<Case, Outcome>> {
+async function answersOf(
+  server: ServerProcess,
+  cases: readonly Case[],
+  batch: number,
+): Promise<Map<Case, Outcome>> {
   const answer = async (each: Case, key: string): Promise<[Case, Outcome]> => {
     const counter = each.operation.isShared ? 'default' : key;
     const before = each.operation.isShared ? (await server.read(counter)).value : 0;
@@ -112,8 +117,8 @@ async function answersOf(server: ServerProcess, cases: readonly Case[]): Promise
   const own = cases.filter(({ operation }) => !operation.isShared);
   const shared = cases.filter(({ operation }) => operation.isShared);
   return new Map([
-    ...(await mapped(own, 32, (each, index) => answer(each, `k${index}x`))),
-    ...(await mapped(shared, 1, (each, index) => answer(each, `s${index}x`))),
+    ...(await mapped(own, 32, (each, index) => answer(each, `k${index * BATCHES + batch}x`))),
+    ...(await mapped(shared, 1, (each, index) => answer(each, `s${index * BATCHES + batch}x`))),
   ]);
 }
 
@@ -223,14 +228,25 @@ async function operationsOfAll(): Promise<Operation[]> {
  */
 const EVERY_ON_ETCD = 8;
 
+/**
+ * The cases run in this many batches, so that `TEST_SCALE` can leave some out. The last test needs an example of every
+ * listed difference, so the batches on disk continue until all of them have been seen. The tests on etcd run first,
+ * because some differences only exist there.
+ */
+const BATCHES = 10;
+
+/** Returns the cases of one batch. The first batch has all plain examples. */
+const batchOf = (cases: readonly Case[], batch: number): Case[] =>
+  cases.filter(({ added }, n) => batch === (added.length === 0 ? 0 : n % BATCHES));
+
 describe.skipIf(!hasReleases)(
   `the current server, compared with the last releases${releasesSuffix}`,
   async () => {
     const operations = hasReleases ? await operationsOfAll() : [];
 
     describe.each([
-      ['the disk engine', false],
       [`etcd${etcdSuffix}`, true],
+      ['the disk engine', false],
     ])('on %s', async (_, isOnEtcd) => {
       const isSkipped = !hasReleases || (isOnEtcd && !hasEtcd);
       const etcd = isOnEtcd && !isSkipped ? (await EtcdCluster.start(1)).endpoint : undefined;
@@ -241,15 +257,24 @@ describe.skipIf(!hasReleases)(
           const cases = casesOf(operations).filter(
             ({ added }, n) => !isOnEtcd || added.length === 0 || n % EVERY_ON_ETCD === 0,
           );
-          const [today, ...earlier] = await Promise.all(
-            ['today' as const, ...ORACLES].map(async (version) =>
-              answersOf(await new Site(etcd).start(version), cases),
-            ),
+          const servers = await Promise.all(
+            ['today' as const, ...ORACLES].map((version) => new Site(etcd).start(version)),
+          );
+          // Without a counter, the fields of a list of counters would depend on which request is handled first.
+          await Promise.all(
+            servers.map((server) => server.increment('first', 1, { authorization: 'Bearer main' })),
           );
           const comparison = new Comparison(ofRequests, isOnEtcd);
-          for (const [index, release] of ORACLES.entries()) {
-            for (const each of cases)
-              comparison.add(release, each, textOfCase(each), earlier[index]?.get(each), today?.get(each));
+          for (let batch = 0; batch < BATCHES; batch++) {
+            if (batch >= scaled(BATCHES) && (isOnEtcd || ofRequests.every((each) => seen.has(each)))) break;
+            const some = batchOf(cases, batch);
+            const [today, ...earlier] = await Promise.all(
+              servers.map((server) => answersOf(server, some, batch)),
+            );
+            for (const [index, release] of ORACLES.entries()) {
+              for (const each of some)
+                comparison.add(release, each, textOfCase(each), earlier[index]?.get(each), today?.get(each));
+            }
           }
           expect(cases.length).toBeGreaterThan(500);
           expect(comparison.unexplained).toEqual([]);
@@ -262,7 +287,7 @@ describe.skipIf(!hasReleases)(
           const comparison = new Comparison(ofSequences, isOnEtcd);
           const play = playedOnce(etcd);
           for (const release of ORACLES) {
-            for (const event of events) {
+            for (const event of isOnEtcd ? scaledSample(events) : events) {
               // Only 0.2.0 and later releases can open the data that the current server has stored.
               if (event.server === 'is downgraded' && release === 'ee53c80') continue;
               const all = sequencesOf(operations, event);

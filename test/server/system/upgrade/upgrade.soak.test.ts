@@ -7,8 +7,11 @@ import { temporaryDirectory } from '../../../support/process/program.ts';
 import { hasReleases, launcherOf, releasesSuffix } from '../../../support/process/releases.ts';
 import { type ServerProcess, startServer } from '../../../support/process/server-process.ts';
 import { freePort } from '../../../support/process/servers.ts';
+import { scaled } from '../../../support/suite.ts';
 
-const MORE = 200;
+const CLIENTS = scaled(16, 4);
+/** The number of requests that are acknowledged between two steps. */
+const MORE = scaled(200, 40);
 
 // The format on disk has not changed since 0.3.0, so the servers can also go back to the later releases.
 test.runIf(hasReleases).each([
@@ -28,7 +31,7 @@ test.runIf(hasReleases).each([
     }));
     const launcher = launcherOf(release);
     const servers = await Promise.all(settings.map((each) => startServer({ ...each, launcher })));
-    const load = new Load({ clients: 16, targets: () => servers, arePeers: true });
+    const load = new Load({ clients: CLIENTS, targets: () => servers, arePeers: true });
     await load.more(MORE);
     for (const version of steps === 'is upgraded' ? [{}] : [{}, { launcher }]) {
       for (const [index, server] of servers.entries()) {
@@ -54,7 +57,7 @@ describe.skipIf(!hasReleases)(
       const keys = ['a', 'b', 'c', 'd'];
       const target = { port: await freePort() };
       const settings = { isBare: true, args: ['--port', String(target.port), ...store] };
-      const load = new Load({ clients: 16, keys, targets: () => [target] });
+      const load = new Load({ clients: CLIENTS, keys, targets: () => [target] });
       for (let kills = 0; kills < 3; kills++) {
         const earlier = await startServer({ ...settings, launcher: launcherOf('4d7a9ba5') });
         await load.more(MORE);
