@@ -88,8 +88,9 @@ function projectOf(name: string, suite: Suite): TestProjectInlineConfiguration {
       // support/suite.ts reads `SUITE`.
       env: { SUITE: isLong ? 'soak' : name, PATH },
       maxWorkers: workers,
-      // Simulations create many short-lived objects, and a larger young generation saves a twentieth of the CPU time.
-      execArgv: ['--max-semi-space-size=64'],
+      // Simulations create many short-lived objects, and the workers keep every core busy. A larger young generation
+      // and garbage collection without helper threads therefore save CPU time.
+      execArgv: ['--min-semi-space-size=32', '--max-semi-space-size=64', '--single-threaded-gc'],
       // No module keeps state between tests, so test files can share a process and its imports. Isolating them would cost
       // a third of a second per file.
       isolate: false,

@@ -1,1 +1,1 @@
-import './convergence.test.ts';
+import './convergence.heavy.test.ts';
