@@ -8,6 +8,7 @@ import { blocksOf } from '../support/docs/markdown.ts';
 import { normalized, outputPattern, type Transcript, transcriptFrom } from '../support/docs/transcript.ts';
 import { Program, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
+import { environmentOfNodes } from '../support/process/workbench-process.ts';
 import { isLongSuite } from '../support/suite.ts';
 
 /**
@@ -45,7 +46,7 @@ describe('the transcripts of shell sessions in the docs', () => {
         const line = command.replaceAll('localhost:8080', `127.0.0.1:${port}`);
         const { status, stdout, stderr } = await new Program('sh', ['-c', line], {
           cwd: directory,
-          env: process.env,
+          env: environmentOfNodes(),
         }).exit;
         expect(`$ ${command}\n${normalized(stdout)}`, `status ${status}, stderr: ${stderr}`).toMatch(
           outputPattern(`$ ${command}\n${output}`, transcript.hasAnyNumbers),

@@ -6,6 +6,7 @@ import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { setTimeout as pass } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { until } from '../eventually.ts';
@@ -202,6 +203,9 @@ export class Container {
   }
 }
 
+/** The pause of a client between two increments. Without a pause, the clients would keep every core busy. */
+const REST_MS = 20;
+
 /**
  * Clients that increment a counter until `end` is called. The clients in load.ts do not fit here, because they send no
  * token and treat a 502 from HAProxy as a failure.
@@ -236,6 +240,7 @@ export class Load {
     for (let request = 0; !this.#isEnded.signal.aborted; request++) {
       await container.add(key, 1, `${client}-${request}`);
       this.#total++;
+      await pass(REST_MS);
     }
   }
 }

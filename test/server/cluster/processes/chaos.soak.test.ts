@@ -20,7 +20,7 @@ const SEED = 20_260_101;
 const CLIENTS = scaled(40, 10);
 /** The number of rounds of faults. In each round, one server crashes. */
 const STRIKES = scaled(10, 4);
-const INCREMENTS = 1000;
+const INCREMENTS = scaled(1000, 250);
 const KEYS = Array.from({ length: 20 }, (_, n) => `key-${n}`);
 
 /** A server that can crash and restart. Its peers reach it through a proxy, and its clients directly. */

@@ -239,6 +239,15 @@ const BATCHES = 10;
 const batchOf = (cases: readonly Case[], batch: number): Case[] =>
   cases.filter(({ added }, n) => batch === (added.length === 0 ? 0 : n % BATCHES));
 
+/**
+ * Whether an event is compared with a release. With `TEST_SCALE`, most releases get only a sample of the events. On
+ * disk, the last release gets all of them, and an older release gets more until all its differences have been seen.
+ */
+const isPlayed = (release: Oracle, event: Event, isOnEtcd: boolean): boolean =>
+  scaledSample(events).includes(event) ||
+  (!isOnEtcd &&
+    (release === ORACLES.at(-1) || ofSequences.some((each) => each.from === release && !seen.has(each))));
+
 describe.skipIf(!hasReleases)(
   `the current server, compared with the last releases${releasesSuffix}`,
   async () => {
@@ -287,7 +296,8 @@ describe.skipIf(!hasReleases)(
           const comparison = new Comparison(ofSequences, isOnEtcd);
           const play = playedOnce(etcd);
           for (const release of ORACLES) {
-            for (const event of isOnEtcd ? scaledSample(events) : events) {
+            for (const event of events) {
+              if (!isPlayed(release, event, isOnEtcd)) continue;
               // Only 0.2.0 and later releases can open the data that the current server has stored.
               if (event.server === 'is downgraded' && release === 'ee53c80') continue;
               const all = sequencesOf(operations, event);
