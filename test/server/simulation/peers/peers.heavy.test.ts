@@ -7,7 +7,7 @@ import { namesOf } from '../../../../src/common/sim/faults/fault.ts';
 import type { ServerRunResults } from '../../../../src/server/simulation/server-run.ts';
 import { bySuite } from '../../../support/suite.ts';
 
-/** Few seeds are enough here, because `.ci/run` simulates more with the workbench. */
+/** Few seeds are enough here, because CI simulates more with the workbench. */
 const SEEDS = bySuite({ test: 1, soak: 5 });
 const HARD_SEEDS = bySuite({ test: 1, soak: 10 });
 
