@@ -48,7 +48,7 @@ test('an object with arbitrary keys is parsed correctly, whatever was parsed bef
       const expected = new Map(entries);
       expect(new Map(Object.entries(Object(parseJson(textOf(entries)))))).toEqual(expected);
     }),
-    { numRuns: 2000 },
+    { numRuns: bySuite({ test: 500, soak: 20_000 }) },
   );
 });
 

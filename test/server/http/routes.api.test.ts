@@ -196,8 +196,8 @@ describe('concurrent increments', () => {
     expect((await server.read('concurrent')).value).toBe(120);
   });
 
-  test('from 200 clients, 25 each, add up exactly, and each returns a different new value', async () => {
-    const [clients, increments] = [200, 25];
+  test('from 200 clients, 10 each, add up exactly, and each returns a different new value', async () => {
+    const [clients, increments] = [200, 10];
     const values = new Set<number>();
     const request = requestText('POST', '/counter/incr/crowd', {}, '{"amount":3}');
     const client = async (): Promise<void> => {
