@@ -100,13 +100,17 @@ function projectOf(name: string, suite: Suite): TestProjectInlineConfiguration {
 }
 
 /** The slowest files of their suites. Vitest would otherwise estimate a file's duration from its size. */
-const LONGEST =
-  /\/(?:(?:diagnoses|import|oracle|etcd-upgrade|installed)\.soak|import-file|planted-bugs|(?:client|likes)\.browser)\./;
+const LONGEST: readonly RegExp[] = [
+  /\/(?:node\/(?:store|replay|process)|disk\/crash|smoke)\.test\./,
+  /\/(?:(?:diagnoses|import|oracle|etcd-upgrade|installed)\.soak|import-file)\./,
+  /\/(?:planted-bugs|traces|(?:client|likes)\.browser)\./,
+];
 
 /** Starts the slowest files first, so that a suite does not end with one file running and the other cores idle. */
 class LongestFirst extends BaseSequencer {
   override async sort(all: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification): number => (LONGEST.test(moduleId) ? 0 : 1);
+    const rank = ({ moduleId }: TestSpecification): number =>
+      LONGEST.some((each) => each.test(moduleId)) ? 0 : 1;
     // oxlint-disable-next-line unicorn/no-array-sort -- This is no array.
     return (await super.sort(all)).toSorted((a, b) => rank(a) - rank(b));
   }
