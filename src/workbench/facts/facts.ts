@@ -171,6 +171,18 @@ export function isForwardedForever(trace: Trace & { readonly hasTimers?: boolean
 }
 
 /**
+ * Whether `read` returned too much because the nodes forward the adds of a small run forever.
+ *
+ * Nodes that resend adds from a timer can look like slow forwarders, and may count an add too often for another reason,
+ * such as one copy from each sender. So unless the messages flooded the network, the excess must be larger than that.
+ */
+export function isCountedForever(trace: Trace, read: Operation): boolean {
+  const sum = trace.operations.reduce((all, { fields }) => all + Number(fields['delta'] ?? 0), 0);
+  const value = Number(read.value);
+  return trace.isEndless ? value > sum : value > trace.nodeIds.length * sum && isForwardedForever(trace);
+}
+
+/**
  * Whether a node was killed before any node had sent a message to a store or to another node. In that case, the state
  * of the killed node cannot have been saved anywhere.
  */

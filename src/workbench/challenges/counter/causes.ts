@@ -1,7 +1,7 @@
 /** Explains why a read of the counter returned a wrong sum in a small run. */
 import { includes as isOneOf, subsetSums } from '../../../common/sim/ranges.ts';
 import { type StoreCall, callsOf, hasNumber } from '../../facts/calls.ts';
-import { isForwardedForever, lossyWriteIn } from '../../facts/facts.ts';
+import { isCountedForever, lossyWriteIn } from '../../facts/facts.ts';
 import { because, type Finding, keyName, losesWrites } from '../../causes/causes.ts';
 import { type MissingValue, whyMissing } from '../../causes/missing.ts';
 import {
@@ -23,7 +23,7 @@ import { deltaOf } from './every-read.ts';
  * all adds in the run.
  */
 export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | undefined {
-  const { events, operations, isEndless } = trace;
+  const { events, operations } = trace;
   const value = Number(read.value);
   const adds = operations.filter(({ f }) => f === 'add');
   const calls = callsOf(events);
@@ -40,8 +40,7 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | 
     whyElse: (missing, isStored) =>
       silent(missing) ?? (isStored ? undefined : (oneTotal(missing) ?? outOfOrder(missing))),
   });
-  // A node that counts an add exactly twice may be repeating it from a timer, which has a cause of its own.
-  if ((value > sum && isEndless) || (value > 2 * sum && isForwardedForever(trace))) {
+  if (isCountedForever(trace, read)) {
     const count = events.filter(isPeerMessage).length;
     return because(
       'passed-on',
