@@ -18,7 +18,7 @@ env:
 jobs:
   quick:
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 15
+    timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
@@ -32,6 +32,9 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm cit
+      - name: The other tests in virtual time
+        if: env.TEST_SCALE == '1'
+        run: npm run build:test && npx vitest run --project heavy
       - name: explain passes a correct program
         run: bin/g-counter-workbench explain bin/g-counter
       - name: explain passes it without /proc, too

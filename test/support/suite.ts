@@ -6,13 +6,14 @@
  * `.simulation.test.ts`. For example, `seeds.simulation.test.ts` imports `seeds.heavy.test.ts`.
  *
  * `TEST_SCALE` reduces the long amounts to a fraction, such as 0.1, so that CI can check every commit quickly. It only
- * changes how many seeds, rounds or generated cases a test tries, and never which tests run.
+ * changes the number of seeds, rounds, clients or generated cases. Every claim is still tested.
  */
 import { shuffled, streams } from '../../src/common/sim/random.ts';
 
 const SCALE = Number(process.env['TEST_SCALE'] ?? 1);
 if (!(SCALE > 0 && SCALE <= 1)) throw new Error('TEST_SCALE must be above 0 and at most 1, such as 0.1');
 
+export const isScaled = SCALE < 1;
 export const isLongSuite = process.env['SUITE'] === 'soak';
 
 /** Returns the share of `full` that `TEST_SCALE` asks for, but not less than `least`. */

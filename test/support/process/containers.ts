@@ -11,6 +11,7 @@ import { promisify } from 'node:util';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { until } from '../eventually.ts';
 import { numberFrom, objectFrom } from '../json.ts';
+import { isScaled } from '../suite.ts';
 
 const run = promisify(execFile);
 
@@ -203,8 +204,8 @@ export class Container {
   }
 }
 
-/** The pause of a client between two increments. Without a pause, the clients would keep every core busy. */
-const REST_MS = 20;
+/** The pause of a client between two increments. Without a pause, the clients keep every core busy. */
+const REST_MS = isScaled ? 20 : 0;
 
 /**
  * Clients that increment a counter until `end` is called. The clients in load.ts do not fit here, because they send no
@@ -240,7 +241,7 @@ export class Load {
     for (let request = 0; !this.#isEnded.signal.aborted; request++) {
       await container.add(key, 1, `${client}-${request}`);
       this.#total++;
-      await pass(REST_MS);
+      if (REST_MS > 0) await pass(REST_MS);
     }
   }
 }

@@ -67,22 +67,32 @@ async function verdictWithoutCauses(bin: string, stage: string, flags: readonly 
 
 describe('a program with a documented mistake', () => {
   const ofExplain = lessons.filter(({ command }) => command === 'explain');
-  /** The mistakes that are also run without diagnosis. That run is the same code for every mistake. */
-  const runTwice = new Set(scaledSample(ofExplain));
+  type Lesson = (typeof lessons)[number];
+  const stageOf = ({ name }: Lesson): string => stages[name] ?? '4';
+  const programOf = ({ id, name, wrong }: Lesson): string => written(`${id}-${name}`, wrong);
+
+  /** The results of `explain`, which two tests share. */
+  const results = new Map<Lesson, ReturnType<typeof explained>>();
+  function resultOf(lesson: Lesson): ReturnType<typeof explained> {
+    const flags = [...lesson.flags, '--challenge', stageOf(lesson)];
+    const result = results.get(lesson) ?? explained(programOf(lesson), flags);
+    results.set(lesson, result);
+    return result;
+  }
 
   // These tests run one at a time. In parallel they would starve each other of CPU, and `explain` could not judge a
   // program with short timeouts.
-  test.each(ofExplain)(
-    'explain diagnoses $id in $name, and gives the same verdict if diagnosis is switched off',
+  test.each(ofExplain)('explain diagnoses $id in $name', async (lesson) => {
+    const result = await resultOf(lesson);
+    expect(result).toEqual({ ...result, id: lesson.id });
+  });
+
+  test.each(scaledSample(ofExplain))(
+    'explain gives the same verdict on $id in $name if diagnosis is switched off',
     async (lesson) => {
-      const { id, name, wrong, flags } = lesson;
-      const bin = written(`${id}-${name}`, wrong);
-      const stage = stages[name] ?? '4';
-      const [told, verdict] = await Promise.all([
-        explained(bin, [...flags, '--challenge', stage]),
-        runTwice.has(lesson) ? verdictWithoutCauses(bin, stage, flags) : undefined,
-      ]);
-      expect(told).toEqual({ ...told, id, ...(runTwice.has(lesson) && { verdict }) });
+      const result = await resultOf(lesson);
+      const verdict = await verdictWithoutCauses(programOf(lesson), stageOf(lesson), lesson.flags);
+      expect(result).toEqual({ ...result, verdict });
     },
   );
 

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
-import { scaled } from '../../../support/suite.ts';
 
-const SECONDS = scaled(30, 15);
+/** A shorter run would often end before each kind of fault has happened, so `TEST_SCALE` does not apply. */
+const SECONDS = 30;
 
 test.skipIf(!hasEtcd)(
   `servers on etcd count exactly and keep notifying watchers while etcd members and servers are killed, paused and cut off${etcdSuffix}`,

@@ -28,6 +28,7 @@ export interface Compared {
 export interface Difference<Subject> {
   readonly from: Oracle;
   readonly note: string;
+  readonly isOnlyOnEtcd?: true;
   readonly explains: (subject: Subject, compared: Compared) => boolean;
 }
 
@@ -55,6 +56,7 @@ export const ofRequests: readonly Difference<Case>[] = [
   {
     from: 'ee53c80',
     note: 'Servers on etcd share their visitors',
+    isOnlyOnEtcd: true,
     explains: (_, { before, now, isOnEtcd }) => isOnEtcd && isRefused(before, /^501/) && isAccepted(now),
   },
   {
@@ -141,6 +143,7 @@ export const ofSequences: readonly Difference<Sequence>[] = [
   {
     from: 'ee53c80',
     note: 'refuse late copies of numbered requests',
+    isOnlyOnEtcd: true,
     explains: (each, { before, now, isOnEtcd }) =>
       isOnEtcd && each.again === 'late' && isNumbered(each) && now.counted === before.counted,
   },

@@ -126,7 +126,7 @@ async function answersOf(
  * Runs all sequences of one event together. The first requests go to the version `from`. Then the event happens, and
  * the last requests go to the version `to` if the event restarts the server.
  */
-async function played(
+async function outcomesOf(
   site: Site,
   event: Event,
   all: readonly Sequence[],
@@ -155,15 +155,15 @@ async function played(
 }
 
 /**
- * Returns a function like `played` that runs each distinct combination only once. A release restarts in the same way
+ * Returns a function like `outcomesOf` that runs each distinct combination only once. A release restarts in the same way
  * whether the current server is restarted, upgraded or downgraded, and all releases are compared with the same restart
  * of the current server.
  */
-function playedOnce(etcd: string | undefined) {
+function runOnce(etcd: string | undefined) {
   const outcomes = new Map<string, Promise<Outcome[]>>();
   return (event: Event, all: readonly Sequence[], from: Version, to: Version): Promise<Outcome[]> => {
     const name = [event.server === 'stays', event.isTokenReplaced, from, to].join();
-    const outcome = outcomes.get(name) ?? played(new Site(etcd), event, all, from, to);
+    const outcome = outcomes.get(name) ?? outcomesOf(new Site(etcd), event, all, from, to);
     outcomes.set(name, outcome);
     return outcome;
   };
@@ -185,7 +185,7 @@ class Comparison<Subject extends Case | Sequence> {
   }
 
   add(release: Oracle, subject: Subject, text: string, before?: Outcome, now?: Outcome): void {
-    if (before === undefined || now === undefined) throw new Error(`${text} has not been played`);
+    if (before === undefined || now === undefined) throw new Error(`${text} has not been run`);
     const hasTwoAdditions = 'added' in subject && subject.added.length > 1;
     const lost = now.fields.length === 0 ? [] : before.fields.filter((field) => !now.fields.includes(field));
     if (textOf(before) === textOf(now) && lost.length === 0) return;
@@ -228,11 +228,7 @@ async function operationsOfAll(): Promise<Operation[]> {
  */
 const EVERY_ON_ETCD = 8;
 
-/**
- * The cases run in this many batches, so that `TEST_SCALE` can leave some out. The last test needs an example of every
- * listed difference, so the batches on disk continue until all of them have been seen. The tests on etcd run first,
- * because some differences only exist there.
- */
+/** The cases run in this many batches, so that `TEST_SCALE` can leave some out. */
 const BATCHES = 10;
 
 /** Returns the cases of one batch. The first batch has all plain examples. */
@@ -240,13 +236,17 @@ const batchOf = (cases: readonly Case[], batch: number): Case[] =>
   cases.filter(({ added }, n) => batch === (added.length === 0 ? 0 : n % BATCHES));
 
 /**
- * Whether an event is compared with a release. With `TEST_SCALE`, most releases get only a sample of the events. On
- * disk, the last release gets all of them, and an older release gets more until all its differences have been seen.
+ * Returns the differences that the tests on a store still have to show. The last test needs an example of each listed
+ * difference, so a run with `TEST_SCALE` continues past its share until none is left.
  */
-const isPlayed = (release: Oracle, event: Event, isOnEtcd: boolean): boolean =>
+const unseen = <Subject>(table: readonly Difference<Subject>[], isOnEtcd: boolean): Difference<Subject>[] =>
+  table.filter((each) => (each.isOnlyOnEtcd ?? false) === isOnEtcd && !seen.has(each));
+
+/** Whether an event is compared with a release. On disk, the last release gets all events, even with `TEST_SCALE`. */
+const isCompared = (release: Oracle, event: Event, isOnEtcd: boolean): boolean =>
   scaledSample(events).includes(event) ||
-  (!isOnEtcd &&
-    (release === ORACLES.at(-1) || ofSequences.some((each) => each.from === release && !seen.has(each))));
+  (!isOnEtcd && release === ORACLES.at(-1)) ||
+  unseen(ofSequences, isOnEtcd).some(({ from }) => from === release);
 
 describe.skipIf(!hasReleases)(
   `the current server, compared with the last releases${releasesSuffix}`,
@@ -275,8 +275,9 @@ describe.skipIf(!hasReleases)(
           );
           const comparison = new Comparison(ofRequests, isOnEtcd);
           for (let batch = 0; batch < BATCHES; batch++) {
-            if (batch >= scaled(BATCHES) && (isOnEtcd || ofRequests.every((each) => seen.has(each)))) break;
+            if (batch >= scaled(BATCHES) && unseen(ofRequests, isOnEtcd).length === 0) break;
             const some = batchOf(cases, batch);
+            expect(some.length).toBeGreaterThan(50);
             const [today, ...earlier] = await Promise.all(
               servers.map((server) => answersOf(server, some, batch)),
             );
@@ -294,18 +295,18 @@ describe.skipIf(!hasReleases)(
         'counts a request that reuses an idempotency key the same, even after a restart, upgrade, downgrade or change of token, apart from the listed differences',
         async () => {
           const comparison = new Comparison(ofSequences, isOnEtcd);
-          const play = playedOnce(etcd);
+          const outcomes = runOnce(etcd);
           for (const release of ORACLES) {
             for (const event of events) {
-              if (!isPlayed(release, event, isOnEtcd)) continue;
+              if (!isCompared(release, event, isOnEtcd)) continue;
               // Only 0.2.0 and later releases can open the data that the current server has stored.
               if (event.server === 'is downgraded' && release === 'ee53c80') continue;
               const all = sequencesOf(operations, event);
               const from = event.server === 'is upgraded' ? release : 'today';
               const to = event.server === 'is downgraded' ? release : 'today';
               const [before, now] = await Promise.all([
-                play(event, all, release, release),
-                play(event, all, from, to),
+                outcomes(event, all, release, release),
+                outcomes(event, all, from, to),
               ]);
               for (const [index, each] of all.entries())
                 comparison.add(release, each, textOfSequence(each), before[index], now[index]);
