@@ -204,8 +204,11 @@ export class Container {
   }
 }
 
-/** The pause of a client between two increments. Without a pause, the clients keep every core busy. */
-const REST_MS = isScaled ? 20 : 0;
+/**
+ * The clients keep every core busy, even while a test only waits for a health check. With `TEST_SCALE`, they therefore
+ * pause between increments, except during `more` and shortly after it, which is when the tests inject their faults.
+ */
+const [REST_MS, BUSY_MS] = [250, 500];
 
 /**
  * Clients that increment a counter until `end` is called. The clients in load.ts do not fit here, because they send no
@@ -215,6 +218,7 @@ export class Load {
   readonly #isEnded = new AbortController();
   readonly #clients: Promise<void>[] = [];
   #total = 0;
+  #busyUntilMs = 0;
 
   constructor(key: string, containers: readonly Container[], clientsEach = 4) {
     for (const container of containers) {
@@ -227,7 +231,9 @@ export class Load {
   /** Resolves after the given number of further increments has been acknowledged. */
   async more(increments: number): Promise<void> {
     const enough = this.#total + increments;
+    this.#busyUntilMs = Infinity;
     await until(() => this.#total >= enough);
+    this.#busyUntilMs = performance.now() + BUSY_MS;
   }
 
   /** Lets every client finish its request, and resolves with the number of acknowledged increments. */
@@ -241,7 +247,7 @@ export class Load {
     for (let request = 0; !this.#isEnded.signal.aborted; request++) {
       await container.add(key, 1, `${client}-${request}`);
       this.#total++;
-      if (REST_MS > 0) await pass(REST_MS);
+      if (isScaled && performance.now() > this.#busyUntilMs) await pass(REST_MS);
     }
   }
 }
