@@ -32,7 +32,7 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm cit
-      - name: The other tests in virtual time
+      - name: The suite heavy
         if: env.TEST_SCALE == '1'
         run: npm run build:test && npx vitest run --project heavy
       - name: explain passes a correct program

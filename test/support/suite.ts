@@ -6,7 +6,7 @@
  * `.simulation.test.ts`. For example, `seeds.simulation.test.ts` imports `seeds.heavy.test.ts`.
  *
  * `TEST_SCALE` reduces the long amounts to a fraction, such as 0.1, so that CI can check every commit quickly. It only
- * changes the number of seeds, rounds, clients or generated cases. Every claim is still tested.
+ * changes the number of seeds, rounds and generated cases, and the amount of load. Every claim is still tested.
  */
 import { shuffled, streams } from '../../src/common/sim/random.ts';
 

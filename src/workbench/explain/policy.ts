@@ -164,7 +164,7 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
  */
 function isCountedForever(found: Counterexample): boolean {
   if (found.kind !== 'violation' || !found.isPermanent) return false;
-  return found.trace.isEndless || facts.isCountedForever(found.trace, found.operation);
+  return facts.isCountedForever(found.trace, found.operation);
 }
 
 /** Whether the problem is that a node did not answer a request, `init` or `topology` in time. */

@@ -174,12 +174,14 @@ export function isForwardedForever(trace: Trace & { readonly hasTimers?: boolean
  * Whether `read` returned too much because the nodes forward the adds of a small run forever.
  *
  * Nodes that resend adds from a timer can look like slow forwarders, and may count an add too often for another reason,
- * such as one copy from each sender. So unless the messages flooded the network, the excess must be larger than that.
+ * such as counting one copy from the client and one from each node. So unless the run `isEndless`, the value must be
+ * larger than all those copies together.
  */
 export function isCountedForever(trace: Trace, read: Operation): boolean {
   const sum = trace.operations.reduce((all, { fields }) => all + Number(fields['delta'] ?? 0), 0);
   const value = Number(read.value);
-  return trace.isEndless ? value > sum : value > trace.nodeIds.length * sum && isForwardedForever(trace);
+  if (trace.isEndless) return value > sum;
+  return sum > 0 && value > (trace.nodeIds.length + 1) * sum && isForwardedForever(trace);
 }
 
 /**

@@ -208,7 +208,7 @@ export class Container {
  * The clients keep every core busy, even while a test only waits for a health check. With `TEST_SCALE`, they therefore
  * pause between increments, except during `more` and shortly after it, which is when the tests inject their faults.
  */
-const [REST_MS, BUSY_MS] = [250, 500];
+const [REST_MS, BUSY_MS] = [250, 1500];
 
 /**
  * Clients that increment a counter until `end` is called. The clients in load.ts do not fit here, because they send no

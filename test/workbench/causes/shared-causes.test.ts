@@ -9,7 +9,7 @@ import { lastReason } from '../../../src/workbench/hosts/process-host.ts';
 import { smallestPicture } from '../../../src/workbench/report/messages.ts';
 import { standalone } from '../../../src/workbench/report/svg.ts';
 import { traceOf } from '../challenges/histories.ts';
-import { broadcast, hosted, log, type Node, type Ports } from '../challenges/nodes.ts';
+import { broadcast, countsEachCopy, hosted, log, type Node, type Ports } from '../challenges/nodes.ts';
 import { foundIn, foundOn } from '../challenges/first-counterexample.ts';
 
 const erring =
@@ -148,25 +148,7 @@ describe('nodes that send their values again and again from a timer are not diag
 });
 
 test('nodes that resend adds from a timer, and count one copy from each sender, are diagnosed as told-twice', async () => {
-  const resending: Node = ({ node, others, tell, clock }) => {
-    const adds = new Map<unknown, unknown>();
-    const counted = new Set<string>();
-    let value = 0;
-    const gossip = (): void => {
-      for (const [id, delta] of adds) for (const other of others) tell(other, { type: 'add', id, delta });
-      clock.after(50, gossip);
-    };
-    gossip();
-    return ({ type, delta, id = node }, src) => {
-      if (type === 'read') return { type: 'read_ok', value };
-      const copy = JSON.stringify([src, id]);
-      if (!counted.has(copy)) value += Number(delta);
-      counted.add(copy);
-      adds.set(id, delta);
-      return src.startsWith('c') ? { type: 'add_ok' } : undefined;
-    };
-  };
-  expect((await foundIn('4', 'add n0', resending)).cause?.id).toBe('told-twice');
+  expect((await foundIn('4', 'add n0', countsEachCopy)).cause?.id).toBe('told-twice');
 });
 
 test('nodes that pass an add back and forth without ever acknowledging it are diagnosed as never-stops', async () => {

@@ -282,3 +282,24 @@ export function wholeRun(stage: string, node: Node, flags: Given = {}): Promise<
     { check: 'maelstrom', keepsMessages: true },
   );
 }
+
+/** A counter that sends all known adds to all nodes from a timer, and counts one copy of an add from each sender. */
+export const countsEachCopy: Node = ({ node, others, tell, clock }) => {
+  const adds = new Map<unknown, unknown>();
+  const counted = new Set<string>();
+  let value = 0;
+  const gossip = (): void => {
+    for (const [id, delta] of adds)
+      for (const each of [node, ...others]) tell(each, { type: 'add', id, delta });
+    clock.after(50, gossip);
+  };
+  gossip();
+  return ({ type, delta, id = node }, src) => {
+    if (type === 'read') return { type: 'read_ok', value };
+    const copy = JSON.stringify([src, id]);
+    if (!counted.has(copy)) value += Number(delta);
+    counted.add(copy);
+    adds.set(id, delta);
+    return src.startsWith('c') ? { type: 'add_ok' } : undefined;
+  };
+};

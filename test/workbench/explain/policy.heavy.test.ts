@@ -21,7 +21,15 @@ import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { type Plan, planFrom } from '../../../src/workbench/run/plan.ts';
 import { type PlanTrace, runPlan } from '../../../src/workbench/run/planned-run.ts';
-import { broadcast, hosted, ids, lighter, type Node, transactions } from '../challenges/nodes.ts';
+import {
+  broadcast,
+  countsEachCopy,
+  hosted,
+  ids,
+  lighter,
+  type Node,
+  transactions,
+} from '../challenges/nodes.ts';
 
 type Flag = 'wasDeterministic' | 'mayHaveTimedOut' | 'isWarning' | 'isLastRun';
 
@@ -344,6 +352,13 @@ describe('classifying the problem of a run', () => {
       'a sum that is too high because an add circulates slowly',
       'proven',
       ['4', 'add n0', circling],
+      {},
+      RERUN,
+    ],
+    [
+      'a sum that is too high in a rerun while a timer resends the add',
+      'other',
+      ['4', 'add n0', countsEachCopy],
       {},
       RERUN,
     ],
