@@ -86,7 +86,7 @@ function projectOf(name: string, suite: Suite): TestProjectInlineConfiguration {
       testTimeout: isLong ? 900_000 : 300_000,
       hookTimeout: 300_000,
       // support/suite.ts reads `SUITE`.
-      env: { SUITE: isLong ? 'soak' : name, PATH },
+      env: { SUITE: name, PATH },
       maxWorkers: workers,
       // Simulations create many short-lived objects, and the workers keep every core busy. A larger young generation
       // and garbage collection without helper threads therefore save CPU time.

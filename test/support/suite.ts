@@ -1,12 +1,12 @@
 /**
  * Decides how much work a randomized test does.
  *
- * A test can do more work in the long suites, `soak` and `simulation`, for which vitest.config.ts sets `SUITE` to
- * `soak`. To run a test file at both lengths, import it from a file with the suffix `.soak.test.ts` or
- * `.simulation.test.ts`. For example, `seeds.simulation.test.ts` imports `seeds.heavy.test.ts`.
- *
  * `TEST_SCALE` reduces the long amounts to a fraction, such as 0.1, so that CI can check every commit quickly. It only
  * changes the number of seeds, rounds and generated cases, and the amount of load. Every claim is still tested.
+ *
+ * A test file of another suite can run again with larger amounts in the suite `soak`. For example, `json.soak.test.ts`
+ * imports `json.test.ts`. Use this only if the short run has a purpose of its own, such as covering every version of
+ * Node.js, because it repeats work.
  */
 import { shuffled, streams } from '../../src/common/sim/random.ts';
 
@@ -25,6 +25,6 @@ export function scaledSample<T>(all: readonly T[]): T[] {
   return all.filter((_, index) => chosen.has(index));
 }
 
-/** Returns the scaled `counts.soak` in the suites `soak` and `simulation`, and `counts.test` in every other suite. */
+/** Returns the scaled `counts.soak` in the suite `soak`, and `counts.test` in every other suite. */
 export const bySuite = (counts: { readonly test: number; readonly soak: number }): number =>
   isLongSuite ? scaled(counts.soak, counts.test) : counts.test;

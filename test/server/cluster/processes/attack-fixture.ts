@@ -1,5 +1,5 @@
 /**
- * Sets up the two servers that fuzz.slow.test.ts sends its messages to, and measures their state and their use of resources.
+ * Sets up the two servers that fuzz.soak.test.ts sends its messages to, and measures their state and their use of resources.
  */
 import { createSocket } from 'node:dgram';
 import { readFileSync, writeFileSync } from 'node:fs';
