@@ -4,14 +4,12 @@
  */
 import { spawnSync } from 'node:child_process';
 import { createServer } from 'node:http';
-import { extname } from 'node:path';
+import { extname, resolve } from 'node:path';
 import { type Browser, chromium } from 'playwright-core';
 import { atEnd, Program, temporaryDirectory } from '../process/program.ts';
 import { listen, portOf } from './proxy.ts';
 
-const executablePath = spawnSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).stdout.trim();
-
-export const hasChromium = executablePath !== '';
+export const hasChromium = spawnSync('sh', ['-c', 'command -v chromium']).status === 0;
 
 /** The suffix for the name of a test that needs Chromium. */
 export const chromiumSuffix = hasChromium ? '' : ' (skipped: chromium is not installed)';
@@ -19,7 +17,7 @@ export const chromiumSuffix = hasChromium ? '' : ' (skipped: chromium is not ins
 /** Starts Chromium with additional command-line arguments. Chromium runs until the test file ends. */
 export async function launchChromium(...args: readonly string[]): Promise<Browser> {
   const browser = await chromium.launch({
-    executablePath,
+    executablePath: resolve('test/support/http/chromium.sh'),
     args: [...args],
     // Keep the back/forward cache enabled, as it is for users, so that a page can be restored in its previous state.
     ignoreDefaultArgs: ['--disable-back-forward-cache'],
@@ -47,7 +45,7 @@ export function openUnattended(url: string): Program {
     '--password-store=basic',
     `--user-data-dir=${temporaryDirectory()}`,
   ];
-  return new Program(executablePath, [...flags, url], { isGroup: true });
+  return new Program('chromium', [...flags, url], { isGroup: true });
 }
 
 const TYPES: Readonly<Record<string, string>> = { '.css': 'text/css', '.js': 'text/javascript' };
