@@ -47,6 +47,15 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
   const add = (server: ServerProcess, amount: number, id = String(amount)): Promise<number> =>
     eventually(() => server.increment('likes', amount, { 'idempotency-key': id }));
 
+  /** Resolves with the description of a store's latest snapshot, or with undefined if the store has no snapshot. */
+  async function latestSnapshot(prefix: string): Promise<string | undefined> {
+    const gateway = new Gateway({});
+    const read = { compare: [], success: [{ range: `${prefix}/head` }], failure: [] };
+    const { results } = await gateway.txn(etcd.endpoint, read, 60_000);
+    gateway.close();
+    return results[0]?.found[0]?.value;
+  }
+
   test.each(ETCD_RELEASES)(
     'from release %s under load counts each acknowledged increment once and answers retries consistently, while new servers wait until the old ones have stopped',
     async (release) => {
@@ -82,8 +91,14 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
         body: JSON.stringify({ increments }),
       } as const;
       for (const release of [undefined, earlier]) {
-        // Writes enough to cause a snapshot, so that the servers of the other version have to start from it.
+        // Writes enough to cause a snapshot, so that the servers of the other version have to start from it. Only one
+        // server runs meanwhile, because etcd needs much CPU time to send these entries to each server.
+        await stop(...servers.slice(1));
+        const snapshot = await latestSnapshot(prefix);
         for (let batch = 0; batch < 160; batch++) await ask({ port: ports[0] ?? 0 }, filling, 60_000);
+        await until(async () => (await latestSnapshot(prefix)) !== snapshot);
+        for (const [index, server] of servers.entries())
+          if (index > 0) servers[index] = await server.restart();
         for (const [index, port] of ports.entries()) {
           await servers[index]?.kill(index === 1 ? 'SIGKILL' : 'SIGTERM');
           servers[index] = await start(prefix, release, port).serving();

@@ -29,7 +29,9 @@ async function withPeer(directory: string, keys: readonly string[] = [], amount 
   const server = await startServer({ dataDir: directory, args: [...CLUSTER, '--peers', addressOf(peer)] });
   await together([server, peer]);
   await addTo(keys, amount)(server);
-  for (const each of [server, peer]) await each.kill('SIGTERM');
+  await server.kill('SIGTERM');
+  // A clean stop would wait for the server that is gone.
+  await peer.kill('SIGKILL');
   return directory;
 }
 
