@@ -35,6 +35,9 @@ jobs:
       - name: The suite heavy
         if: env.TEST_SCALE == '1'
         run: npm run build:test && npx vitest run --project heavy
+      - name: The suite simulation, with few seeds
+        if: env.TEST_SCALE == '1'
+        run: TEST_SCALE=0.1 npx vitest run --project simulation
       - name: explain passes a correct program
         run: bin/g-counter-workbench explain bin/g-counter
       - name: explain passes it without /proc, too

@@ -1,8 +1,9 @@
 /**
  * Decides how much work a randomized test does.
  *
- * `TEST_SCALE` reduces the long amounts to a fraction, such as 0.1, so that CI can check every commit quickly. It only
- * changes the number of seeds, rounds and generated cases, and the amount of load. Every claim is still tested.
+ * `TEST_SCALE` reduces the work of the long randomized tests to a fraction, such as 0.1, so that CI can check every
+ * commit quickly. It only changes the number of seeds, rounds and generated cases, and the amount of load. Every claim
+ * is still tested.
  *
  * A test file of another suite can run again with larger amounts in the suite `soak`. For example, `json.soak.test.ts`
  * imports `json.test.ts`. Use this only if the short run has a purpose of its own, such as covering every version of

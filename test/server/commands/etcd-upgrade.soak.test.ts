@@ -90,16 +90,19 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
         path: '/counters/incr',
         body: JSON.stringify({ increments }),
       } as const;
+      // Every server writes before the first snapshot, so that the snapshot has several lanes.
+      await load.more(100);
       for (const release of [undefined, earlier]) {
         // Writes enough to cause a snapshot, so that the servers of the other version have to start from it. Only one
-        // server runs meanwhile, because etcd needs much CPU time to send these entries to each server.
+        // server runs meanwhile, because sending the large log entries to every server costs etcd a lot of CPU time.
         await stop(...servers.slice(1));
         const snapshot = await latestSnapshot(prefix);
         for (let batch = 0; batch < 160; batch++) await ask({ port: ports[0] ?? 0 }, filling, 60_000);
         await until(async () => (await latestSnapshot(prefix)) !== snapshot);
         for (const [index, server] of servers.entries())
           if (index > 0) servers[index] = await server.restart();
-        for (const [index, port] of ports.entries()) {
+        // The first server goes last, so that its state from the log is compared with the states from the snapshot.
+        for (const [index, port] of [...ports.entries()].toReversed()) {
           await servers[index]?.kill(index === 1 ? 'SIGKILL' : 'SIGTERM');
           servers[index] = await start(prefix, release, port).serving();
           await load.more(50);

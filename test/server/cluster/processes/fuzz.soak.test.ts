@@ -1,4 +1,4 @@
-/** Sends over 20,000 random messages to a real server, both without and with the cluster key. */
+/** Sends random messages to a real server, both without and with the cluster key: over 20,000 at full scale. */
 import { type Socket, createSocket } from 'node:dgram';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
