@@ -92,8 +92,8 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
    * Server a counts 1 before its snapshot and 5 after it, and is then rolled back. Server c has all 6, and so has b
    * unless `isBDown` is true.
    */
-  async function rolledBack(isBDown: boolean) {
-    const world = begin(['a', 'b', 'c']);
+  async function rolledBack(isBDown: boolean, onFailure?: (problem: string) => void) {
+    const world = begin(['a', 'b', 'c'], onFailure);
     const { machine, started, pass, count } = world;
     const [a, b, c] = [await started(machine('a')), await started(machine('b')), await started(machine('c'))];
     await count(a);
@@ -111,6 +111,26 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     const { a, b, c, cut, started, count, pass, valueAt } = await rolledBack(false);
     cut.add('a');
     await count(await started(a));
+    cut.clear();
+    await pass(60_000);
+    expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
+  });
+
+  test('if no peer answers when it starts, and its disk is full when it first tries to store a new replica id', async () => {
+    const failures = new Set<string>();
+    const { a, b, c, cut, count, pass, valueAt } = await rolledBack(false, (problem) =>
+      failures.add(problem),
+    );
+    cut.add('a');
+    a.start();
+    await pass(1000);
+    a.disk.fault = 'full';
+    await pass(10_000);
+    expect([...failures]).toEqual(['the disk of a fails: ENOSPC']);
+    expect(await count(a)).toBe('no_space');
+    a.disk.fault = undefined;
+    await pass(30_000);
+    expect(await count(a)).toBe(2);
     cut.clear();
     await pass(60_000);
     expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
