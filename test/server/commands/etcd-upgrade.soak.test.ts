@@ -83,6 +83,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
       const prefix = `rolling-${earlier}`;
       const ports = [await freePort(), await freePort(), await freePort()];
       const servers = await Promise.all(ports.map((port) => start(prefix, earlier, port).serving()));
+      const ended: ServerProcess[] = [];
       const load = new Load({ clients: CLIENTS, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
       const increments = Array.from({ length: 230 }, (_, n) => ({ key: `${n}`.padEnd(245, 'x') }));
       const filling = {
@@ -95,14 +96,17 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
       for (const release of [undefined, earlier]) {
         // Writes enough to cause a snapshot, so that the servers of the other version have to start from it. Only one
         // server runs meanwhile, because sending the large log entries to every server costs etcd a lot of CPU time.
+        ended.push(...servers.slice(1));
         await stop(...servers.slice(1));
         const snapshot = await latestSnapshot(prefix);
         for (let batch = 0; batch < 160; batch++) await ask({ port: ports[0] ?? 0 }, filling, 60_000);
         await until(async () => (await latestSnapshot(prefix)) !== snapshot);
         for (const [index, server] of servers.entries())
           if (index > 0) servers[index] = await server.restart();
-        // The first server goes last, so that its state from the log is compared with the states from the snapshot.
+        // The first server is replaced last. It built its state from the log and the others loaded the snapshot, so the
+        // checksums in their entries reveal any difference.
         for (const [index, port] of [...ports.entries()].toReversed()) {
+          ended.push(...servers.slice(index, index + 1));
           await servers[index]?.kill(index === 1 ? 'SIGKILL' : 'SIGTERM');
           servers[index] = await start(prefix, release, port).serving();
           await load.more(50);
@@ -111,9 +115,9 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
       await load.end();
       for (const server of servers) {
         for (const key of KEYS) expect((await server.read(key)).value).toBe(load.acknowledged(key));
-        expect(server.stderr).not.toContain('different results');
       }
       await stop(...servers);
+      for (const server of [...ended, ...servers]) expect(server.stderr).not.toContain('different results');
     },
   );
 
