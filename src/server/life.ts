@@ -165,8 +165,7 @@ export class Life {
   #decideReplicaId(): Decision {
     // The disk cannot be rolled back under a running process, so the question only comes up before the first increment.
     if (this.#hasServed) return 'keep';
-    const { identity, hasInheritedReplicaId: isInherited } = this.store;
-    return decideReplicaId({ kind: 'serve', identity, isInherited, peers: this.cluster.confirmations });
+    return decideReplicaId({ kind: 'serve', ...this.store.stored, peers: this.cluster.confirmations });
   }
 
   /** Takes a new replica id if a peer has not confirmed the present one. Rejects if the disk fails. */

@@ -6,6 +6,7 @@ import { streams } from '../../src/common/sim/random.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 import { Host } from '../../src/server/simulation/peers/host.ts';
 import { addressOfNode, shippedPeer } from '../../src/server/simulation/peers/peer.ts';
+import { MAX_EARLIER_IDS } from '../../src/server/store/new-replica-id.ts';
 
 /**
  * Creates a simulated network, and returns helpers that run servers on it. Each server has `nodeIds` as its configured
@@ -116,24 +117,37 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
   });
 
-  test('if no peer answers when it starts, and its disk is full when it first tries to store a new replica id', async () => {
-    const failures = new Set<string>();
-    const { a, b, c, cut, count, pass, valueAt } = await rolledBack(false, (problem) =>
-      failures.add(problem),
-    );
-    cut.add('a');
-    a.start();
-    await pass(1000);
-    a.disk.fault = 'full';
-    await pass(10_000);
-    expect([...failures]).toEqual(['the disk of a fails: ENOSPC']);
-    expect(await count(a)).toBe('no_space');
-    a.disk.fault = undefined;
-    await pass(30_000);
-    expect(await count(a)).toBe(2);
-    cut.clear();
-    await pass(60_000);
-    expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
+  // A new replica id is undone if the disk fails to store it. The faults begin at different stages of the start.
+  test.each([
+    ['full', 'never answer'],
+    ['full', 'answer at once'],
+    ['full', 'answer late'],
+    ['hung', 'never answer'],
+    ['hung', 'answer at once'],
+    ['hung', 'answer late'],
+  ] as const)('if its disk is %s for a while during the start, and its peers %s', async (fault, peers) => {
+    const lost: string[] = [];
+    for (const fromMs of [0, 10, 1000, 1999]) {
+      for (const forMs of [500, 3000, 8000]) {
+        const { a, b, c, cut, count, pass, valueAt } = await rolledBack(false, () => {});
+        if (peers !== 'answer at once') cut.add('a');
+        a.start();
+        while (a.peer === undefined) await pass(1);
+        await pass(fromMs);
+        a.disk.fault = fault;
+        await pass(forMs / 2);
+        if (peers === 'answer late') cut.clear();
+        await pass(forMs / 2);
+        // From now on, no peer can reveal the rollback before the increment.
+        cut.add('a');
+        a.disk.fault = undefined;
+        while (typeof (await count(a)) !== 'number') await pass(10);
+        cut.clear();
+        await pass(60_000);
+        if (![a, b, c].every((each) => valueAt(each) === 7)) lost.push(`from ${fromMs} ms for ${forMs} ms`);
+      }
+    }
+    expect(lost).toEqual([]);
   });
 
   test('if the only peer that answers also lacks the counts from after the snapshot', async () => {
@@ -169,6 +183,23 @@ test('repeated starts without a reachable peer create a bounded number of replic
   }
   expect(valueAt(a)).toBe(80);
   expect(a.disk.parts('k').size).toBeLessThanOrEqual(65);
+});
+
+test('a replica id that a full disk did not store does not count toward the limit of replica ids', async () => {
+  const { machine, started, pass, count } = begin(['a', 'b'], () => {});
+  const a = machine('a');
+  while (a.disk.store?.identity.earlier.size !== MAX_EARLIER_IDS - 1) {
+    await count(await started(a));
+    a.kill();
+  }
+  a.start();
+  await pass(1000);
+  a.disk.fault = 'full';
+  await pass(5000);
+  a.disk.fault = undefined;
+  await pass(5000);
+  expect(a.peer?.state).toBe('serving');
+  expect(a.peer?.store.identity.earlier.size).toBe(MAX_EARLIER_IDS);
 });
 
 test('the log lines about a missing peer name the request that removes it', async () => {

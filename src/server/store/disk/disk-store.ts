@@ -350,11 +350,13 @@ export class DiskStore implements Store {
   }
 
   /**
-   * Whether the replica id is still the one that was found on the disk at the start. If so, and the disk was rolled
-   * back, peers may hold larger totals for it.
+   * The identity that is on the disk. Unlike `identity`, it never has a replica id that a failed write can still undo.
+   * `isInherited` is true if the replica id is still the one that was found on the disk at the start. If so, and the
+   * disk was rolled back, peers may hold larger totals for that id.
    */
-  get hasInheritedReplicaId(): boolean {
-    return this.#identity.suffix === this.#inheritedSuffix;
+  get stored(): { readonly identity: Identity; readonly isInherited: boolean } {
+    const { identity } = this.#log;
+    return { identity, isInherited: identity.suffix === this.#inheritedSuffix };
   }
 
   /**
