@@ -8,6 +8,7 @@
  * - `draining`: It is stopping. All requests have ended, and it sends its peers the counts that they lack.
  * - `out`: It refuses increments, because it has been removed or because an older process has its node id.
  */
+import { replicaIdOf } from '../common/crdt/replica-id.ts';
 import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts';
@@ -42,7 +43,10 @@ interface LifeOptions extends Omit<
   readonly isJoining: boolean;
 }
 
-/** How long a starting server waits for its peers. After that it serves anyway, so that it works during a partition. */
+/**
+ * How long a starting server waits for its peers. After that it stores a new replica id and serves anyway, so that it
+ * works during a partition.
+ */
 const JOIN_MS = 2000;
 /**
  * How long a stop may take before the store is closed. This leaves a margin, since Docker kills a container after 10 s.
@@ -173,7 +177,8 @@ export class Life {
     const decision = this.#decideReplicaId();
     if (decision === 'keep') return;
     const { log, warn } = this.#options;
-    const { replicaId } = this.store;
+    const { nodeId, suffix } = this.store.stored.identity;
+    const replicaId = replicaIdOf(nodeId, suffix);
     const missing = unconfirmedPeers(this.cluster.confirmations);
     const reason = `not all peers answer (missing: ${missing.join(', ')})`;
     if (decision === 'keep-at-limit') {

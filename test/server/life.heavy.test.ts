@@ -127,9 +127,10 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     ['hung', 'answer late'],
   ] as const)('if its disk is %s for a while during the start, and its peers %s', async (fault, peers) => {
     const lost: string[] = [];
+    let failures = 0;
     for (const fromMs of [0, 10, 1000, 1999]) {
       for (const forMs of [500, 3000, 8000]) {
-        const { a, b, c, cut, count, pass, valueAt } = await rolledBack(false, () => {});
+        const { a, b, c, cut, count, pass, valueAt } = await rolledBack(false, () => failures++);
         if (peers !== 'answer at once') cut.add('a');
         a.start();
         while (a.peer === undefined) await pass(1);
@@ -147,6 +148,7 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
         if (![a, b, c].every((each) => valueAt(each) === 7)) lost.push(`from ${fromMs} ms for ${forMs} ms`);
       }
     }
+    expect(failures).toBeGreaterThan(0);
     expect(lost).toEqual([]);
   });
 

@@ -96,6 +96,8 @@ const GOSSIP_TIMEOUT_MS = 5000;
 const SETTLE_MS = 2000;
 /** The delay before another attempt to hand over. */
 const HAND_OVER_RETRY_MS = 250;
+/** The delay before another attempt to store the random replica id that replication with a new peer needs. */
+const JOIN_RETRY_MS = 1000;
 
 /** The types of the requests that compare or transfer counters. */
 const COUNTERS: ReadonlySet<string> = new Set(['update', 'compare', 'exchange', 'list']);
@@ -116,6 +118,7 @@ export class Cluster {
    */
   #counting: readonly string[] | undefined;
   #timer: Timer | undefined;
+  #isStopped = false;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -144,7 +147,7 @@ export class Cluster {
       warn,
       ask: (address, to, body, timeoutMs) => this.#rpc.ask(address, to, body, timeoutMs),
       replication: this.#replication,
-      onJoin: (member, isYounger) => void this.#join(member, isYounger).catch(() => {}),
+      onJoin: (member, isYounger) => void this.#join(member, isYounger),
       onChange: () => void this.save().catch(() => {}),
       onRemoval: options.onRemoval,
       onDuplicate: (address) => {
@@ -513,6 +516,7 @@ export class Cluster {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#timer?.cancel();
     this.#membership.stop();
     this.#replication.stop();
@@ -536,10 +540,18 @@ export class Cluster {
 
   async #join(member: Member, isYounger: boolean): Promise<void> {
     const { process } = member;
-    await this.#enter(
-      `${member.address} has become a peer, and servers in a cluster need unique replica ids`,
-    );
-    if (isPeer(member) && member.process?.bootId === process?.bootId) {
+    const isStillPeer = (): boolean => isPeer(member) && member.process?.bootId === process?.bootId;
+    try {
+      await this.#enter(
+        `${member.address} has become a peer, and servers in a cluster need unique replica ids`,
+      );
+    } catch {
+      // The disk has failed. A peer joins only once, so without another attempt it would never get our counts.
+      await pause(this.#options.clock, JOIN_RETRY_MS);
+      if (!this.#isStopped && isStillPeer()) void this.#join(member, isYounger);
+      return;
+    }
+    if (isStillPeer()) {
       // Normally only the server that started later compares, because it may lack much. If both have just started, the
       // older one cannot wait for the next ping to learn the result, so it compares too.
       this.#replication.join(member, isYounger || this.#options.needsConfirmation());

@@ -1,5 +1,5 @@
 /** Tests discovery and replication in simulated clusters, in virtual time. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Member } from '../../../src/server/cluster/member.ts';
 import {
   KEY,
@@ -382,4 +382,18 @@ test('three idle servers with equal counters send fewer than 800 requests in fiv
   await sim.pass(300_000);
   // Each server pings each peer about every three seconds, and occasionally checks any second address of a peer.
   expect(sim.requests.length - before).toBeLessThan(800);
+});
+
+test('two servers whose disks fail when they first meet replicate their counts once the disks work again', async () => {
+  const sim = new SimCluster();
+  const all = [sim.start(), sim.start()];
+  const disks = all.map(({ replica }) => vi.spyOn(replica, 'useRandomReplicaId'));
+  for (const disk of disks) disk.mockRejectedValue(new Error('the disk is full'));
+  at(all, 0).cluster.addConfiguredPeer(at(all, 1).address);
+  await sim.pass(500);
+  for (const disk of disks) disk.mockRestore();
+  await sim.pass(30_000);
+  for (const { replica } of all) replica.add('likes');
+  await sim.pass(100);
+  expect(valuesOf(all)).toEqual([2, 2]);
 });

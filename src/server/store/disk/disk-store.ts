@@ -44,7 +44,7 @@ import type {
 } from '../store.ts';
 import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
-import { type Batch, GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
+import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
 import { recover, type Recovered } from './recovery.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
 import { MIN_LOG_BYTES, Snapshotter } from './snapshotter.ts';
@@ -106,6 +106,11 @@ export class DiskStore implements Store {
   #identity: Identity;
   /** The suffix of the replica id that was found on the disk. Undefined for a copy, which gets a new id at once. */
   readonly #inheritedSuffix: number | undefined;
+  /**
+   * The suffix of a replica id for which a merge has shown a larger total. No increment may count under that id, even
+   * if the disk has failed to store the merge and its new id.
+   */
+  #overtakenSuffix: number | undefined;
   #identityCommitted: Promise<void> = Promise.resolve();
   #disk: string | undefined;
   /**
@@ -259,6 +264,9 @@ export class DiskStore implements Store {
       return { nodeId, values: retry.values, hasCounted: retry.hasCounted };
     }
     if (this.refusal !== undefined) throw this.refusal;
+    if (this.#identity.suffix === this.#overtakenSuffix && this.failure === undefined) {
+      this.#leaveOvertakenId(this.#nextIdentity());
+    }
     const { states, added, visits, values, hasCounted } = increment(
       this.#view,
       withHashes(increments),
@@ -345,6 +353,8 @@ export class DiskStore implements Store {
    * with an ApiError if the disk fails.
    */
   async useRandomReplicaId(): Promise<void> {
+    if (decideReplicaId({ kind: 'share', identity: this.stored.identity }) === 'keep') return;
+    // A random id may already be on its way to the disk.
     const decision = decideReplicaId({ kind: 'share', identity: this.#identity });
     await (decision === 'renew' ? this.renewReplicaId() : this.#identityCommitted);
   }
@@ -364,7 +374,7 @@ export class DiskStore implements Store {
    * fails.
    */
   async renewReplicaId(): Promise<void> {
-    this.#changeIdentity(this.#nextIdentity(), this.#groupCommit.openBatch());
+    this.#changeIdentity(this.#nextIdentity());
     await this.#identityCommitted;
   }
 
@@ -406,21 +416,27 @@ export class DiskStore implements Store {
       this.#nextIdentity(),
     );
     if (changes.size === 0) return state;
+    if (identity !== undefined) this.#leaveOvertakenId(identity);
     const batch = this.#groupCommit.openBatch();
-    if (identity !== undefined) {
-      const [past, present] = [this.#identity, identity].map((each) => replicaIdOf(each.nodeId, each.suffix));
-      this.#options.warn(
-        `received a larger total for this server's replica id ${past} than its disk holds, as happens after a rollback: continuing as ${present}`,
-      );
-      this.#changeIdentity(identity, batch);
-    }
     batch.set(key, state, changes);
     if (isNew) batch.newCounters++;
     batch.outgrown.push(...outgrow(this.#identity, key, changes.keys()));
     return state;
   }
 
-  #changeIdentity(identity: Identity, batch: Batch): void {
+  /** Switches to `identity` because a merge has shown a larger total for the present id. Throws an ApiError. */
+  #leaveOvertakenId(identity: Identity): void {
+    const past = this.replicaId;
+    this.#overtakenSuffix = this.#log.identity.suffix;
+    this.#changeIdentity(identity);
+    this.#options.warn(
+      `received a larger total for this server's replica id ${past} than its disk holds, as happens after a rollback: continuing as ${this.replicaId}`,
+    );
+  }
+
+  /** Adds a new identity to the open batch. Throws an ApiError if the disk has failed. */
+  #changeIdentity(identity: Identity): void {
+    const batch = this.#groupCommit.openBatch();
     this.#identity = identity;
     batch.identity = copyOf(identity);
     this.#identityCommitted = batch.committed;

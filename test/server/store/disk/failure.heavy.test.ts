@@ -254,6 +254,39 @@ test('a switch to a random replica id is undone if the write fails, and can be r
   expect((await SimDiskStore.begin(sim.files.crash(nothing))).replicaId).toBe(sim.replicaId);
 });
 
+test('a store that already has a random replica id confirms that, even after it has failed to store another id', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles());
+  await sim.run(sim.store.useRandomReplicaId());
+  sim.files.fail('sync', new DiskError('EIO'));
+  await expect(sim.run(sim.store.renewReplicaId())).rejects.toMatchObject({ code: 'unknown_outcome' });
+  await expect(sim.run(sim.store.useRandomReplicaId())).resolves.toBeUndefined();
+});
+
+test.each([
+  ['fails to store the merge', false],
+  ['has already failed', true],
+])(
+  'after a merge has shown a larger total for the replica id, increments count under a new id, even if the disk %s',
+  async (_, hasFailed) => {
+    const sim = await SimDiskStore.begin(new MemoryFiles());
+    await sim.run(sim.store.useRandomReplicaId());
+    const overtaken = sim.replicaId;
+    await sim.run(sim.add('likes', 1));
+    sim.files.fail('sync', new DiskError('EIO'));
+    if (hasFailed) await sim.run(sim.add('other', 1));
+    expect(await sim.run(sim.merge('likes', { [overtaken]: 6 }))).toBe(
+      hasFailed ? 'read_only' : 'unknown_outcome',
+    );
+    await sim.pass(3000);
+    await sim.run(sim.add('likes', 1));
+    const { replicaId } = sim;
+    await sim.run(sim.add('likes', 1));
+    expect(await sim.run(sim.merge('likes', { [overtaken]: 6 }))).toBe(8);
+    const next = await SimDiskStore.begin(sim.files.crash(nothing));
+    expect(next.nodes('likes')).toEqual({ [overtaken]: 6, [replicaId]: 2 });
+  },
+);
+
 test('an increment whose sync fails rejects with the ApiError unknown_outcome, and the next write with read_only', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   sim.files.fail('sync', new DiskError('EIO'));
