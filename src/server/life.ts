@@ -8,7 +8,6 @@
  * - `draining`: It is stopping. All requests have ended, and it sends its peers the counts that they lack.
  * - `out`: It refuses increments, because it has been removed or because an older process has its node id.
  */
-import { replicaIdOf } from '../common/crdt/replica-id.ts';
 import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts';
@@ -43,10 +42,7 @@ interface LifeOptions extends Omit<
   readonly isJoining: boolean;
 }
 
-/**
- * How long a starting server waits for its peers. After that it stores a new replica id and serves anyway, so that it
- * works during a partition.
- */
+/** How long a starting server waits for its peers. After that it serves anyway, so that it works during a partition. */
 const JOIN_MS = 2000;
 /**
  * How long a stop may take before the store is closed. This leaves a margin, since Docker kills a container after 10 s.
@@ -169,7 +165,8 @@ export class Life {
   #decideReplicaId(): Decision {
     // The disk cannot be rolled back under a running process, so the question only comes up before the first increment.
     if (this.#hasServed) return 'keep';
-    return decideReplicaId({ kind: 'serve', ...this.store.stored, peers: this.cluster.confirmations });
+    const { identity, hasInheritedReplicaId: isInherited } = this.store;
+    return decideReplicaId({ kind: 'serve', identity, isInherited, peers: this.cluster.confirmations });
   }
 
   /** Takes a new replica id if a peer has not confirmed the present one. Rejects if the disk fails. */
@@ -177,8 +174,7 @@ export class Life {
     const decision = this.#decideReplicaId();
     if (decision === 'keep') return;
     const { log, warn } = this.#options;
-    const { nodeId, suffix } = this.store.stored.identity;
-    const replicaId = replicaIdOf(nodeId, suffix);
+    const { replicaId } = this.store;
     const missing = unconfirmedPeers(this.cluster.confirmations);
     const reason = `not all peers answer (missing: ${missing.join(', ')})`;
     if (decision === 'keep-at-limit') {

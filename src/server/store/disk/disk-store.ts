@@ -106,11 +106,8 @@ export class DiskStore implements Store {
   #identity: Identity;
   /** The suffix of the replica id that was found on the disk. Undefined for a copy, which gets a new id at once. */
   readonly #inheritedSuffix: number | undefined;
-  /**
-   * The suffix of a replica id for which a merge has shown a larger total. No increment may count under that id, even
-   * if the disk has failed to store the merge and its new id.
-   */
-  #overtakenSuffix: number | undefined;
+  /** The suffix of the last replica id that the store has tried to leave. No increment may count under that id again. */
+  #abandonedSuffix: number | undefined;
   #identityCommitted: Promise<void> = Promise.resolve();
   #disk: string | undefined;
   /**
@@ -264,9 +261,7 @@ export class DiskStore implements Store {
       return { nodeId, values: retry.values, hasCounted: retry.hasCounted };
     }
     if (this.refusal !== undefined) throw this.refusal;
-    if (this.#identity.suffix === this.#overtakenSuffix && this.failure === undefined) {
-      this.#leaveOvertakenId(this.#nextIdentity());
-    }
+    this.#leaveAbandonedId();
     const { states, added, visits, values, hasCounted } = increment(
       this.#view,
       withHashes(increments),
@@ -353,20 +348,16 @@ export class DiskStore implements Store {
    * with an ApiError if the disk fails.
    */
   async useRandomReplicaId(): Promise<void> {
-    if (decideReplicaId({ kind: 'share', identity: this.stored.identity }) === 'keep') return;
-    // A random id may already be on its way to the disk.
     const decision = decideReplicaId({ kind: 'share', identity: this.#identity });
     await (decision === 'renew' ? this.renewReplicaId() : this.#identityCommitted);
   }
 
   /**
-   * The identity that is on the disk. Unlike `identity`, it never has a replica id that a failed write can still undo.
-   * `isInherited` is true if the replica id is still the one that was found on the disk at the start. If so, and the
-   * disk was rolled back, peers may hold larger totals for that id.
+   * Whether the replica id is still the one that was found on the disk at the start. If so, and the disk was rolled
+   * back, peers may hold larger totals for it.
    */
-  get stored(): { readonly identity: Identity; readonly isInherited: boolean } {
-    const { identity } = this.#log;
-    return { identity, isInherited: identity.suffix === this.#inheritedSuffix };
+  get hasInheritedReplicaId(): boolean {
+    return this.#identity.suffix === this.#inheritedSuffix;
   }
 
   /**
@@ -416,7 +407,13 @@ export class DiskStore implements Store {
       this.#nextIdentity(),
     );
     if (changes.size === 0) return state;
-    if (identity !== undefined) this.#leaveOvertakenId(identity);
+    if (identity !== undefined) {
+      const past = this.replicaId;
+      this.#changeIdentity(identity);
+      this.#options.warn(
+        `received a larger total for this server's replica id ${past} than its disk holds, as happens after a rollback: continuing as ${this.replicaId}`,
+      );
+    }
     const batch = this.#groupCommit.openBatch();
     batch.set(key, state, changes);
     if (isNew) batch.newCounters++;
@@ -424,22 +421,24 @@ export class DiskStore implements Store {
     return state;
   }
 
-  /** Switches to `identity` because a merge has shown a larger total for the present id. Throws an ApiError. */
-  #leaveOvertakenId(identity: Identity): void {
-    const past = this.replicaId;
-    this.#overtakenSuffix = this.#log.identity.suffix;
-    this.#changeIdentity(identity);
-    this.#options.warn(
-      `received a larger total for this server's replica id ${past} than its disk holds, as happens after a rollback: continuing as ${this.replicaId}`,
-    );
-  }
-
   /** Adds a new identity to the open batch. Throws an ApiError if the disk has failed. */
   #changeIdentity(identity: Identity): void {
+    // A failure of the disk brings back the stored id. This line comes first, because `openBatch` can throw.
+    this.#abandonedSuffix = this.#log.identity.suffix;
     const batch = this.#groupCommit.openBatch();
     this.#identity = identity;
     batch.identity = copyOf(identity);
     this.#identityCommitted = batch.committed;
+  }
+
+  /** Repeats a change of replica id that the disk did not store, because the reason for the change still holds. */
+  #leaveAbandonedId(): void {
+    if (this.#identity.suffix !== this.#abandonedSuffix || this.failure !== undefined) return;
+    const past = this.replicaId;
+    this.#changeIdentity(this.#nextIdentity());
+    this.#options.warn(
+      `the disk did not store a new replica id for ${past}: continuing as ${this.replicaId}`,
+    );
   }
 
   /**
@@ -503,9 +502,15 @@ export class DiskStore implements Store {
     }
     this.#retry = undefined;
     this.#resume('the disk works again');
+    // Do not wait for the next increment, because a restart would forget that the id has to change.
+    this.#leaveAbandonedId();
+    await this.#identityCommitted.catch(() => {});
   }
 
-  /** Accepts increments again after a failure. A change of replica id that did not reach the disk is undone. */
+  /**
+   * Accepts increments again after a failure. A change of replica id that did not reach the disk is undone, and
+   * `#leaveAbandonedId` repeats it before the next increment.
+   */
   #resume(why: string): void {
     this.#identity = copyOf(this.#log.identity);
     this.#identityCommitted = Promise.resolve();

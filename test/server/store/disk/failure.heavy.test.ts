@@ -242,50 +242,60 @@ describe('a disk that does not respond', () => {
   });
 });
 
-test('a switch to a random replica id is undone if the write fails, and can be repeated when the disk works again', async () => {
+test('a switch to a random replica id is rejected if the write fails, and is repeated when the disk works again', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes', 3));
   sim.files.fail('sync', new DiskError('EIO'));
   await expect(sim.run(sim.store.useRandomReplicaId())).rejects.toMatchObject({ code: 'unknown_outcome' });
   await sim.pass(3000);
-  expect(sim.replicaId).toBe('node-1');
+  const { replicaId } = sim;
+  expect(replicaId).toMatch(/^node-1~/);
   await sim.run(sim.store.useRandomReplicaId());
-  expect(sim.replicaId).toMatch(/^node-1~/);
-  expect((await SimDiskStore.begin(sim.files.crash(nothing))).replicaId).toBe(sim.replicaId);
+  expect(sim.replicaId).toBe(replicaId);
+  expect((await SimDiskStore.begin(sim.files.crash(nothing))).replicaId).toBe(replicaId);
 });
 
-test('a store that already has a random replica id confirms that, even after it has failed to store another id', async () => {
-  const sim = await SimDiskStore.begin(new MemoryFiles());
-  await sim.run(sim.store.useRandomReplicaId());
-  sim.files.fail('sync', new DiskError('EIO'));
-  await expect(sim.run(sim.store.renewReplicaId())).rejects.toMatchObject({ code: 'unknown_outcome' });
-  await expect(sim.run(sim.store.useRandomReplicaId())).resolves.toBeUndefined();
-});
-
-test.each([
-  ['fails to store the merge', false],
-  ['has already failed', true],
-])(
-  'after a merge has shown a larger total for the replica id, increments count under a new id, even if the disk %s',
-  async (_, hasFailed) => {
+describe('after a merge has shown a larger total for the replica id, no increment counts under that id', () => {
+  /** Opens a store that has counted 1 under a random replica id. Its `merge` shows a total of 6 for that id. */
+  async function rolledBack() {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.store.useRandomReplicaId());
-    const overtaken = sim.replicaId;
-    await sim.run(sim.add('likes', 1));
-    sim.files.fail('sync', new DiskError('EIO'));
-    if (hasFailed) await sim.run(sim.add('other', 1));
-    expect(await sim.run(sim.merge('likes', { [overtaken]: 6 }))).toBe(
-      hasFailed ? 'read_only' : 'unknown_outcome',
-    );
-    await sim.pass(3000);
     await sim.run(sim.add('likes', 1));
     const { replicaId } = sim;
-    await sim.run(sim.add('likes', 1));
-    expect(await sim.run(sim.merge('likes', { [overtaken]: 6 }))).toBe(8);
+    const merge = (into: SimDiskStore) => into.run(into.merge('likes', { [replicaId]: 6 }));
+    return { sim, merge };
+  }
+
+  test.each<[string, (sim: SimDiskStore) => unknown, string]>([
+    ['fails to store the merge', () => {}, 'unknown_outcome'],
+    ['has already failed', (sim) => sim.run(sim.add('other')), 'read_only'],
+    [
+      'has failed to store another id',
+      (sim) => sim.run(sim.store.renewReplicaId().catch(() => {})),
+      'read_only',
+    ],
+  ])('even if the disk %s, and the server restarts after the repair', async (_, before, refusal) => {
+    const { sim, merge } = await rolledBack();
+    sim.files.fail('sync', new DiskError('EIO'));
+    await before(sim);
+    expect(await merge(sim)).toBe(refusal);
+    await sim.pass(3000);
     const next = await SimDiskStore.begin(sim.files.crash(nothing));
-    expect(next.nodes('likes')).toEqual({ [overtaken]: 6, [replicaId]: 2 });
-  },
-);
+    await next.run(next.add('likes', 1));
+    expect(await merge(next)).toBe(7);
+  });
+
+  test('even if the merge is refused because an earlier write hangs', async () => {
+    const { sim, merge } = await rolledBack();
+    const release = sim.files.hold('sync');
+    await sim.run(sim.add('other'));
+    expect(await merge(sim)).toBe('read_only');
+    release();
+    await sim.pass(3000);
+    await sim.run(sim.add('likes', 1));
+    expect(await merge(sim)).toBe(7);
+  });
+});
 
 test('an increment whose sync fails rejects with the ApiError unknown_outcome, and the next write with read_only', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
