@@ -117,7 +117,8 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
   });
 
-  // The server must leave its replica id even if the disk fails to store a new one. The faults begin at different stages of the start.
+  // The server must leave its replica id even if the disk fails to store a new one. The faults begin at different
+  // stages of the start.
   test.each([
     ['full', 'never answer'],
     ['full', 'answer at once'],

@@ -546,7 +546,8 @@ export class Cluster {
         `${member.address} has become a peer, and servers in a cluster need unique replica ids`,
       );
     } catch {
-      // The disk has failed. A peer joins only once, so without another attempt it would never get our counts.
+      // The disk has failed. `onJoin` is not called again while the peer stays up, so without a retry the peer would
+      // never get this server's counts.
       await pause(this.#options.clock, JOIN_RETRY_MS);
       if (!this.#isStopped && isStillPeer()) void this.#join(member, isYounger);
       return;

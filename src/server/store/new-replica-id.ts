@@ -28,7 +28,8 @@
  *    as a peer that has not confirmed. A server that has left `MAX_EARLIER_IDS` ids behind ignores this trigger and
  *    warns instead, so that a crash loop cannot make the counters grow forever.
  *
- * If the disk fails to store a new id, the server takes another one when the disk works again, before it counts.
+ * If the disk fails to store a new id, the server takes another one when the disk works again, before it counts. If
+ * the server restarts before then, nothing of the attempt is on the disk, so the trigger has to occur again.
  *
  * Two rollbacks go unnoticed. A snapshot from before the server's first peer names no peer that could confirm the id,
  * and a virtual machine that is rolled back together with its memory does not start the server again.

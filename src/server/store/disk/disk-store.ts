@@ -106,8 +106,8 @@ export class DiskStore implements Store {
   #identity: Identity;
   /** The suffix of the replica id that was found on the disk. Undefined for a copy, which gets a new id at once. */
   readonly #inheritedSuffix: number | undefined;
-  /** The suffix of the last replica id that the store has tried to leave. No increment may count under that id again. */
-  #abandonedSuffix: number | undefined;
+  /** The suffixes of the replica ids that the store has tried to leave. No increment may count under them again. */
+  readonly #abandonedSuffixes = new Set<number>();
   #identityCommitted: Promise<void> = Promise.resolve();
   #disk: string | undefined;
   /**
@@ -115,6 +115,7 @@ export class DiskStore implements Store {
    */
   #retry: Timer | undefined;
   #repair: Promise<void> | undefined;
+  #isClosing = false;
 
   /**
    * Opens the store by recovering its files. If the disk is full, this waits until there is room. Rejects if the files
@@ -374,6 +375,7 @@ export class DiskStore implements Store {
    * afterwards.
    */
   async close(): Promise<void> {
+    this.#isClosing = true;
     await this.#groupCommit.idle();
     const entries = this.#counters.size + this.#visitors.size + this.#idempotencyRecords.size;
     const timeoutMs = DISK_TIMEOUT_MS + (this.failure === undefined ? entries / CLOSED_PER_MS : 0);
@@ -423,8 +425,8 @@ export class DiskStore implements Store {
 
   /** Adds a new identity to the open batch. Throws an ApiError if the disk has failed. */
   #changeIdentity(identity: Identity): void {
-    // A failure of the disk brings back the stored id. This line comes first, because `openBatch` can throw.
-    this.#abandonedSuffix = this.#log.identity.suffix;
+    // This line comes first, because `openBatch` can throw.
+    this.#abandonedSuffixes.add(this.#identity.suffix);
     const batch = this.#groupCommit.openBatch();
     this.#identity = identity;
     batch.identity = copyOf(identity);
@@ -433,11 +435,11 @@ export class DiskStore implements Store {
 
   /** Repeats a change of replica id that the disk did not store, because the reason for the change still holds. */
   #leaveAbandonedId(): void {
-    if (this.#identity.suffix !== this.#abandonedSuffix || this.failure !== undefined) return;
+    if (!this.#abandonedSuffixes.has(this.#identity.suffix) || this.failure !== undefined) return;
     const past = this.replicaId;
     this.#changeIdentity(this.#nextIdentity());
     this.#options.warn(
-      `the disk did not store a new replica id for ${past}: continuing as ${this.replicaId}`,
+      `the disk did not store a new replica id for ${past}: trying again with ${this.replicaId}`,
     );
   }
 
@@ -502,20 +504,22 @@ export class DiskStore implements Store {
     }
     this.#retry = undefined;
     this.#resume('the disk works again');
-    // Do not wait for the next increment, because a restart would forget that the id has to change.
-    this.#leaveAbandonedId();
-    await this.#identityCommitted.catch(() => {});
   }
 
   /**
-   * Accepts increments again after a failure. A change of replica id that did not reach the disk is undone, and
-   * `#leaveAbandonedId` repeats it before the next increment.
+   * Accepts increments again after a failure. A change of replica id that did not reach the disk is undone, and then
+   * repeated with another id.
    */
   #resume(why: string): void {
     this.#identity = copyOf(this.#log.identity);
     this.#identityCommitted = Promise.resolve();
     this.#groupCommit.resume();
     this.#options.warn(`${why}: increments are stored again`);
+    // An increment would repeat the change too, but a restart before then would forget it. The change waits for this
+    // turn to end, because the group commit may still be finishing a stalled write.
+    this.#options.afterThisTurn(() => {
+      if (!this.#isClosing) this.#leaveAbandonedId();
+    });
   }
 }
 

@@ -285,15 +285,42 @@ describe('after a merge has shown a larger total for the replica id, no incremen
     expect(await merge(next)).toBe(7);
   });
 
-  test('even if the merge is refused because an earlier write hangs', async () => {
+  /** Like `rolledBack`, but a hanging write has made the store refuse the merge. `release` ends that write. */
+  async function refusedDuringHang() {
     const { sim, merge } = await rolledBack();
     const release = sim.files.hold('sync');
     await sim.run(sim.add('other'));
     expect(await merge(sim)).toBe('read_only');
+    return { sim, merge, release };
+  }
+
+  test('even if the disk hangs, and an increment arrives as soon as it responds', async () => {
+    const { sim, merge, release } = await refusedDuringHang();
+    release();
+    while (sim.store.failure !== undefined) await Promise.resolve();
+    await sim.run(sim.add('likes', 1));
+    expect(await merge(sim)).toBe(7);
+  });
+
+  test('even if the disk hangs, and the server restarts after it responds', async () => {
+    const { sim, merge, release } = await refusedDuringHang();
+    release();
+    await sim.pass(3000);
+    const next = await SimDiskStore.begin(sim.files.crash(nothing));
+    await next.run(next.add('likes', 1));
+    expect(await merge(next)).toBe(7);
+  });
+
+  test('even if the disk hangs while it stores that id', async () => {
+    const sim = await SimDiskStore.begin(new MemoryFiles());
+    const release = sim.files.hold('sync');
+    await sim.run(sim.store.useRandomReplicaId().catch(() => {}));
+    const totals = { [sim.replicaId]: 6 };
+    expect(await sim.run(sim.merge('likes', totals))).toBe('read_only');
     release();
     await sim.pass(3000);
     await sim.run(sim.add('likes', 1));
-    expect(await merge(sim)).toBe(7);
+    expect(await sim.run(sim.merge('likes', totals))).toBe(7);
   });
 });
 
