@@ -29,7 +29,7 @@
  *    warns instead, so that a crash loop cannot make the counters grow forever.
  *
  * If the disk fails to store a new id, the server takes another one when the disk works again, before it counts. If
- * the server restarts before then, nothing of the attempt is on the disk, so the trigger has to occur again.
+ * the server stops before a new id is stored, the next run keeps the old id until a trigger occurs again.
  *
  * Two rollbacks go unnoticed. A snapshot from before the server's first peer names no peer that could confirm the id,
  * and a virtual machine that is rolled back together with its memory does not start the server again.

@@ -294,10 +294,39 @@ describe('after a merge has shown a larger total for the replica id, no incremen
     return { sim, merge, release };
   }
 
+  /** Resolves when the store accepts writes again, but before the event loop's next turn. */
+  async function resumed({ store }: SimDiskStore): Promise<void> {
+    for (let round = 0; round < 1000 && store.failure !== undefined; round++) await Promise.resolve();
+    expect(store.failure).toBeUndefined();
+  }
+
+  test('even if the disk hangs, and a merge moves increments from the plain node id as soon as it responds', async () => {
+    const sim = await SimDiskStore.begin(new MemoryFiles());
+    await sim.run(sim.add('likes', 3));
+    await sim.run(sim.store.useRandomReplicaId());
+    const totals = { [sim.replicaId]: 6 };
+    const release = sim.files.hold('sync');
+    await sim.run(sim.add('other'));
+    expect(await sim.run(sim.merge('likes', totals))).toBe('read_only');
+    release();
+    await resumed(sim);
+    await sim.run(sim.merge('likes', { 'node-1': 10 }));
+    expect(await sim.run(sim.merge('likes', totals))).toBe(3 + 6 + 10);
+  });
+
+  test('but a store that was closed while the disk hung does not write a new id when the disk responds', async () => {
+    const { sim, release } = await refusedDuringHang();
+    const { replicaId } = sim;
+    await sim.run(sim.store.close());
+    release();
+    await sim.pass(3000);
+    expect((await SimDiskStore.begin(sim.files.crash(everything))).replicaId).toBe(replicaId);
+  });
+
   test('even if the disk hangs, and an increment arrives as soon as it responds', async () => {
     const { sim, merge, release } = await refusedDuringHang();
     release();
-    while (sim.store.failure !== undefined) await Promise.resolve();
+    await resumed(sim);
     await sim.run(sim.add('likes', 1));
     expect(await merge(sim)).toBe(7);
   });
