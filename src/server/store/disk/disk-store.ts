@@ -404,7 +404,8 @@ export class DiskStore implements Store {
 
   /** Adds the merged counter to the open batch if it changes. Throws an ApiError. */
   #merge(key: string, parts: GCounter, maxNodes: number): CounterState {
-    // A merge can move this server's increments from an earlier replica id to the present one.
+    // A merge can move this server's increments from an earlier replica id to the present one. If the present id is
+    // abandoned, a larger total for that id would hide them.
     this.#leaveAbandonedId();
     const limits = { maxCounters: this.#options.limits.maxCounters, maxNodes };
     const { state, changes, isNew, identity } = merge(this.#view, key, parts, limits, () =>

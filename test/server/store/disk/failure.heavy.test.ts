@@ -294,13 +294,16 @@ describe('after a merge has shown a larger total for the replica id, no incremen
     return { sim, merge, release };
   }
 
-  /** Resolves when the store accepts writes again, but before the event loop's next turn. */
+  /**
+   * Resolves when the store accepts writes again, but before the event loop's next turn. Fails the test if the store has
+   * not resumed after 1000 microtasks.
+   */
   async function resumed({ store }: SimDiskStore): Promise<void> {
     for (let round = 0; round < 1000 && store.failure !== undefined; round++) await Promise.resolve();
     expect(store.failure).toBeUndefined();
   }
 
-  test('even if the disk hangs, and a merge moves increments from the plain node id as soon as it responds', async () => {
+  test('even if the disk hangs, and a merge moves increments from the plain node id as soon as the disk responds', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 3));
     await sim.run(sim.store.useRandomReplicaId());
@@ -323,7 +326,7 @@ describe('after a merge has shown a larger total for the replica id, no incremen
     expect((await SimDiskStore.begin(sim.files.crash(everything))).replicaId).toBe(replicaId);
   });
 
-  test('even if the disk hangs, and an increment arrives as soon as it responds', async () => {
+  test('even if the disk hangs, and an increment arrives as soon as the disk responds', async () => {
     const { sim, merge, release } = await refusedDuringHang();
     release();
     await resumed(sim);
