@@ -17,7 +17,7 @@ import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
 import { DISK_TIMEOUT_MS } from './store/disk/group-commit.ts';
-import { type Decision, decideReplicaId, MAX_EARLIER_IDS, unconfirmedPeers } from './store/new-replica-id.ts';
+import { type Decision, decideReplicaId, unconfirmedPeers } from './store/new-replica-id.ts';
 
 export type LifeState = 'joining' | 'serving' | 'draining' | 'out';
 
@@ -165,24 +165,17 @@ export class Life {
   #decideReplicaId(): Decision {
     // The disk cannot be rolled back under a running process, so the question only comes up before the first increment.
     if (this.#hasServed) return 'keep';
-    const { identity, hasInheritedReplicaId: isInherited } = this.store;
-    return decideReplicaId({ kind: 'serve', identity, isInherited, peers: this.cluster.confirmations });
+    const isInherited = this.store.hasInheritedReplicaId;
+    return decideReplicaId({ kind: 'serve', isInherited, peers: this.cluster.confirmations });
   }
 
   /** Takes a new replica id if a peer has not confirmed the present one. Rejects if the disk fails. */
   async #makeReplicaIdSafe(): Promise<void> {
-    const decision = this.#decideReplicaId();
-    if (decision === 'keep') return;
-    const { log, warn } = this.#options;
+    if (this.#decideReplicaId() === 'keep') return;
     const { replicaId } = this.store;
     const missing = unconfirmedPeers(this.cluster.confirmations);
-    const reason = `not all peers answer (missing: ${missing.join(', ')})`;
-    if (decision === 'keep-at-limit') {
-      const line = `${reason}, but this server keeps the replica id ${replicaId} because it has already changed its id ${MAX_EARLIER_IDS} times. If its disk was rolled back, stop the server and start it on a copy of its data directory`;
-      return warn(withRemovalAdvice(line, missing));
-    }
     await this.store.renewReplicaId();
-    const line = `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back`;
-    log(withRemovalAdvice(line, missing));
+    const line = `this server now counts as ${this.store.replicaId} instead of ${replicaId}: not all peers answer (missing: ${missing.join(', ')}), so the server cannot rule out that its disk was rolled back`;
+    this.#options.log(withRemovalAdvice(line, missing));
   }
 }

@@ -6,7 +6,6 @@ import { streams } from '../../src/common/sim/random.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 import { Host } from '../../src/server/simulation/peers/host.ts';
 import { addressOfNode, shippedPeer } from '../../src/server/simulation/peers/peer.ts';
-import { MAX_EARLIER_IDS } from '../../src/server/store/new-replica-id.ts';
 
 /**
  * Creates a simulated network, and returns helpers that run servers on it. Each server has `nodeIds` as its configured
@@ -153,6 +152,46 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     expect(lost).toEqual([]);
   });
 
+  test('if no peer answers, however many replica ids it has used before', async () => {
+    const { machine, started, pass, count, valueAt, cut } = begin(['a', 'b']);
+    const [a, b] = [machine('a'), machine('b')];
+    for (let n = 0; n < 100; n++) {
+      a.kill();
+      await count(await started(a));
+    }
+    await started(b);
+    const snapshot = a.disk.snapshot();
+    await count(a);
+    await pass(1000);
+    a.kill();
+    a.disk = snapshot;
+    cut.add('a');
+    await count(await started(a));
+    cut.clear();
+    await pass(60_000);
+    expect([a, b].map(valueAt)).toEqual([102, 102]);
+  });
+
+  test('if the server stops before its full disk has stored a new replica id', async () => {
+    const { a, b, c, cut, count, pass, valueAt } = await rolledBack(false, () => {});
+    a.start();
+    while (a.peer === undefined) await pass(1);
+    const { replicaId } = a.peer.store;
+    a.disk.fault = 'full';
+    await pass(5000);
+    a.kill();
+    a.disk.fault = undefined;
+    cut.add('a');
+    a.start();
+    while (a.peer === undefined) await pass(1);
+    expect(a.peer.store.replicaId).toBe(replicaId);
+    await pass(3000);
+    await count(a);
+    cut.clear();
+    await pass(60_000);
+    expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
+  });
+
   test('if the only peer that answers also lacks the counts from after the snapshot', async () => {
     const { a, b, c, cut, started, count, pass, valueAt } = await rolledBack(true);
     cut.add('c');
@@ -175,34 +214,18 @@ test('a server keeps its replica id if all peers answer when it restarts', async
   expect(a.disk.parts('k').size).toBe(1);
 });
 
-test('repeated starts without a reachable peer create a bounded number of replica ids, and unused ids are not kept', async () => {
+test('a start without a reachable peer only adds a total to a counter if the server then increments that counter', async () => {
   const { machine, started, count, valueAt } = begin(['a', 'b']);
   const a = machine('a');
   for (let n = 0; n < 10; n++) (await started(a)).kill();
   expect(a.disk.store?.identity.earlier.size).toBeLessThanOrEqual(1);
-  for (let n = 0; n < 80; n++) {
+  for (let n = 0; n < 5; n++) {
     await count(await started(a));
     a.kill();
+    (await started(a)).kill();
   }
-  expect(valueAt(a)).toBe(80);
-  expect(a.disk.parts('k').size).toBeLessThanOrEqual(65);
-});
-
-test('a replica id that a full disk did not store does not count toward the limit of replica ids', async () => {
-  const { machine, started, pass, count } = begin(['a', 'b'], () => {});
-  const a = machine('a');
-  while (a.disk.store?.identity.earlier.size !== MAX_EARLIER_IDS - 1) {
-    await count(await started(a));
-    a.kill();
-  }
-  a.start();
-  await pass(1000);
-  a.disk.fault = 'full';
-  await pass(5000);
-  a.disk.fault = undefined;
-  await pass(5000);
-  expect(a.peer?.state).toBe('serving');
-  expect(a.peer?.store.identity.earlier.size).toBe(MAX_EARLIER_IDS);
+  expect(valueAt(a)).toBe(5);
+  expect(a.disk.parts('k').size).toBe(5);
 });
 
 test('the log lines about a missing peer name the request that removes it', async () => {

@@ -25,11 +25,14 @@
  *    can reveal a rollback. A peer confirms the id by comparing all counters with this server, which fires trigger 3 if
  *    the peer holds more. Peers are identified by their node ids, so it does not matter at which address a peer
  *    answers, and no other server can confirm in its place. A configured address where nobody has ever answered counts
- *    as a peer that has not confirmed. A server that has left `MAX_EARLIER_IDS` ids behind ignores this trigger and
- *    warns instead, so that a crash loop cannot make the counters grow forever.
+ *    as a peer that has not confirmed.
+ *
+ * The number of ids has no limit, because a server that kept its id at some limit would lose increments after a
+ * rollback. Counters grow by at most one total for each start, and only if the server increments them in that run.
  *
  * If the disk fails to store a new id, the server takes another one when the disk works again, before it counts. If
- * the server stops before a new id is stored, the next run keeps the old id until a trigger occurs again.
+ * the server stops before a new id is stored, it has changed nothing on the disk, and the next run checks the same
+ * triggers again.
  *
  * Two rollbacks go unnoticed. A snapshot from before the server's first peer names no peer that could confirm the id,
  * and a virtual machine that is rolled back together with its memory does not start the server again.
@@ -41,9 +44,6 @@
 import { type CounterState, showsMore } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { hasRandomSuffix, type Identity } from '../../common/crdt/replica-id.ts';
-
-/** The number of earlier replica ids from which a server keeps its id even if a peer has not confirmed it. */
-export const MAX_EARLIER_IDS = 64;
 
 /** A moment at which a server may need a new replica id, with the facts that decide it. */
 export type Occasion =
@@ -65,7 +65,6 @@ export type Occasion =
     }
   | {
       readonly kind: 'serve';
-      readonly identity: Identity;
       /** Whether an earlier run chose the replica id. No peer can hold more under an id that this run chose. */
       readonly isInherited: boolean;
       readonly peers: Confirmations;
@@ -81,8 +80,8 @@ export interface Confirmations {
   readonly unidentified: readonly string[];
 }
 
-/** `renew` means taking a new replica id. `keep-at-limit` means that one is needed, but the disk has had too many. */
-export type Decision = 'keep' | 'renew' | 'keep-at-limit';
+/** `renew` means taking a new replica id. */
+export type Decision = 'keep' | 'renew';
 
 export function decideReplicaId(occasion: Occasion): Decision {
   switch (occasion.kind) {
@@ -93,8 +92,7 @@ export function decideReplicaId(occasion: Occasion): Decision {
     case 'merge':
       return showsMore(occasion.identity, occasion.state, occasion.parts) ? 'renew' : 'keep';
     case 'serve':
-      if (!occasion.isInherited || unconfirmedPeers(occasion.peers).length === 0) return 'keep';
-      return occasion.identity.earlier.size < MAX_EARLIER_IDS ? 'renew' : 'keep-at-limit';
+      return occasion.isInherited && unconfirmedPeers(occasion.peers).length > 0 ? 'renew' : 'keep';
   }
 }
 

@@ -1,29 +1,12 @@
 /** Tests the rule for when a server takes a new replica id, with one row for each case. */
 import { expect, test } from 'vitest';
 import { LOWER_BOUND, zero } from '../../../src/common/crdt/counter-state.ts';
-import {
-  firstIdentity,
-  type Identity,
-  randomSuffix,
-  replicaIdOf,
-} from '../../../src/common/crdt/replica-id.ts';
-import {
-  type Decision,
-  decideReplicaId,
-  MAX_EARLIER_IDS,
-  type Occasion,
-} from '../../../src/server/store/new-replica-id.ts';
+import { firstIdentity, randomSuffix, replicaIdOf } from '../../../src/common/crdt/replica-id.ts';
+import { type Decision, decideReplicaId, type Occasion } from '../../../src/server/store/new-replica-id.ts';
 
 const plain = firstIdentity('a');
 const random = firstIdentity('a', randomSuffix(0.5));
 const ownId = replicaIdOf('a', random.suffix);
-
-const withEarlierIds = (count: number): Identity => ({
-  ...random,
-  earlier: new Map(
-    Array.from({ length: count }, (_, n) => [replicaIdOf('a', randomSuffix(n / 1000)), new Set()]),
-  ),
-});
 
 /** A merge into a counter whose own total is 10. */
 const merging = (name: string, total: number, identity = random): Occasion => ({
@@ -38,21 +21,13 @@ interface Start {
   readonly confirmed?: readonly string[];
   readonly unidentified?: readonly string[];
   readonly isInherited?: boolean;
-  readonly identity?: Identity;
 }
 
 /** The start of a server that knows the peers b and c, unless the row says otherwise. */
 function serving(start: Start): Occasion {
-  const {
-    known = ['b', 'c'],
-    confirmed = [],
-    unidentified = [],
-    isInherited = true,
-    identity = random,
-  } = start;
+  const { known = ['b', 'c'], confirmed = [], unidentified = [], isInherited = true } = start;
   return {
     kind: 'serve',
-    identity,
     isInherited,
     peers: { known, confirmed: new Set(confirmed), unidentified },
   };
@@ -96,11 +71,6 @@ const rows: readonly (readonly [Decision, string, Occasion])[] = [
   ['keep', "a merge brings a smaller total for the server's own replica id", merging(ownId, 9)],
   ['keep', 'a merge brings a larger total for a different replica id of the same node', merging('a', 11)],
   ['keep', 'a merge brings a larger lower bound', merging(LOWER_BOUND, 11)],
-  [
-    'renew',
-    "a merge brings a larger total for the server's own replica id, even at the limit of earlier ids",
-    merging(ownId, 11, withEarlierIds(MAX_EARLIER_IDS)),
-  ],
 
   ['keep', 'every known peer has confirmed the id after a restart', serving({ confirmed: ['b', 'c'] })],
   ['renew', 'no peer has confirmed the id after a restart', serving({})],
@@ -120,21 +90,6 @@ const rows: readonly (readonly [Decision, string, Occasion])[] = [
     'keep',
     'no peer has confirmed the id, but the id was chosen since the last start',
     serving({ isInherited: false }),
-  ],
-  [
-    'renew',
-    'no peer has confirmed the id, and the disk is one below the limit of earlier ids',
-    serving({ identity: withEarlierIds(MAX_EARLIER_IDS - 1) }),
-  ],
-  [
-    'keep-at-limit',
-    'no peer has confirmed the id, but the disk has reached the limit of earlier ids',
-    serving({ identity: withEarlierIds(MAX_EARLIER_IDS) }),
-  ],
-  [
-    'keep',
-    'every peer has confirmed the id, and the disk has reached the limit of earlier ids',
-    serving({ confirmed: ['b', 'c'], identity: withEarlierIds(MAX_EARLIER_IDS) }),
   ],
 ];
 

@@ -428,7 +428,7 @@ export class DiskStore implements Store {
 
   /** Adds a new identity to the open batch. Throws an ApiError if the disk has failed. */
   #changeIdentity(identity: Identity): void {
-    // This line comes first, because `openBatch` can throw.
+    // A change that `openBatch` refuses must be repeated too, so the present id is abandoned first.
     this.#abandonedSuffixes.add(this.#identity.suffix);
     const batch = this.#groupCommit.openBatch();
     this.#identity = identity;

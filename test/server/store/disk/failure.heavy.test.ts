@@ -255,17 +255,26 @@ test('a switch to a random replica id is rejected if the write fails, and is rep
   expect((await SimDiskStore.begin(sim.files.crash(nothing))).replicaId).toBe(replicaId);
 });
 
-describe('after a merge has shown a larger total for the replica id, no increment counts under that id', () => {
-  /** Opens a store that has counted 1 under a random replica id. Its `merge` shows a total of 6 for that id. */
-  async function rolledBack() {
-    const sim = await SimDiskStore.begin(new MemoryFiles());
-    await sim.run(sim.store.useRandomReplicaId());
-    await sim.run(sim.add('likes', 1));
-    const { replicaId } = sim;
-    const merge = (into: SimDiskStore) => into.run(into.merge('likes', { [replicaId]: 6 }));
-    return { sim, merge };
-  }
+/** Opens a store that has counted 1 under a random replica id. Its `merge` shows a total of 6 for that id. */
+async function rolledBack() {
+  const sim = await SimDiskStore.begin(new MemoryFiles());
+  await sim.run(sim.store.useRandomReplicaId());
+  await sim.run(sim.add('likes', 1));
+  const { replicaId } = sim;
+  const merge = (into: SimDiskStore) => into.run(into.merge('likes', { [replicaId]: 6 }));
+  return { sim, merge };
+}
 
+/** Like `rolledBack`, but a hanging write has made the store refuse the merge. `release` ends that write. */
+async function refusedDuringHang() {
+  const { sim, merge } = await rolledBack();
+  const release = sim.files.hold('sync');
+  await sim.run(sim.add('other'));
+  expect(await merge(sim)).toBe('read_only');
+  return { sim, merge, release };
+}
+
+describe('after a merge has shown a larger total for the replica id, no increment counts under that id', () => {
   test.each<[string, (sim: SimDiskStore) => unknown, string]>([
     ['fails to store the merge', () => {}, 'unknown_outcome'],
     ['has already failed', (sim) => sim.run(sim.add('other')), 'read_only'],
@@ -284,15 +293,6 @@ describe('after a merge has shown a larger total for the replica id, no incremen
     await next.run(next.add('likes', 1));
     expect(await merge(next)).toBe(7);
   });
-
-  /** Like `rolledBack`, but a hanging write has made the store refuse the merge. `release` ends that write. */
-  async function refusedDuringHang() {
-    const { sim, merge } = await rolledBack();
-    const release = sim.files.hold('sync');
-    await sim.run(sim.add('other'));
-    expect(await merge(sim)).toBe('read_only');
-    return { sim, merge, release };
-  }
 
   /**
    * Resolves when the store accepts writes again, but before the event loop's next turn. Fails the test if the store has
@@ -315,15 +315,6 @@ describe('after a merge has shown a larger total for the replica id, no incremen
     await resumed(sim);
     await sim.run(sim.merge('likes', { 'node-1': 10 }));
     expect(await sim.run(sim.merge('likes', totals))).toBe(3 + 6 + 10);
-  });
-
-  test('but a store that was closed while the disk hung does not write a new id when the disk responds', async () => {
-    const { sim, release } = await refusedDuringHang();
-    const { replicaId } = sim;
-    await sim.run(sim.store.close());
-    release();
-    await sim.pass(3000);
-    expect((await SimDiskStore.begin(sim.files.crash(everything))).replicaId).toBe(replicaId);
   });
 
   test('even if the disk hangs, and an increment arrives as soon as the disk responds', async () => {
@@ -354,6 +345,15 @@ describe('after a merge has shown a larger total for the replica id, no incremen
     await sim.run(sim.add('likes', 1));
     expect(await sim.run(sim.merge('likes', totals))).toBe(7);
   });
+});
+
+test('a store that was closed while its disk hung does not write a new replica id when the disk responds', async () => {
+  const { sim, release } = await refusedDuringHang();
+  const { replicaId } = sim;
+  await sim.run(sim.store.close());
+  release();
+  await sim.pass(3000);
+  expect((await SimDiskStore.begin(sim.files.crash(everything))).replicaId).toBe(replicaId);
 });
 
 test('an increment whose sync fails rejects with the ApiError unknown_outcome, and the next write with read_only', async () => {
