@@ -47,9 +47,9 @@ test.runIf(hasReleases).each([
   },
 );
 
-describe.skipIf(!hasReleases)(
-  `data that release 0.3.0 wrote while it was repeatedly killed under load${releasesSuffix}`,
-  () => {
+describe.skipIf(!hasReleases).each(['4d7a9ba5', '2be8cdb2'] as const)(
+  `data that release %s wrote while it was repeatedly killed under load${releasesSuffix}`,
+  (release) => {
     /** Kills the release three times while clients increment, and then lets the current server answer their retries. */
     async function upgradeAfterKills(
       store: readonly string[],
@@ -59,7 +59,7 @@ describe.skipIf(!hasReleases)(
       const settings = { isBare: true, args: ['--port', String(target.port), ...store] };
       const load = new Load({ clients: CLIENTS, keys, targets: () => [target] });
       for (let kills = 0; kills < 3; kills++) {
-        const earlier = await startServer({ ...settings, launcher: launcherOf('4d7a9ba5') });
+        const earlier = await startServer({ ...settings, launcher: launcherOf(release) });
         await load.more(MORE);
         await earlier.kill('SIGKILL');
       }
