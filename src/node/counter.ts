@@ -71,6 +71,11 @@ export class PerNodeCounter<Total> implements Counter {
    * was given up.
    */
   #ownTotal: Total | undefined;
+  /**
+   * The largest total that this node has seen under each key. Reads sum these, so that a group of reads that finishes
+   * late cannot return less than a group that finished earlier.
+   */
+  readonly #largestTotals = new Map<string, Total>();
 
   constructor(options: CounterOptions<Total>) {
     const { arithmetic, store, nodeId, nodeIds, clock, random, deadlineMs } = options;
@@ -155,7 +160,7 @@ export class PerNodeCounter<Total> implements Counter {
   /** Reads this node's total from the store, after a barrier so that it is not stale. */
   async #fetchOwnTotal(isNeeded: () => boolean): Promise<Total> {
     await retry(this.#barrier, isNeeded, this.#options);
-    return retry(() => this.#readTotal(this.#ownKey), isNeeded, this.#options);
+    return retry(() => this.#readOwnTotal(), isNeeded, this.#options);
   }
 
   /**
@@ -215,7 +220,7 @@ export class PerNodeCounter<Total> implements Counter {
     const outcome = await this.#options.store.compareAndSwap(this.#ownKey, from, to, isFirstAdd);
     if (outcome === 'ok') return { isConfirmed: true, total: to };
     await this.#barrier();
-    const total = await this.#readTotal(this.#ownKey);
+    const total = await this.#readOwnTotal();
     if (this.#isAtLeast(total, from) && !this.#arithmetic.equals(total, from))
       return { isConfirmed: false, total };
     // The key has not grown, so the store compared `from` with a stale state. Throwing makes `retry` send the CAS
@@ -229,11 +234,20 @@ export class PerNodeCounter<Total> implements Counter {
   async #answerReads(reads: Reads): Promise<void> {
     this.#readGroups++;
     try {
-      const isNeeded = (): boolean => reads.size > 0;
-      const fetchTotal = (key: string): Promise<Total> =>
-        retry(() => this.#readTotal(key), isNeeded, this.#options);
-      const ownTotal = this.#ownTotal ?? fetchTotal(this.#ownKey);
-      const value = this.#arithmetic.value(await Promise.all([ownTotal, ...this.#otherKeys.map(fetchTotal)]));
+      const ownTotal = this.#ownTotal;
+      const fetchTotal = async (key: string): Promise<void> => {
+        const isKnown = key === this.#ownKey && ownTotal !== undefined;
+        const total = isKnown
+          ? ownTotal
+          : await retry(
+              () => this.#readTotal(key),
+              () => reads.size > 0,
+              this.#options,
+            );
+        this.#largestTotals.set(key, this.#arithmetic.merge(this.#largestTotal(key), total));
+      };
+      await Promise.all([this.#ownKey, ...this.#otherKeys].map(fetchTotal));
+      const value = this.#arithmetic.value(this.#largestTotals.values());
       if (value === undefined) throw sumOverflowError();
       for (const read of reads) read.resolve(value);
     } catch (error) {
@@ -241,6 +255,16 @@ export class PerNodeCounter<Total> implements Counter {
     }
     this.#readGroups--;
     this.#startWriting();
+  }
+
+  /**
+   * Reads this node's total. Throws if it is smaller than a total seen earlier, which means that the store lost data.
+   */
+  async #readOwnTotal(): Promise<Total> {
+    const total = await this.#readTotal(this.#ownKey);
+    const largest = this.#largestTotal(this.#ownKey);
+    if (this.#isAtLeast(total, largest)) return total;
+    throw new Error(`${this.#ownKey} fell from ${JSON.stringify(largest)} to ${JSON.stringify(total)}`);
   }
 
   /** Reads the total under `key`. A missing key means that its node has not added anything yet. */
@@ -252,6 +276,10 @@ export class PerNodeCounter<Total> implements Counter {
       'abort',
       `${key} holds ${JSON.stringify(json).slice(0, 100)}, which is not a counter's total`,
     );
+  }
+
+  #largestTotal(key: string): Total {
+    return this.#largestTotals.get(key) ?? this.#arithmetic.zero;
   }
 
   #isAtLeast(total: Total, minimum: Total): boolean {

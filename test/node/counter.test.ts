@@ -154,7 +154,21 @@ describe('requests to the store', () => {
         void other.add(5).then(() => counter.read().then(resolve));
       });
     });
-    expect(await clock.run(Promise.all([counter.read(), late]))).toEqual([2, 7]);
+    const [, second] = await clock.run(Promise.all([counter.read(), late]));
+    expect(second).toBe(7);
+  });
+
+  test('a read that is overtaken by a later read does not return less than that read', async () => {
+    const { clock, store, counter, other, pass } = setUp();
+    await clock.run(Promise.all([counter.add(1), other.add(1)]));
+    const values: number[] = [];
+    const read = async (): Promise<number> => values.push(await counter.read());
+    const first = read();
+    // The store has looked up the totals for the first read, and its replies are slow.
+    await pass(1.6 * ROUND_TRIP_MS);
+    store.roundTripMs = ROUND_TRIP_MS / 20;
+    await clock.run(Promise.all([first, other.add(5).then(read)]));
+    expect(values).toEqual([7, 7]);
   });
 });
 
@@ -418,6 +432,20 @@ describe('limits', () => {
     await clock.run(counter.add(5));
     await store.values.write('counter-n0', 3);
     expect(await clock.run(errorKind(counter.add(1)))).toBe('timeout');
+    expect(await store.values.read('counter-n0')).toBe(3);
+  });
+
+  test('if the store has lost part of the total, later adds fail too, and reads do not fall', async () => {
+    const { clock, store, counter, pass } = setUp();
+    await clock.run(counter.add(5));
+    await clock.run(counter.read());
+    await store.values.write('counter-n0', 3);
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('timeout');
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('temporarily-unavailable');
+    // By now, the node has given up its swap, so the next add begins by reading the total.
+    await pass(2 * DEADLINE_MS);
+    expect(await clock.run(errorKind(counter.add(1)))).toBe('temporarily-unavailable');
+    expect(await clock.run(counter.read())).toBe(5);
     expect(await store.values.read('counter-n0')).toBe(3);
   });
 });
