@@ -2,7 +2,7 @@
  * Recognizes the rows of a history, such as an export with one row for each page and day. Summing such rows is what the
  * user wants, so import does not warn about them.
  */
-import { isCalendarName, isIdName } from './column-names.ts';
+import { isCalendarName, isHourName, isIdName } from './column-names.ts';
 import { type Column, isDate } from './columns.ts';
 import { looksLikeNumber } from './numbers.ts';
 import type { Cell } from './table.ts';
@@ -50,15 +50,17 @@ export class History {
 
 function formsIn({ name, cells }: Column): FormOfDate {
   const isCalendar = isCalendarName(name);
-  const isMonthNumber = (cell: Cell): boolean =>
-    !isIdName(name) && /^(?:19|20)\d\d[01]\d$/.test(String(cell));
-  const hasOnlyDates = cells.every((cell) => isDate(cell) || isMonthNumber(cell));
+  const isMonthNumber = (cell: Cell): boolean => /^(?:19|20)\d\d[01]\d$/.test(String(cell));
+  const hasOnlyDates = !isIdName(name) && cells.every((cell) => isDate(cell) || isMonthNumber(cell));
   const isDateHere = (text: string): boolean => {
+    // Hours begin with 0, but a report with a month or a day of 0 uses it to mark a subtotal.
+    if (text === '0') return isHourName(name);
     // Whether a number such as `12` or `20260131` is a date only shows in the name or the rest of its column.
     if (/^\d+(?:\.\d+)?$/.test(text)) return hasOnlyDates || (isCalendar && !text.includes('.'));
     // `03:15` is more often a duration, such as the time on a page, than a time of day.
     if (isDuration(text)) return isCalendar;
-    if (isDate(text)) return true;
+    // A time of day also occurs in titles such as `Breakfast at 7:30`, so it needs a year or a day beside it.
+    if (isDate(text) && (isCalendar || /\d{4}|\d[-/.]\d/.test(text))) return true;
     // Single letters occur in dates such as `Q1 2026`, but words do not, as in `Last 7 days`.
     const withoutMonth = text.replaceAll(MONTH, '');
     if (/\p{L}{2}/u.test(withoutMonth)) return false;

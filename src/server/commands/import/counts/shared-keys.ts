@@ -10,10 +10,11 @@ import { History } from './history.ts';
 import { looksLikePath } from './paths.ts';
 import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
 
-/** The warning is based on this many repeated keys at most, which limits the memory that a large file needs. */
-const MAX_REPEATS = 1000;
-/** For the same reason, only this many combinations of a key and a date are remembered. */
-const MAX_PERIODS = 100_000;
+/**
+ * Once a warning is certain, its details are only collected up to the line in which this many keys have been repeated,
+ * which saves time. A file without a warning is always checked completely.
+ */
+const DETAILED_KEYS = 1000;
 
 /** The number of columns that the warning names. */
 const MAX_NAMED_COLUMNS = 4;
@@ -43,7 +44,7 @@ export class SharedKeys {
   readonly #chosen: Columns;
   /** Keys that occur in more than one row, as the file writes them. */
   readonly #repeated = new Set<string>();
-  #lastLine = 0;
+  #lastDetailedLine = 0;
 
   constructor(table: Table, chosen: Columns) {
     this.#table = table;
@@ -52,9 +53,8 @@ export class SharedKeys {
 
   /** Records that the row in `line` has the same key as an earlier row. */
   addRepeat(name: string, line: number): void {
-    if (this.#repeated.size === MAX_REPEATS) return;
+    if (this.#repeated.size < DETAILED_KEYS) this.#lastDetailedLine = line;
     this.#repeated.add(name);
-    this.#lastLine = line;
   }
 
   /**
@@ -100,7 +100,8 @@ export class SharedKeys {
   #differencesIn(others: readonly Column[]): Differences | undefined {
     const history = new History(others);
     const firstOfKey = new Map<string, readonly Cell[]>();
-    const firstOfPeriod = new Map<string, readonly Cell[]>();
+    // This map can get an entry for every row, so it holds the other cells as one text, which needs far less memory.
+    const firstOfPeriod = new Map<string, string>();
     const differing = new Set<Column>();
     let example: string | undefined;
     let suspect: string | undefined;
@@ -108,23 +109,25 @@ export class SharedKeys {
     let copyLine: number | undefined;
     for (const { cells, line } of this.#table.rows()) {
       // A file that looks like a history so far may still end with a block of subtotals.
-      if (line > this.#lastLine && suspect !== undefined) break;
+      if (line > this.#lastDetailedLine && suspect !== undefined) break;
       const name = String(cells[this.#chosen.key] ?? '');
       if (!this.#repeated.has(name)) continue;
-      const period = `${name}\n${history.periodOf(cells)}`;
-      if (firstOfPeriod.has(period) && !this.#isSingleEvent(cells)) copyLine ??= line;
-      if (!firstOfKey.has(name)) firstOfKey.set(name, cells);
-      if (!firstOfPeriod.has(period) && firstOfPeriod.size < MAX_PERIODS) firstOfPeriod.set(period, cells);
-      for (const first of [firstOfKey.get(name) ?? cells, firstOfPeriod.get(period) ?? cells]) {
-        const columns = others.filter(({ index }) => (cells[index] ?? '') !== (first[index] ?? ''));
-        if (columns.length === 0) continue;
-        example ??= name;
-        for (const column of columns) differing.add(column);
-        if (history.includes(cells, first)) continue;
-        suspect ??= name;
-        if (columns.some(({ index }) => (cells[index] ?? '') === '' || (first[index] ?? '') === ''))
-          keyWithGap ??= name;
-      }
+      const period = [name, history.periodOf(cells)].join('\n');
+      const rest = others.map(({ index }) => cells[index] ?? '').join('\t');
+      const earlierRest = firstOfPeriod.get(period);
+      if (earlierRest === undefined) firstOfPeriod.set(period, rest);
+      else if (!this.#isSingleEvent(cells)) copyLine ??= line;
+      if (!firstOfKey.has(name)) firstOfKey.set(name, cells.slice());
+      const first = firstOfKey.get(name) ?? cells;
+      const columns = others.filter(({ index }) => (cells[index] ?? '') !== (first[index] ?? ''));
+      if (columns.length === 0) continue;
+      example ??= name;
+      for (const column of columns) differing.add(column);
+      const differsOnOneDate = earlierRest !== undefined && earlierRest !== rest;
+      if (!differsOnOneDate && history.includes(cells, first)) continue;
+      suspect ??= name;
+      if (columns.some(({ index }) => (cells[index] ?? '') === '' || (first[index] ?? '') === ''))
+        keyWithGap ??= name;
     }
     return example === undefined
       ? undefined

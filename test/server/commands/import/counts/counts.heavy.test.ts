@@ -329,6 +329,10 @@ describe('rows with the same key', () => {
     ['date,revenue', ['2026-01-01,1950.75', '2026-01-02,1850.25']],
     ['year,month', ['2025,12', '2026,1']],
     ['date,hour', ['2026-01-01,09:00', '2026-01-01,10:00']],
+    ['date,hour', ['2026-01-01,0', '2026-01-01,1']],
+    ['when', ['Mon Jan 05 2026 09:00:00 GMT+0100', 'Tue Jan 06 2026 09:00:00 GMT+0100']],
+    ['when', ['1/5/26 9:00 AM', '1/6/26 3:00 PM']],
+    ['when', ['Jan 5 09:00:00', 'Feb 6 10:00:00']],
     ['id,date', ['1,2026-01-01', '2,2026-01-02']],
     ['date,bounce rate,time on page', ['2026-01-01,12.5%,00:01:10', '2026-01-02,,00:00:45']],
     ['date,title', ['2026-01-01,Tea', '2026-01-02,Tea']],
@@ -345,6 +349,23 @@ describe('rows with the same key', () => {
     const history = `post,month,likes\n${block('2026-01')}${block('2026-02')}`;
     expect(remarksOn(history)).toBe('');
     expect(remarksOn(history + block('All'))).toContain('are summed although they differ in');
+  });
+
+  test('get a warning if only the last of 1,200 keys has a subtotal', () => {
+    const rows = Array.from({ length: 1200 }, (_, n) => `p${n},2026-01,5\np${n},2026-02,6\n`);
+    expect(remarksOn(`post,month,likes\n${rows.join('')}p1199,,11\n`)).toContain(
+      'If such rows are subtotals',
+    );
+  });
+
+  test('get a warning if only the last of 120,000 rows of a history is repeated', () => {
+    const rows = Array.from(
+      { length: 120_000 },
+      (_, n) => `p${n % 1000},${1901 + Math.floor(n / 1000)}-01,5\n`,
+    );
+    expect(remarksOn(`post,month,likes\n${rows.join('')}${rows.at(-1)}`)).toContain(
+      'line 120002 has the same key and date',
+    );
   });
 
   test('get a warning if a history has two rows for one key and date, unless the second is a single event', () => {
@@ -380,6 +401,10 @@ describe('rows with the same key', () => {
     ['windows that are described in words', 'date', ['Last 7 days', 'Last 30 days']],
     ['a rate, but no date', 'views_per_day', ['2', '3']],
     ['ids that look like months', 'post_id', ['201101', '201102']],
+    ['ids that look like years', 'post_id', ['2001', '2017']],
+    ['ids that look like Unix times', 'thread_id', ['1532476890', '1698765432']],
+    ['the month 0, which marks a subtotal', 'year,month', ['2026,1', '2026,2', '2026,0']],
+    ['titles that mention a time of day', 'title', ['Sermon on John 3:16', 'Breakfast at 7:30']],
     ['a text besides the date', 'date,country', ['2026-01-01,DE', '2026-01-02,All']],
     ['another id on the same date', 'id,date', ['7,2026-01-01', '7,2026-01-02', '8,2026-01-02']],
     ['a duration, but no date', 'time on page', ['00:01:10', '00:00:45']],
