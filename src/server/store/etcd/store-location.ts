@@ -137,10 +137,8 @@ export class StoreLocation {
       throw this.#conflict(chosen, rival);
     this.#clusterId = chosen.clusterId;
     this.#hasSeenStore = chosen.hasStore;
-    for (const [endpoint, { code, message }] of survey.errors) {
-      const isRejected = code === 'unusable' || code === 'unauthenticated';
-      warn(`etcd at ${endpoint} ${isRejected ? 'cannot be used' : 'does not answer'}: ${message}`);
-    }
+    for (const [endpoint, error] of survey.errors)
+      warn(`etcd at ${endpoint} ${troubleOf(error)}: ${error.message}`);
     for (const { endpoint } of others) this.#skip(endpoint, OTHER_CLUSTER);
     return members.map(({ endpoint }) => endpoint);
   }
@@ -170,12 +168,11 @@ export class StoreLocation {
 
   /** Says why the server cannot start yet. `members` are the reports of the cluster with the most addresses so far. */
   #describeWait(members: readonly Report[], { reports, errors }: Survey): string {
-    const [firstError] = errors.values();
-    const silence = `etcd does not answer at ${[...errors.keys()].join(', ')} (${firstError?.message})`;
-    if (reports.length === 0) return silence;
+    const failures = describeErrors(errors);
+    if (reports.length === 0) return failures.join(', and ');
     const others = reports.filter((report) => !members.includes(report));
     const problems = [
-      ...(errors.size > 0 ? [silence] : []),
+      ...failures,
       ...(others.length > 0
         ? [`etcd at ${addressesOf(others)} is not in the cluster of ${addressesOf(members)}`]
         : []),
@@ -184,8 +181,8 @@ export class StoreLocation {
     const holder = reports.find(({ hasStore }) => hasStore);
     const advice =
       holder === undefined
-        ? `Note that ${this.#store} does not exist at ${addressesOf(reports)}. Start the missing members, or restore a backup if they have lost their data`
-        : `Start the missing members. Only if they have left the cluster for good, and etcd at ${holder.endpoint} has the latest data, shorten --store`;
+        ? `Note that ${this.#store} does not exist at ${addressesOf(reports)}. Start or repair the missing members, or restore a backup if they have lost their data`
+        : `Start or repair the missing members. Only if they have left the cluster for good, and etcd at ${holder.endpoint} has the latest data, shorten --store`;
     return `most addresses in --store must lead to one etcd cluster, but ${problems.join(', and ')}. ${advice}`;
   }
 
@@ -259,3 +256,16 @@ function largestCluster(reports: readonly Report[]): readonly Report[] {
 /** Returns whether any of the first `count` operations of a transaction found a key. */
 const hasKeys = ({ results }: TxnResult, count: number): boolean =>
   results.slice(0, count).some(({ found }) => found.length > 0);
+
+/** Completes the sentence "etcd …" for an address whose request has failed. */
+const troubleOf = ({ code }: EtcdError): string =>
+  code === 'unusable' || code === 'unauthenticated' ? 'cannot be used' : 'does not answer';
+
+/** Returns a clause for each kind of trouble, with the addresses that have it and the first of their errors. */
+function describeErrors(errors: Survey['errors']): string[] {
+  return Array.from(new Set([...errors.values()].map(troubleOf)), (trouble) => {
+    const affected = [...errors].filter(([, error]) => troubleOf(error) === trouble);
+    const endpoints = affected.map(([endpoint]) => endpoint).join(', ');
+    return `etcd ${trouble} at ${endpoints} (${affected[0]?.[1].message})`;
+  });
+}

@@ -252,6 +252,18 @@ describe('a starting server', () => {
     expect(said[0]).toMatch(/most addresses in --store.*does not answer at a, b.*shorten --store/);
   });
 
+  test('says of each missing address whether it is silent or rejects the server', async () => {
+    const site = new Addresses();
+    await site.counting();
+    site.only({ b: 'other users', c: site.model });
+    site.clock.after(60_000, () => Object.assign(site.at, { a: site.model }));
+    const said: string[] = [];
+    await site.start({ warn: (line) => said.push(line) });
+    expect(said[0]).toContain(
+      'etcd does not answer at a (no answer), and etcd cannot be used at b (authentication failed)',
+    );
+  });
+
   test('uses the cluster that most addresses lead to, although others lead to a stray or reject its user', async () => {
     const site = new Addresses('abcde');
     await site.counting();
