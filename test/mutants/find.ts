@@ -31,6 +31,8 @@ import { mutants, pnMutants } from './node.ts';
 import { peersMutants } from './peers.ts';
 
 const MOST_SEEDS = 200;
+/** Some bugs in servers need a rare schedule. The search for a bug ends with the first seed that shows it. */
+const MOST_SEEDS_FOR_SERVER_BUG = 1000;
 const SEEDS = 40;
 const MOST_RUNS = 10;
 const RUNS_AT_ONCE = 2;
@@ -148,7 +150,8 @@ async function serversRow(
   isRight: boolean,
 ): Promise<boolean> {
   let found: number | undefined;
-  for (let seed = 1; seed <= MOST_SEEDS && found === undefined; seed++) {
+  const lastSeed = isRight ? MOST_SEEDS : MOST_SEEDS_FOR_SERVER_BUG;
+  for (let seed = 1; seed <= lastSeed && found === undefined; seed++) {
     if (!(await simulateSeed(seed)).valid) found = seed;
   }
   console.log(`| ${name} | ${found ?? '-'} |`);

@@ -20,9 +20,12 @@ export const isLongSuite = process.env['SUITE'] === 'soak';
 /** Returns the share of `full` that `TEST_SCALE` asks for, but not less than `least`. */
 export const scaled = (full: number, least = 1): number => Math.max(least, Math.ceil(full * SCALE));
 
-/** Returns a repeatable random sample of `all`, in the original order. Without `TEST_SCALE`, returns all items. */
-export function scaledSample<T>(all: readonly T[]): T[] {
-  const chosen = new Set(shuffled(streams(1)('sample'), [...all.keys()]).slice(0, scaled(all.length)));
+/**
+ * Returns a repeatable random sample of `all`, in the original order. The sample has at least `least` items, if there
+ * are that many. Without `TEST_SCALE`, returns all items.
+ */
+export function scaledSample<T>(all: readonly T[], least = 1): T[] {
+  const chosen = new Set(shuffled(streams(1)('sample'), [...all.keys()]).slice(0, scaled(all.length, least)));
   return all.filter((_, index) => chosen.has(index));
 }
 

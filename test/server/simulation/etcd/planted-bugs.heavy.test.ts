@@ -31,6 +31,15 @@ eachIsFound(
   async (seed, createFrontEnd) => !(await simulateEtcd(drawEtcdOptions(seed), createFrontEnd)).valid,
 );
 
+// Some bugs need a rare schedule, which the first seeds of the suite `simulation` do not contain.
+test.each([...new Set(Object.values(firstSeeds))])(
+  'the real server passes seed %i, which shows a planted bug',
+  async (seed) => {
+    const { problems } = await simulateEtcd(drawEtcdOptions(seed), shippedFrontEnd);
+    expect(problems).toEqual([]);
+  },
+);
+
 test('shrinking reduces a failing run to one etcd member and no faults, and the run still fails', async () => {
   const createFrontEnd = etcdMutants['retry-answered-anew'] ?? shippedFrontEnd;
   const fails = async (options: EtcdOptions): Promise<boolean> =>

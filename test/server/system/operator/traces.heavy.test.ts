@@ -3,11 +3,15 @@ import { expect, test } from 'vitest';
 import { scaledSample } from '../../../support/suite.ts';
 import { groupSteps, harmlessSequences, setups, tracesOf } from './traces.ts';
 
+/** A lone server has at most this many sequences. A smaller sample of them might not contain a move. */
+const LEAST_SEQUENCES = 8;
+
 test.each(setups)(
   'clean restarts and moves cause no new replica id, stale member, warning, slow stop or wrong count ($servers servers, discovery by $discovery, stable names: $isAdvertised, $restMs ms between steps)',
   async (setup) => {
     const found: string[] = [];
-    for (const steps of scaledSample([...harmlessSequences(setup.restMs < 1000 ? 3 : 2, setup.servers)])) {
+    const sequences = [...harmlessSequences(setup.restMs < 1000 ? 3 : 2, setup.servers)];
+    for (const steps of scaledSample(sequences, LEAST_SEQUENCES)) {
       const traces = await tracesOf(setup, steps);
       if (traces.length > 0) found.push(`${steps.join(', ')}: ${traces.join('; ')}`);
     }

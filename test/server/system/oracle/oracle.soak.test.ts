@@ -242,10 +242,10 @@ const batchOf = (cases: readonly Case[], batch: number): Case[] =>
 const unseen = <Subject>(table: readonly Difference<Subject>[], isOnEtcd: boolean): Difference<Subject>[] =>
   table.filter((each) => (each.isOnlyOnEtcd ?? false) === isOnEtcd && !seen.has(each));
 
-/** Whether an event is compared with a release. On disk, the last release gets all events, even with `TEST_SCALE`. */
+/** Whether an event is compared with a release. The last release gets all events, even with `TEST_SCALE`. */
 const isCompared = (release: Oracle, event: Event, isOnEtcd: boolean): boolean =>
   scaledSample(events).includes(event) ||
-  (!isOnEtcd && release === ORACLES.at(-1)) ||
+  release === ORACLES.at(-1) ||
   unseen(ofSequences, isOnEtcd).some(({ from }) => from === release);
 
 describe.skipIf(!hasReleases)(
