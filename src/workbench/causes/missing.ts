@@ -103,17 +103,19 @@ function readStale(missing: MissingValue, confirmed: StoreCall): Finding | undef
   const { read, includes } = missing;
   const { store, key } = confirmed;
   const { asked, reads } = lookupsOf(missing, confirmed);
+  // The reply to a cas has no value, but its success shows the value to the node all the same.
+  const valueOf = ({ request, reply }: StoreCall): unknown =>
+    reply?.body['type'] === 'cas_ok' ? request.body['to'] : reply?.body['value'];
   const stale = reads.find(
-    ({ reply, held, answeredAt }) =>
-      reply !== undefined &&
+    (call) =>
+      call.reply !== undefined &&
       // A reply that arrived after the read had ended cannot have influenced the result.
-      answeredAt < read.completed.index &&
-      includes(held) &&
-      !includes(reply.body['value']),
+      call.answeredAt < read.completed.index &&
+      includes(call.held) &&
+      !includes(valueOf(call)),
   );
   if (stale === undefined) return undefined;
-  const answer =
-    stale.reply?.body['type'] === 'error' ? '“key does not exist”' : shownInFull(stale.reply?.body['value']);
+  const answer = stale.reply?.body['type'] === 'error' ? '“key does not exist”' : shownInFull(valueOf(stale));
   const idle = asked.find(({ isNoOp }) => isNoOp);
   return because(
     'stale-read',

@@ -453,11 +453,11 @@ class PlannedRun {
   async #settle(ms: number, { isFull = false, catchesUp = this.#options.catchesUp }): Promise<void> {
     const store = this.#stores['seq-kv'];
     store.isRandom = isFull;
-    store.readWeight = catchesUp ? Infinity : Math.round(FULL_SETTLE_MS / (GRACE_MS + ms));
+    store.pollWeight = catchesUp ? Infinity : Math.round(FULL_SETTLE_MS / (GRACE_MS + ms));
     await pause(this.#clock, GRACE_MS);
     await this.#wait(ms, () => this.#network.isSilenced);
     store.isRandom = false;
-    store.readWeight = 1;
+    store.pollWeight = 1;
   }
 
   /**

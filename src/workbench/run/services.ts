@@ -131,10 +131,11 @@ interface ClientProgress {
  */
 export class SequentialKv implements Service {
   /**
-   * How many stale answers each read counts as, towards `MAX_STALE_ANSWERS`. It is raised while a run uses a shortened
-   * settle time, so that a node that polls catches up as it would with the full settle time.
+   * How many stale answers each request counts as, towards `MAX_STALE_ANSWERS`. It is raised while a run uses a
+   * shortened settle time, so that a node that polls, with reads or with a cas, catches up as it would with the full
+   * settle time.
    */
-  readWeight = 1;
+  pollWeight = 1;
   /** Whether the model `stalest` chooses at random instead. It does while nodes get Maelstrom's full time to settle. */
   isRandom = false;
   readonly #random: Random;
@@ -153,7 +154,7 @@ export class SequentialKv implements Service {
   handle(client: string, request: Body): OutgoingBody | undefined {
     const seen = this.#seenBy(client);
     if (seen.state === this.#latest) seen.staleAnswers = 0;
-    else if (request['type'] === 'read') seen.staleAnswers += this.readWeight - 1;
+    else seen.staleAnswers += this.pollWeight - 1;
     const index = this.#choose(seen);
     const key = mapKey(request['key']);
     const history = this.#histories.get(key) ?? new KeyHistory();

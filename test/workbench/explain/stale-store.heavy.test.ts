@@ -68,6 +68,21 @@ describe('a counter that polls seq-kv', () => {
     expect(counterexamples).toMatchObject([{ level: 'required' }]);
   });
 
+  test('with a cas that changes nothing passes', async () => {
+    const node: Node = (ports) => {
+      const swapsFirst: Ports['ask'] = async (store, body) => {
+        if (body !== READ) return ports.ask(store, body);
+        const swap = { type: 'cas', key: 'total', from: 0, to: 0, create_if_not_exists: true };
+        const reply = await ports.ask(store, swap);
+        return reply?.['type'] === 'cas_ok' ? { type: 'read_ok', value: 0 } : ports.ask(store, body);
+      };
+      if (ports.node === 'n0') void swapsFirst('seq-kv', READ);
+      return polling(300)({ ...ports, ask: swapsFirst });
+    };
+    const { counterexamples } = await findCounterexamples({ challenge, hostsOn: withInterval(node, 300) });
+    expect(counterexamples.map(({ level }) => level)).not.toContain('required');
+  });
+
   test('is rerun to prove that it catches up in only one of the small plans', async () => {
     const { attempts } = await findCounterexamples(
       { challenge, hostsOn: withInterval(polling(1000), 1000) },
@@ -128,4 +143,18 @@ describe('the cause of a wrong sum from a node that reads seq-kv without a barri
       undefined,
     ]);
   });
+});
+
+test('the cause of a stale read shows the value that a successful cas has confirmed to the node', async () => {
+  const confirmsZero: Node = (ports) => {
+    const swap = { type: 'cas', key: 'total', from: 0, to: 0 };
+    void ports.ask('seq-kv', { type: 'write', key: 'total', value: 0 });
+    return async ({ type, delta }) => {
+      if (type === 'add') return addTo(ports, delta).then(() => ({ type: 'add_ok' }));
+      const reply = await ports.ask('seq-kv', swap);
+      return reply?.['type'] === 'cas_ok' ? { type: 'read_ok', value: 0 } : ports.ask('seq-kv', READ);
+    };
+  };
+  const { cause } = await foundIn('4', 'wait n0, add n0', confirmsZero);
+  expect(cause?.evidence).toContain('read key total and got 0, but the key already held 2');
 });
