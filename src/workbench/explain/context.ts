@@ -27,6 +27,8 @@ export interface Context extends Hosts {
   readonly settleMs?: number;
   /** Whether the nodes kept sending each other messages forever in an earlier plan. */
   readonly wasEndless?: boolean;
+  /** Whether those endless messages carried a client's write, in which case they pile up under load. */
+  readonly wasForwardedForever?: boolean;
   /** Whether the nodes caught up with `seq-kv` in an earlier plan, by polling it while they settled. */
   readonly catchesUp?: boolean;
   /** Whether an earlier plan passed only when its clients waited longer than they do in a first run. */

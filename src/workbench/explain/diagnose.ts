@@ -103,7 +103,7 @@ function withCause(found: Counterexample, context: Context): Diagnosed {
 }
 
 /** Returns the causes that the trace shows, with the most likely one first. */
-function candidatesFor(found: Counterexample, { wasEndless = false }: Context): Finding[] {
+function candidatesFor(found: Counterexample, { wasForwardedForever = false }: Context): Finding[] {
   const { trace, challenge, operation } = found;
   // In a long run, many operations overlap, so a message between servers cannot be attributed to one of them. Causes
   // that depend on tracing such messages would be guesses.
@@ -132,7 +132,7 @@ function candidatesFor(found: Counterexample, { wasEndless = false }: Context): 
   const isBacklog =
     operation?.failure?.kind === 'timeout' &&
     violations.every(({ id }) => id === 'answers-late') &&
-    (isLong(trace.plan) ? wasEndless : isForwardedForever(trace));
+    (isLong(trace.plan) ? wasForwardedForever : isForwardedForever(trace));
   return [
     ...(isBacklog ? whyEndless({ ...trace, isEndless: true }) : []),
     ...(challenge.isAvailable ? waitsForOthers(trace) : []),

@@ -139,7 +139,6 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
     // might pass a second one.
     return wasSlow(latest) ? 'slow answer' : 'proven';
   }
-  if (isCountedForever(latest)) return 'proven';
   // Only a first run can prove a mistake by its messages. Later runs are in real time, where a node with a short
   // timeout can go on without a reply and leave no sign of that.
   const isFirst = reruns.length === 0;
@@ -150,21 +149,15 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
   if (isTimeout(latest)) return 'timeout';
   // A node that gossips every few seconds gets Maelstrom's 10 s, but only once.
   if (maySettle(latest) && !reruns.includes('full settle')) return 'unsettled';
+  // Nodes that forward adds forever always answer slowly, so a sum that is too high only has to happen again while no
+  // other run is in progress.
+  if (latest.kind === 'violation' && latest.isPermanent && reruns.at(-1) === 'confirm') return 'other';
   // A node whose reads are both slow and wrong would never get a verdict if every slow answer were excused. So a slow
   // answer counts if it repeats the answer of the first run, and none of the node's timeouts can have fired in that
   // run.
   const isRepeated =
     latest.problem === first.problem && !first.trace.timeoutFiredEarly && !facts.hasGivenUp(first.trace);
   return !isFirst && !isRepeated && wasSlow(latest, first.trace.shortestTimerMs) ? 'slow answer' : 'other';
-}
-
-/**
- * Whether a counter returned more than was ever added, while its nodes forward the adds in a circle. A correct node
- * whose timeout fires early can count an add twice, but it does not keep the add circulating.
- */
-function isCountedForever(found: Counterexample): boolean {
-  if (found.kind !== 'violation' || !found.isPermanent) return false;
-  return facts.isCountedForever(found.trace, found.operation);
 }
 
 /** Whether the problem is that a node did not answer a request, `init` or `topology` in time. */
@@ -189,6 +182,8 @@ export function isCertain(found: Counterexample): boolean {
   if (trace.hasLasted) return true;
   // A node that keeps its count only in memory has nowhere to get it back from.
   if (facts.wasKilledBeforeSharing(trace)) return true;
+  // Nodes that flood the network with an add count it hundreds of times, which no early timeout can explain.
+  if (found.kind === 'violation' && found.isPermanent && trace.isEndless) return true;
   // With timers, each of these can be a correct program: one that gossips very often, one that polls a lock until a
   // lease ends, or one that refuses requests until it has elected a leader.
   if (!trace.hasTimers) {

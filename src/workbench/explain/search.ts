@@ -6,6 +6,7 @@
  * checks. Problems at the other levels are warnings.
  */
 import { type Challenge, type Level, LEVELS } from '../challenges/challenge.ts';
+import { isForwardedForever } from '../facts/facts.ts';
 import { Interrupted } from '../hosts/host.ts';
 import { isFaultFree, isLong, type Plan } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
@@ -233,6 +234,7 @@ class Search {
   #settleMs: number | undefined;
   /** Whether the nodes kept sending each other messages forever in some run. */
   #wasEndless = false;
+  #wasForwardedForever = false;
   #catchesUp = false;
   #answersSlowly = false;
   #leftOut = 0;
@@ -359,6 +361,7 @@ class Search {
     return {
       ...this.#context,
       wasEndless: this.#wasEndless,
+      wasForwardedForever: this.#wasForwardedForever,
       catchesUp: this.#catchesUp,
       answersSlowly: this.#answersSlowly,
       settleMs: this.#settleMs ?? SETTLE_MS,
@@ -386,6 +389,8 @@ class Search {
           (await attempt(trial, { ...this.#currentContext(), stop, onWait, onSuspected }));
         trial.result = result;
         this.#wasEndless ||= result.trace.isEndless;
+        this.#wasForwardedForever ||=
+          result.trace.isEndless && !isLong(trial.plan) && isForwardedForever(result.trace);
         this.#catchesUp ||= result.kind === 'passed' && result.hasCaughtUp === true;
         this.#answersSlowly ||= neededFullTimeout(result);
         if (result.kind !== 'failed' && trial.level !== 'strict')

@@ -143,8 +143,9 @@ export function endlessCasLoopsIn({ events }: Trace): StoreCall[] {
 const [MAX_RETURNS, MAX_UNANSWERED_RETURNS] = [3, 100];
 
 /**
- * Whether the nodes of a small run forward an add or a broadcast forever: the client's request keeps coming back to the
- * node that it was sent to. Unlike `isEndless`, this also recognizes nodes that are too slow to flood the network.
+ * Whether the nodes of a small run forward an add or a broadcast forever: other nodes keep sending the client's
+ * request back to the node that got it. Unlike `isEndless`, this also recognizes nodes that are too slow to flood the
+ * network.
  *
  * Gossip from a timer repeats the same values too, and is harmless. So if the program may have timers, only messages
  * with the type of the client's request count, because a node that forwards forever usually repeats that request.
@@ -156,6 +157,7 @@ export function isForwardedForever(trace: Trace & { readonly hasTimers?: boolean
     const returns = messagesOf(events).exchanges.filter(
       ({ request: { src, dest, body, receivedMs } }) =>
         isNode(src) &&
+        src !== node &&
         dest === node &&
         receivedMs !== undefined &&
         (!hasTimers || body['type'] === f) &&
@@ -168,20 +170,6 @@ export function isForwardedForever(trace: Trace & { readonly hasTimers?: boolean
     // If the write itself was not acknowledged, these messages are probably retries by a node that is waiting.
     return outcome === 'ok' && settled.length > MAX_RETURNS * sources;
   });
-}
-
-/**
- * Whether `read` returned too much because the nodes forward the adds of a small run forever.
- *
- * Nodes that resend adds from a timer can look like slow forwarders, and may count an add too often for another reason,
- * such as counting one copy from the client and one from each node. So unless the run `isEndless`, the value must be
- * larger than all those copies together.
- */
-export function isCountedForever(trace: Trace, read: Operation): boolean {
-  const sum = trace.operations.reduce((all, { fields }) => all + Number(fields['delta'] ?? 0), 0);
-  const value = Number(read.value);
-  if (trace.isEndless) return value > sum;
-  return sum > 0 && value > (trace.nodeIds.length + 1) * sum && isForwardedForever(trace);
 }
 
 /**

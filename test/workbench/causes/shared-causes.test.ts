@@ -151,6 +151,23 @@ test('nodes that resend adds from a timer, and count one copy from each sender, 
   expect((await foundIn('4', 'add n0', countsEachCopy)).cause?.id).toBe('told-twice');
 });
 
+test('a node that resends its own adds from a timer, also to itself, is not diagnosed as forwarding them', async () => {
+  const resending: Node = ({ node, others, tell, clock }) => {
+    let sum = 0;
+    const resend = (delta: unknown): void => {
+      for (const each of [node, ...others]) tell(each, { type: 'add', delta });
+      clock.after(20, () => resend(delta));
+    };
+    return ({ type, delta }, src) => {
+      if (type === 'read') return { type: 'read_ok', value: sum };
+      if (src.startsWith('c')) resend(delta);
+      else sum += Number(delta);
+      return src.startsWith('c') ? { type: 'add_ok' } : undefined;
+    };
+  };
+  expect((await foundIn('4', 'add n0', resending)).cause?.id).not.toBe('passed-on');
+});
+
 test('nodes that pass an add back and forth without ever acknowledging it are diagnosed as never-stops', async () => {
   const chained: Node =
     ({ node, ask, clock }) =>

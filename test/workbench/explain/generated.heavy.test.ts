@@ -1,10 +1,9 @@
 /** Generated plans find bugs that no written plan shows. A failing run is shrunk, or else shown as an excerpt. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import type { Body } from '../../../src/common/message.ts';
 import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
 import { asJson, failureLines, inShort, render } from '../../../src/workbench/commands/explain-output.ts';
-import { attempt } from '../../../src/workbench/explain/attempt.ts';
-import { diagnose } from '../../../src/workbench/explain/diagnose.ts';
 import { explain, type Explained } from '../../../src/workbench/explain/explain.ts';
 import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import { smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
@@ -211,18 +210,43 @@ test('endless forwarding is diagnosed as never-stops, not as giving up, even if 
   expect(counterexamples).toMatchObject([{ cause: { id: 'never-stops' } }]);
 });
 
-test('a timeout under load is attributed to endless forwarding only if an earlier small run has shown endless messages', async () => {
-  const challenge = lighter('3b');
-  const node: Node = (ports) => {
-    const handle = broadcast()(ports);
-    return (body, src) => (body['type'] === 'read' ? undefined : handle(body, src));
-  };
-  const plan = planOf('load 8000', '3b');
-  const context = { challenge, hostsOn: hosted(node) };
-  const result = await attempt({ level: 'required', plan }, context);
-  const causeIf = async (wasEndless: boolean) =>
-    result.kind === 'failed' && (await diagnose(result.counterexample, { ...context, wasEndless })).cause?.id;
-  expect([await causeIf(false), await causeIf(true)]).toEqual([undefined, 'never-stops']);
+describe('nodes that stop answering reads under load', () => {
+  /** Returns the causes for nodes whose first broadcast starts a message that circulates forever. */
+  async function causesIf(circulates: (message: unknown) => Body): Promise<unknown[]> {
+    const node: Node = (ports) => {
+      const handle = broadcast()(ports);
+      const next = ports.others.find((other) => other > ports.node) ?? 'n0';
+      const values = new Set<unknown>();
+      let hasBegun = false;
+      return (body, src) => {
+        const { type, message } = body;
+        values.add(message);
+        if (type === 'read' && ports.clock.nowMs() > 4000 && values.size > 3) return undefined;
+        if (body['circulates'] === true) {
+          ports.tell(next, body);
+          return undefined;
+        }
+        if (type === 'broadcast' && src.startsWith('c') && !hasBegun) {
+          hasBegun = true;
+          ports.tell(next, { ...circulates(message), circulates: true });
+        }
+        return handle(body, src);
+      };
+    };
+    const hostsOn: HostsOn = (clock) => ({ ...hosted(node)(clock), hasTimers: false });
+    const { counterexamples } = await findCounterexamples({ challenge: stage('3b'), hostsOn });
+    return counterexamples.map(({ level, cause }) => [level, cause?.id]);
+  }
+
+  test('are diagnosed as never-stops if a small run has shown that they forward a value forever', async () => {
+    expect(await causesIf((message) => ({ type: 'broadcast', message }))).toEqual([
+      ['required', 'never-stops'],
+    ]);
+  });
+
+  test('get no cause if the only endless message is a token, which does not multiply with the load', async () => {
+    expect(await causesIf(() => ({ type: 'token' }))).toEqual([['required', undefined]]);
+  });
 });
 
 test('if stage 5a passes with a warning and 5b fails, the output still includes the warning of 5a', async () => {

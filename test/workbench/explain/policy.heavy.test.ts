@@ -21,15 +21,7 @@ import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { type Plan, planFrom } from '../../../src/workbench/run/plan.ts';
 import { type PlanTrace, runPlan } from '../../../src/workbench/run/planned-run.ts';
-import {
-  broadcast,
-  countsEachCopy,
-  hosted,
-  ids,
-  lighter,
-  type Node,
-  transactions,
-} from '../challenges/nodes.ts';
+import { broadcast, hosted, ids, lighter, type Node, transactions } from '../challenges/nodes.ts';
 
 type Flag = 'wasDeterministic' | 'mayHaveTimedOut' | 'isWarning' | 'isLastRun';
 
@@ -136,6 +128,8 @@ const EARLY = { timeoutFiredEarly: true };
 const flooding = ['3b', 'broadcast n0', broadcast()] as const;
 
 const tooHigh = ['4', 'add n0', returning(9)] as const;
+const slowTooHigh = ['4', 'add n0', returning(9, 'lin-kv', 30)] as const;
+const CONFIRMED = { reruns: ['real time', 'confirm'] } as const;
 const RERUN = { reruns: ['real time'] } as const;
 const AFTER_FULL_SETTLE = { reruns: ['full settle'] } as const;
 const protocolProblem = (kind: 'line' | 'early' | 'late'): Partial<PlanTrace> => ({
@@ -342,25 +336,25 @@ describe('classifying the problem of a run', () => {
       {},
     ],
     [
-      'a sum that is too high in a rerun with endless messages',
+      'a sum that is too high with endless messages, after a node gave up waiting',
       'proven',
-      tooHigh,
+      ['4', 'add n0', impatient(returning(9))],
       { isEndless: true },
-      RERUN,
     ],
     [
-      'a sum that is too high because an add circulates slowly',
-      'proven',
-      ['4', 'add n0', circling],
-      {},
-      RERUN,
-    ],
-    [
-      'a sum that is too high in a rerun while a timer resends the add',
+      'a sum that is far too high, after a node gave up waiting',
       'other',
-      ['4', 'add n0', countsEachCopy],
-      {},
-      RERUN,
+      ['4', 'add n0', impatient(circling)],
+      EARLY,
+    ],
+    ['a slow sum that is too high in a rerun', 'slow answer', slowTooHigh, EARLY, RERUN],
+    ['a slow sum that is too high in a confirming run', 'other', slowTooHigh, EARLY, CONFIRMED],
+    [
+      'a slow sum that is too low in a confirming run',
+      'slow answer',
+      slowRead,
+      { ...NO_TIMERS, ...EARLY },
+      CONFIRMED,
     ],
     ['a duplicate id in real time', 'proven', twoIds(sameId), EARLY],
     ['a duplicate id after a retry that the machine did not cause', 'proven', twoIds(impatient(sameId)), {}],

@@ -1,7 +1,7 @@
 /** Explains why a read of the counter returned a wrong sum in a small run. */
 import { includes as isOneOf, subsetSums } from '../../../common/sim/ranges.ts';
 import { type StoreCall, callsOf, hasNumber } from '../../facts/calls.ts';
-import { isCountedForever, lossyWriteIn } from '../../facts/facts.ts';
+import { isForwardedForever, lossyWriteIn } from '../../facts/facts.ts';
 import { because, type Finding, keyName, losesWrites } from '../../causes/causes.ts';
 import { type MissingValue, whyMissing } from '../../causes/missing.ts';
 import {
@@ -40,7 +40,7 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | 
     whyElse: (missing, isStored) =>
       silent(missing) ?? (isStored ? undefined : (oneTotal(missing) ?? outOfOrder(missing))),
   });
-  if (isCountedForever(trace, read)) {
+  if (isCountedForever(trace, value, sum)) {
     const count = events.filter(isPeerMessage).length;
     return because(
       'passed-on',
@@ -61,6 +61,18 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | 
   }
   const missing = traceable.filter((add) => add.outcome === 'ok' && (value & deltaOf(add)) === 0);
   return wrongAmount(calls, adds, read) ?? firstOf(missing.map((add) => whyMissing(caseOf(add))));
+}
+
+/**
+ * Whether a read returned `value` instead of `sum` because the nodes forward the adds forever.
+ *
+ * Nodes that resend adds from a timer can look like slow forwarders, and may count an add too often for another reason,
+ * such as counting one copy from the client and one from each node. So unless the run `isEndless`, the value must be
+ * larger than all those copies together.
+ */
+function isCountedForever(trace: Trace, value: number, sum: number): boolean {
+  if (trace.isEndless) return value > sum;
+  return sum > 0 && value > (trace.nodeIds.length + 1) * sum && isForwardedForever(trace);
 }
 
 /**
