@@ -5,6 +5,7 @@
  * it, to a store or to other nodes, and from there to the read. The cause is the first point at which the value went
  * missing. If the trace does not show that point, no cause is named.
  */
+import { errorCodes } from '../../common/error-codes.ts';
 import type { Event, Operation, Trace } from '../run/trace.ts';
 import { isEqual } from '../run/services.ts';
 import { listed, shown, shownInFull } from '../run/words.ts';
@@ -98,6 +99,13 @@ function lookupsOf({ calls, read }: MissingValue, confirmed: StoreCall) {
   return { asked, polled, reads, isSame };
 }
 
+/**
+ * Whether a call shows a node which state of the store it sees. A cas that changes the key acts on the latest state,
+ * and one that is rejected for a mismatch only shows what the key does not hold.
+ */
+const showsState = ({ type, isNoOp, reply }: StoreCall): boolean =>
+  type === 'read' || isNoOp || reply?.body['code'] === errorCodes['key-does-not-exist'].code;
+
 /** Finds a stale read: the store held the value, but returned an older one to the node that served the read. */
 function readStale(missing: MissingValue, confirmed: StoreCall): Finding | undefined {
   const { read, includes } = missing;
@@ -109,6 +117,7 @@ function readStale(missing: MissingValue, confirmed: StoreCall): Finding | undef
   const stale = reads.find(
     (call) =>
       call.reply !== undefined &&
+      showsState(call) &&
       // A reply that arrived after the read had ended cannot have influenced the result.
       call.answeredAt < read.completed.index &&
       includes(call.held) &&

@@ -158,3 +158,18 @@ test('the cause of a stale read shows the value that a successful cas has confir
   const { cause } = await foundIn('4', 'wait n0, add n0', confirmsZero);
   expect(cause?.evidence).toContain('read key total and got 0, but the key already held 2');
 });
+
+test.each([
+  ['is rejected', 0],
+  ['replaces the latest value', 2],
+])('a cas that %s is not diagnosed as a stale read', async (_, from) => {
+  const swapsInReads: Node =
+    (ports) =>
+    async ({ type, delta }) => {
+      if (type === 'add') return addTo(ports, delta).then(() => ({ type: 'add_ok' }));
+      await ports.ask('seq-kv', { type: 'write', key: ports.node, value: 'barrier' });
+      await ports.ask('seq-kv', { type: 'cas', key: 'total', from, to: 0 });
+      return { type: 'read_ok', value: 0 };
+    };
+  expect((await foundIn('4', 'add n1', swapsInReads)).cause?.id).not.toBe('stale-read');
+});
