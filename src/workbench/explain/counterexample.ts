@@ -67,11 +67,14 @@ export function counterexampleIn(
 
 /**
  * Returns the level at which a problem counts, given the level of its plan. The two differ if the problem does not
- * depend on the plan's extra clients, or if it only arises because a burst is faster than the course's rate.
+ * depend on the plan's extra clients, if it only arises because a burst is faster than the course's rate, or if the run
+ * has lost a message that Maelstrom never loses.
  */
 export function levelOfProblem(found: Counterexample, level: Level): Level {
   const { trace, challenge, operation } = found;
   if (!isLong(trace.plan)) {
+    // A plan names the message to lose by its number, and messages can come in another order in each run.
+    if (level === 'required' && hasLostOtherMessage(trace)) return 'faults';
     // A plan with two clients at one node normally only warns. But a counter in lww-kv also loses writes with the
     // course's single client, in a longer run, so its wrong answer fails the program.
     const isLossy = found.kind === 'violation' && level === 'clients' && lossyWriteIn(trace) !== undefined;
@@ -208,10 +211,14 @@ function mostlyRefusedIn({ operations, plan }: PlanTrace) {
   return [];
 }
 
-/** Whether a run had faults that Maelstrom never injects: a kill, or lost messages to or from a store. */
+/** Whether a run had faults that Maelstrom never injects: a kill, or lost messages that are not between two nodes. */
 export const hasOtherFaults = (trace: PlanTrace): boolean =>
+  hasLostOtherMessage(trace) ||
+  trace.plan.steps.flat().some(({ f }) => f === 'kill' || f === 'isolate-store');
+
+/** Whether a `lose` step hit a message to or from a store, or from a node to itself. */
+const hasLostOtherMessage = (trace: PlanTrace): boolean =>
   trace.plan.steps.flat().some((step) => {
-    if (step.f !== 'lose') return step.f === 'kill' || step.f === 'isolate-store';
-    const lost = trace.counted[step.message - 1];
+    const lost = step.f === 'lose' ? trace.counted[step.message - 1] : undefined;
     return lost !== undefined && !isBetweenNodes(lost);
   });

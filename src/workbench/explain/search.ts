@@ -83,7 +83,7 @@ export async function searchPlan(plan: Plan, given: Context): Promise<Findings> 
     const found = isLong(plan)
       ? await shrink(first.counterexample, context)
       : atLevel(first.counterexample, plans.levelOf(plan, challenge));
-    const counterexample = hasOtherFaults(first.trace) ? atLevel(found, 'faults') : found;
+    const counterexample = hasOtherFaults(first.counterexample.trace) ? atLevel(found, 'faults') : found;
     return { ...NOTHING, counterexamples: [await withCause(counterexample, context)] };
   }
   if (first.kind === 'inconclusive') return { ...NOTHING, inconclusive: [testCase] };

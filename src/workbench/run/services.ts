@@ -132,8 +132,8 @@ interface ClientProgress {
 export class SequentialKv implements Service {
   /**
    * How many stale answers each request counts as, towards `MAX_STALE_ANSWERS`. It is raised while a run uses a
-   * shortened settle time, so that a node that polls, with reads or with a cas, catches up as it would with the full
-   * settle time.
+   * shortened settle time, so that a node that keeps sending requests catches up as it would with the full settle time.
+   * As in Maelstrom, a cas or a write that changes nothing helps as much as a read.
    */
   pollWeight = 1;
   /** Whether the model `stalest` chooses at random instead. It does while nodes get Maelstrom's full time to settle. */

@@ -211,7 +211,10 @@ test('endless forwarding is diagnosed as never-stops, not as giving up, even if 
 });
 
 describe('nodes that stop answering reads under load', () => {
-  /** Returns the causes for nodes whose first broadcast starts a message that circulates forever. */
+  /**
+   * Returns the causes for nodes whose first broadcast starts a message that circulates forever. Nodes in memory never
+   * fall behind, so they imitate a backlog by ignoring the reads in the second half of a load.
+   */
   async function causesIf(circulates: (message: unknown) => Body): Promise<unknown[]> {
     const node: Node = (ports) => {
       const handle = broadcast()(ports);

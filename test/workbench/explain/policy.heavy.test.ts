@@ -562,6 +562,22 @@ test('a program that only times out while other runs are in progress passes ever
   expect(passed.map(({ text }) => text)).toEqual(idle.passed.map(({ text }) => text));
 });
 
+describe('a plan that loses a message by its number', () => {
+  /** A counter that always reads 0, and whose first message goes to `dest`. */
+  const sendingTo = (dest: string): HostsOn => hosted(adding(0, [dest, READ[1]]));
+
+  test.each([
+    ['required', 'another node', 'n0'],
+    ['faults', 'the node itself', 'n1'],
+    ['faults', 'a store', 'lin-kv'],
+  ])('fails at the level "%s" if that message goes to %s in the second run', async (level, _, dest) => {
+    const context = { challenge: lighter('4'), hostsOn: sendingTo('n0'), inRealTime: sendingTo(dest) };
+    const plan = planOf('lose 1, add n1', '4');
+    expect(await attempt({ level: 'required', plan }, context)).toMatchObject({ counterexample: { level } });
+    expect((await searchPlan(plan, context)).counterexamples).toMatchObject([{ level }]);
+  });
+});
+
 test('a program whose replies take 1.6 s passes and times out in only one plan, because later plans wait the full 5 s', async () => {
   const slow: Node = (ports) => {
     const handle = broadcast()(ports);
