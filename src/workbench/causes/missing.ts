@@ -100,11 +100,13 @@ function lookupsOf({ calls, read }: MissingValue, confirmed: StoreCall) {
 }
 
 /**
- * Whether a call shows a node which state of the store it sees. A cas that changes the key acts on the latest state,
- * and one that is rejected for a mismatch only shows what the key does not hold.
+ * Whether a call shows a node which state of the store it sees. A write shows nothing, a cas that changes the key acts
+ * on the latest state, and a cas that is rejected for a mismatch only shows what the key does not hold.
  */
 const showsState = ({ type, isNoOp, reply }: StoreCall): boolean =>
-  type === 'read' || isNoOp || reply?.body['code'] === errorCodes['key-does-not-exist'].code;
+  type === 'read' ||
+  (type === 'cas' && isNoOp) ||
+  reply?.body['code'] === errorCodes['key-does-not-exist'].code;
 
 /** Finds a stale read: the store held the value, but returned an older one to the node that served the read. */
 function readStale(missing: MissingValue, confirmed: StoreCall): Finding | undefined {

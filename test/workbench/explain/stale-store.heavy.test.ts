@@ -160,16 +160,17 @@ test('the cause of a stale read shows the value that a successful cas has confir
 });
 
 test.each([
-  ['is rejected', 0],
-  ['replaces the latest value', 2],
-])('a cas that %s is not diagnosed as a stale read', async (_, from) => {
-  const swapsInReads: Node =
+  ['cas that is rejected', { type: 'cas', from: 0, to: 0 }],
+  ['cas that replaces the latest value', { type: 'cas', from: 2, to: 0 }],
+  ['write that changes nothing', { type: 'write', value: 2 }],
+])('a %s is not diagnosed as a stale read', async (_, request) => {
+  const writesInReads: Node =
     (ports) =>
     async ({ type, delta }) => {
       if (type === 'add') return addTo(ports, delta).then(() => ({ type: 'add_ok' }));
       await ports.ask('seq-kv', { type: 'write', key: ports.node, value: 'barrier' });
-      await ports.ask('seq-kv', { type: 'cas', key: 'total', from, to: 0 });
+      await ports.ask('seq-kv', { ...request, key: 'total' });
       return { type: 'read_ok', value: 0 };
     };
-  expect((await foundIn('4', 'add n1', swapsInReads)).cause?.id).not.toBe('stale-read');
+  expect((await foundIn('4', 'add n1', writesInReads)).cause?.id).not.toBe('stale-read');
 });
