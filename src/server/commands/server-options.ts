@@ -102,7 +102,7 @@ export const serverFlags = {
   }),
   maxNodes: flag.count(
     '--max-nodes N',
-    'the maximum number of per-server totals (one for each replica id) that merges and imports may give a counter',
+    'the maximum number of per-server totals (one for each replica id) that merge requests and import --url may give a counter',
     {
       default: 1000,
       max: 100_000,

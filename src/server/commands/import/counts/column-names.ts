@@ -29,7 +29,8 @@ export const isPeriodName = (name: string): boolean =>
 export const isCalendarName = (name: string): boolean =>
   /(?<!\b(?:per|by|this|last) )\b(?:year|quarter|month|week|day|hour|date)$/.test(wordsOf(name));
 
-export const isHourName = (name: string): boolean => isCalendarName(name) && /\bhour$/.test(wordsOf(name));
+/** Whether a column's name mentions hours or weeks, whose numbers can begin with 0, unlike those of months and days. */
+export const isCountedFromZero = (name: string): boolean => /\b(?:hour|week)\b/.test(wordsOf(name));
 
 /** Whether a column's name says that its numbers are not counts, but ids, dates, row numbers or status codes. */
 export const isLabelName = (name: string): boolean =>

@@ -2,7 +2,7 @@
  * Recognizes the rows of a history, such as an export with one row for each page and day. Summing such rows is what the
  * user wants, so import does not warn about them.
  */
-import { isCalendarName, isHourName, isIdName } from './column-names.ts';
+import { isCalendarName, isCountedFromZero, isIdName } from './column-names.ts';
 import { type Column, isDate } from './columns.ts';
 import { looksLikeNumber } from './numbers.ts';
 import type { Cell } from './table.ts';
@@ -10,8 +10,8 @@ import type { Cell } from './table.ts';
 const MONTH =
   /\b(?:jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:t|tember)?|oct(?:ober)?|(?:nov|dec)(?:ember)?)\b/gi;
 
-/** A date whose month or day is 0, such as `2026-00` or `20260100`. */
-const ENDS_IN_ZERO = /^(?:19|20)\d\d(?:[-/.]?\d\d)?[-/.]?00$/;
+/** A date whose last part is 0, such as `0`, `2026-00` or `20260100`. */
+const ZERO = /^(?:0|(?:(?:19|20)\d\d(?:[-/.]?\d\d)?[-/.]?)?00)$/;
 
 /** The number of different cells per column whose form is remembered. A history repeats the same dates many times. */
 const MAX_CACHED = 10_000;
@@ -53,12 +53,12 @@ export class History {
 
 function formsIn({ name, cells }: Column): FormOfDate {
   const isCalendar = isCalendarName(name);
+  const mayBeZero = isCountedFromZero(name);
   const isMonthNumber = (cell: Cell): boolean => /^(?:19|20)\d\d[01]\d$/.test(String(cell));
   const hasOnlyDates = !isIdName(name) && cells.every((cell) => isDate(cell) || isMonthNumber(cell));
   const isDateHere = (text: string): boolean => {
-    // Hours begin with 0, but a report with a month or a day of 0 uses it to mark a subtotal.
-    if (/^00?$/.test(text)) return isHourName(name);
-    if (ENDS_IN_ZERO.test(text)) return false;
+    // A report with a month or a day of 0 uses it to mark a subtotal.
+    if (!mayBeZero && ZERO.test(text)) return false;
     // Whether a number such as `12` or `20260131` is a date only shows in the name or the rest of its column.
     if (/^\d+(?:\.\d+)?$/.test(text)) return hasOnlyDates || (isCalendar && !text.includes('.'));
     // `03:15` is more often a duration, such as the time on a page, than a time of day.
