@@ -29,7 +29,7 @@ export const isPeriodName = (name: string): boolean =>
 export const isCalendarName = (name: string): boolean =>
   /(?<!\b(?:per|by|this|last) )\b(?:year|quarter|month|week|day|hour|date)$/.test(wordsOf(name));
 
-/** Whether a column's name mentions hours or weeks, whose numbers can begin with 0, unlike those of months and days. */
+/** Whether a column's name mentions hours or weeks, which can be numbered from 0. Months and days start at 1. */
 export const isCountedFromZero = (name: string): boolean => /\b(?:hour|week)\b/.test(wordsOf(name));
 
 /** Whether a column's name says that its numbers are not counts, but ids, dates, row numbers or status codes. */
