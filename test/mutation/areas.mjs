@@ -1,0 +1,96 @@
+/**
+ * Lists the code that protects counts, and the tests that are run against its mutants.
+ *
+ * A mutant that survives costs one run of every test that reaches it, so each area names only the quicker tests of its
+ * code. They run in the order given, and the first failure ends the run.
+ */
+
+/**
+ * @typedef {object} Area
+ * @property {readonly string[]} sources Files, or folders with a trailing slash.
+ * @property {readonly string[]} tests Files, or folders with a trailing slash.
+ * @property {boolean} [startsPrograms] Whether the tests start the built programs, which then have to be rebuilt.
+ */
+
+/**
+ * A file belongs to the first area that lists it.
+ * @type {readonly Area[]}
+ */
+export const areas = [
+  {
+    sources: ['src/node/main.ts', 'src/node/message-loop.ts'],
+    tests: ['message-loop', 'init', 'requests', 'process', 'store', 'replay'].map(
+      (name) => `test/node/${name}.test.ts`,
+    ),
+    startsPrograms: true,
+  },
+  {
+    sources: [
+      'src/node/combined/',
+      ...['counter', 'memory-store', 'requests', 'retry', 'rpc', 'seq-kv-client'].map(
+        (name) => `src/node/${name}.ts`,
+      ),
+    ],
+    tests: [
+      'test/node/combined/',
+      ...['retry', 'rpc', 'counter', 'message-loop', 'key-value-store'].map(
+        (name) => `test/node/${name}.test.ts`,
+      ),
+    ],
+  },
+  {
+    sources: ['src/common/crdt/'],
+    tests: ['test/common/crdt/', 'test/server/store/disk/identity.test.ts'],
+  },
+  {
+    sources: ['state-machine', 'retries', 'new-replica-id', 'disk/group-commit', 'disk/recovery'].map(
+      (name) => `src/server/store/${name}.ts`,
+    ),
+    tests: [
+      'new-replica-id',
+      'conformance',
+      'retries',
+      'disk/identity',
+      'disk/group-commit',
+      'disk/idempotency',
+      'disk/once',
+      'disk/restart',
+      'disk/version-before',
+      'disk/recovery',
+      'disk/snapshot',
+      'disk/disk-store.heavy',
+    ].map((name) => `test/server/store/${name}.test.ts`),
+  },
+  {
+    sources: [
+      'src/server/life.ts',
+      ...['anti-entropy', 'disk-replica', 'replica', 'replication'].map(
+        (name) => `src/server/cluster/${name}.ts`,
+      ),
+    ],
+    tests: [
+      'cluster/replication',
+      'cluster/hand-over.heavy',
+      'life.heavy',
+      'cluster/anti-entropy.heavy',
+      'cluster/cluster',
+    ].map((name) => `test/server/${name}.test.ts`),
+  },
+  {
+    sources: ['src/server/cluster/cluster.ts', 'src/server/cluster/membership.ts'],
+    tests: ['cluster/hand-over.heavy', 'life.heavy', 'cluster/displaced.heavy', 'cluster/moved.heavy'].map(
+      (name) => `test/server/${name}.test.ts`,
+    ),
+  },
+];
+
+/** Matches the names of tests that take seconds each, because they use large amounts of data or repeat a scenario. */
+export const LONG_TESTS =
+  /small Merkle leaves|6,000 counters|2,000 counters that both|for a while during the start|however many replica ids|too large for one log record|\(seed [23]\)/;
+
+/**
+ * Whether `path` is the file `entry`, or is in the folder `entry`.
+ * @param {string} path
+ * @param {string} entry
+ */
+export const matches = (path, entry) => (entry.endsWith('/') ? path.startsWith(entry) : path === entry);
