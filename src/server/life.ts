@@ -58,6 +58,8 @@ export class Life {
   readonly #clusterFile: ClusterFile;
   #state: LifeState = 'joining';
   #hasServed = false;
+  /** How many times the server has begun to join its cluster. It does so again when it is registered after a removal. */
+  #joins = 0;
   #onServing: () => void = () => {};
 
   /** Starts a server on an open store, with the peers and removals that its previous run saved. */
@@ -129,15 +131,21 @@ export class Life {
       this.#hasServed = true;
       this.#onServing();
     }
-    if (state === 'joining') this.#joinLater();
+    if (state === 'joining') {
+      this.#joins++;
+      this.#joinLater();
+    }
     if (state === 'out') this.#options.clock.after(0, () => void this.#handOver());
   }
 
   /** Sends this server's counts to the others after it has left the cluster, and logs when it is safe to stop it. */
   async #handOver(): Promise<void> {
     const { clock, log } = this.#options;
+    const joins = this.#joins;
     while (this.#state === 'out') {
       const { isComplete } = await this.cluster.handOver(clock.nowMs() + STOP_MS);
+      // A server that was registered again may have counted since this handover began.
+      if (this.#joins !== joins) return;
       if (isComplete) return log('another server now has all counts of this server, so it can be stopped');
       await pause(clock, STOP_MS);
     }
@@ -173,9 +181,15 @@ export class Life {
   async #makeReplicaIdSafe(): Promise<void> {
     if (this.#decideReplicaId() === 'keep') return;
     const { replicaId } = this.store;
-    const missing = unconfirmedPeers(this.cluster.confirmations);
+    const unconfirmed = unconfirmedPeers(this.cluster.confirmations);
+    const answering = this.cluster.peerIds.filter((id) => unconfirmed.includes(id));
+    const missing = unconfirmed.filter((id) => !answering.includes(id));
     await this.store.renewReplicaId();
-    const line = `this server now counts as ${this.store.replicaId} instead of ${replicaId}: not all peers answer (missing: ${missing.join(', ')}), so the server cannot rule out that its disk was rolled back`;
+    const reason =
+      missing.length > 0
+        ? `not all peers answer (missing: ${missing.join(', ')})`
+        : `the comparison of counters with ${answering.join(', ')} was incomplete`;
+    const line = `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back`;
     this.#options.log(withRemovalAdvice(line, missing));
   }
 }

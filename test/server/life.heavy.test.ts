@@ -1,67 +1,7 @@
 /** Tests when a server accepts increments, from its start to its stop, in virtual time. */
 import { describe, expect, test } from 'vitest';
-import { pause } from '../../src/common/runtime/clock.ts';
-import { Network } from '../../src/common/sim/network.ts';
-import { streams } from '../../src/common/sim/random.ts';
-import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
-import { Host } from '../../src/server/simulation/peers/host.ts';
-import { addressOfNode, shippedPeer } from '../../src/server/simulation/peers/peer.ts';
-
-/**
- * Creates a simulated network, and returns helpers that run servers on it. Each server has `nodeIds` as its configured
- * peers.
- */
-function begin(nodeIds: readonly string[], onFailure = (problem: string): void => expect.fail(problem)) {
-  const clock = new VirtualClock();
-  const cut = new Set<string>();
-  const network = new Network({
-    model: 'ideal',
-    clock,
-    latencyMs: () => 1,
-    copiesMs: (ms) => [ms],
-    isBlocked: (src, dest) => cut.has(src) || cut.has(dest),
-    onSend: () => {},
-    onDelivery: () => {},
-  });
-  const duplicates: string[] = [];
-  const logs: string[] = [];
-  const log = (line: string): void => void logs.push(line);
-  const machine = (nodeId: string, name = nodeId): Host => {
-    const host = new Host({
-      nodeId,
-      nodeIds,
-      createPeer: (ports) =>
-        shippedPeer({ ...ports, log, warn: log, onDuplicate: () => void duplicates.push(name) }),
-      network,
-      clock,
-      streams: streams(name.length),
-      clockRate: 1,
-      joining: 'configured',
-      onFailure,
-    });
-    host.machine = name;
-    return host;
-  };
-  const pass = (ms: number): Promise<void> => clock.run(pause(clock, ms));
-  const started = async (host: Host): Promise<Host> => {
-    host.start();
-    await pass(3000);
-    return host;
-  };
-  /** Sends an increment. Resolves with the new value, or with the error code if the server refuses. */
-  const count = (host: Host): Promise<unknown> =>
-    clock.run(
-      host
-        .request(({ store }) => store.increment([{ key: 'k', amount: 1 }]))
-        .then(
-          ({ values }) => values[0],
-          (error: unknown) => Object(error).code,
-        ),
-    );
-  const valueAt = ({ disk }: Host): number => disk.store?.counters.get('k')?.value ?? 0;
-  const run = <T>(work: Promise<T> | undefined): Promise<T | undefined> => clock.run(Promise.resolve(work));
-  return { machine, started, pass, count, valueAt, run, cut, duplicates, logs };
-}
+import { addressOfNode } from '../../src/server/simulation/peers/peer.ts';
+import { begin } from '../support/cluster/sim-machines.ts';
 
 test('a starting server refuses increments until it has received the counts of its peer', async () => {
   const { machine, started, pass, count } = begin(['a', 'b']);
@@ -113,7 +53,7 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     await count(await started(a));
     cut.clear();
     await pass(60_000);
-    expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
+    expect([a, b, c].map((each) => valueAt(each))).toEqual([7, 7, 7]);
   });
 
   // The server must leave its replica id even if the disk fails to store a new one. The faults begin at different
@@ -169,7 +109,7 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     await count(await started(a));
     cut.clear();
     await pass(60_000);
-    expect([a, b].map(valueAt)).toEqual([102, 102]);
+    expect([a, b].map((each) => valueAt(each))).toEqual([102, 102]);
   });
 
   test('if the server stops before its full disk has stored a new replica id', async () => {
@@ -189,7 +129,7 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     await count(a);
     cut.clear();
     await pass(60_000);
-    expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
+    expect([a, b, c].map((each) => valueAt(each))).toEqual([7, 7, 7]);
   });
 
   test('if the only peer that answers also lacks the counts from after the snapshot', async () => {
@@ -199,7 +139,7 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     await count(await started(a));
     cut.clear();
     await pass(60_000);
-    expect([a, b, c].map(valueAt)).toEqual([7, 7, 7]);
+    expect([a, b, c].map((each) => valueAt(each))).toEqual([7, 7, 7]);
   });
 });
 

@@ -12,9 +12,9 @@ import { type Address, addressOf } from './address.ts';
 import { type Beacon, decodeBeacon, decodeUntrusted, encodeBeacon } from './beacon.ts';
 import type { Remembered } from './cluster-file.ts';
 import type { Keyring } from './hmac.ts';
-import { isAway, isPeer, type Member } from './member.ts';
+import { isAway, isPeer, type Member, type Recipient } from './member.ts';
 import { Membership } from './membership.ts';
-import type { Request, ResponseBody, Sender } from './messages.ts';
+import type { Request, RequestBody, ResponseBody, Sender } from './messages.ts';
 import { PeerRpc, type Transport } from './peer-rpc.ts';
 import { enterCluster, hasTotalOf, mayShareReplicaId, nodeIdsIn, type Replica } from './replica.ts';
 import { Replication } from './replication.ts';
@@ -48,7 +48,7 @@ export interface ClusterOptions {
   readonly remember: (remembered: Remembered) => Promise<void>;
   /** Whether this server is waiting for its peers to confirm its replica id (see store/new-replica-id.ts). */
   readonly needsConfirmation: () => boolean;
-  /** Called when all counters have been compared with a peer. */
+  /** Called when a comparison of counters with a peer has ended. */
   readonly onCompared: () => void;
   /**
    * Called with true when this server is removed and must stop counting, and with false when it is registered again.
@@ -59,7 +59,7 @@ export interface ClusterOptions {
 }
 
 export interface HandedOver {
-  /** Whether at least one other server has every increment that this server has acknowledged. */
+  /** Whether a server that stays in the cluster has every increment that this server has acknowledged. */
   readonly isComplete: boolean;
   /** The servers that may still lack something: their addresses, or the node ids of displaced peers. */
   readonly lacking: readonly string[];
@@ -100,7 +100,7 @@ const HAND_OVER_RETRY_MS = 250;
 const JOIN_RETRY_MS = 1000;
 
 /** The types of the requests that compare or transfer counters. */
-const COUNTERS: ReadonlySet<string> = new Set(['update', 'compare', 'exchange', 'list']);
+const COUNTERS: ReadonlySet<string> = new Set(['update', 'dropped', 'compare', 'exchange', 'list', 'slice']);
 
 export class Cluster {
   readonly #options: ClusterOptions;
@@ -130,10 +130,7 @@ export class Cluster {
     this.#replication = new Replication({
       replica,
       clock,
-      ask: async (member, body, timeoutMs) => {
-        const to = member.process?.bootId ?? '';
-        return (await this.#rpc.ask(member.address, to, body, timeoutMs)).body;
-      },
+      ask: (to, body, timeoutMs) => this.#ask(to, body, timeoutMs),
       onFailure: (member) => this.#membership.pingNow(member),
       onCompared: options.onCompared,
     });
@@ -200,6 +197,11 @@ export class Cluster {
     };
   }
 
+  /** The node ids of the peers. */
+  get peerIds(): string[] {
+    return this.#membership.peers().flatMap(({ process }) => process?.id ?? []);
+  }
+
   /** The last address, by node id, of each peer whose address another server has taken over. */
   get displaced(): ReadonlyMap<string, Address> {
     return this.#membership.displaced();
@@ -217,7 +219,7 @@ export class Cluster {
    */
   forgetLeftAddresses(): void {
     const nameless = this.#membership.nameless();
-    const present = this.#membership.peers().flatMap(({ process }) => process?.id ?? []);
+    const present = this.peerIds;
     if (nameless.length === 0 || !present.some((id) => this.#replication.comparedWith.has(id))) return;
     if (!this.#othersThatCounted().every((id) => present.includes(id))) return;
     for (const member of nameless) this.#membership.forget(member);
@@ -297,19 +299,20 @@ export class Cluster {
   /** Informs a server of its removal, and fetches what it has counted. Logs a warning if that fails. */
   async #fetchCounts(member: Member, nodeId: string): Promise<void> {
     const { warn } = this.#options;
+    const failure = `${nodeId} was removed, but fetching its counts failed: if it may have counts that no other server has, run it until its log says that it can be stopped`;
     try {
       // The removed server responds once it has stopped accepting increments.
       await this.#membership.sendGossip(member, GOSSIP_TIMEOUT_MS);
-      const { isAllMerged } = await this.#replication.exchange(member);
+      const { isAllReceived, isAllMerged } = await this.#replication.fetchAll(member);
       if (!isAllMerged) {
         warn(
           `${nodeId} was removed, but this server cannot store all of its counts: keep ${nodeId} running until its log says that it can be stopped`,
         );
+      } else if (!isAllReceived) {
+        warn(failure);
       }
     } catch {
-      warn(
-        `${nodeId} was removed, but fetching its counts failed: if it may have counts that no other server has, run it until its log says that it can be stopped`,
-      );
+      warn(failure);
     }
   }
 
@@ -321,6 +324,7 @@ export class Cluster {
     const { clock } = this.#options;
     const served = new Set<Member>();
     let isSettled = false;
+    let isKept = false;
     const giveAll = async (): Promise<void> => {
       isSettled = await this.#settled();
       const tried = new Set<Member>();
@@ -332,7 +336,9 @@ export class Cluster {
         if (receivers.length + others.length === 0) return;
         for (const member of receivers) tried.add(member);
         const giving = [...new Set([...receivers, ...others])].map(async (member) => {
-          if (await this.#unlessMoved(member, this.#give(member, untilMs))) served.add(member);
+          if (!(await this.#unlessMoved(member, this.#give(member, untilMs)))) return;
+          served.add(member);
+          if (!this.#hasLeft || (await this.#isStaying(member))) isKept = true;
         });
         await Promise.all(giving);
       }
@@ -342,9 +348,27 @@ export class Cluster {
       (member) => !served.has(member) && this.#replication.mayLack(member),
     );
     return {
-      isComplete: isSettled && served.size > 0,
+      isComplete: isSettled && isKept,
       lacking: [...lacking.map(({ address }) => address), ...this.#displacedReceivers()],
     };
+  }
+
+  /** Whether this server has been removed, or has to stop because an older process has its node id. */
+  get #hasLeft(): boolean {
+    return this.#membership.isOut || this.#hasTwin;
+  }
+
+  /**
+   * Asks a server that has received our counts whether it is still in the cluster. A server that has left may already have
+   * reported that it can be stopped. A server that leaves after it has responded hands our counts over with its own.
+   *
+   * The question is an empty gossip message, which all versions accept. Versions up to 0.5.0 never refuse it, but they
+   * send a removed server their removals when it begins a comparison.
+   */
+  async #isStaying(member: Member): Promise<boolean> {
+    const question: RequestBody = { type: 'gossip', peers: [], removals: new Map() };
+    const response = await this.#ask(member, question, GOSSIP_TIMEOUT_MS).catch(() => undefined);
+    return response?.type === 'done' && !this.#membership.isRemoved(member.process?.id ?? '');
   }
 
   /**
@@ -569,7 +593,10 @@ export class Cluster {
       // If the gossip has removed this server, the sender fetches our counts as soon as we respond. Finish the pending
       // writes first, so that it gets all of them.
       if (this.#membership.isRemoved(this.#options.replica.identity.nodeId)) await this.#settled();
-      return { type: 'done' };
+      // The gossip has been applied in either case. Only `#isStaying` reads the response.
+      return this.#hasLeft
+        ? { type: 'refused', why: 'removed', message: 'this server has left the cluster' }
+        : { type: 'done' };
     }
     const refusal = this.#membership.rejectionOf(from, address);
     const isAboutCounters = COUNTERS.has(body.type);
@@ -588,7 +615,11 @@ export class Cluster {
     if (body.type === 'ping') return this.#membership.ack(body);
     if (body.type === 'indirect-ping')
       return { type: 'indirect-ack', reached: await this.#membership.isReachable(body.address) };
-    return this.#replication.handle(body, from.bootId);
+    return this.#replication.handle(body, { address, process: from });
+  }
+
+  async #ask({ address, process }: Recipient, body: RequestBody, timeoutMs: number): Promise<ResponseBody> {
+    return (await this.#rpc.ask(address, process?.bootId ?? '', body, timeoutMs)).body;
   }
 
   /** Gives the disk a random replica id if it has none yet. This must finish before any counts are exchanged. */

@@ -94,6 +94,9 @@ export interface Member {
   isBusy: boolean;
 }
 
+/** An address, and the process there that a request is meant for. */
+export type Recipient = Pick<Member, 'address' | 'process'>;
+
 /** Whether the member is a peer, which means that it is pinged and receives updates. */
 export const isPeer = ({ state }: Member): boolean => state === 'alive' || state === 'suspect';
 

@@ -42,6 +42,7 @@ import {
   isYounger,
   type Member,
   type MemberState,
+  type Recipient,
   type Source,
 } from './member.ts';
 import { encodeDigest, hashText } from './merkle-tree.ts';
@@ -84,7 +85,6 @@ export class Membership {
   #seenBefore: Remembered['nodeIds'] = new Map();
   /** The addresses that the previous run saved without a node id, as versions up to 0.2.0 do. */
   #savedWithoutNodeId: readonly Address[] = [];
-  /** Whether this server has been removed. */
   #isOut = false;
   readonly #credible: ReturnType<typeof credibleRemovals>;
   readonly #logArrival: ReturnType<typeof arrivalLog>;
@@ -110,6 +110,11 @@ export class Membership {
 
   get members(): Iterable<Member> {
     return this.#members;
+  }
+
+  /** Whether this server has been removed. */
+  get isOut(): boolean {
+    return this.#isOut;
   }
 
   /** Returns the members that are alive or suspect, sorted by address. */
@@ -597,10 +602,7 @@ export class Membership {
    * Sends our peers and removals to a member. Resolves once the member has applied them, and rejects if it does not
    * respond in time.
    */
-  async sendGossip(
-    { address, process }: Pick<Member, 'address' | 'process'>,
-    timeoutMs: number,
-  ): Promise<void> {
+  async sendGossip({ address, process }: Recipient, timeoutMs: number): Promise<void> {
     await this.#options.ask(address, process?.bootId ?? '', { type: 'gossip', ...this.gossip() }, timeoutMs);
   }
 

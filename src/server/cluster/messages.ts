@@ -135,7 +135,7 @@ const requestBody = oneOf('request', {
   /** Asks the peer to ping an address that does not answer the sender. */
   'indirect-ping': { type: 'probe', address },
   gossip: { type: 'news', ...gossip },
-  /** Sends totals that the receiver should merge into its counters. */
+  /** Sends totals to merge. The receiver responds when they are on its disk, together with all of its earlier writes. */
   update: { type: 'update', totals },
   /** Sends the digests of the children of some nodes of the Merkle tree. */
   compare: { type: 'compare', level: integer, nodes: listOf(node, MAX_NODES), digests: text },
@@ -143,6 +143,13 @@ const requestBody = oneOf('request', {
   exchange: { type: 'exchange', ranges: listOf(Range, LEAVES) },
   /** Asks for one page of the receiver's counters, starting after the key `after`. */
   list: { type: 'list', after: text },
+  /**
+   * Asks for the parts of one counter whose names follow `after`, or for its first parts if `after` is empty. The response
+   * is a `page` with that counter, whose `end` is the name of a part.
+   */
+  slice: { type: 'slice', key: name, after: text },
+  /** Reports that the sender could not merge all of an `update` from the receiver, although it will acknowledge it. */
+  dropped: { type: 'dropped' },
 });
 
 const reason = wordOf('reason to refuse', {
@@ -150,7 +157,7 @@ const reason = wordOf('reason to refuse', {
   'other-boot': 'other-life',
   /** Another process has the same node id. */
   duplicate: 'duplicate',
-  /** The sender has been removed. */
+  /** The sender has been removed. In response to gossip, it means that the receiver has left the cluster. */
   removed: 'removed',
   /** The receiver has already seen a request with this sequence number. */
   repeated: 'repeated',
@@ -210,6 +217,9 @@ export type Response = ReturnType<typeof Response>;
 export type RequestBody = Request['body'];
 export type ResponseBody = Response['body'];
 export type Message<Type> = Extract<RequestBody | ResponseBody, { readonly type: Type }>;
+
+/** Sends a request to one peer. Rejects if there is no valid response. */
+export type AskPeer = (body: RequestBody) => Promise<ResponseBody>;
 
 export const encodeRequest = (message: Request): string => encode(Request, message);
 export const encodeResponse = (message: Response): string => encode(Response, message);

@@ -3,23 +3,34 @@
  *
  * An update contains the new totals rather than the increments, so it is harmless if it arrives twice, late or out of
  * order. If an update is lost, a later comparison repairs the difference (see anti-entropy.ts).
+ *
+ * This file also records what is known about each peer, and only a complete comparison proves anything. A peer confirms
+ * this server's replica id when this server has seen all of the peer's totals (`#compare`). A peer is known to have all
+ * of this server's counts when it has merged everything in a comparison, and has acknowledged every update since.
+ *
+ * A peer acknowledges an update even if it cannot merge all of it, for example because of `--max-counters`. It cannot
+ * refuse the update, because older versions would then repeat that update forever. So the peer sends a `dropped` request
+ * before the acknowledgment, and its acknowledgments prove nothing until the next complete comparison.
  */
-import { ownPartsOf } from '../../common/crdt/counter-state.ts';
+import { ownPartsOf, type Totals } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { type Clock, type Timer, pause } from '../../common/runtime/clock.ts';
-import { AntiEntropy, charsOf, type Exchanged } from './anti-entropy.ts';
-import type { Member } from './member.ts';
+import { AntiEntropy, type Exchanged } from './anti-entropy.ts';
+import { PING_TIMEOUT_MS } from './failure-detector.ts';
+import type { Member, Recipient } from './member.ts';
 import { MerkleIndex } from './merkle-index.ts';
-import type { Message, RequestBody, ResponseBody } from './messages.ts';
+import { DIGEST_CHARS } from './merkle-tree.ts';
+import type { AskPeer, Message, RequestBody, ResponseBody } from './messages.ts';
 import type { Replica } from './replica.ts';
+import { charsOf } from './slices.ts';
 
 interface ReplicationOptions {
   readonly replica: Replica;
   readonly clock: Clock;
-  readonly ask: (member: Member, body: RequestBody, timeoutMs: number) => Promise<ResponseBody>;
+  readonly ask: (to: Recipient, body: RequestBody, timeoutMs: number) => Promise<ResponseBody>;
   /** Called when a peer has not accepted an update. */
   readonly onFailure: (member: Member) => void;
-  /** Called when this server has compared all counters with a peer, even if some could not be merged. */
+  /** Called when a comparison with a peer has ended, even if it was not complete. */
   readonly onCompared: () => void;
 }
 
@@ -34,15 +45,17 @@ const MAX_UPDATE_CHARS = 262_144;
 /** The minimum time between two comparisons with a peer. Busy peers always differ, and would otherwise never pause. */
 const COMPARE_MS = 3000;
 const MAX_COMPARE_MS = 300_000;
+/** A digest that matches no set of counters. */
+const NO_DIGEST = '-'.repeat(DIGEST_CHARS);
 
 /** The progress of replication to one server that is, or has been, a peer. */
 interface Link {
   readonly member: Member;
-  /** The process that was at the member's address when the link was created. Another may have taken its place since. */
-  readonly process: Member['process'];
   isPeer: boolean;
   /** Whether a comparison has succeeded since the server became a peer, and it merged all that the latest one sent. */
   isComplete: boolean;
+  /** How many times the server has missed changes: it has dropped an update, or the updates have skipped some. */
+  gaps: number;
   /** The value of `counters.position` when the server stopped being a peer. It lacks any change after that position. */
   leftAt: number | undefined;
   /** The position in `MerkleIndex.changes` up to which the peer has acknowledged our updates. */
@@ -76,10 +89,12 @@ export class Replication {
   }
 
   /**
-   * The root digest of the Merkle tree. It covers only some counters until the first comparison has built the index.
+   * The digest of all counters, or `NO_DIGEST` until the first comparison has built the index. The digest of a partly
+   * built index could equal that of a peer whose disk was rolled back, and versions up to 0.5.0 take an equal digest for
+   * a confirmation of their replica id.
    */
   get digest(): string {
-    return this.#index.tree.root;
+    return this.#index.isComplete ? this.#index.tree.root : NO_DIGEST;
   }
 
   get isComparing(): boolean {
@@ -109,8 +124,8 @@ export class Replication {
   }
 
   /**
-   * The node ids of the servers with which this process has compared all counters. It has therefore seen their totals
-   * for its own replica id.
+   * The node ids of the servers that have confirmed this server's replica id. This process has seen all of their totals,
+   * and none is larger for its present replica id than its own.
    */
   get comparedWith(): ReadonlySet<string> {
     return this.#comparedWith;
@@ -132,9 +147,9 @@ export class Replication {
     const nowMs = this.#options.clock.nowMs();
     const link: Link = {
       member,
-      process: member.process,
       isPeer: true,
       isComplete: false,
+      gaps: 0,
       leftAt: undefined,
       position: this.#index.changes.position,
       isPushing: false,
@@ -158,42 +173,71 @@ export class Replication {
     link.leftAt = this.#options.replica.counters.position;
   }
 
-  /** Compares with a peer if the digest that it has reported differs, unless the last comparison is too recent. */
+  /**
+   * Handles the digest that a peer has reported. If it differs, compares with the peer, unless the last comparison is too
+   * recent. An equal digest only counts after a complete comparison, because versions up to 0.5.0 report the digest of a
+   * partly built index until then. That comparison takes a single round trip if the counters really are equal.
+   */
   compareWith(member: Member, digest: string): void {
     const link = this.#links.get(member);
     if (link === undefined) return;
-    if (this.#index.isComplete && digest === this.digest)
-      return this.#completed(link, this.#options.clock.nowMs());
-    if (this.#options.clock.nowMs() - link.comparedMs >= link.restMs) void this.#compare(link);
+    const nowMs = this.#options.clock.nowMs();
+    const isEqual = digest === this.digest;
+    if (isEqual && link.isComplete) this.#completed(link, nowMs);
+    else if (isEqual || nowMs - link.comparedMs >= link.restMs) void this.#compare(link);
   }
 
-  /** Handles a request that compares or transfers counters. `bootId` identifies the sender's process. */
+  /** Handles a request that compares or transfers counters. */
   async handle(
-    body: Message<'update' | 'compare' | 'exchange' | 'list'>,
-    bootId: string,
+    body: Message<'update' | 'dropped' | 'compare' | 'exchange' | 'list' | 'slice'>,
+    from: Recipient,
   ): Promise<ResponseBody> {
-    const link = [...this.#links.values()].find(({ member }) => member.process?.bootId === bootId);
-    if (link !== undefined && body.type !== 'update') link.comparedMs = this.#options.clock.nowMs();
-    if (body.type === 'compare' || body.type === 'exchange') await this.#completeIndex();
-    if (body.type === 'compare') return this.#antiEntropy.differ(body);
-    if (body.type === 'exchange') return this.#antiEntropy.entries(body);
+    const link = [...this.#links.values()].find(
+      ({ member }) => member.process?.bootId === from.process?.bootId,
+    );
+    if (body.type === 'update') {
+      // Older versions do not know `dropped`. They find out at their next comparison.
+      if (!(await this.#options.replica.merge(body.totals)))
+        await this.#options.ask(from, { type: 'dropped' }, PING_TIMEOUT_MS).catch(() => {});
+      return { type: 'done' };
+    }
+    if (body.type === 'dropped') {
+      if (link !== undefined) this.#missed(link);
+      return { type: 'done' };
+    }
+    if (link !== undefined) link.comparedMs = this.#options.clock.nowMs();
     if (body.type === 'list') return this.#antiEntropy.page(body);
-    await this.#options.replica.merge(body.totals);
-    return { type: 'done' };
+    if (body.type === 'slice') return this.#antiEntropy.slice(body);
+    await this.#completeIndex();
+    return body.type === 'compare' ? this.#antiEntropy.differ(body) : this.#antiEntropy.entries(body);
   }
 
   /**
-   * Compares all counters with a server now. Afterward, both have everything that either had at the start, except for
-   * counters that one of them cannot merge. Rejects if the server does not respond or a disk fails.
+   * Compares all counters with a server now. Afterward, both have everything that either had on its disk at the start,
+   * unless the result says otherwise. Rejects if the server does not respond or a disk fails.
    */
-  async exchange(member: Member): Promise<Exchanged> {
+  async exchange(member: Member, ask = this.#asking(member)): Promise<Exchanged> {
     const link = this.#links.get(member);
+    const gaps = link?.gaps;
     const nowMs = this.#options.clock.nowMs();
     await this.#completeIndex();
-    const exchanged = await this.#antiEntropy.runAndCheck((body) => this.#ask(member, body));
-    if (link !== undefined && exchanged.isAllTaken) this.#completed(link, nowMs);
-    else if (link !== undefined) this.#refused(link, nowMs);
+    const exchanged = await this.#antiEntropy.runAndCheck(ask);
+    if (link === undefined) return exchanged;
+    // The exchange says nothing about the changes that the peer has missed since it began.
+    if (exchanged.isAllTaken && link.gaps === gaps) this.#completed(link, nowMs);
+    else this.#lacks(link, nowMs);
     return exchanged;
+  }
+
+  /**
+   * Like `exchange`, but also includes the totals that the server is still writing to its disk, which a comparison cannot
+   * see. An empty update waits for those writes. If it fails, they may still take effect, so `isAllReceived` is false.
+   */
+  async fetchAll(member: Member): Promise<Exchanged> {
+    const ask = this.#asking(member);
+    const isSettled = await isAcknowledged(new Map(), ask);
+    const exchanged = await this.exchange(member, ask);
+    return { ...exchanged, isAllReceived: isSettled && exchanged.isAllReceived };
   }
 
   /**
@@ -201,30 +245,27 @@ export class Replication {
    * node id. Resolves with whether the server then has everything, and rejects if it does not respond.
    */
   sendOwn(member: Member): Promise<boolean> {
-    return this.#antiEntropy.sendOwn((body) => this.#ask(member, body));
+    return this.#antiEntropy.sendOwn(this.#asking(member));
   }
 
   /** Records that a peer has everything that this server had at the time `atMs`. */
   #completed(link: Link, atMs: number): void {
-    this.#noteComparison(link);
     link.isComplete = true;
     link.leftAt = link.isPeer ? undefined : this.#options.replica.counters.position;
     link.behindMs =
       link.position === this.#index.changes.position ? undefined : Math.max(link.behindMs ?? 0, atMs);
   }
 
-  /** Records that a comparison has ended, but the peer did not merge everything that this server had at `atMs`. */
-  #refused(link: Link, atMs: number): void {
-    this.#noteComparison(link);
+  /** Records that a peer lacks something that this server had at `atMs`, and that no update will bring it. */
+  #lacks(link: Link, atMs: number): void {
     link.isComplete = false;
     link.behindMs ??= atMs;
   }
 
-  #noteComparison({ member, process, isComplete }: Link): void {
-    // If another process has taken over the address, then some of the responses may have come from each of the two.
-    if (isComplete || process === undefined || process.bootId !== member.process?.bootId) return;
-    this.#comparedWith.add(process.id);
-    this.#options.onCompared();
+  /** Records that a peer has just missed changes, which only a comparison that begins later can make up for. */
+  #missed(link: Link): void {
+    link.gaps++;
+    this.#lacks(link, this.#options.clock.nowMs());
   }
 
   #changed(): void {
@@ -251,6 +292,7 @@ export class Replication {
     if (!this.#index.changes.remembers(link.position)) {
       // The peer is so far behind that the index has dropped changes that it lacks, so compare all counters instead.
       link.position = this.#index.changes.position;
+      this.#missed(link);
       void this.#compare(link);
       return;
     }
@@ -258,10 +300,7 @@ export class Replication {
     const { totals, upTo } = this.#changesAfter(link.position);
     const isAll = upTo === this.#index.changes.position;
     link.isPushing = true;
-    const isAccepted = await this.#ask(member, { type: 'update', totals }).then(
-      ({ type }) => type === 'done',
-      () => false,
-    );
+    const isAccepted = await isAcknowledged(totals, this.#asking(member));
     link.isPushing = false;
     if (this.#links.get(member) !== link) return;
     if (isAccepted) {
@@ -293,7 +332,13 @@ export class Replication {
     if (link.isComparing) return;
     link.isComparing = true;
     try {
-      const { isAllMerged, isAllTaken } = await this.exchange(link.member);
+      const { member } = link;
+      const nodeId = member.process?.id ?? '';
+      const { isAllReceived, isAllMerged, showsRollback, isAllTaken } = this.#comparedWith.has(nodeId)
+        ? await this.exchange(member)
+        : await this.fetchAll(member);
+      if (isAllReceived && !showsRollback) this.#comparedWith.add(nodeId);
+      this.#options.onCompared();
       // Back off if some counters could not be merged, because an immediate retry would fail in the same way.
       link.restMs = isAllMerged && isAllTaken ? COMPARE_MS : Math.min(2 * link.restMs, MAX_COMPARE_MS);
     } catch {
@@ -307,8 +352,21 @@ export class Replication {
     return this.#index.complete(() => pause(this.#options.clock, 0));
   }
 
-  #ask(member: Member, body: RequestBody): Promise<ResponseBody> {
-    if (this.#isStopped) return Promise.reject(new Error('replication has stopped'));
-    return this.#options.ask(member, body, UPDATE_TIMEOUT_MS);
+  /**
+   * Returns a function that sends requests to the process that is at a member's address now. If another process takes
+   * over the address, the requests fail, so that a comparison never combines the responses of two processes.
+   */
+  #asking({ address, process }: Member): AskPeer {
+    return (body) =>
+      this.#isStopped
+        ? Promise.reject(new Error('replication has stopped'))
+        : this.#options.ask({ address, process }, body, UPDATE_TIMEOUT_MS);
   }
 }
+
+/** Sends an update, and resolves with whether the peer has acknowledged it. */
+const isAcknowledged = (totals: Totals, ask: AskPeer): Promise<boolean> =>
+  ask({ type: 'update', totals }).then(
+    ({ type }) => type === 'done',
+    () => false,
+  );

@@ -22,10 +22,10 @@
  *
  * 4. `serve`: The server is about to accept its first increment under an id from an earlier run, and a peer that it
  *    knows has not confirmed the id. Nothing on a volume shows that it was rolled back to a snapshot, so only the peers
- *    can reveal a rollback. A peer confirms the id by comparing all counters with this server, which fires trigger 3 if
- *    the peer holds more. Peers are identified by their node ids, so it does not matter at which address a peer
- *    answers, and no other server can confirm in its place. A configured address where nobody has ever answered counts
- *    as a peer that has not confirmed.
+ *    can reveal a rollback. A peer confirms the id in a complete comparison of counters (../cluster/replication.ts),
+ *    which fires trigger 3 if the peer holds more. Peers are identified by their node ids, so it does not matter at
+ *    which address a peer answers, and no other server can confirm in its place. A configured address where nobody has
+ *    ever answered counts as a peer that has not confirmed.
  *
  * The number of ids has no limit, because a server that kept its id at some limit would lose increments after a
  * rollback. Counters grow by at most one total for each start, and only if the server increments them in that run.
@@ -74,7 +74,7 @@ export type Occasion =
 export interface Confirmations {
   /** The node ids of all other servers that are known to belong to the cluster, whether or not they answer. */
   readonly known: readonly string[];
-  /** The node ids of the servers that have compared all counters with this process. */
+  /** The node ids of the servers that have confirmed the replica id to this process. */
   readonly confirmed: ReadonlySet<string>;
   /** The addresses at which a peer is expected, but where no server has identified itself yet. */
   readonly unidentified: readonly string[];

@@ -21,7 +21,7 @@ class Pair {
   patience = Infinity;
 
   /** Runs one exchange, which `a` initiates unless `isFromB` is true. */
-  run(isFromB = false): Promise<boolean> {
+  run(isFromB = false): Promise<unknown> {
     const [asking, asked] = isFromB ? [this.b, this.a] : [this.a, this.b];
     return asking.antiEntropy.run(
       overText(asked, (text, body) => {
@@ -282,7 +282,12 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
   test('is reported as delivered once the peer has all of it', async () => {
     const pair = pairOf();
     pair.a.replica.restore('large', oversized(1000));
-    expect(await runAndCheck(pair)).toEqual({ isAllMerged: true, isAllTaken: true });
+    expect(await runAndCheck(pair)).toEqual({
+      isAllReceived: true,
+      isAllMerged: true,
+      showsRollback: false,
+      isAllTaken: true,
+    });
     expectEqual(pair);
   });
 
@@ -301,10 +306,33 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
     expect(pair.bodies.filter(({ type }) => type === 'update')).toEqual([]);
   });
 
-  test('is fetched with the totals under random replica ids first, and the rest follows when its holder initiates an exchange', async () => {
+  test('is fetched whole, together with its lower bound, in messages within the size limit', async () => {
+    const pair = pairOf();
+    pair.b.replica.restore('large', new Map([...oversized(2500), [LOWER_BOUND, 2 ** 40]]));
+    expect(await pair.run()).toMatchObject({ isAllReceived: true });
+    expectEqual(pair);
+    expect(pair.longest).toBeLessThan(MAX_MESSAGE_BYTES);
+  });
+
+  test.each([
+    ['refuses them', { type: 'refused', why: 'other-boot', message: '' }],
+    ['keeps sending the same slice', { type: 'page', totals: new Map(), end: 'node-1' }],
+  ] as const)('is not reported as received if it asks for slices and the peer %s', async (_, response) => {
+    const { a, b } = pairOf();
+    b.replica.restore('large', oversized(1000));
+    const received = await a.antiEntropy.run(async (body) =>
+      body.type === 'slice' ? response : b.answer(body),
+    );
+    expect(received.isAllReceived).toBe(false);
+  });
+
+  test('is fetched from an older version with the totals under random replica ids first, and the rest follows when its holder initiates an exchange', async () => {
     const pair = pairOf();
     pair.b.replica.restore('large', new Map([...oversized(5000), ['node-3~k3f9qz', 60]]));
-    await pair.run();
+    const ask = overText(pair.b, () => {});
+    await pair.a.antiEntropy.run((body) =>
+      body.type === 'slice' ? Promise.reject(new Error('there is no such request')) : ask(body),
+    );
     expect(pair.a.replica.contents()['large']?.['node-3~k3f9qz']).toBe(60);
     await pair.run(true);
     expectEqual(pair);

@@ -58,6 +58,8 @@ test('a response decodes to what was encoded', () => {
 test.each<readonly [RequestBody, string]>([
   [{ type: 'indirect-ping', address: 'a:1' }, '{"type":"probe","address":"a:1"}'],
   [{ type: 'list', after: 'likes' }, '{"type":"list","after":"likes"}'],
+  [{ type: 'slice', key: 'likes', after: 'node-1' }, '{"type":"slice","key":"likes","after":"node-1"}'],
+  [{ type: 'dropped' }, '{"type":"dropped"}'],
 ])('the request %j is encoded as %s, the wire format that all versions share', (body, text) => {
   expect(encodeRequest({ from, to: 'k3f9qz', seq: 1, body })).toBe(requestText(parseJson(text)));
 });

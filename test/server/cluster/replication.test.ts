@@ -1,36 +1,137 @@
-import { expect, test } from 'vitest';
-import { MemberTable } from '../../../src/server/cluster/member-table.ts';
-import { MerkleTree } from '../../../src/server/cluster/merkle-tree.ts';
-import { Replication } from '../../../src/server/cluster/replication.ts';
+/** Tests what a server concludes about one peer from comparisons, digests and acknowledgments. */
+import { describe, expect, test } from 'vitest';
+import { pause } from '../../../src/common/runtime/clock.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { MemoryReplica } from '../../support/cluster/memory-replica.ts';
+import { MemberTable } from '../../../src/server/cluster/member-table.ts';
+import { REMEMBERED } from '../../../src/server/cluster/merkle-index.ts';
+import { MerkleTree } from '../../../src/server/cluster/merkle-tree.ts';
+import type { RequestBody, ResponseBody } from '../../../src/server/cluster/messages.ts';
+import { Replication } from '../../../src/server/cluster/replication.ts';
+import { MemoryReplica, Side } from '../../support/cluster/memory-replica.ts';
 
-test('a server whose Merkle index is not built yet starts a comparison with an empty peer, although their root digests are equal', async () => {
+const REFUSED: ResponseBody = { type: 'refused', why: 'other-boot', message: '' };
+
+function setUp() {
   const clock = new VirtualClock();
   const replica = new MemoryReplica('node-1');
-  replica.add('likes');
+  const other = new Side(new MemoryReplica('node-2'));
   const asked: string[] = [];
+  /** A test can replace `intercept`. The peer answers each request for which it returns undefined. */
+  const network = { intercept: (_body: RequestBody): ResponseBody | undefined => undefined };
+  const members = new MemberTable({ clock, maxMembers: 1, onDue: () => {}, onDelete: () => {} });
+  const peer = members.add('127.0.0.1:8081', 'configured');
+  if (peer === undefined) throw new Error('there is no room for a peer');
+  peer.process = { id: 'node-2', bootId: 'first' };
   const replication = new Replication({
     replica,
     clock,
-    ask: (_, { type }) => {
-      asked.push(type);
-      return Promise.reject(new Error('it does not respond'));
+    ask: async ({ process }, body) => {
+      asked.push(body.type);
+      await pause(clock, 1);
+      return process?.bootId === peer.process?.bootId
+        ? (network.intercept(body) ?? other.answer(body))
+        : REFUSED;
     },
     onFailure: () => {},
     onCompared: () => {},
   });
-  const members = new MemberTable({ clock, maxMembers: 1, onDue: () => {}, onDelete: () => {} });
-  const peer = members.add('127.0.0.1:8081', 'configured');
-  if (peer === undefined) throw new Error('there is no room for a peer');
-  replication.join(peer, false);
-  await clock.run(
-    new Promise<void>((resolve) => {
-      clock.after(10_000, () => {
-        replication.compareWith(peer, new MerkleTree().root);
-        clock.after(0, resolve);
-      });
-    }),
-  );
-  expect(asked).toEqual(['compare']);
+  const pass = (ms: number): Promise<void> => clock.run(pause(clock, ms));
+  const join = async (): Promise<void> => {
+    replication.join(peer, true);
+    await pass(100);
+    asked.length = 0;
+  };
+  return { clock, replica, other, peer, replication, network, asked, pass, join };
+}
+
+describe('digests', () => {
+  test('a server does not report the digest of an empty store before it has built its Merkle index', () => {
+    const { replica, replication } = setUp();
+    replica.add('likes');
+    expect(replication.digest).not.toBe(new MerkleTree().root);
+  });
+
+  test('an equal digest does not confirm a replica id, because an older peer may not have built its index', async () => {
+    const { peer, replication, network, pass, join } = setUp();
+    network.intercept = () => REFUSED;
+    await join();
+    replication.compareWith(peer, new MerkleTree().root);
+    await pass(100);
+    expect([...replication.comparedWith]).toEqual([]);
+    network.intercept = () => undefined;
+    replication.compareWith(peer, new MerkleTree().root);
+    await pass(100);
+    expect([...replication.comparedWith]).toEqual(['node-2']);
+  });
+
+  test('after a complete comparison, an equal digest causes no request, and another digest causes a comparison every 3 s', async () => {
+    const { peer, replication, asked, pass, join } = setUp();
+    await join();
+    for (let seconds = 0; seconds < 10; seconds++) {
+      replication.compareWith(peer, replication.digest);
+      await pass(1000);
+    }
+    expect(asked).toEqual([]);
+    for (let seconds = 0; seconds < 6; seconds++) {
+      replication.compareWith(peer, 'AAAAAAAB');
+      await pass(1000);
+    }
+    expect(asked).toEqual(['compare', 'compare']);
+  });
+});
+
+test('a comparison fails if another process takes over the address of the peer', async () => {
+  const { clock, replica, peer, replication, network } = setUp();
+  replica.add('likes');
+  network.intercept = () => void (peer.process = { id: 'node-3', bootId: 'second' });
+  await expect(clock.run(replication.exchange(peer))).rejects.toThrow('refused');
+});
+
+describe('a peer may lack counts', () => {
+  test('from the moment of a change until it has acknowledged the update', async () => {
+    const { replica, peer, replication, network, pass, join } = setUp();
+    replica.add('likes');
+    await join();
+    expect(replication.mayLack(peer)).toBe(false);
+    network.intercept = () => REFUSED;
+    replica.add('likes');
+    await pass(1000);
+    expect(replication.mayLack(peer)).toBe(true);
+    network.intercept = () => undefined;
+    await pass(1000);
+    expect(replication.mayLack(peer)).toBe(false);
+  });
+
+  test('until a comparison has succeeded, even if it acknowledges every update', async () => {
+    const { replica, peer, replication, pass } = setUp();
+    replica.add('likes');
+    replication.join(peer, false);
+    replica.add('views');
+    await pass(1000);
+    expect(replication.mayLack(peer)).toBe(true);
+  });
+
+  test('if it has fallen so far behind that the updates skip changes, and the comparison in their place fails', async () => {
+    const { replica, other, peer, replication, network, pass, join } = setUp();
+    await join();
+    network.intercept = ({ type }) => (type === 'compare' ? REFUSED : undefined);
+    replica.add('skipped');
+    for (let n = 0; n < REMEMBERED; n++) replica.add('likes');
+    await pass(1000);
+    replica.add('likes');
+    await pass(1000);
+    expect([other.replica.value('skipped'), replication.mayLack(peer)]).toEqual([0, true]);
+  });
+
+  test('if it reports a dropped update during a comparison that began earlier', async () => {
+    const { clock, replica, peer, replication, network, join } = setUp();
+    replica.add('likes');
+    await join();
+    network.intercept = () => void replication.handle({ type: 'dropped' }, peer);
+    await clock.run(replication.exchange(peer));
+    expect(replication.mayLack(peer)).toBe(true);
+    network.intercept = () => undefined;
+    await clock.run(replication.exchange(peer));
+    expect(replication.mayLack(peer)).toBe(false);
+  });
 });

@@ -140,6 +140,7 @@ export class Side {
     if (body.type === 'compare') return this.antiEntropy.differ(body);
     if (body.type === 'exchange') return this.antiEntropy.entries(body);
     if (body.type === 'list') return this.antiEntropy.page(body);
+    if (body.type === 'slice') return this.antiEntropy.slice(body);
     if (body.type !== 'update') throw new Error(`nobody asks for ${body.type}`);
     await this.replica.merge(body.totals);
     return { type: 'done' };

@@ -86,6 +86,8 @@ const requests: Each<RequestBody['type']> = {
   compare,
   exchange: fc.record({ type: fc.constant('exchange'), ranges: fc.array(range, { maxLength: 4 }) }),
   list: fc.record({ type: fc.constant('list'), after: fc.oneof(name, fc.constant('')) }),
+  slice: fc.record({ type: fc.constant('slice'), key: name, after: fc.oneof(name, fc.constant('')) }),
+  dropped: fc.constant({ type: 'dropped' }),
 };
 export const requestBody = fc.oneof(...Object.values(requests));
 
