@@ -44,7 +44,7 @@ export function exchange(
   const signal = AbortSignal.timeout(timeoutMs);
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void =>
-      reject(signal.aborted ? new LateError(`no response within ${timeoutMs} ms`) : error);
+      reject(signal.aborted ? new LateError(`no response within ${timeoutMs} ms`) : withMessage(error));
     const outgoing = begin({ ...request, signal });
     outgoing.on('error', fail);
     // If the peer answers with something that is not HTTP, `close` may be the only event. Once an HTTP response has
@@ -60,6 +60,13 @@ export function exchange(
     });
     outgoing.end(body);
   });
+}
+
+/** If every address of a host name fails, Node.js reports an AggregateError whose own message is empty. */
+function withMessage(error: Error): Error {
+  if (error instanceof AggregateError)
+    error.message ||= error.errors.map((each) => asError(each).message).join(', ');
+  return error;
 }
 
 /** Resolves with the text of a stream. Rejects with its error, or with an Error if it has more than `maxBytes`. */

@@ -148,7 +148,7 @@ describe.skipIf(!hasEtcd)(`restoring etcd from a snapshot${etcdSuffix}`, () => {
     await etcd.members[0]?.restore(snapshot, { isAlone: true });
     await until(() => server.stderr.includes(`etcd at ${etcd.endpoint} is not in the cluster`));
     await until(async () =>
-      (await server.get('/health')).body.includes('restart the servers, with a shorter --store'),
+      (await server.get('/health')).body.includes('restart the servers, with the current members in --store'),
     );
     await server.kill('SIGKILL');
     const restarted = await start('--store', `etcd://${etcd.endpoint}/likes`, ...users);

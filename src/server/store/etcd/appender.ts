@@ -25,7 +25,7 @@ import { type Random, uniqueIntegers } from '../../../common/runtime/random.ts';
 import { TimeoutQueue } from '../../../common/runtime/timeout-queue.ts';
 import { ApiError } from '../api-error.ts';
 import { encodeEntry, encodeRequest, type EntryHead, MAX_REQUESTS, type Request } from './entry.ts';
-import { TIMED_OUT, unavailable, unknownOutcome } from './errors.ts';
+import { unavailable, unknownOutcome } from './errors.ts';
 import { type Follower, MAX_LANES } from './follower.ts';
 import { type Outcome, TIME_SLACK_MS } from './log-state.ts';
 import { Task } from './reads.ts';
@@ -35,6 +35,8 @@ interface AppenderOptions {
   readonly random: Random;
   /** How long a request may wait for etcd in total, including retries, before it fails. */
   readonly requestTimeoutMs: number;
+  /** Returns the reason to give to a client whose write etcd has not served. */
+  readonly whyUnserved: () => string;
   /** Returns this server's slot name, which responses to increments report as the node id. */
   readonly slot?: () => string;
   /** Called after each of this server's entries is applied, with its number of increments and how long it took. */
@@ -119,7 +121,7 @@ export class Appender {
     this.#log = log;
     this.#writer = uniqueIntegers(options.random)().toString(36);
     this.#unanswered = new TimeoutQueue(options.clock, options.requestTimeoutMs, (write) =>
-      this.#giveUp(write, tooLate()),
+      this.#giveUp(write, tooLate(this.#options.whyUnserved())),
     );
   }
 
@@ -300,7 +302,10 @@ export class Appender {
   #abandon({ writes }: Pending): void {
     this.#pending = undefined;
     for (const write of writes)
-      this.#answer(write, this.#log.state.answerTo(write.request) ?? unknownOutcome());
+      this.#answer(
+        write,
+        this.#log.state.answerTo(write.request) ?? unknownOutcome(this.#options.whyUnserved()),
+      );
   }
 
   #nextEntry(nowMs: number): Pending | undefined {
@@ -309,7 +314,7 @@ export class Appender {
     let bytes = 0;
     for (const write of this.#unanswered) {
       if (nowMs > write.sendByMs) {
-        this.#answer(write, tooLate());
+        this.#answer(write, tooLate(this.#options.whyUnserved()));
         continue;
       }
       const text = encodeRequest(write.request);
@@ -352,7 +357,7 @@ export class Appender {
   }
 
   #giveUp(write: Write, error: ApiError): void {
-    write.reject(this.#isPending(write) ? unknownOutcome() : error);
+    write.reject(this.#isPending(write) ? unknownOutcome(this.#options.whyUnserved()) : error);
   }
 
   #answer(write: Write, outcome: Outcome): void {
@@ -374,4 +379,4 @@ export class Appender {
 
 const endsUpgrade = ({ request }: Write): boolean => request.type === 'upgraded';
 
-const tooLate = (): ApiError => unavailable(`${TIMED_OUT}, and this request was not counted; try again`);
+const tooLate = (why: string): ApiError => unavailable(`${why}, and this request was not counted; try again`);

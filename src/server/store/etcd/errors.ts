@@ -63,21 +63,29 @@ const NO_SPACE =
 const CORRUPT =
   "etcd refuses changes, because its members' data differ (alarm CORRUPT): replace the corrupt member, and disarm the alarm";
 
-export const TIMED_OUT = 'etcd did not answer in time';
+const TIMED_OUT = 'etcd did not answer in time';
+
+const UNUSABLE = 'this server cannot use the etcd that it reaches (see its log)';
+
+/** Tells a client why etcd has not served its request. `error` is the error that has prevented that, if one is known. */
+export const whyUnserved = (error: EtcdError | undefined): string =>
+  error?.code === 'unusable' ? UNUSABLE : TIMED_OUT;
 
 export const unavailable = (message: string): ApiError => new ApiError('unavailable', message);
 
-export const unknownOutcome = (): ApiError =>
+export const unknownOutcome = (why: string): ApiError =>
   new ApiError(
     'unknown_outcome',
-    `${TIMED_OUT}, so this request may or may not have counted; if it has an Idempotency-Key, it is safe to retry`,
+    `${why}, so this request may or may not have counted; if it has an Idempotency-Key, it is safe to retry`,
   );
 
 /** Returns the error to send to a client whose request definitely did not take effect because of `error`. */
 export function apiErrorOf(error: EtcdError): ApiError {
   if (error.code === 'no_space') return new ApiError('no_space', NO_SPACE);
   if (error.code === 'corrupt') return unavailable(CORRUPT);
-  return unavailable(isIndefinite(error) ? TIMED_OUT : `etcd rejected the request: ${error.message}`);
+  return unavailable(
+    isIndefinite(error) ? whyUnserved(error) : `etcd rejected the request: ${error.message}`,
+  );
 }
 
 /** Converts an EtcdError into an ApiError for a client. Any other error is returned unchanged. */

@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../../../common/runtime/clock.ts';
 import { TimeoutQueue } from '../../../common/runtime/timeout-queue.ts';
-import { TIMED_OUT, unavailable } from './errors.ts';
+import { unavailable } from './errors.ts';
 
 /**
  * A promise together with the functions that settle it. It stands for one waiting write, or for a group of waiting
@@ -28,10 +28,11 @@ export class Reads {
   /** The reads that have arrived since the latest transaction began. */
   #latest: Task<void> | undefined;
 
-  constructor(clock: Clock, requestTimeoutMs: number) {
+  /** `whyUnserved` returns the message for the reads that time out. */
+  constructor(clock: Clock, requestTimeoutMs: number, whyUnserved: () => string) {
     this.#unanswered = new TimeoutQueue(clock, requestTimeoutMs, (reads) => {
       if (reads === this.#latest) this.#latest = undefined;
-      reads.reject(unavailable(TIMED_OUT));
+      reads.reject(unavailable(whyUnserved()));
     });
   }
 

@@ -177,12 +177,12 @@ export class StoreLocation {
         ? [`etcd at ${addressesOf(others)} is not in the cluster of ${addressesOf(members)}`]
         : []),
     ];
-    // With a shorter `--store`, the server would count from zero on a stray, or from old values on a stale copy.
+    // Without the missing addresses, the server would count from zero on a stray, or from old values on a stale copy.
     const holder = reports.find(({ hasStore }) => hasStore);
     const advice =
       holder === undefined
         ? `Note that ${this.#store} does not exist at ${addressesOf(reports)}. Start or repair the missing members, or restore a backup if they have lost their data`
-        : `Start or repair the missing members. Only if they have left the cluster for good, and etcd at ${holder.endpoint} has the latest data, shorten --store`;
+        : `Start or repair the missing members. Only if they have left the cluster for good, and etcd at ${holder.endpoint} has the latest data, list the current members in --store instead`;
     return `most addresses in --store must lead to one etcd cluster, but ${problems.join(', and ')}. ${advice}`;
   }
 
@@ -240,7 +240,7 @@ export class StoreLocation {
  * stray. So this message names the fix for each situation, and begins with the fix that loses nothing.
  */
 const OTHER_CLUSTER =
-  'is not in the cluster that this server started on, and is not used. If the other members still have their data, stop that member and add it to their cluster again. If you have restored all of etcd from a backup, restart the servers, with a shorter --store if there are fewer members now. If all members have lost their data, restore a backup first';
+  'is not in the cluster that this server started on, and is not used. If the other members still have their data, stop that member and add it to their cluster again. If you have restored all of etcd from a backup, restart the servers, with the current members in --store. If all members have lost their data, restore a backup first';
 
 const addressesOf = (reports: readonly Report[]): string =>
   reports.map(({ endpoint }) => endpoint).join(', ');

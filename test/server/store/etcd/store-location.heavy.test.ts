@@ -119,6 +119,28 @@ describe('a running server', () => {
     ]);
   });
 
+  test('tells clients that it cannot use an etcd that was restored with a new cluster id, and not that etcd is slow', async () => {
+    const site = new Addresses();
+    const { client, store } = await site.counting();
+    const messages = (): Promise<string[]> =>
+      client.run(
+        Promise.all(
+          [store.increment([{ key: 'likes', amount: 1 }]), store.read('likes')].map((request) =>
+            request.then(String, (error: Error) => error.message),
+          ),
+        ),
+      );
+    const restored = site.cluster(site.model);
+    site.only({ a: restored, b: restored });
+    // The first increment is sent to the restored cluster. Later increments are not sent at all.
+    for (const message of [...(await messages()), ...(await messages())])
+      expect(message).toMatch(/^this server cannot use the etcd that it reaches \(see its log\)/);
+    site.only({ a: site.model });
+    expect(await client.add('likes')).toBeTypeOf('number');
+    site.only({});
+    for (const message of await messages()) expect(message).toMatch(/^etcd did not answer in time/);
+  });
+
   test('keeps its slot when a stray does not know its lease', async () => {
     const site = new Addresses('a');
     const { store } = await site.counting();
@@ -170,7 +192,7 @@ describe('a running server', () => {
       await site.pass(60_000);
       expect(await server.client.add('likes')).toBe('unavailable');
       for (const text of [await reasonOf(server), server.said.join()])
-        expect(text).toContain('restart the servers, with a shorter --store');
+        expect(text).toContain('restart the servers, with the current members in --store');
       const restarted = await site.start({ ...settings, endpoints: ['b'] });
       expect(await restarted.client.add('likes')).toBe(11);
     },
@@ -236,10 +258,10 @@ describe('a starting server', () => {
     expect([await client.add('likes'), stray.revision]).toEqual([11, 1]);
     expect(said.filter((line) => line.includes('most addresses in --store'))).toHaveLength(1);
     expect(said[0]).toContain('does not exist at a');
-    expect(said[0]).not.toContain('shorten');
+    expect(said[0]).not.toContain('list the current members');
   });
 
-  test('waits for its cluster while only a stale copy answers, and says how to start with fewer members', async () => {
+  test('waits for its cluster while only a stale copy answers, and says how to start with other members', async () => {
     const site = new Addresses();
     const { client } = await site.counting();
     const copy = site.cluster(site.model);
@@ -249,7 +271,9 @@ describe('a starting server', () => {
     const said: string[] = [];
     const started = await site.start({ warn: (line) => said.push(line) });
     expect(await started.client.add('likes')).toBe(21);
-    expect(said[0]).toMatch(/most addresses in --store.*does not answer at a, b.*shorten --store/);
+    expect(said[0]).toMatch(
+      /most addresses in --store.*does not answer at a, b.*list the current members in --store/,
+    );
   });
 
   test('says of each missing address whether it is silent or rejects the server', async () => {

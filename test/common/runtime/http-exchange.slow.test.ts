@@ -1,0 +1,19 @@
+import { Agent } from 'node:http';
+import { expect, test } from 'vitest';
+import { exchange } from '../../../src/common/runtime/http-exchange.ts';
+import { freePort } from '../../support/process/servers.ts';
+
+test('the error names each address if all addresses of a host name refuse the connection', async () => {
+  const port = await freePort();
+  const addresses = [
+    { address: '127.0.0.1', family: 4 },
+    { address: '::1', family: 6 },
+  ];
+  const agent = new Agent({ lookup: (_name, _options, callback) => callback(null, addresses) });
+  await expect(
+    exchange({ host: 'etcd.test', port, agent }, '', { timeoutMs: 60_000, maxBytes: 1 }),
+  ).rejects.toMatchObject({
+    code: 'ECONNREFUSED',
+    message: expect.stringMatching(`^connect ECONNREFUSED 127.0.0.1:${port}, connect .*::1:${port}`),
+  });
+});
