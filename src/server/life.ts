@@ -185,11 +185,13 @@ export class Life {
     const answering = this.cluster.peerIds.filter((id) => unconfirmed.includes(id));
     const missing = unconfirmed.filter((id) => !answering.includes(id));
     await this.store.renewReplicaId();
-    const reason =
-      missing.length > 0
-        ? `not all peers answer (missing: ${missing.join(', ')})`
-        : `the comparison of counters with ${answering.join(', ')} was incomplete`;
-    const line = `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reason}, so the server cannot rule out that its disk was rolled back`;
+    const reasons = [
+      ...(missing.length > 0 ? [`not all peers answer (missing: ${missing.join(', ')})`] : []),
+      ...(answering.length > 0
+        ? [`the comparison of counters with ${answering.join(', ')} was incomplete`]
+        : []),
+    ];
+    const line = `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reasons.join(' and ')}, so the server cannot rule out that its disk was rolled back`;
     this.#options.log(withRemovalAdvice(line, missing));
   }
 }

@@ -459,13 +459,12 @@ export class Cluster {
    */
   #settled(): Promise<boolean> {
     const { clock, replica } = this.#options;
-    const stored = replica.merge(new Map()).catch(() => {});
-    return within(
-      clock,
-      SETTLE_MS,
-      stored.then(() => true),
-      () => false,
+    // A disk that is full or has failed writes nothing more.
+    const stored = replica.merge(new Map()).then(
+      () => true,
+      () => !replica.isStalled,
     );
+    return within(clock, SETTLE_MS, stored, () => false);
   }
 
   /** Saves the peers and removals for the next start. Resolves when they are on the disk, and rejects if that fails. */

@@ -32,6 +32,10 @@ export class DiskReplica implements Replica {
     return this.#store.counters;
   }
 
+  get isStalled(): boolean {
+    return this.#store.isStalled;
+  }
+
   async merge(totals: Totals): Promise<boolean> {
     const error = await this.#store.mergeAll(totals);
     if (this.#store.failure !== undefined) throw this.#store.failure;

@@ -21,6 +21,8 @@ export interface Replica {
    * undo.
    */
   readonly counters: Counters;
+  /** Whether the disk does not respond to a write. That write has failed for now, but it may still take effect. */
+  readonly isStalled: boolean;
   /**
    * Merges totals from a peer into the counters. Resolves when they are on the disk, with false if some could not be
    * merged, for example because of `--max-counters`. Rejects if the disk has failed.

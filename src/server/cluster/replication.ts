@@ -6,7 +6,8 @@
  *
  * This file also records what is known about each peer, and only a complete comparison proves anything. A peer confirms
  * this server's replica id when this server has seen all of the peer's totals (`#compare`). A peer is known to have all
- * of this server's counts when it has merged everything in a comparison, and has acknowledged every update since.
+ * of this server's increments when it has merged everything in a comparison, and has acknowledged every update since.
+ * Updates do not carry the totals that this server merges from clients and other peers. Only comparisons pass those on.
  *
  * A peer acknowledges an update even if it cannot merge all of it, for example because of `--max-counters`. It cannot
  * refuse the update, because older versions would then repeat that update forever. So the peer sends a `dropped` request
@@ -65,7 +66,7 @@ interface Link {
   comparedMs: number;
   /** The delay between `comparedMs` and the next comparison. */
   restMs: number;
-  /** The time since which the server may have lacked some of our counts. Undefined if it has everything. */
+  /** The time since which the server may have lacked one of our increments. Undefined if it has all of them. */
   behindMs: number | undefined;
 }
 
@@ -111,7 +112,7 @@ export class Replication {
     return behindMs === undefined ? 0 : this.#options.clock.nowMs() - behindMs;
   }
 
-  /** Whether a server may lack any of our counts, including those that we received from others while it was away. */
+  /** Whether a server may lack one of our increments, or totals that we have received since it stopped being a peer. */
   mayLack(member: Member): boolean {
     const { counters } = this.#options.replica;
     const link = this.#links.get(member);
@@ -176,7 +177,7 @@ export class Replication {
   /**
    * Handles the digest that a peer has reported. If it differs, compares with the peer, unless the last comparison is too
    * recent. An equal digest only counts after a complete comparison, because versions up to 0.5.0 report the digest of a
-   * partly built index until then. That comparison takes a single round trip if the counters really are equal.
+   * partly built index until then. That comparison is cheap if the counters really are equal.
    */
   compareWith(member: Member, digest: string): void {
     const link = this.#links.get(member);
@@ -192,20 +193,21 @@ export class Replication {
     body: Message<'update' | 'dropped' | 'compare' | 'exchange' | 'list' | 'slice'>,
     from: Recipient,
   ): Promise<ResponseBody> {
-    const link = [...this.#links.values()].find(
+    // A process that has answered at several addresses has a link for each.
+    const links = [...this.#links.values()].filter(
       ({ member }) => member.process?.bootId === from.process?.bootId,
     );
     if (body.type === 'update') {
-      // Older versions do not know `dropped`. They find out at their next comparison.
+      // If the request fails, as it does at an older version, the sender finds out at its next comparison.
       if (!(await this.#options.replica.merge(body.totals)))
         await this.#options.ask(from, { type: 'dropped' }, PING_TIMEOUT_MS).catch(() => {});
       return { type: 'done' };
     }
     if (body.type === 'dropped') {
-      if (link !== undefined) this.#missed(link);
+      for (const link of links) this.#missed(link);
       return { type: 'done' };
     }
-    if (link !== undefined) link.comparedMs = this.#options.clock.nowMs();
+    for (const link of links) link.comparedMs = this.#options.clock.nowMs();
     if (body.type === 'list') return this.#antiEntropy.page(body);
     if (body.type === 'slice') return this.#antiEntropy.slice(body);
     await this.#completeIndex();

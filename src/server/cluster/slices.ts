@@ -13,7 +13,7 @@ import type { AskPeer, Message } from './messages.ts';
 /**
  * A counter with more characters than this is called oversized, and is split into slices of about this size. That keeps
  * a message below the transport's limit of 1 MiB, even if its names are full of escapes or multi-byte characters. The
- * value must not change, because servers of all versions recognize a first slice by it.
+ * value must not change, because a first slice from another version is recognized by it.
  */
 const MAX_COUNTER_CHARS = 262_144;
 /** The most characters that a part takes in JSON besides its name: the total, quotes and separators. */
@@ -85,7 +85,11 @@ export async function withAllSlices(totals: Totals, ask: AskPeer): Promise<Total
 }
 
 /** Resolves with undefined if the request fails, or if the response would not move the fetch forward. */
-async function askForSlice(key: string, after: string, ask: AskPeer): Promise<Message<'page'> | undefined> {
+export async function askForSlice(
+  key: string,
+  after: string,
+  ask: AskPeer,
+): Promise<Message<'page'> | undefined> {
   const page = await ask({ type: 'slice', key, after }).catch(() => undefined);
   return page?.type === 'page' && (page.end === null || page.end > after) ? page : undefined;
 }

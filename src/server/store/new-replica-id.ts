@@ -34,8 +34,8 @@
  * the server stops before a new id is stored, it has changed nothing on the disk, and the next run checks the same
  * triggers again.
  *
- * Two rollbacks go unnoticed. A snapshot from before the server's first peer names no peer that could confirm the id,
- * and a virtual machine that is rolled back together with its memory does not start the server again.
+ * Some rollbacks go unnoticed, because no peer that the server waits for has the later totals, or because the server
+ * does not start again. docs/cluster.md lists them.
  *
  * The callers gather the facts and store the new id: disk/recovery.ts for `open`, disk/disk-store.ts and
  * etcd/log-state.ts for `share`, state-machine.ts for `merge`, and ../life.ts for `serve`. All servers on etcd must

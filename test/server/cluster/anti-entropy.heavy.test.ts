@@ -295,7 +295,7 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
     const pair = pairOf();
     pair.a.replica.restore('large', oversized(1000));
     pair.b.replica.maxCounters = equal;
-    expect((await runAndCheck(pair)).isAllTaken).toBe(false);
+    expect(await runAndCheck(pair)).toMatchObject({ isAllReceived: true, isAllTaken: false });
   });
 
   test('is not sent again if the peer has it already', async () => {
@@ -325,6 +325,22 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
     );
     expect(received.isAllReceived).toBe(false);
   });
+
+  test.each([1, 1000])(
+    'is not reported as received from a version that leaves it out, if this server has %i of its totals',
+    async (totals) => {
+      const { a, b } = pairOf();
+      a.replica.restore('large', oversized(totals));
+      b.replica.restore('large', oversized(1001));
+      const { isAllReceived } = await a.antiEntropy.runAndCheck(async (body) => {
+        if (body.type === 'slice') throw new Error('there is no such request');
+        const response = await b.answer(body);
+        if (!('totals' in response)) return response;
+        return { ...response, totals: new Map([...response.totals].filter(([each]) => each !== 'large')) };
+      });
+      expect(isAllReceived).toBe(false);
+    },
+  );
 
   test('is fetched from an older version with the totals under random replica ids first, and the rest follows when its holder initiates an exchange', async () => {
     const pair = pairOf();

@@ -214,6 +214,18 @@ describe('a removed server does not log that it can be stopped', () => {
     },
   );
 
+  test('while its disk may still store an increment, whose retry it would then acknowledge', async () => {
+    const { a, b, run, pass, valueAt, logs } = await pair(() => {});
+    b.disk.fault = 'hung';
+    b.request(({ store }) => store.increment([{ key: 'k', amount: 1 }])).catch(() => {});
+    await run(a.peer?.cluster.remove(addressOfNode('b')));
+    await pass(60_000);
+    expect(logs).not.toContain(CAN_BE_STOPPED);
+    b.disk.fault = undefined;
+    await pass(20_000);
+    expect([valueAt(a), logs.includes(CAN_BE_STOPPED)]).toEqual([1, true]);
+  });
+
   test('after it has been registered again during its handover', async () => {
     const { machine, started, count, pass, run, logs } = begin(['a', 'b', 'c']);
     const [a, b] = [await started(machine('a')), await started(machine('b'))];
@@ -226,6 +238,15 @@ describe('a removed server does not log that it can be stopped', () => {
     expect(await count(b)).toBe(2);
     expect(logs).not.toContain(CAN_BE_STOPPED);
   });
+});
+
+test('a removed server with a full disk logs that it can be stopped', async () => {
+  const { a, b, count, run, pass, logs } = await pair(() => {});
+  b.disk.fault = 'full';
+  expect(await count(b)).toBe('unknown_outcome');
+  await run(a.peer?.cluster.remove(addressOfNode('b')));
+  await pass(20_000);
+  expect(logs).toContain(CAN_BE_STOPPED);
 });
 
 test('removing a server warns if its disk has not finished an increment that it may still acknowledge', async () => {

@@ -123,6 +123,19 @@ describe('a peer may lack counts', () => {
     expect([other.replica.value('skipped'), replication.mayLack(peer)]).toEqual([0, true]);
   });
 
+  test('if it reports a dropped update after it has moved to a second address', async () => {
+    const { clock, replica, peer, replication, pass, join } = setUp();
+    replica.add('likes');
+    await join();
+    replication.leave(peer, false);
+    const moved = { ...peer, address: '127.0.0.2:8081' };
+    replication.join(moved, true);
+    await pass(100);
+    expect(replication.mayLack(moved)).toBe(false);
+    await clock.run(replication.handle({ type: 'dropped' }, moved));
+    expect(replication.mayLack(moved)).toBe(true);
+  });
+
   test('if it reports a dropped update during a comparison that began earlier', async () => {
     const { clock, replica, peer, replication, network, join } = setUp();
     replica.add('likes');

@@ -36,6 +36,7 @@ import { streams } from '../../../src/common/sim/random.ts';
 /** A replica that keeps its counters in memory. It behaves like a disk that never fails and takes no time. */
 export class MemoryReplica implements Replica {
   readonly counters = new Counters();
+  readonly isStalled = false;
   /** The number of merged counters that had nothing new for this replica. */
   useless = 0;
   /** A merge adds no counters beyond this number, as with `--max-counters`. */

@@ -240,6 +240,11 @@ export class DiskStore implements Store {
     return this.#groupCommit.failure;
   }
 
+  /** Whether the disk has not responded to a write in time. That write may still take effect. */
+  get isStalled(): boolean {
+    return this.#groupCommit.isStalled;
+  }
+
   get statistics(): Health {
     const { failure } = this;
     return {

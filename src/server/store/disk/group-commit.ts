@@ -47,6 +47,7 @@ export class GroupCommit {
   /** The batch that is being written. After a failure, it stays here, and may or may not be on disk. */
   #committing: Batch | undefined;
   #failure: ApiError | undefined;
+  #isStalled = false;
 
   constructor(options: GroupCommitOptions) {
     this.#options = options;
@@ -55,6 +56,11 @@ export class GroupCommit {
   /** The error that new operations are refused with after a disk failure, or undefined if the disk works. */
   get failure(): ApiError | undefined {
     return this.#failure;
+  }
+
+  /** Whether `onStall` has reported a write that is still running. */
+  get isStalled(): boolean {
+    return this.#isStalled;
   }
 
   /** The number of counters, including those that uncommitted batches will create. */
@@ -179,6 +185,7 @@ export class GroupCommit {
       const stall = clock.after(DISK_TIMEOUT_MS, () =>
         afterThisTurn(() => {
           if (this.#committing !== batch || this.#failure !== undefined) return;
+          this.#isStalled = true;
           onStall();
           assert(this.#failure !== undefined, 'onStall calls fail');
         }),
@@ -194,6 +201,7 @@ export class GroupCommit {
         return;
       } finally {
         stall.cancel();
+        this.#isStalled = false;
       }
       this.#publish(batch, segment);
       this.#committing = undefined;

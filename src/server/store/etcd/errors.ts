@@ -65,9 +65,9 @@ const CORRUPT =
 
 const TIMED_OUT = 'etcd did not answer in time';
 
-const UNUSABLE = 'this server cannot use the etcd that it reaches (see its log)';
+const UNUSABLE = "this server cannot use the etcd that it reaches (see the server's log)";
 
-/** Tells a client why etcd has not served its request. `error` is the error that has prevented that, if one is known. */
+/** Returns the reason for a client whose request etcd has not served. `error` is the error that has prevented that, if one is known. */
 export const whyUnserved = (error: EtcdError | undefined): string =>
   error?.code === 'unusable' ? UNUSABLE : TIMED_OUT;
 

@@ -119,7 +119,7 @@ describe('a running server', () => {
     ]);
   });
 
-  test('tells clients that it cannot use an etcd that was restored with a new cluster id, and not that etcd is slow', async () => {
+  test('reports to clients that it cannot use an etcd that was restored with a new cluster id, and not that etcd is slow', async () => {
     const site = new Addresses();
     const { client, store } = await site.counting();
     const messages = (): Promise<string[]> =>
@@ -134,7 +134,7 @@ describe('a running server', () => {
     site.only({ a: restored, b: restored });
     // The first increment is sent to the restored cluster. Later increments are not sent at all.
     for (const message of [...(await messages()), ...(await messages())])
-      expect(message).toMatch(/^this server cannot use the etcd that it reaches \(see its log\)/);
+      expect(message).toMatch(/^this server cannot use the etcd that it reaches \(see the server's log\)/);
     site.only({ a: site.model });
     expect(await client.add('likes')).toBeTypeOf('number');
     site.only({});
