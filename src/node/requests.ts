@@ -44,7 +44,7 @@ export class OpenRequests {
 
   /**
    * Opens a request for the promise that `resolve` and `reject` belong to. The request fails by itself unless it is
-   * answered within the deadline. `onSettled` runs as soon as it succeeds or fails, but never before this method has
+   * answered within the deadline. `onSettled` runs at each `resolve` or `reject`, but never before this method has
    * returned. Throws a RequestError if too many requests are open.
    */
   open<Result>(
@@ -55,10 +55,7 @@ export class OpenRequests {
     if (this.#requests.size >= MAX_OPEN_REQUESTS) {
       throw new RequestError('temporarily-unavailable', `${MAX_OPEN_REQUESTS} requests are waiting`);
     }
-    let isSettled = false;
     const settle = (): void => {
-      if (isSettled) return;
-      isSettled = true;
       this.#requests.delete(ticket);
       onSettled();
     };

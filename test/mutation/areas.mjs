@@ -64,12 +64,13 @@ export const areas = [
   {
     sources: [
       'src/server/life.ts',
-      ...['anti-entropy', 'disk-replica', 'replica', 'replication'].map(
+      ...['anti-entropy', 'disk-replica', 'replica', 'replication', 'slices'].map(
         (name) => `src/server/cluster/${name}.ts`,
       ),
     ],
     tests: [
       'cluster/replication',
+      'cluster/incomplete.heavy',
       'cluster/hand-over.heavy',
       'life.heavy',
       'cluster/anti-entropy.heavy',
@@ -78,9 +79,13 @@ export const areas = [
   },
   {
     sources: ['src/server/cluster/cluster.ts', 'src/server/cluster/membership.ts'],
-    tests: ['cluster/hand-over.heavy', 'life.heavy', 'cluster/displaced.heavy', 'cluster/moved.heavy'].map(
-      (name) => `test/server/${name}.test.ts`,
-    ),
+    tests: [
+      'cluster/incomplete.heavy',
+      'cluster/hand-over.heavy',
+      'life.heavy',
+      'cluster/displaced.heavy',
+      'cluster/moved.heavy',
+    ].map((name) => `test/server/${name}.test.ts`),
   },
 ];
 

@@ -270,6 +270,49 @@ describe('lost and late messages', () => {
   });
 });
 
+describe('a store that answers from a stale state', () => {
+  test('cannot make a read stale, even if the read shares a write with an add that is refused', async () => {
+    const { clock, store, counter, other } = setUp();
+    await clock.run(counter.add(5));
+    const old = await store.copyOf('counter-n0', 'counter-n1');
+    await clock.run(other.add(1));
+    // The first read keeps the node busy, so that the add and the second read share the next write.
+    const first = counter.read();
+    clock.after(ROUND_TRIP_MS, () => (store.stale = old));
+    const [, refused, value] = await clock.run(
+      Promise.all([first, errorKind(counter.add(Number.MAX_SAFE_INTEGER)), counter.read()]),
+    );
+    expect([refused, value]).toEqual(['abort', 6]);
+  });
+
+  test('cannot make a restarted node continue from an old total', async () => {
+    const { clock, store, counter, requestsDuring } = setUp();
+    await store.values.write('counter-n0', 3);
+    store.stale = await store.copyOf('counter-n0');
+    await store.values.write('counter-n0', 5);
+    expect((await requestsDuring(() => counter.add(2))).at(-1)).toBe('cas counter-n0 5 7');
+    expect(await clock.run(counter.read())).toBe(7);
+  });
+
+  test('cannot make an add count twice by refusing a repeated swap while its first copy is still in flight', async () => {
+    const { clock, store, counter, other } = setUp();
+    await clock.run(counter.add(1));
+    const old = await store.copyOf('counter-n0');
+    await clock.run(counter.add(4));
+    store.roundTripMs = 10;
+    store.requests.length = 0;
+    store.behave = () => {
+      const number = store.requests.length;
+      if (number === 2) store.stale = old;
+      // The first copy arrives after the node has found its total unchanged, with a barrier and a read.
+      if (number === 5) void store.values.compareAndSwap('counter-n0', 5, 7, false);
+      return number === 1 ? 'deaf' : 'answer';
+    };
+    await clock.run(counter.add(2));
+    expect(await clock.run(other.read())).toBe(7);
+  });
+});
+
 describe('deadlines', () => {
   test('an add that was not sent before its deadline fails with a definite error, and is not sent later', async () => {
     const { clock, store, counter, elapsedMs, pass } = setUp();
@@ -292,6 +335,18 @@ describe('deadlines', () => {
       'timeout',
       'temporarily-unavailable',
     ]);
+  });
+
+  test('an add fails with a definite error if its swap has lost to an older swap, and it was not sent again', async () => {
+    const { clock, store, counter } = setUp();
+    await store.values.write('counter-n0', 5);
+    store.behave = (request) => {
+      if (request.startsWith('cas')) void store.values.write('counter-n0', 8);
+      // The node has read its total, lost the swap, and read the total again.
+      return store.requests.length > 5 ? 'deaf' : 'answer';
+    };
+    expect(await clock.run(errorKind(counter.add(2)))).toBe('temporarily-unavailable');
+    expect(store.requests[2]).toBe('cas counter-n0 5 7');
   });
 
   test('each request has its own full deadline, even if it shares a write with older requests', async () => {
@@ -339,15 +394,18 @@ describe('deadlines', () => {
     expect(await clock.run(other.read())).toBe(1);
   });
 
-  test('the node stops retrying requests to the store once no client is waiting', async () => {
-    const { clock, store, counter, pass } = setUp();
-    store.behave = () => 'deaf';
-    await clock.run(Promise.all([counter.add(5), counter.read()].map(errorKind)));
-    await pass(2 * DEADLINE_MS);
-    store.requests.length = 0;
-    await pass(100 * DEADLINE_MS);
-    expect(store.requests).toEqual([]);
-  });
+  test.each(['write', 'read counter-n0', 'read counter-n1', 'cas'])(
+    'the node stops retrying the request "%s" once no client is waiting',
+    async (lost) => {
+      const { clock, store, counter, pass } = setUp();
+      store.behave = (request) => (request.startsWith(lost) ? 'deaf' : 'answer');
+      await clock.run(Promise.all([counter.add(5), counter.read()].map(errorKind)));
+      await pass(2 * DEADLINE_MS);
+      store.requests.length = 0;
+      await pass(100 * DEADLINE_MS);
+      expect(store.requests).toEqual([]);
+    },
+  );
 
   test('if the stored total turns out to be invalid after some requests have timed out, the add that is still waiting fails with abort', async () => {
     const { clock, store, counter, pass } = setUp();

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { CombinedCounter } from '../../../src/node/combined/combined-counter.ts';
+import { askToCombine } from '../../../src/node/combined/combine-request.ts';
+import { SharedVector } from '../../../src/node/combined/shared-vector.ts';
 import { RequestError } from '../../../src/node/requests.ts';
 import type { KeyValueStore } from '../../../src/node/seq-kv-client.ts';
 import { MAX_GATHER_MS } from '../../../src/node/counter.ts';
@@ -50,14 +52,16 @@ function setUp(nodeIds = ['n0', 'n1', 'n2']) {
       clock,
       random: random(`${nodeId} ${store.requests.length}`),
       log: silent,
-      ask: async (other, claims, isRead) => {
+      ask: askToCombine(gTotal, async (other, body) => {
         store.requests.push(`${nodeId} asks ${other}`);
         await pass(ROUND_TRIP_MS / 3);
         if (!reachable.has(nodeId) || !reachable.has(other)) return new Promise(() => {});
-        const combined = await counterOf(other).combine(claims, isRead);
+        const reply = await counterOf(other)
+          .handlers.get(body.type)?.(body)
+          .catch(() => ({ type: 'error' }));
         await pass(ROUND_TRIP_MS / 3);
-        return combined;
-      },
+        return reply ?? {};
+      }),
     });
   const counters = new Map(nodeIds.map((nodeId) => [nodeId, start(nodeId)]));
   const counterOf = (nodeId: string): CombinedCounter<number> => counters.get(nodeId) ?? start(nodeId);
@@ -120,6 +124,93 @@ describe('the number of requests per operation', () => {
     expect(requests.filter((request) => request === 'cas totals')).toHaveLength(2);
     expect(await requestsDuring(() => first.read())).toEqual(['cas totals']);
   });
+});
+
+describe('a read includes every add that was acknowledged before it', () => {
+  test('if it goes to the combiner together with adds', async () => {
+    const { clock, first, second } = setUp();
+    await clock.run(first.add(100));
+    // The first five requests are sent one by one. The others then share an exchange.
+    const requests = Array.from({ length: 10 }, (_, n) => (n < 9 ? second.add(1) : second.read()));
+    expect((await clock.run(Promise.all(requests))).at(-1)).toBeGreaterThanOrEqual(100);
+  });
+
+  test('if the store answers from a stale state', async () => {
+    const { clock, store, first, second, reachable } = setUp();
+    reachable.clear();
+    await clock.run(first.add(1));
+    const old = await store.copyOf('totals');
+    await clock.run(second.add(10));
+    store.stale = old;
+    expect(await clock.run(first.read())).toBe(11);
+  });
+});
+
+test('an add succeeds although the store keeps showing a stale vector until the node writes a barrier', async () => {
+  const { clock, store, first, second, reachable } = setUp();
+  reachable.clear();
+  await clock.run(first.add(1));
+  const old = await store.copyOf('totals');
+  await clock.run(second.add(10));
+  store.stale = old;
+  const startedMs = clock.nowMs();
+  await clock.run(first.add(100));
+  // The add needs a refused swap, a stale read, a barrier, a read and a swap.
+  expect(clock.nowMs() - startedMs).toBeLessThan(6 * ROUND_TRIP_MS);
+  expect(await clock.run(second.read())).toBe(111);
+});
+
+describe('the shared vector', () => {
+  async function withTwoVersions() {
+    const { clock, store } = setUp();
+    const random = streams(1)('n0');
+    const vector = new SharedVector({
+      arithmetic: gTotal,
+      store,
+      nodeId: 'n0',
+      retryMs: 1000,
+      clock,
+      random,
+      log: silent,
+    });
+    const swap = (total: number) => clock.run(vector.swap(new Map([['n0~a', total]]), () => true));
+    await swap(1);
+    const old = await store.copyOf('totals');
+    await swap(2);
+    return { clock, store, vector, old, swap };
+  }
+
+  test('never goes back to an older version that a read returns', async () => {
+    const { clock, store, vector, old } = await withTwoVersions();
+    store.stale = old;
+    await clock.run(vector.read(() => true));
+    expect(vector.latest.totals.get('n0~a')).toBe(2);
+  });
+
+  test('is not created again from the copy of one node if the store has lost it', async () => {
+    const { store, swap } = await withTwoVersions();
+    Object.assign(store, { values: await store.copyOf() });
+    expect(await swap(3)).toBe(false);
+  });
+});
+
+describe('a combine request', () => {
+  test.each([
+    { type: 'error', totals: {} },
+    { type: 'combine_ok' },
+    { type: 'combine_ok', totals: { n0: -1 } },
+  ])('fails, so that no add is acknowledged, if the reply is %j', async (reply) => {
+    const ask = askToCombine(gTotal, async () => reply);
+    await expect(ask('n0', new Map([['n1~a', 1]]), false)).rejects.toThrow('n0 replied to combine');
+  });
+
+  test.each([{ read: true }, { claims: { 'n1~a': -1 }, read: false }, { claims: {}, read: 'yes' }])(
+    'is malformed with the fields %j',
+    async (fields) => {
+      const handled = setUp().first.handlers.get('combine')?.(fields);
+      expect(await errorKind(Promise.resolve(handled))).toBe('malformed-request');
+    },
+  );
 });
 
 describe('a node that cannot reach a combiner', () => {
@@ -290,6 +381,15 @@ describe('errors', () => {
     const { clock, store, first } = setUp();
     await store.values.write('totals', 7);
     expect(await clock.run(errorKind(first.read()))).toBe('abort');
+  });
+
+  test('a request that fails while it waits for a combiner is not sent anywhere afterwards', async () => {
+    const { clock, second, reachable, pass, requestsDuring } = setUp();
+    reachable.clear();
+    const open = [second.add(1), second.read()].map(errorKind);
+    second.close();
+    await clock.run(Promise.all(open));
+    expect(await requestsDuring(() => pass(10_000))).toEqual([]);
   });
 
   test('close fails all open requests immediately, with an indefinite error only for the add that was already sent', async () => {

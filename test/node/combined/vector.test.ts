@@ -8,6 +8,7 @@ import {
   includes,
 } from '../../../src/node/combined/vector.ts';
 import { gTotal, merge } from '../../../src/common/crdt/g-counter.ts';
+import { pnTotal } from '../../../src/common/crdt/pn-counter.ts';
 
 const names = fc.constantFrom<string>('n0~a', 'n1~b', 'n2~c', '__proto__', 'constructor');
 const totals = fc.array(fc.tuple(names, fc.maxSafeNat())).map((entries) => new Map(entries));
@@ -36,6 +37,10 @@ test('includes(totals, claims) is true exactly if merging the claims into the to
       expect(includes(gTotal, all, claims)).toBe(isUnchanged);
     }),
   );
+});
+
+test('the totals of a PN-Counter do not include the first claim of a node', () => {
+  expect(includes(pnTotal, new Map(), new Map([['n0~a', [0, 1] as const]]))).toBe(false);
 });
 
 test.each([
