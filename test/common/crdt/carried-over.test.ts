@@ -27,6 +27,31 @@ describe('the totals that a data directory contributes to an import into etcd', 
     expect(carried(member, state)).toEqual({ [OWN]: 1, 'node-1~1': 3, 'node-2~1': 4, 'node-3~b00000': 5 });
   });
 
+  test.each([
+    ['node-1~2', true],
+    ['node-1~10', true],
+    ['node-1~123', true],
+    ['node-1~1', false],
+    ['node-1~02', false],
+    ['node-1~2x', false],
+    ['node-1~x~2', false],
+    ['node-1~b00000', false],
+    ['node-2~2', false],
+  ])(
+    'of a directory without peers include %s in its own total only if it is a numbered id of its node (%s)',
+    (name, isOwn) => {
+      expect(carried(alone, stateOf({ [name]: 3 }, 1))).toEqual(
+        isOwn ? { [OWN]: 4 } : { [OWN]: 1, [name]: 3 },
+      );
+    },
+  );
+
+  test('cannot be computed before the directory has a random replica id', () => {
+    expect(() => carriedOver({ ...alone, identity: firstIdentity('node-1') }, zero)).toThrow(
+      'no random replica id',
+    );
+  });
+
   test('all have a ~ in their names, so that they cannot collide with the node id of a server on etcd', () => {
     const name = fc.stringMatching(/^[a-z]{1,3}(~[0-9a-z]{1,6})?$/);
     fc.assert(

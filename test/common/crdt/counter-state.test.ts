@@ -15,7 +15,10 @@ import {
   type CounterState,
   changedParts,
   merged,
+  nodeCount,
   nodesOf,
+  ownPartsOf,
+  LOWER_BOUND,
   incremented,
   restored,
   showsMore,
@@ -266,5 +269,28 @@ test('nodesOf returns the totals sorted by replica id', () => {
 });
 
 test('merging totals of zero leaves the state unchanged', () => {
-  expect(mergeInto(born('node-1'), mapOf({ 'node-2': 0, 'node-1': 0 }))).toEqual(born('node-1'));
+  for (const zeros of [{ 'node-2': 0, 'node-1': 0 }, { 'node-2': 0 }])
+    expect(mergeInto(born('node-1'), mapOf(zeros))).toEqual(born('node-1'));
+});
+
+test('nodesOf also sorts the totals of a counter that this server has not incremented, and nodeCount counts only totals that exist', () => {
+  const kept = mergeInto(born('node-1'), mapOf({ b: 1, a: 2 }));
+  expect([...nodes(kept).keys()]).toEqual(['a', 'b']);
+  expect([nodeCount(kept.state), nodeCount(increment(kept, 1).state)]).toEqual([2, 3]);
+});
+
+test.each([
+  [{ 'node-1': 3, 'node-2': 4 }, { 'node-1': 3 }],
+  [
+    { 'node-1': 3, [LOWER_BOUND]: 9 },
+    { 'node-1': 3, [LOWER_BOUND]: 9 },
+  ],
+  [{ 'node-2': 4, [LOWER_BOUND]: 9 }, { [LOWER_BOUND]: 9 }],
+])('of the parts %j, an increment stores and sends %j', (parts, own) => {
+  expect(ownPartsOf(me, orThrow(restored(me, zero, mapOf(parts))))).toEqual(mapOf(own));
+});
+
+test('restoring a lower bound together with the own total and another total keeps all three', () => {
+  const state = restored(me, zero, mapOf({ 'node-1': 3, 'node-2': 4, [LOWER_BOUND]: 5 }));
+  expect(state).toEqual({ own: 3, suffix: 1, others: mapOf({ 'node-2': 4 }), lowerBound: 5, value: 7 });
 });

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type GCounter, isTotal, merge, plus, value } from '../../../src/common/crdt/g-counter.ts';
+import { type GCounter, gTotal, isTotal, merge, plus, value } from '../../../src/common/crdt/g-counter.ts';
 
 const LIMIT = 2n ** 53n;
 
@@ -138,4 +138,8 @@ test('isTotal rejects every value that is not a number', () => {
     }),
   );
   expect([undefined, null, '3', [3], 3n, Object(3)].some(isTotal)).toBe(false);
+});
+
+test('two totals are equal only if they are the same number', () => {
+  expect([gTotal.equals(3, 3), gTotal.equals(3, 4)]).toEqual([true, false]);
 });

@@ -47,6 +47,16 @@ test('an increment or a value is undefined if the count of increments or of decr
   ).toBeUndefined();
 });
 
+test('a counter starts at 0, and has no value if the sum of its decrements exceeds 2^53 - 1', () => {
+  expect(pnTotal.value([pnTotal.zero])).toBe(0);
+  expect(
+    pnTotal.value([
+      [0, MAX],
+      [0, 1],
+    ]),
+  ).toBeUndefined();
+});
+
 test('isTotal accepts only a pair of non-negative safe integers, and isDelta accepts any safe integer', () => {
   for (const junk of [3, [1], [1, 2, 3], [1, -2], [1, 0.5], ['1', 2], null, {}]) {
     expect(pnTotal.isTotal(junk)).toBe(false);

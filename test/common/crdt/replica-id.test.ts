@@ -1,6 +1,16 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { hasRandomSuffix, randomSuffix, replicaIdOf } from '../../../src/common/crdt/replica-id.ts';
+import {
+  firstIdentity,
+  hasRandomSuffix,
+  isRandom,
+  nodeIdOf,
+  noteOutgrown,
+  outgrow,
+  randomSuffix,
+  replicaIdOf,
+  withSuffix,
+} from '../../../src/common/crdt/replica-id.ts';
 
 const nodeId = fc.string({ minLength: 1 }).filter((id) => !id.includes('~'));
 const random = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
@@ -37,4 +47,30 @@ test('different suffixes give different replica ids for the same node', () => {
       expect(replicaIdOf(id, a) === replicaIdOf(id, b)).toBe(a === b);
     }),
   );
+});
+
+test.each([
+  ['node-1', 'node-1', false],
+  ['node-1~2', 'node-1', false],
+  ['node-1~12', 'node-1', false],
+  ['node-1~k3f9qz', 'node-1', true],
+  ['import~posts.csv', 'import~posts.csv', false],
+  ['import~2025-visits', 'import~2025-visits', false],
+  ['import~analytics', 'import~analytics', false],
+])('the total %s belongs to %s (its id is random: %s)', (id, owner, hasRandomId) => {
+  expect([nodeIdOf(id), isRandom(id)]).toEqual([owner, hasRandomId]);
+});
+
+test('a counter is outgrown only under an earlier replica id that is not random, and only once', () => {
+  const first = firstIdentity('a');
+  expect(outgrow(first, 'likes', ['a'])).toEqual([]);
+  const identity = withSuffix(withSuffix(first, randomSuffix(0)), randomSuffix(0.5));
+  const ids = ['a', 'a~a00000', 'b'];
+  expect([outgrow(identity, 'likes', ids), outgrow(identity, 'likes', ids)]).toEqual([[['a', 'likes']], []]);
+});
+
+test('a record about a replica id that the disk no longer lists, as in the log of a copy, is ignored', () => {
+  const identity = firstIdentity('a', randomSuffix(0));
+  noteOutgrown(identity, [['a', 'likes']]);
+  expect(identity.earlier.size).toBe(0);
 });
