@@ -128,6 +128,16 @@ export function describeStore(engine: string, open: OpenStore): void {
         expect(await like('ann', '2')).toEqual([1]);
       });
 
+      test('without a visitor always counts, even in a batch with one that has a visitor', async () => {
+        const client = await begin();
+        const plain = { key: 'likes', amount: 1 };
+        const add = () => client.run(client.store.increment([plain, { ...plain, once: 'ann' }, plain]));
+        expect([(await add()).values, (await add()).values]).toEqual([
+          [1, 2, 3],
+          [4, 4, 5],
+        ]);
+      });
+
       test('is refused if its batch adds more than maxAmount to a counter, not counting increments from known visitors', async () => {
         const client = await begin();
         const add = (...all: readonly Partial<Increment>[]): Promise<unknown> =>
@@ -137,6 +147,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         await expect(add({}, {})).rejects.toMatchObject({ code: 'forbidden' });
         expect(await add({ once: 'ann' })).toMatchObject({ values: [2] });
         expect(await add({ once: 'ann' }, {})).toMatchObject({ values: [2, 4] });
+        expect(await add({}, { amount: 1 })).toMatchObject({ values: [6, 7] });
       });
 
       test('is refused if it would create more counters than maxCounters allows', async () => {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { ApiError } from '../../../src/server/store/api-error.ts';
 import { SHARED_OWNER } from '../../../src/server/store/key-owners.ts';
 import { idempotencyFor } from '../../../src/server/store/retries.ts';
-import type { Store } from '../../../src/server/store/store.ts';
+import type { Increment, Store } from '../../../src/server/store/store.ts';
 import { EtcdSite, LIMITS, type SiteServer } from '../../support/etcd/etcd-site.ts';
 import { openStore } from '../../support/http/http-server.ts';
 
@@ -38,6 +38,8 @@ const cases: Record<string, readonly Step[]> = {
     [['main', 'k', 7, 'counts'], ['shop', 'k', 1, 'counts'], ['shop', 'k', 7, 'is refused']],
   "a request with an idempotency key from this project's client is a retry with any token":
     [['shop', OUR_CLIENT, 1, 'counts'], ['other', OUR_CLIENT, 1, 'is a retry'], ['main', OUR_CLIENT, 1, 'is a retry']],
+  "an idempotency key that only ends like one from this project's client belongs to its token":
+    [['shop', `x${OUR_CLIENT}`, 1, 'counts'], ['other', `x${OUR_CLIENT}`, 1, 'counts']],
   'a late copy of a numbered request that its client has marked as done is refused':
     [['shop', 'c;n=1;done=0', 1, 'counts'], ['shop', 'c;n=2;done=1', 1, 'counts'], ['shop', 'c;n=1;done=0', 1, 'is refused']],
   'a valid token cannot mark the numbered requests of another token as done':
@@ -68,6 +70,29 @@ class Callers {
     return (await store.increment(increments, idempotency)).values[0];
   }
 }
+
+describe('the fingerprint of a request', () => {
+  const like = { key: 'likes', amount: 1 };
+  const fingerprintOf = (increment: Increment, route: 'one' | 'many' = 'one'): string =>
+    idempotencyFor({ key: 'k', owner: SHARED_OWNER, route, increments: [increment] }, new Callers().valid)
+      .fingerprint;
+
+  test('differs for another counter, amount, visitor or route', () => {
+    const changes = [{}, { key: 'views' }, { amount: 2 }, { once: 'ann' }, { once: 'bob' }];
+    const all = [
+      ...changes.map((change) => fingerprintOf({ ...like, ...change })),
+      fingerprintOf(like, 'many'),
+    ];
+    expect(new Set(all).size).toBe(all.length);
+  });
+
+  test('is the one that earlier releases have stored, so that a retry is recognized after an upgrade', () => {
+    expect([fingerprintOf(like), fingerprintOf({ ...like, once: 'ann' })]).toEqual([
+      'gpL9oyjx+0OqHTxFhO3AG1',
+      'u/9opj0uLCRVsIF1lwKhHP',
+    ]);
+  });
+});
 
 type Run = <T>(work: Promise<T>) => Promise<T>;
 
