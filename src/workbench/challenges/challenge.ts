@@ -116,6 +116,11 @@ export interface Challenge extends Exercise {
    * programs need time to elect a leader or to create their keys.
    */
   readonly afterStart: string;
+  /**
+   * The plans that are tried instead of `afterStart` if only some requests of a kind got errors, which may have hidden
+   * a wrong answer. Unlike `afterStart`, they do not fail a program for its errors.
+   */
+  readonly afterErrors?: readonly string[];
   /** Additional small plans for each level. They target mistakes that generated runs find slowly or not at all. */
   readonly plans: Readonly<Partial<Record<Level, readonly string[]>>>;
   readonly variations?: Readonly<Partial<Record<Level, readonly Variation[]>>>;

@@ -121,6 +121,48 @@ test.each([
   },
 );
 
+describe('a counter that makes one cas for each add, and passes the errors of seq-kv on to its clients,', () => {
+  const swappingOnce =
+    (hasBarrier: boolean): Node =>
+    ({ node, ask }) => {
+      let barriers = 0;
+      return async ({ type, delta }) => {
+        if (hasBarrier) await ask('seq-kv', { type: 'write', key: node, value: ++barriers });
+        const seen = await ask('seq-kv', READ);
+        if (type === 'read') return seen;
+        const from = Number(seen?.['value'] ?? 0);
+        const swap = { type: 'cas', key: 'total', from, to: from + Number(delta) };
+        const reply = await ask('seq-kv', { ...swap, create_if_not_exists: true });
+        return reply?.['type'] === 'cas_ok' ? { type: 'add_ok' } : reply;
+      };
+    };
+  const failuresOf = async (hostsOn: HostsOn) =>
+    (
+      await findCounterexamples({ challenge, hostsOn }, { isSmallOnly: true, levels: ['required'] })
+    ).counterexamples.filter(({ level }) => level === 'required');
+
+  test('fails a small plan with a stale read', async () => {
+    expect(await failuresOf(hosted(swappingOnce(false)))).toMatchObject([{ cause: { id: 'stale-read' } }]);
+  });
+
+  test('passes if it has a barrier', async () => {
+    expect(await failuresOf(hosted(swappingOnce(true)))).toEqual([]);
+  });
+
+  test('passes if it has a barrier, even if it happens to refuse every read of the later plans', async () => {
+    let runs = 0;
+    const hostsOn: HostsOn = (clock) => {
+      const refuses = ++runs > 1;
+      return hosted((ports) => {
+        const handle = swappingOnce(true)(ports);
+        return (body, src) =>
+          refuses && body['type'] === 'read' ? { type: 'error', code: 11 } : handle(body, src);
+      })(clock);
+    };
+    expect(await failuresOf(hostsOn)).toEqual([]);
+  });
+});
+
 describe('the cause of a wrong sum from a node that reads seq-kv without a barrier', () => {
   const readsStale: Node = (ports) => async (body) => {
     if (body['type'] === 'read')

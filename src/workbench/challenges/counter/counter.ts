@@ -54,6 +54,8 @@ export const counter = challenge({
    */
   first: ['add n0', 'add n1', 'add n0, add n1', 'add n0 + add n1', 'add n0 + add n0'],
   afterStart: 'rest, add n0, add n1, add n2, add n0',
+  // A node that has passed on an error from seq-kv sees the latest state, so only a later add can make it stale again.
+  afterErrors: ['add n0, add n1, add n2, add n0'],
   plans: {
     required: [
       // A message that n0 sent before the add is delayed until after the add.
