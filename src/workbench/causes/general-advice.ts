@@ -78,7 +78,7 @@ export const ADVICE_BY_FAILURE = {
     'A node must keep running until its stdin is closed. Start the program in a terminal to check that it runs at ' +
     'all, and look at what it writes to stderr.',
   setUp:
-    'Reply to init with init_ok, and to topology with topology_ok, before describeNoOp anything that can block or fail. ' +
+    'Reply to init with init_ok, and to topology with topology_ok, before doing anything that can block or fail. ' +
     'Put the msg_id of the request into in_reply_to, and flush stdout.',
   protocol:
     'Write only messages to stdout, one JSON object per line, and reply to each request exactly once. Put the ' +
