@@ -233,30 +233,36 @@ function notWritten(missing: MissingValue, late: StoreCall | undefined): Finding
   const refused = whyRefusalIgnored({ events }, add);
   if (refused !== undefined) return refused;
   const early = `${node} acknowledged the ${noun} before`;
+  const wasAcknowledged = add.completed.index < read.invoked.index;
   if (late !== undefined)
-    return because(
-      'acknowledged-early',
-      `${early} it was stored in ${late.store}, and the read arrived in between.`,
-    );
+    return wasAcknowledged
+      ? because(
+          'acknowledged-early',
+          `${early} it was stored in ${late.store}, and the read arrived in between.`,
+        )
+      : undefined;
   const other = missing.whyElse(missing, false);
   if (other !== undefined) return other;
   const sent = peerMessagesFrom(events, node, add.invoked.index, read.completed.index);
-  if (sent.length === 0 && peerMessagesFrom(events, node, read.completed.index, events.length).length > 0)
-    return because(
-      'acknowledged-early',
-      `${early} it sent anything to the other nodes, and the read arrived in between.`,
-    );
   if (sent.length === 0) {
+    const sendsLater = peerMessagesFrom(events, node, read.completed.index, events.length).length > 0;
+    // The nodes have had time to settle before a final read, so a message after it was not on its way. It may well be a
+    // reaction to the final reads.
+    if (sendsLater && wasAcknowledged && !read.final)
+      return because(
+        'acknowledged-early',
+        `${early} it sent anything to the other nodes, and the read arrived in between.`,
+      );
     const hasWritten = calls.some(
       (call) => call.node === node && isWithin(add, call.at) && call.written !== undefined,
     );
     // If the node wrote something to a store, that may be the value in an encoding that we do not recognize.
-    return hasWritten
-      ? undefined
-      : because(
-          'memory-only',
-          `${node} acknowledged ${name}, but did not send it to a store or to another node.`,
-        );
+    if (hasWritten) return undefined;
+    if (!sendsLater)
+      return because(
+        'memory-only',
+        `${node} acknowledged ${name}, but did not send it to a store or to another node.`,
+      );
   }
   const lost = sent.find(
     ({ delivery }) => delivery.receivedMs === undefined && delivery.message.dest === read.node,

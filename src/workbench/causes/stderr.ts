@@ -20,7 +20,7 @@ const TRAILER = /^(?:exit status \d|npm (?:error|ERR!)|Bun v\d|error: script ")/
  * Quotes the line of stderr that is most likely to say why a node exited: the last line that names an error, or else
  * the last line that is not indented like a stack frame. Returns undefined if no node exited, or it wrote no such line.
  */
-export function exitReason({ stopped }: Trace): string | undefined {
+export function exitReason({ stopped }: Pick<Trace, 'stopped'>): string | undefined {
   if (stopped?.kind !== 'exit') return undefined;
   const own = stopped.stderr.filter((each) => !TRAILER.test(each));
   const line = lastReason(own) ?? own.findLast((each) => /^\S/.test(each));

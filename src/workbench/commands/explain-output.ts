@@ -13,7 +13,9 @@ import { commandToExplain, diagramOf, reached, smallestLines, smallestRun } from
 import { smallestPicture } from '../report/messages.ts';
 import { standalone } from '../report/svg.ts';
 import { isLong } from '../run/plan.ts';
+import type { Trace } from '../run/trace.ts';
 import { counted, listed, shownInFull } from '../run/words.ts';
+import { exitParagraphs, exitsBeside } from './explain-exits.ts';
 import { causeLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
@@ -86,6 +88,7 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
     isOnePlan || warnings.length === 0
       ? []
       : ['Warnings, each with the command that shows its run:', ...warnings.flatMap(brief)],
+    ...exitParagraphs(exitsBeside(explained, [...counterexamples, previous && failureOf(previous)])),
     inconclusive.length === 0 || failure !== undefined ? [] : wrap(unjudged(explained), ''),
     leftOut === 0 || explained.solved === undefined ? [] : wrap(slow, ''),
     isOnePlan ? [] : nextLines(explained, failure),
@@ -128,12 +131,21 @@ function warningOn(run: Diagnosed): string {
  * Returns the problem as one sentence without a full stop. A stack trace is replaced by its most informative line, unless
  * `printedNext` already quotes that line.
  */
-function oneLineProblem({ problem, trace }: Diagnosed, printedNext = ''): string {
+function oneLineProblem(
+  { problem, trace }: { readonly problem: string; readonly trace: Pick<Trace, 'stopped'> },
+  printedNext = '',
+): string {
   const [firstLine = ''] = problem.split('\n');
   const sentence = shownInFull(firstLine).replace(/\.$/, '');
   const reason = exitReason(trace);
   return reason === undefined || printedNext.includes(reason) ? sentence : `${sentence}: ${reason}`;
 }
+
+/** Describes the first exit that is unlike the exit in `reported`, on one line. The array is empty if there is none. */
+const otherExitInShort = (explained: Explained, reported: Diagnosed | undefined): string[] =>
+  exitsBeside(explained, [reported])
+    .slice(0, 1)
+    .map((stopped) => oneLineProblem({ problem: stopped.text, trace: { stopped } }));
 
 const describe = ({ name, title }: Challenge): string => `${name} (${title})`;
 const otherThanCourse = (workload: string): string =>
@@ -189,7 +201,19 @@ const labelOf = ({ level, challenge }: Diagnosed): string =>
 
 function unjudged({ inconclusive, verdict, challenge }: Explained): string {
   const runs = `${counted(inconclusive.length, 'run')} ${verdict === 'right' ? 'that could only add warnings ' : ''}gave no verdict`;
-  return `${runs}. The machine may be too busy for the program’s timeouts: run explain again, or use test --challenge ${challenge.name}.`;
+  const results = inconclusive.flatMap(({ result }) => (result?.kind === 'inconclusive' ? [result] : []));
+  const [unrepeated] = results.flatMap((result) => result.unrepeated ?? []);
+  const hadTimeout = results.some((result) => result.unrepeated === undefined);
+  return [
+    `${runs}.`,
+    unrepeated === undefined
+      ? []
+      : `This did not happen again in a second run: ${oneLineProblem(unrepeated)}.`,
+    hadTimeout ? 'The machine may be too busy for the program’s timeouts.' : [],
+    `Run explain again, or use test --challenge ${challenge.name}.`,
+  ]
+    .flat()
+    .join(' ');
 }
 
 /**
@@ -199,7 +223,13 @@ const missIn = ({ measured, verdict }: Explained): string | undefined =>
   verdict === 'right' ? undefined : measured?.results.verdicts.strict.problems[0];
 
 /** Summarizes a result on one line, for a folder of programs and for JUnit XML. */
-export function inShort(explained: NamedResult): string {
+export const inShort = (explained: NamedResult): string =>
+  [
+    verdictInShort(explained),
+    ...otherExitInShort(explained, failureOf(explained)).map((exit) => `warning: ${exit}`),
+  ].join('; ');
+
+function verdictInShort(explained: NamedResult): string {
   const { challenge, solved, verdict, inconclusive, otherWorkload } = explained;
   if (otherWorkload !== undefined) return otherThanCourse(otherWorkload);
   const open =
@@ -227,6 +257,12 @@ export const asJson = (explained: NamedResult) => ({
     ...smallest(explained, run),
     diagnosis: run.cause,
   })),
+  exits: exitsBeside(explained, []).map(({ node, plan, text, count }) => ({
+    node,
+    plan,
+    problem: text,
+    count,
+  })),
   plans: explained.passed.map(({ text }) => text),
   undecided: explained.inconclusive.map(({ plan }) => plan.text),
   measured: explained.measured && {
@@ -243,10 +279,15 @@ export function asSvg(all: readonly NamedResult[]): string {
     ...all.flatMap((each) => failureOf(each) ?? []),
     ...all.flatMap((each) => each.counterexamples),
   ];
-  if (run === undefined) return standalone({ ...smallestPicture([]), title: 'No small run fails', note: '' });
+  const exits = all
+    .flatMap((each) => otherExitInShort(each, run))
+    .map((exit) => `Warning: in one run, ${exit}.`);
+  if (run === undefined)
+    return standalone({ ...smallestPicture([]), title: 'No small run fails', note: exits.join(' ') });
   const why = run.cause === undefined || run.cause.evidence === run.problem ? '' : `. ${run.cause.evidence}`;
-  const problem = oneLineProblem(run, why);
-  return standalone({ ...smallestPicture(diagramOf(run)), note: problem + why });
+  const problem = oneLineProblem(run, why) + why;
+  const note = exits.length === 0 ? problem : [problem.replace(/\.?$/, '.'), ...exits].join(' ');
+  return standalone({ ...smallestPicture(diagramOf(run)), note });
 }
 
 const escapeXml = (text: string): string =>
@@ -263,8 +304,15 @@ export function asJUnit(all: readonly NamedResult[]): string {
     const story = first === undefined ? [] : smallest(explained, first).story;
     return `<${tag} message="${escapeXml(inShort(explained))}">${escapeXml(story.join('\n'))}</${tag}>`;
   };
+  const stderrOf = (explained: NamedResult): string => {
+    const lines = exitParagraphs(
+      exitsBeside(explained, [explained.solved ? undefined : failureOf(explained)]),
+    ).flat();
+    return lines.length === 0 ? '' : `<system-err>${escapeXml(lines.join('\n'))}</system-err>`;
+  };
   const cases = all.map(
-    (explained) => `  <testcase name="${escapeXml(explained.name)}">${resultOf(explained)}</testcase>\n`,
+    (explained) =>
+      `  <testcase name="${escapeXml(explained.name)}">${resultOf(explained)}${stderrOf(explained)}</testcase>\n`,
   );
   return `<?xml version="1.0" encoding="UTF-8"?>
 <testsuite name="g-counter" tests="${all.length}" failures="${count('wrong', 'broken')}" errors="${count('undecided')}">

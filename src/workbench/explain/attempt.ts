@@ -41,6 +41,11 @@ export type Attempt = { readonly trace: PlanTrace } & (
       readonly hasCaughtUp?: boolean;
       /** A mistake whose effect a timer fixed later, or a problem in a long run that only the level `strict` reports. */
       readonly warning?: Counterexample | undefined;
+      /**
+       * If the attempt is inconclusive, this is the problem that did not happen again. It is undefined if a timeout, of
+       * a client or of the program, may have caused the problem.
+       */
+      readonly unrepeated?: Counterexample | undefined;
     }
 );
 
@@ -69,7 +74,11 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
     if (step === 'fail') return { kind: 'failed', trace, counterexample: clearerOf(first, latest ?? first) };
     if (step === 'pass' || step === 'no verdict') {
       const kind = step === 'pass' ? 'passed' : 'inconclusive';
-      const result = run.kind === 'failed' ? { settleMs } : run;
+      const isUnexplained = kind === 'inconclusive' && latest === undefined && !policy.isTimeout(first);
+      const result = {
+        ...(run.kind === 'failed' ? { settleMs } : run),
+        unrepeated: isUnexplained ? first : undefined,
+      };
       if (isLongPlan) return { ...result, kind, trace: run.trace };
       // With a shorter time to settle than --plan uses, the warning's command might not show the problem.
       const isWarning = policy.showsMistake(first) && settleMs >= SETTLE_MS;
@@ -235,13 +244,14 @@ async function inRealTime(
   settleMs: number,
 ): Promise<Attempt> {
   const { storeModel, hasTimers, isRealTime } = first.trace;
-  const { challenge, stop, onWait, catchesUp } = context;
+  const { challenge, stop, onWait, onExit, catchesUp } = context;
   const isAsleep = policy.isTimeout(first) && !isRealTime && !hasTimers && isFaultFree(plan);
   const trace = await runPlan(plan, {
     cluster: challenge,
     hostsOn: context.inRealTime ?? context.hostsOn,
     priority: PRIORITY.rerun,
     stop,
+    onExit,
     // Other plans may start while this run waits for a timer, but not while it reproduces any other problem.
     onWait: policy.maySettle(first) ? onWait : undefined,
     settleMs: hasFinalReads(level, context) ? settleMs : undefined,

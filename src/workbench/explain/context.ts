@@ -1,6 +1,7 @@
 /** Declares the one object of settings that is passed through the search, from `explain` down to a single run. */
 import type { Challenge, Check } from '../challenges/challenge.ts';
 import type { Hosts, OnWait } from '../hosts/host.ts';
+import type { PlannedExit } from '../run/planned-run.ts';
 import type { Counterexample } from './counterexample.ts';
 import type { Scheduler } from './scheduler.ts';
 
@@ -16,6 +17,8 @@ export interface Context extends Hosts {
   readonly stop?: AbortSignal | undefined;
   /** Called with a line of text for the user that says what the search is doing. */
   readonly onStatus?: (text: string) => void;
+  /** Called whenever a node exits by itself, in any run. */
+  readonly onExit?: (exit: PlannedExit) => void;
   /** Leaves out the search for causes. Tests use this to show that no verdict depends on a cause. */
   readonly skipsCauses?: boolean;
 

@@ -14,6 +14,7 @@ import { counter } from '../challenges/counter/counter.ts';
 import type { CheckedRun } from '../challenges/results.ts';
 import { Interrupted } from '../hosts/host.ts';
 import { isFaultFree, type Plan, planFrom } from '../run/plan.ts';
+import type { PlannedExit } from '../run/planned-run.ts';
 import { courseOptions } from '../run/workload.ts';
 import { type Context, decides } from './context.ts';
 import { counterexampleIn } from './counterexample.ts';
@@ -64,6 +65,8 @@ export interface Explained extends Findings {
   readonly measured?: CheckedRun;
   /** Set if the program implements a Maelstrom workload that is not part of the course, such as lin-kv. */
   readonly otherWorkload?: string;
+  /** Every exit of a node in a plan of any stage, whether or not it decided the verdict. */
+  readonly exits?: readonly PlannedExit[];
 }
 
 /** Resolves with a result for each challenge. */
@@ -72,18 +75,21 @@ export async function explain(
   task: ExplainOptions,
 ): Promise<readonly Explained[]> {
   const { stages, stop, hostsOn, inRealTime = hostsOn } = task;
+  const exits: PlannedExit[] = [];
+  const onExit = (exit: PlannedExit): void => void exits.push(exit);
   const known =
     stages === undefined
-      ? await recognise({ hostsOn, inRealTime }, stop)
+      ? await recognise({ hostsOn, inRealTime, onExit }, stop)
       : ({ kind: 'course', challenges: [stages] } as const);
   const all: Explained[] = [];
-  const add = (explained: Explained): void => {
+  const add = (result: Explained): void => {
+    const explained = { ...result, exits: exits.splice(0) };
     all.push(explained);
     task.onJudged?.(explained);
   };
   if (known.kind === 'other')
     add({ ...NOTHING, program, challenge: counter, verdict: 'undecided', otherWorkload: known.workload });
-  else for (const each of known.challenges) (await byStages(program, each, task)).forEach(add);
+  else for (const each of known.challenges) (await byStages(program, each, { ...task, onExit })).forEach(add);
   return all;
 }
 
@@ -144,7 +150,7 @@ async function byStage(
   const { check, plan, stop, hostsOn, inRealTime = hostsOn } = task;
   const budget = new AbortController();
   const end = systemClock.after(SEARCH_BUDGET_MS, () => budget.abort());
-  const onStatus = (text: string): void => task.onStatus?.(`${challenge.name}: ${text}`);
+  const onStatus = (text: string): void => task.onStatus?.(`challenge ${challenge.name}: ${text}`);
   onStatus('running the first plan');
   const above = higher?.challenge.nodes === challenge.nodes ? higher.attempts : undefined;
   const context = { ...task, challenge, onStatus };

@@ -16,6 +16,7 @@ import type { Hosts } from '../hosts/host.ts';
 import type { Field } from '../run/client.ts';
 import { planFrom, type Step } from '../run/plan.ts';
 import { isEqual } from '../run/services.ts';
+import type { Context } from './context.ts';
 import { Queue } from './scheduler.ts';
 import { playStepped } from './stepped.ts';
 
@@ -54,7 +55,7 @@ interface Probe {
  */
 async function reactionsTo(
   requests: readonly OutgoingBody[],
-  hosts: Hosts & { readonly stop: AbortSignal },
+  { onExit, ...hosts }: Hosts & Pick<Context, 'stop' | 'onExit'>,
   waits: boolean,
 ): Promise<readonly Reaction[] | undefined> {
   const asks = requests.map(({ type, ...fields }): Step[] => [
@@ -71,6 +72,8 @@ async function reactionsTo(
       timeoutMs: PROBE_TIMEOUT_MS,
     },
   );
+  // Many correct programs exit at a request that they do not know, so only an exit before any request is reported.
+  if (!hasStarted && stopped?.kind === 'exit') onExit?.({ ...stopped, plan: '' });
   if (!hasStarted) return undefined;
   const fate = stopped?.kind !== 'exit' ? 'silent' : missingHandlerIn({ stopped }) ? 'no handler' : 'ended';
   const { all, exchanges, replies } = messagesOf(events);
@@ -131,7 +134,10 @@ function findingOf({ requests, returns }: Probe, reactions: readonly Reaction[],
   return { type: requests.at(-1)?.type, hasResult, isKnown, isSolved: hasResult && isKnown, score };
 }
 
-export async function recognise(given: Hosts, stop: AbortSignal): Promise<Recognition> {
+export async function recognise(
+  given: Hosts & Pick<Context, 'onExit'>,
+  stop: AbortSignal,
+): Promise<Recognition> {
   const hosts = { ...given, stop };
   const candidates = challenges
     .map((stages) => stages.filter(({ hasLimits }) => !hasLimits))

@@ -56,6 +56,11 @@ export interface HostEvents {
   readonly onIgnored: (text: string) => void;
   /** The node exited or could not be started. `text` describes this, and is printed after the node's name. */
   readonly onEnd: (text: string, exit: Exit) => void;
+  /**
+   * Lockstep calls this as soon as the node has exited. It holds back `onEnd` until the node's next turn, and the run may
+   * end before that.
+   */
+  readonly onEndSeen?: (text: string, exit: Exit) => void;
 }
 
 export interface Exit {

@@ -182,6 +182,7 @@ class SteppedProcess implements Host {
       onIgnored: (text) => this.#take({ report: () => events.onIgnored(text) }),
       onEnd: (text, exit) => {
         this.#hasEnded = true;
+        events.onEndSeen?.(text, exit);
         this.#take({ report: () => events.onEnd(text, exit) });
       },
     });

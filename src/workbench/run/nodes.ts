@@ -11,10 +11,10 @@ import type { Random } from '../../common/runtime/random.ts';
 import type { NodeControl } from '../../common/sim/faults/fault.ts';
 import { isClient, type Network } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
-import type { Host, StartHost } from '../hosts/host.ts';
+import type { Exit, Host, StartHost } from '../hosts/host.ts';
 import { toJson } from '../hosts/node-lines.ts';
 import { CLIENT_TIMEOUT_MS } from './client.ts';
-import type { Output, ProtocolProblem, Stop } from './trace.ts';
+import type { ExitStop, Output, ProtocolProblem, Stop } from './trace.ts';
 
 const INIT_TIMEOUT_MS = 10_000;
 const INIT_ID = 1;
@@ -51,6 +51,8 @@ interface NodesOptions {
   readonly onProtocolProblem?: ((problem: ProtocolProblem) => void) | undefined;
   /** Called when the run cannot continue, because a node has exited, has not accepted `init` or floods the network. */
   readonly onStop: (stop: Stop) => void;
+  /** Called once for each node that exits by itself, even if that is not the reason why the run ends. */
+  readonly onExit?: (exit: ExitStop) => void;
 }
 
 /**
@@ -133,7 +135,14 @@ export class Nodes implements NodeControl {
   restart(nodeId: string): void {
     // Do not start a node after `killAll`. A step that was still in progress would otherwise leave a process behind.
     if (this.#running.has(nodeId) || this.#haveEnded) return;
-    const { network, clock, startHost, onStop } = this.#options;
+    const { network, clock, startHost, onStop, onExit } = this.#options;
+    let exited: ExitStop | undefined;
+    const recordExit = (text: string, exit: Exit): ExitStop => {
+      if (exited !== undefined) return exited;
+      exited = { kind: 'exit', node: nodeId, text: `${nodeId} ${text}`, ...exit };
+      onExit?.(exited);
+      return exited;
+    };
     const host = startHost(nodeId, {
       onMessage: (message) => {
         if (!incarnation.silenced) this.#forward(nodeId, incarnation, message);
@@ -146,8 +155,9 @@ export class Nodes implements NodeControl {
       },
       onEnd: (text, exit) => {
         incarnation.silenced = true;
-        onStop({ kind: 'exit', node: nodeId, text: `${nodeId} ${text}`, ...exit });
+        onStop(recordExit(text, exit));
       },
+      onEndSeen: recordExit,
     });
     const incarnation: Incarnation = {
       host,

@@ -28,6 +28,7 @@ import { MAX_MESSAGES } from './run.ts';
 import { attachServices, isEqual, services, type StoreModel } from './services.ts';
 import {
   deliveriesIn,
+  type ExitStop,
   type Fields,
   type GeneratedStep,
   INTERRUPTED,
@@ -98,6 +99,9 @@ export interface PlanTrace extends Trace, Timers {
   readonly hasLasted: boolean;
 }
 
+/** The exit of a node, with the text of the plan that was running. The text is '' while the challenge is being detected. */
+export type PlannedExit = ExitStop & { readonly plan: string };
+
 export interface PlanOptions {
   readonly cluster: Exercise;
   readonly hostsOn: HostsOn;
@@ -125,6 +129,8 @@ export interface PlanOptions {
   readonly isWrong?: (trace: PlanTrace) => boolean;
   readonly stop?: AbortSignal | undefined;
   readonly onWait?: OnWait | undefined;
+  /** Called when a node exits by itself, even if the run is interrupted or the trace ends before that. */
+  readonly onExit?: ((exit: PlannedExit) => void) | undefined;
   /** Runs with a higher priority start their processes first. */
   readonly priority?: number;
 }
@@ -205,6 +211,7 @@ class PlannedRun {
           this.#stop({ kind: 'protocol', text: `${node} ${text}` });
       },
       onStop: this.#stop,
+      onExit: (exit) => options.onExit?.({ ...exit, plan: plan.text }),
     });
     this.#stores = services((name) => streams(name === 'seq-kv' ? SEQ_KV_SEED : 1)(name), options.storeModel);
     attachServices(this.#network, this.#stores);

@@ -32,6 +32,9 @@ export type Stop = { readonly text: string } & (
   | { readonly kind: 'interrupted' }
 );
 
+/** The end of a node that the run did not kill. */
+export type ExitStop = Extract<Stop, { readonly kind: 'exit' }>;
+
 export const INTERRUPTED: Stop = { kind: 'interrupted', text: 'interrupted' };
 
 export type Event =

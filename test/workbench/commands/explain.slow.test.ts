@@ -290,3 +290,23 @@ test('refuses two programs, and refuses a folder of Go sources even if it has a 
     stderr: expect.stringContaining('run go build -C go -o my-node'),
   });
 });
+
+test.skipIf(!canSeeThreads)(
+  'lockstep reports an exit as soon as it happens, although the node gets no further turn',
+  async () => {
+    const path = directory.program('ends-later', 'echo started >&2; kill -SEGV $$');
+    const { startHost } = programHosts([path], process.env).hostsOn(new VirtualClock());
+    const ends: string[] = [];
+    const ignore = (): void => {};
+    const host = startHost('n0', {
+      onMessage: ignore,
+      onGarbage: ignore,
+      onIgnored: ignore,
+      onEnd: ignore,
+      onEndSeen: (text) => ends.push(text),
+    });
+    await until(() => ends.length > 0);
+    expect(ends).toEqual([expect.stringMatching(/^was ended by SIGSEGV[^]*started/)]);
+    void host.kill();
+  },
+);

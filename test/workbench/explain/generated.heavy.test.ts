@@ -281,7 +281,7 @@ test('a plan that fails stage 3c is not run again for stage 3b, which has the sa
     check: 'maelstrom',
     plan: undefined,
     stop: new AbortController().signal,
-    onStatus: (text) => played.add(text.slice(0, 2)),
+    onStatus: (text) => played.add(text.split(':')[0] ?? ''),
   });
   expect(results).toMatchObject([
     {
@@ -290,7 +290,7 @@ test('a plan that fails stage 3c is not run again for stage 3b, which has the sa
       counterexamples: [{ challenge: { name: '3b' }, cause: { id: 'tells-nobody' } }],
     },
   ]);
-  expect([...played]).toEqual(['3c', '3a']);
+  expect([...played]).toEqual(['challenge 3c', 'challenge 3a']);
 });
 
 test('a single node that sends no messages gets the short load, also where runs wait in real time', async () => {
@@ -412,7 +412,7 @@ test('a failure is reported before the stage below is tried, and only once', asy
     ...assignment,
     hostsOn: hosted(ownLog(false)),
     stages: ['5a', '5b'].map(lighter),
-    onStatus: (text) => happened.push(text.slice(0, 2)),
+    onStatus: (text) => happened.push(text.split(':')[0] ?? ''),
     onFailed(each) {
       told = { ...each, name: './node' };
       happened.push(
@@ -422,7 +422,7 @@ test('a failure is reported before the stage below is tried, and only once', asy
       );
     },
   });
-  expect([...new Set(happened)]).toEqual(['5b', 'Why', '5a']);
+  expect([...new Set(happened)]).toEqual(['challenge 5b', 'Why', 'challenge 5a']);
   expect(result && render({ ...result, name: './node' }, false, told)[0]).toMatch(/^It solves challenge 5a /);
 });
 

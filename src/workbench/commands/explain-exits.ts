@@ -1,0 +1,50 @@
+/**
+ * Reports the nodes that exited by themselves during `explain`. An exit that does not happen again fails no program, but
+ * its stderr may be the only evidence of a race that the user gets.
+ */
+import { wrap } from '../../common/runtime/fold.ts';
+import { exitReason } from '../causes/stderr.ts';
+import type { Counterexample } from '../explain/counterexample.ts';
+import type { Explained } from '../explain/explain.ts';
+import type { PlannedExit } from '../run/planned-run.ts';
+import type { ExitStop } from '../run/trace.ts';
+import { counted, shownInFull } from '../run/words.ts';
+
+/** The first of several exits that are alike, and their number. */
+export type ExitGroup = PlannedExit & { readonly count: number };
+
+/** The number of different exits whose stderr is printed. */
+const MAX_QUOTED = 3;
+
+/** Returns a key that is equal for exits that only differ in words with digits, such as node ids, times and addresses. */
+function keyOf(stopped: ExitStop): string {
+  const [sentence = ''] = stopped.text.split('\n');
+  return `${stopped.status} ${`${sentence} ${exitReason({ stopped })}`.replaceAll(/\w*\d\w*/g, '0')}`;
+}
+
+/** Groups the exits of a result, and leaves out those that are like the exit in one of the `reported` runs. */
+export function exitsBeside(
+  { exits = [] }: Explained,
+  reported: readonly (Counterexample | undefined)[],
+): ExitGroup[] {
+  const groups = new Map<string, ExitGroup>();
+  for (const exit of exits) {
+    const first = groups.get(keyOf(exit)) ?? { ...exit, count: 0 };
+    groups.set(keyOf(exit), { ...first, count: first.count + 1 });
+  }
+  for (const run of reported)
+    if (run?.trace.stopped?.kind === 'exit') groups.delete(keyOf(run.trace.stopped));
+  return [...groups.values()];
+}
+
+/** Returns a warning with the end of stderr for each of the first groups. */
+export const exitParagraphs = (groups: readonly ExitGroup[]): string[][] =>
+  groups.slice(0, MAX_QUOTED).map(({ text, plan, count }) => {
+    const [sentence = '', ...stderr] = text.split(/\r?\n/).map(shownInFull);
+    const where = plan === '' ? 'At its start' : `In the plan “${plan}”`;
+    const often = count === 1 ? '' : ` That happened ${counted(count, 'time')} in all.`;
+    return [
+      ...wrap(`Warning: Maelstrom fails any run in which a node exits. ${where}, ${sentence}.${often}`, ''),
+      ...stderr.flatMap((line) => wrap(line, '    ')),
+    ];
+  });

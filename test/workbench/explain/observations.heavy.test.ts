@@ -1,0 +1,174 @@
+/** Tests that `explain` reports what it saw, also if that does not decide the verdict, and claims nothing else. */
+import assert from 'node:assert';
+import { describe, expect, test } from 'vitest';
+import { pause } from '../../../src/common/runtime/clock.ts';
+import {
+  asJson,
+  asJUnit,
+  asSvg,
+  inShort,
+  type NamedResult,
+  render,
+} from '../../../src/workbench/commands/explain-output.ts';
+import { explain } from '../../../src/workbench/explain/explain.ts';
+import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { foundIn } from '../challenges/first-counterexample.ts';
+import { broadcast, echo, hosted, lighter, type Node } from '../challenges/nodes.ts';
+
+type Options = Partial<Parameters<typeof explain>[1]>;
+
+async function judged(
+  hostsOn: HostsOn,
+  stages: readonly string[],
+  options: Options = {},
+): Promise<NamedResult> {
+  const [result] = await explain(['./node'], {
+    hostsOn,
+    stages: stages.map(lighter),
+    check: 'maelstrom',
+    plan: undefined,
+    stop: new AbortController().signal,
+    ...options,
+  });
+  assert(result);
+  return { ...result, name: './node' };
+}
+
+const textOf = (result: NamedResult): string => render(result, false).join(' ').replaceAll(/ +/g, ' ');
+
+/** Hosts the nodes of `first` in the first runs, one in each run, and `later` in all other runs. */
+function inTurn(first: readonly Node[], later: Node, hasTimers = true): HostsOn {
+  let runs = 0;
+  return (clock) => ({ ...hosted(first[runs++] ?? later)(clock), hasTimers });
+}
+
+const crashing =
+  (reason: string): Node =>
+  () =>
+  () =>
+    Promise.reject(new Error(reason));
+const correct = echo((body) => body['echo']);
+const incorrect = echo(() => 'something else');
+const flaky = crashing('the table is not ready');
+
+describe('a node that exits in only one run', () => {
+  test.each<[what: string, hostsOn: () => HostsOn, stages: string[], verdict: string, options?: Options]>([
+    ['passes', () => inTurn([flaky], correct), ['1'], 'right'],
+    ['passes the strict check', () => inTurn([flaky], correct), ['1'], 'right', { check: 'strict' }],
+    ['cannot be judged', () => inTurn([flaky], correct, false), ['1'], 'undecided', { plan: 'echo n0' }],
+    ['then gives a wrong answer', () => inTurn([flaky], incorrect), ['1'], 'wrong'],
+    ['then exits for another reason', () => inTurn([flaky], crashing('no such key')), ['1'], 'broken'],
+    ['then fails that stage', () => inTurn([flaky], broadcast({ tells: () => [] })), ['3a', '3b'], 'wrong'],
+  ])('is quoted in every format, if the program %s', async (_, hostsOn, stages, verdict, options) => {
+    const result = await judged(hostsOn(), stages, options);
+    expect(result.verdict).toBe(verdict);
+    const json = JSON.stringify(asJson(result).exits);
+    const svg = asSvg([result]).replaceAll(/(?:<[^>]*>)+/g, ' ');
+    for (const output of [textOf(result), inShort(result), json, asJUnit([result]), svg])
+      expect(output).toMatch(/n0 exited with status 1[^]*the table is not ready/);
+  });
+
+  test('is quoted without control characters, in lines of at most 80 columns', async () => {
+    const reason = `\u001b[2J\u0007${'very long '.repeat(1000)}`;
+    const result = await judged(inTurn([crashing(reason)], correct), ['1']);
+    const lines = render(result, false);
+    expect(lines.filter((line) => line.length > 80 || /\p{Cc}/u.test(line))).toEqual([]);
+    expect(lines.length).toBeLessThan(20);
+    expect(lines.join('\n')).toContain('very long');
+    expect(inShort(result)).not.toMatch(/\p{Cc}/u);
+  });
+
+  test('is quoted if it exits before it answers init while its challenge is being detected', async () => {
+    let runs = 0;
+    const hostsOn: HostsOn = (clock) => {
+      const hosting = hosted(crashing('later'))(clock);
+      if (runs++ > 0) return hosting;
+      return {
+        ...hosting,
+        startHost(node, events) {
+          clock.after(0, () => events.onEnd('was ended by SIGSEGV', { status: undefined, stderr: [] }));
+          return { ...hosting.startHost(node, events), deliver() {} };
+        },
+      };
+    };
+    expect(textOf(await judged(hostsOn, [], { stages: undefined }))).toContain('n0 was ended by SIGSEGV');
+  });
+});
+
+test('an exit that fails the program is not repeated as a warning, even if its numbers differ between runs', async () => {
+  const result = await judged(inTurn([crashing('no key 17')], crashing('no key 4')), ['1']);
+  expect(result.verdict).toBe('broken');
+  expect(textOf(result)).not.toContain('Warning');
+  expect(inShort(result)).not.toContain('warning');
+});
+
+test('a node that exits at requests of other challenges gets no warning', async () => {
+  const onlyEcho: Node = (ports) => (body, src) =>
+    (body['type'] === 'echo' ? correct : crashing('unknown type'))(ports)(body, src);
+  expect(await judged(hosted(onlyEcho), [], { stages: undefined })).toMatchObject({
+    verdict: 'right',
+    exits: [],
+  });
+});
+
+describe('if a problem does not happen again,', () => {
+  const silent: Node = () => () => undefined;
+
+  test.each([
+    ['a timeout', silent, true],
+    ['an exit', flaky, false],
+  ])('the report blames the machine only for a timeout: %s', async (_, first, isBlamed) => {
+    const text = textOf(await judged(inTurn([first], correct, false), ['1'], { plan: 'echo n0' }));
+    expect(text).toContain('1 run gave no verdict');
+    expect(text.includes('too busy')).toBe(isBlamed);
+  });
+
+  test('the report names the wrong answer', async () => {
+    const forgetful: Node = () => (body) =>
+      body['type'] === 'read' ? { type: 'read_ok', messages: [] } : { type: 'broadcast_ok' };
+    const text = textOf(
+      await judged(inTurn([forgetful], broadcast(), false), ['3a'], { plan: 'broadcast n0' }),
+    );
+    expect(text).toMatch(/did not happen again.*n0 returned \[\], without 1001/);
+    expect(text).not.toContain('too busy');
+  });
+});
+
+test('the status line says that its number is the challenge', async () => {
+  const statuses: string[] = [];
+  await judged(hosted(correct), ['1'], { onStatus: (text) => statuses.push(text) });
+  expect(statuses[0]).toBe('challenge 1: running the first plan');
+});
+
+describe('the cause acknowledged-early', () => {
+  /** Sends its total to the other nodes at each read, and after each add if `delayMs` is given. */
+  const sendingLate =
+    (delayMs?: number): Node =>
+    ({ node, others, tell, clock }) => {
+      const totals = new Map<string, number>();
+      const send = (): void => {
+        if (totals.has(node))
+          for (const other of others) tell(other, { type: 'total', total: totals.get(node) });
+      };
+      return async ({ type, delta, total }, src) => {
+        if (type === 'total') return void totals.set(src, Number(total));
+        if (type === 'read') {
+          send();
+          // The delay keeps the run going until those messages have arrived.
+          await pause(clock, 50);
+          return { type: 'read_ok', value: [...totals.values()].reduce((sum, each) => sum + each, 0) };
+        }
+        totals.set(node, (totals.get(node) ?? 0) + Number(delta));
+        if (delayMs !== undefined) clock.after(delayMs, send);
+        return { type: 'add_ok' };
+      };
+    };
+
+  test('is named if a read comes before the timer that sends the add', async () => {
+    expect((await foundIn('4', 'add n0, read n1', sendingLate(300))).cause?.id).toBe('acknowledged-early');
+  });
+
+  test('is not named if the nodes had time to settle, and only the final reads made them send the add', async () => {
+    expect((await foundIn('4', 'add n1', sendingLate())).cause?.id).toBe('reads-memory');
+  });
+});
