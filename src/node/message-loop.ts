@@ -145,6 +145,7 @@ export class MaelstromNode {
       const counter = this.#state?.counter;
       if (counter === undefined) throw new RequestError('temporarily-unavailable', `${type} before init`);
       if (type === 'add') {
+        if (delta === undefined) throw new RequestError('malformed-request', 'an add needs a delta');
         if (!this.#options.isDelta(delta)) {
           throw new RequestError('malformed-request', `${JSON.stringify(delta)} is not a valid delta`);
         }

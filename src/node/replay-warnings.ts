@@ -28,6 +28,9 @@ export class ReplayWarnings {
   #isUtf16 = false;
   #hasWarnedOfInvalidId = false;
   #hasWarnedOfMissingId = false;
+  #hasWarnedOfOwnRequest = false;
+  /** The `node_id` of the first `init`, or undefined before that. */
+  #nodeId: unknown;
   /** The number of the latest line that was not a message. */
   #previousLine = 0;
   /** The number of brackets that the lines since the latest warning have left open. */
@@ -40,9 +43,27 @@ export class ReplayWarnings {
 
   /** Call this for every line of input. `message` is undefined if the line is not a message. */
   readonly checkLine = (line: string, lineNumber: number, message: Message | undefined): void => {
-    if (message === undefined) this.#lineIgnored(line, lineNumber);
-    else this.#checkId(message.body, lineNumber);
+    if (message === undefined) return this.#lineIgnored(line, lineNumber);
+    this.#checkId(message.body, lineNumber);
+    this.#checkSender(message, lineNumber);
   };
+
+  /**
+   * Warns once about a request that this node would have sent, which it now answers as if a client had sent it. The
+   * node's own replies need no warning: it ignores them, so a file with requests and their replies works as expected.
+   */
+  #checkSender({ src, dest, body }: Message, lineNumber: number): void {
+    if (body['type'] === 'init') this.#nodeId ??= body['node_id'];
+    if (src !== this.#nodeId || dest === src || this.#hasWarnedOfOwnRequest) return;
+    if (isMessageId(body['in_reply_to'])) return;
+    this.#hasWarnedOfOwnRequest = true;
+    const nodeFlags =
+      body['type'] === 'combine' ? ' -- --counter combined' : dest === 'lin-kv' ? ' -- --store lin-kv' : '';
+    this.#warn(
+      `line ${lineNumber}: this is a message that the node itself sends; ` +
+        `to replay both sides of a conversation, use g-counter-workbench replay FILE${nodeFlags}`,
+    );
+  }
 
   /**
    * Warns about requests that the node carries out without a reply: once about a `msg_id` such as `"1"`, and once about
@@ -88,7 +109,7 @@ export class ReplayWarnings {
     if (this.#ignoredLines > this.#warnings) {
       this.#warn(`ignored ${this.#ignoredLines} lines in total; --verbose prints them`);
     }
-    if (silentStore !== undefined && silentStore !== 'memory') {
+    if (silentStore !== undefined && silentStore !== 'memory' && !this.#hasWarnedOfOwnRequest) {
       this.#warn(
         `stdin ended and ${silentStore} never answered; to replay a file, add --store memory, ` +
           "or use g-counter-workbench replay FILE if the file contains the store's replies",

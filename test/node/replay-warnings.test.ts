@@ -143,6 +143,31 @@ test.each([
   },
 );
 
+describe('input that contains messages from the node itself', () => {
+  test.each([
+    ['restart.jsonl', ['--store', 'memory'], 'replay FILE'],
+    ['restart.jsonl', [], 'replay FILE'],
+    ['combined.jsonl', ['--store', 'memory'], 'replay FILE -- --counter combined'],
+  ])('gets one warning: %s with the arguments %j needs %s', async (file, args, command) => {
+    const { warnings } = await replay(readFileSync(`test/fixtures/${file}`), args);
+    expect(warnings).toEqual([expect.stringMatching(`line \\d+: .* g-counter-workbench ${command}$`)]);
+  });
+
+  test('gets no warning if those are only replies, which the node ignores', async () => {
+    expect((await replay(readFileSync('test/fixtures/challenge.jsonl'))).warnings).toEqual([]);
+  });
+
+  test('gets no warning for a request that the node has addressed to itself', async () => {
+    const toItself = JSON.stringify({ ...read(2), src: 'n1', dest: 'n1' });
+    expect((await replay(`${initLine}\n${toItself}\n`)).warnings).toEqual([]);
+  });
+});
+
+test('an add without a delta gets an error that says so', async () => {
+  const { replies } = await replay(`${initLine}\n${JSON.stringify(toNode({ type: 'add', msg_id: 2 }))}\n`);
+  expect(replies[1]).toContain('"code":12,"text":"an add needs a delta"');
+});
+
 describe('at the end of stdin', () => {
   test.each([
     [[], 'seq-kv'],
@@ -158,7 +183,7 @@ describe('at the end of stdin', () => {
   );
 
   test('the warning that seq-kv never answered also appears if the input has recorded replies, whose ids belong to another process', async () => {
-    const { warnings } = await replay(readFileSync('test/fixtures/restart.jsonl'), []);
+    const { warnings } = await replay(readFileSync('test/fixtures/maelstrom-run.jsonl'), []);
     expect(warnings).toEqual([expect.stringContaining('seq-kv never answered')]);
   });
 

@@ -1,11 +1,14 @@
 /** Implements `g-counter-workbench replay`, which checks a node against recorded conversations (fixtures). */
 import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import type { Message } from '../../common/message.ts';
 import { DecodeError } from '../../common/runtime/decode.ts';
 import { COLUMNS } from '../../common/runtime/fold.ts';
+import { printable } from '../../common/runtime/quoting.ts';
 import { stderrLog, systemClock } from '../../common/runtime/system.ts';
 import { utf8Text } from '../../common/runtime/utf8.ts';
-import type { ConversationOptions } from '../replay/conversation.ts';
+import { type ConversationOptions, isReply } from '../replay/conversation.ts';
+import { isService } from '../hosts/addresses.ts';
 import { processHosts } from '../hosts/process-host.ts';
 import { temporaryFolder } from '../hosts/files.ts';
 import { record } from '../replay/record.ts';
@@ -20,6 +23,7 @@ import {
 import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
+import { commandLine } from '../run/words.ts';
 import { programFrom } from './program.ts';
 import { helpFlag, printHelp } from './run-options.ts';
 import { unlessStopped } from './test-command.ts';
@@ -59,7 +63,8 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
   if (values['help']) return printHelp(replayHelp);
   if (positionals.length === 0) throw new UsageError('no FILE to replay');
   const ours = (): string => programFrom(join(dirname(realpathSync(process.argv[1] ?? '')), 'g-counter'));
-  const { bin = ours() } = new Settings(values).valuesOf(replayFlags);
+  const { bin: given } = new Settings(values).valuesOf(replayFlags);
+  const bin = given ?? ours();
   const fixtures = positionals.map((file) => ({ file, fixture: fixtureFrom(file) }));
   const logs = mkdtempSync(join(temporaryFolder(), 'g-counter-replay-'));
   // Remove the logs only when this process exits. After an interruption, the node keeps running until then.
@@ -75,22 +80,43 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
   const replayAll = async (): Promise<number> => {
     let status = 0;
     for (const { file, fixture } of fixtures) {
-      const hasPassed = expectsNothing(fixture)
+      const { hasPassed, unexpected } = expectsNothing(fixture)
         ? await recordOne(file, fixture, options, fixtures.length === 1)
         : await replayOne(file, fixture, options);
       if (!hasPassed) status = 1;
+      if (!lacksStore(fixture, unexpected)) continue;
+      const words = ['replay', file, ...(given === undefined ? [] : ['--bin', given]), '--', ...forNode];
+      complain(
+        `the node asks a store, but the file has no replies from one; ${given === undefined ? '' : 'if the node is g-counter, '}` +
+          `run ${printable(commandLine(words))} --store memory`,
+      );
     }
     return status;
   };
   return unlessStopped(replayAll(), stop);
 }
 
-/** Replays one fixture and prints the result. Resolves with true if the node sent exactly the expected messages. */
-async function replayOne(file: string, fixture: Fixture, options: ConversationOptions): Promise<boolean> {
+interface Outcome {
+  readonly hasPassed: boolean;
+  /** Messages that the node sent, and that the fixture does not have. */
+  readonly unexpected: readonly Message[];
+}
+
+/**
+ * Whether the node asked a store although the fixture is written for a node that needs none: it has no replies from a
+ * store, and expects no requests from the node.
+ */
+const lacksStore = ({ nodeId, lines }: Fixture, unexpected: readonly Message[]): boolean =>
+  unexpected.some(({ dest }) => isService(dest)) &&
+  lines.every(({ message }) => (message.src === nodeId ? isReply(message) : !isService(message.src)));
+
+/** Replays one fixture and prints the result. It passes if the node sent exactly the expected messages. */
+async function replayOne(file: string, fixture: Fixture, options: ConversationOptions): Promise<Outcome> {
   const difference = await replay(fixture, options);
   if (difference === undefined) console.log(`${file}: as expected, all ${fixture.lines.length} messages`);
   else print(file, difference);
-  return difference === undefined;
+  const actual = difference?.actual;
+  return { hasPassed: difference === undefined, unexpected: typeof actual === 'object' ? [actual] : [] };
 }
 
 function print(file: string, { line, expected, actual }: Difference): void {
@@ -102,7 +128,7 @@ function print(file: string, { line, expected, actual }: Difference): void {
 
 /**
  * Runs the node on a fixture that contains only input. If `isAlone` is true, because this is the only file on the
- * command line, it prints the fixture with the node's messages added. Resolves with false if the node violates the
+ * command line, it prints the fixture with the node's messages added. It passes unless the node violates the
  * protocol.
  */
 async function recordOne(
@@ -110,21 +136,23 @@ async function recordOne(
   fixture: Fixture,
   options: ConversationOptions,
   isAlone: boolean,
-): Promise<boolean> {
+): Promise<Outcome> {
   const recorded = await record(fixture, options);
   if (typeof recorded !== 'string') {
     print(file, recorded);
-    return false;
+    return { hasPassed: false, unexpected: [] };
   }
+  const complete = parseFixture(recorded);
   complain(
     `${file} does not say what the node must send, so there is nothing to compare; to record its messages, run replay ${file} > NEW`,
   );
   if (isAlone) {
     process.stdout.write(recorded);
-    if ((await replay(parseFixture(recorded), options)) !== undefined)
+    if ((await replay(complete, options)) !== undefined)
       complain('the node sends different messages in each run, so replaying the new fixture may fail');
   }
-  return true;
+  const sent = complete.lines.map(({ message }) => message).filter(({ src }) => src === fixture.nodeId);
+  return { hasPassed: true, unexpected: sent };
 }
 
 const complain = (text: string): void => stderrLog(`g-counter-workbench: ${text}`);

@@ -77,6 +77,18 @@ test('the first difference from the fixture is printed with its line number', as
   );
 });
 
+test('replay suggests --store memory only if the node asks a store that the fixture knows nothing about', async () => {
+  const input = join(workbenches.path, 'input.jsonl');
+  writeFileSync(
+    input,
+    readFileSync(fixture('challenge.jsonl'), 'utf8').replaceAll(/^\{"src":"n1".*\n/gm, ''),
+  );
+  for (const file of [fixture('challenge.jsonl'), input])
+    expect((await workbenches.run(['replay', file])).stderr).toContain(`replay ${file} -- --store memory\n`);
+  for (const args of [[fixture('combined.jsonl')], [fixture('restart.jsonl'), '--', '--store', 'lin-kv']])
+    expect(await workbenches.run(['replay', ...args])).toMatchObject({ status: 1, stderr: '' });
+});
+
 test('a node with a planted bug fails the fixture, with exit status 1', async () => {
   const args = ['replay', fixture('lost-cas-answer.jsonl'), '--bin', mutant, '--', 'no-barrier'];
   const { status, stdout } = await workbenches.run(args);
