@@ -39,6 +39,11 @@ export interface Column {
    * chosen, so that import reports those cells instead of using another column.
    */
   readonly isNumeric: boolean;
+  /**
+   * Whether the column comes after the limit on the columns of JSON rows. Unless it has the counts or is named like a
+   * count, such a column does not overturn a choice that the earlier columns allow, on which a script may rely.
+   */
+  readonly isLate: boolean;
 }
 
 export function columnsOf(table: Table): Column[] {
@@ -46,7 +51,7 @@ export function columnsOf(table: Table): Column[] {
   return table.names.map((name, index): Column => {
     const cells = rows.map((row) => row.cells[index] ?? '').filter((cell) => cell !== '');
     const isNumeric = cells.length > 0 && 2 * cells.filter(looksLikeNumber).length >= cells.length;
-    return { index, name, cells, isNumeric };
+    return { index, name, cells, isNumeric, isLate: index >= (table.firstLateColumn ?? Infinity) };
   });
 }
 
@@ -59,13 +64,13 @@ export const isUsed = ({ name, cells }: Column): boolean => name !== '' || cells
 export function chooseColumns(table: Table, { keyColumn, countColumn, countRows }: ColumnOptions): Columns {
   const all = columnsOf(table);
   const columns = all.filter(isUsed);
+  const refusal = (message: string): BadFile => refusalWithChoices(message, columns, table);
   const find = (flag: string, given: string | undefined): Column | undefined => {
     if (given === undefined) return undefined;
     const found = only(all.filter(({ name }) => isSameName(name, given))) ?? all[Number(given) - 1];
     if (found !== undefined) return found;
     throw refusal(
       `${shown(given)} does not match exactly one column: give ${flag} one of the names or numbers above`,
-      columns,
     );
   };
   const givenKey = find('--key-column', keyColumn);
@@ -76,11 +81,14 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   const others = columns.filter((each) => each !== givenKey && (!isKeyName(each.name) || isMetric(each)));
   const counts = others.filter(({ name, isNumeric }) => isNumeric || isCountName(name));
   // If there is both a column such as "Key events" and a column such as "Views", the latter has the counts.
-  const likelyCounts = counts.filter((each) => !isMetric(each));
-  const foundCount = plainCount(likelyCounts, columns) ?? plainCount(counts, columns);
+  const rivals = counts.filter(({ name, isLate }) => !isLate || isCountName(name));
+  const likelyCounts = rivals.filter((each) => !isMetric(each));
+  const foundCount = plainCount(likelyCounts, columns) ?? plainCount(rivals, columns);
   const count = countRows ? undefined : (givenCount ?? foundCount);
   const keyBeside = (other: Column | undefined): Column | undefined =>
-    givenKey ?? plainKey(columns.filter((each) => each !== other));
+    givenKey ??
+    plainKey(columns.filter((each) => each !== other && (!each.isLate || other?.isLate))) ??
+    plainKey(columns.filter((each) => each !== other));
   const key = keyBeside(count);
   const hasCount = countRows || count !== undefined;
   if (key !== undefined && hasCount) return { key: key.index, count: count?.index };
@@ -88,12 +96,11 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   if (hasUnsplitPairs(columns)) {
     throw refusal(
       'the keys and counts are not in separate columns: put each pair on a line, with a comma between the key and the count',
-      columns,
     );
   }
   const tableFlag = table.missingFlag === undefined ? '' : `${table.missingFlag} `;
   if (hasCount) {
-    throw refusal(`it is not clear which column has the keys: add ${tableFlag}--key-column COLUMN`, columns);
+    throw refusal(`it is not clear which column has the keys: add ${tableFlag}--key-column COLUMN`);
   }
   const sole = soleCount(counts, columns);
   const soleKey = sole && keyBeside(sole);
@@ -101,7 +108,6 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
     const flags = `${tableFlag}--count-column ${argumentFor(sole, all)}`;
     throw refusal(
       `only column ${labelOf(sole.name, sole.index)} could have the counts: if it does, add ${flags}`,
-      columns,
     );
   }
   const flags = tableFlag + (key === undefined ? '--key-column COLUMN ' : '');
@@ -109,9 +115,9 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
     counts.length === 0
       ? 'no column has counts: each row needs a key and a count, such as /tea,5'
       : `it is not clear which column has the counts: add ${flags}--count-column COLUMN`;
-  if (!mayBeVisits(key, counts, columns)) throw refusal(why, columns);
+  if (!mayBeVisits(key, counts, columns)) throw refusal(why);
   const caution = columns.length > 1 ? 'remove any rows of bots and events, which would count too, and ' : '';
-  throw refusal(`${why}. If each row is one visit, ${caution}add ${flags}--count-rows`, columns);
+  throw refusal(`${why}. If each row is one visit, ${caution}add ${flags}--count-rows`);
 }
 
 /** Whether the file may have one row per visit and no counts, so that a refusal should suggest `--count-rows`. */
@@ -201,13 +207,36 @@ export const labelOf = (name: string, index: number): string => (name === '' ? `
 
 const MAX_LISTED = 30;
 
-/** Returns a BadFile with this message, and with a list of the columns and their first values. */
-function refusal(message: string, columns: readonly Column[]): BadFile {
-  const lines = columns
+/** The number of nested lists that a refusal offers. A file often has one in every row. */
+const MAX_LISTS = 10;
+
+/** Returns a BadFile with this message, the columns with their first values, and any lists that could be the table. */
+function refusalWithChoices(message: string, columns: readonly Column[], table: Table): BadFile {
+  const lines = ownFirst(columns, table)
     .slice(0, MAX_LISTED)
+    .toSorted((a, b) => a.index - b.index)
     .map(
       ({ name, index, cells }) => `  ${index + 1}${name === '' ? '' : ` ${shown(name)}`}: ${someOf(cells)}`,
     );
   const rest = columns.length > MAX_LISTED ? [`  and ${columns.length - MAX_LISTED} more`] : [];
-  return new BadFile(message, undefined, ['The columns, with their first values:', ...lines, ...rest]);
+  const listing = ['The columns, with their first values:', ...lines, ...rest];
+  const lists = firstRows(table.nestedLists?.() ?? []);
+  const [list, another] = lists;
+  if (list === undefined) return new BadFile(message, undefined, listing);
+  const flag =
+    another === undefined ? `${list.flag} instead` : '--table PATH instead, which reads only that list';
+  return new BadFile(`${message}. If all counts are in one nested list, add ${flag}`, undefined, [
+    ...listing,
+    `The ${lists.length > MAX_LISTS ? 'first ' : ''}lists inside the rows:`,
+    ...lists.slice(0, MAX_LISTS).map((each) => `  ${each.flag}: ${each.outline}`),
+  ]);
 }
+
+/** Puts the rows' own fields before their nested fields, so that a shortened list of columns still has them. */
+export const ownFirst = <T extends { readonly index: number }>(
+  columns: readonly T[],
+  { nestedColumns }: Table,
+): T[] => [
+  ...columns.filter(({ index }) => !nestedColumns?.has(index)),
+  ...columns.filter(({ index }) => nestedColumns?.has(index)),
+];

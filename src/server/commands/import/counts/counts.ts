@@ -1,7 +1,7 @@
 /** Reads a CSV or JSON text into a count for each key, and collects the warnings about its contents. */
 import { plus } from '../../../../common/crdt/g-counter.ts';
 import { nameFault } from '../../../../common/crdt/names.ts';
-import { chooseColumns, type Columns, labelOf } from './columns.ts';
+import { chooseColumns, type Columns, labelOf, ownFirst } from './columns.ts';
 import { csvTable } from './csv.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
@@ -31,7 +31,7 @@ export interface Counts {
    * empty for other files, and when `--prefix` makes the keys differ from the exported keys.
    */
   readonly exportedTotals: ReadonlyMap<string, ReadonlyMap<string, number>>;
-  /** Lines for the user that describe the file's format and the columns that were chosen. */
+  /** Lines for the user that describe the file's format, the parts that are not read, and the chosen columns. */
   readonly reading: readonly string[];
   /** Lines for the user about possible problems in the file. Most of them begin with "warning:". */
   readonly remarks: readonly string[];
@@ -43,7 +43,7 @@ export interface Counts {
  */
 export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const table = looksLikeJson(text) ? jsonTable(text, options) : csvTable(text, options);
-  const { format, isExport } = table;
+  const { format, isExport, unread = [] } = table;
   const byKey = new Map<string, number>();
   if (firstRows(table.rows()).length === 0) {
     return {
@@ -52,7 +52,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
       skipped: 0,
       isExport,
       exportedTotals: new Map(),
-      reading: [format],
+      reading: [format, ...unread],
       remarks: [],
     };
   }
@@ -101,7 +101,8 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
   });
-  const remarks = [...warnings, ...keyRemarks.lines()];
+  const names = table.names.filter((_, index) => index === columns.key || index === columns.count);
+  const remarks = [...(table.warningsOn?.(names) ?? []), ...warnings, ...keyRemarks.lines()];
   if (columns.count !== undefined)
     remarks.push(...totalRows.check(table, options.force ?? false, isHistory ? byKey : undefined));
   else if (table.names.length > 1) {
@@ -111,7 +112,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   if (table.missingFlag !== undefined) {
     throw new BadFile(`the counts are in a nested part of the file: add ${table.missingFlag}`);
   }
-  const reading = [format, ...readingOf(table, columns)];
+  const reading = [format, ...unread, ...readingOf(table, columns)];
   const exportedTotals = options.prefix ? new Map() : exportedTotalsOf(table);
   return { byKey, rows, skipped, isExport, exportedTotals, reading, remarks };
 }
@@ -152,10 +153,14 @@ function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOpti
   throw new BadFile(`the key ${shown(key)} ${fault}: ${remedy}`, line);
 }
 
-function readingOf({ names }: Table, { key, count }: Columns): string[] {
+function readingOf(table: Table, { key, count }: Columns): string[] {
+  const { names } = table;
   const label = (index: number): string => labelOf(names[index] ?? '', index);
   const counts = count === undefined ? 'each row counts 1' : `counts from column ${label(count)}`;
-  const unused = [...names.keys()].filter((index) => index !== key && index !== count).map(label);
+  const unused = ownFirst(
+    names.map((_, index) => ({ index })),
+    table,
+  ).flatMap(({ index }) => (index === key || index === count ? [] : [label(index)]));
   const others = `columns not used: ${unused.slice(0, 10).join(', ')}${unused.length > 10 ? ', …' : ''}`;
   return [`keys from column ${label(key)}, ${counts}`, ...(unused.length > 0 ? [others] : [])];
 }

@@ -7,8 +7,23 @@
 import { LOWER_BOUND } from '../../../../common/crdt/counter-state.ts';
 import { isTotal, value as sumOf } from '../../../../common/crdt/g-counter.ts';
 import { parseJson } from '../../../../common/runtime/json.ts';
+import { printable } from '../../../../common/runtime/quoting.ts';
 import { isCountName, isKeyName } from './column-names.ts';
-import type { ColumnOptions } from './columns.ts';
+import { type ColumnOptions, isSameName } from './columns.ts';
+import {
+  type Branch,
+  isBranch,
+  type Json,
+  linesOnUnread,
+  listsIn,
+  type Member,
+  nestedListsOf,
+  outlineOf,
+  type Part,
+  partAt,
+  pathTo,
+  warningsOnLists,
+} from './json-parts.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
 import {
@@ -20,35 +35,17 @@ import {
   type NamedTotal,
   type Row,
   shown,
-  someOf,
   type Table,
 } from './table.ts';
 
 export interface JsonOptions extends ColumnOptions {
   /**
-   * The value of `--table`: the dotted path of the nested object or list that has the counts, such as `data.Counter`.
+   * The value of `--table`: the dotted path of the nested object or list that has the counts, such as `data.Counter`
+   * or `sites.1.pages`.
    */
   readonly table?: string | undefined;
   readonly sumTotals?: boolean;
 }
-
-/** A parsed JSON value. `null` is represented as '', and `true` and `false` as the strings 'true' and 'false'. */
-type Json = Cell | Branch;
-
-/** A JSON object or array. */
-interface Branch {
-  readonly isList: boolean;
-  readonly members: readonly Member[];
-}
-
-interface Member {
-  /** The name of the member in its object, or '' for an element of an array. */
-  readonly name: string;
-  readonly line: number;
-  readonly json: Json;
-}
-
-const isBranch = (json: Json | undefined): json is Branch => typeof json === 'object';
 
 /** Matches up to 100 comment lines, beginning with `//` or `#`, at the start of a file. */
 const LEAD = /^(?:\s*(?:\/\/|#).*[\r\n]){0,100}/;
@@ -159,13 +156,23 @@ function parse(text: string): Json {
  * table, or has several parts that could be the table.
  */
 export function jsonTable(text: string, options: JsonOptions): Table {
-  const branches = [...branchesOf(parse(text), '')];
+  const file = parse(text);
+  const branches = [...branchesOf(file, '')];
   const { table: given } = options;
-  const tableAt = ([path, branch]: Part): Table | undefined => {
+  const tableAt = (part: Part): Table | undefined => {
+    const [path, branch] = part;
     const rows = branch.isList ? listTable(branch, options) : objectTable(branch, options);
-    return rows && { ...rows, format: path === '' ? 'JSON' : `JSON, below ${shown(path)}` };
+    if (rows === undefined) return undefined;
+    return {
+      ...rows,
+      format: path === '' ? 'JSON' : `JSON, below ${shown(path)}`,
+      unread: linesOnUnread(file, part),
+      nestedLists: () => nestedListsOf(part),
+      warningsOn: (columns) => warningsOnLists(part, columns),
+    };
   };
-  const chosen = given === undefined ? branches[0] : branches.find(([path]) => path === given);
+  const chosen =
+    given === undefined ? branches[0] : (branches.find(([path]) => path === given) ?? partAt(file, given));
   const lists = branches.filter(([, { isList, members }]) => isList && isBranch(members[0]?.json));
   const table = chosen && tableAt(chosen);
   if (table !== undefined) return table;
@@ -195,21 +202,18 @@ export function jsonTable(text: string, options: JsonOptions): Table {
     undefined,
     [
       'The parts of the file:',
-      ...parts.slice(0, MAX_LISTED).map(([each, branch]) => `  ${shown(each)}: ${outlineOf(branch)}`),
+      ...parts.slice(0, MAX_LISTED).map(([each, branch]) => `  "${printable(each)}": ${outlineOf(branch)}`),
     ],
   );
 }
-
-type Part = readonly [path: string, branch: Branch];
-
-const pathTo = (path: string, name: string): string => (path === '' ? name : `${path}.${name}`);
 
 /**
  * Yields the nested objects and arrays of `outer` that could be tables of counts. It does not look inside a part that
  * it yields.
  */
 function* tablesIn(outer: Part | undefined, options: JsonOptions): Generator<Part, void, void> {
-  if (outer === undefined || outer[1].isList) return;
+  if (outer === undefined) return;
+  if (outer[1].isList) return yield* listsIn(outer);
   for (const { name, json } of outer[1].members.slice(0, MAX_PARTS)) {
     if (!isBranch(json) || json.members.length === 0) continue;
     const part: Part = [pathTo(outer[0], name), json];
@@ -218,16 +222,6 @@ function* tablesIn(outer: Part | undefined, options: JsonOptions): Generator<Par
     if (json.isList || isCounts || (hasRows(json, options) && !hasKeysBelow)) yield part;
     else yield* tablesIn(part, options);
   }
-}
-
-/** Describes a nested part for a list of choices, with its number of rows and its first few values. */
-function outlineOf({ isList, members }: Branch): string {
-  const first = members[0]?.json;
-  const shownMembers = isList && isBranch(first) ? first.members : members;
-  const cells = shownMembers
-    .slice(0, 4)
-    .map(({ name, json }) => (isBranch(json) ? name : `${name} ${json}`.trim()));
-  return `${members.length} ${members.length === 1 ? 'row' : 'rows'}; ${someOf(cells)}`;
 }
 
 /**
@@ -262,41 +256,84 @@ const tableOf = (
   },
 });
 
-const MAX_COLUMNS = 200;
-
 /**
  * Returns a table with one row for each member. Nested values become columns with dotted names, so `{"page": {"path":
  * "/"}}` has the column `page.path`. If `hasKeys` is true, the members' own names form a first column named `key`.
  */
-function rowsTable(members: readonly Member[], hasKeys: boolean): Rows {
-  const indexes = new Map<string, number>();
-  const first = hasKeys ? 1 : 0;
+function rowsTable(members: readonly Member[], hasKeys: boolean, options: ColumnOptions): Rows {
+  const leading = hasKeys ? ['key'] : [];
+  const { early, late, own } = fieldsOf(members, leading, options);
+  const indexes = new Map([...early, ...late].map((path, at) => [path, leading.length + at]));
   const cellsOf = ({ name: key, line, json: row }: Member): Cell[] => {
     const cells: Cell[] = hasKeys ? [key] : [];
-    const add = (json: Json, path: string): void => {
-      if (isBranch(json)) {
-        for (const [at, each] of json.members.entries()) {
-          add(each.json, (path === '' ? '' : `${path}.`) + (json.isList ? at + 1 : each.name));
-        }
-        return;
-      }
-      if (!indexes.has(path) && indexes.size < MAX_COLUMNS) indexes.set(path, first + indexes.size);
+    forEachField(row, (path, cell) => {
       const index = indexes.get(path);
       if (index === undefined) return;
       if (cells[index] !== undefined)
         throw new BadFile(`${shown(path)} appears twice in one object: remove one of them`, line);
-      cells[index] = json;
-    };
-    add(row, '');
+      cells[index] = cell;
+    });
     return cells;
   };
-  // Rows can have different fields, so visit all rows once to collect the columns.
-  for (const member of members) cellsOf(member);
-  return tableOf([...(hasKeys ? ['key'] : []), ...indexes.keys()], members, cellsOf);
+  return {
+    ...tableOf([...leading, ...indexes.keys()], members, cellsOf),
+    nestedColumns: new Set([...indexes].flatMap(([path, index]) => (own.has(path) ? [] : [index]))),
+    firstLateColumn: leading.length + early.length,
+  };
 }
 
-function listTable({ members }: Branch, { countColumn = '' }: JsonOptions): Rows {
-  const rows = rowsTable(members, false);
+/** Calls `visit` for each plain value in a row. `depth` is 1 for the row's own fields, and larger for nested fields. */
+function forEachField(
+  json: Json,
+  visit: (path: string, cell: Cell, depth: number) => void,
+  path = '',
+  depth = 0,
+): void {
+  if (!isBranch(json)) return visit(path, json, depth);
+  for (const [at, each] of json.members.entries())
+    forEachField(each.json, visit, pathTo(path, json.isList ? String(at + 1) : each.name), depth + 1);
+}
+
+/** Rows can have any number of different fields, such as the id of each user who likes a post, so columns are limited. */
+const MAX_COLUMNS = 200;
+
+/**
+ * Chooses the fields that become columns after the `leading` columns.
+ *
+ * The `early` columns are the first `MAX_COLUMNS` fields of the file. Scripts select them by number, so their order must
+ * not change. The `late` columns follow: the rest of the first `MAX_COLUMNS` fields that are not nested, which are in
+ * `own`, and any field that a flag asks for.
+ */
+function fieldsOf(
+  members: readonly Member[],
+  leading: readonly string[],
+  { keyColumn, countColumn }: ColumnOptions,
+): { early: string[]; late: string[]; own: ReadonlySet<string> } {
+  const flags = [keyColumn ?? [], countColumn ?? []].flat();
+  // A flag with a higher number than the limit asks for that many columns.
+  const limit = Math.max(MAX_COLUMNS, ...flags.map((given) => Number(given) || 0));
+  const [first, own, named] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  const visit = (path: string, _: Cell, depth: number): void => {
+    if (first.size < limit) first.add(path);
+    if (depth <= 1 && own.size < MAX_COLUMNS) own.add(path);
+    if (first.size >= MAX_COLUMNS && flags.some((given) => isSameName(path, given))) named.add(path);
+  };
+  for (const { json } of members) forEachField(json, visit);
+  const early = [...first].slice(0, MAX_COLUMNS);
+  const names = [...leading, ...early];
+  // A flag that selects an early column keeps that meaning, even if it is also the name of a late field.
+  const settled = flags.filter(
+    (given) => names[Number(given) - 1] !== undefined || names.some((name) => isSameName(name, given)),
+  );
+  const late = [...new Set([...own, ...first, ...named])].filter(
+    (path) => !early.includes(path) && !settled.some((given) => isSameName(path, given)),
+  );
+  return { early, late, own };
+}
+
+function listTable({ members }: Branch, options: JsonOptions): Rows {
+  const { countColumn = '' } = options;
+  const rows = rowsTable(members, false, options);
   // A response of `GET /counters` has a row such as {"key": "tea", "value": 5, "nodes": {"node-1": 5}} for each counter.
   const isExport = rows.names[0] === 'key' && rows.names.some((name) => name.startsWith('nodes.'));
   if (!isExport || countColumn.startsWith('nodes.')) return { ...rows, isExport };
@@ -353,7 +390,7 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
     const isRow =
       members.some(({ name, json }) => (isKeyName(name) || name === keyColumn) && typeof json === 'string') &&
       members.some(({ name }) => isCountName(name) || name === countColumn);
-    if (isRow) return rowsTable([{ name: '', line: members[0]?.line ?? 1, json: object }], false);
+    if (isRow) return rowsTable([{ name: '', line: members[0]?.line ?? 1, json: object }], false, options);
     return pairs(({ json }) => (isBranch(json) ? '' : json));
   }
   if (!hasRows(object, options)) return undefined;
@@ -369,7 +406,7 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
     },
   };
   if (sumTotals) return totals;
-  if (!members.every(isNumbers) || countColumn !== undefined) return rowsTable(members, true);
+  if (!members.every(isNumbers) || countColumn !== undefined) return rowsTable(members, true, options);
   if (all.some(isReplicaId)) return totals;
   // Inner names with slashes are probably the keys themselves, as in `{"counts": {"/tea": 5}}`.
   if (all.some((name) => name.includes('/'))) return undefined;
@@ -377,7 +414,7 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   if (all.length <= 1 && !/^(?:data|counts|counters|results?)$/i.test(outer)) return totals;
   const isCommon = (name: string): boolean =>
     members.every((member) => innerOf(member).some((each) => each.name === name));
-  if (members.length > 1 && all.filter(isCountName).some(isCommon)) return rowsTable(members, true);
+  if (members.length > 1 && all.filter(isCountName).some(isCommon)) return rowsTable(members, true, options);
   throw new BadFile(
     'it is not clear what the names in the inner objects mean. If they are columns, add --count-column COLUMN; if they are keys, add --table with the name of the outer object; if they are totals of servers, add --sum-totals',
     undefined,

@@ -66,7 +66,9 @@ export class SharedKeys {
     if (this.#repeated.size === 0) return NOTHING;
     const all = columnsOf(this.#table);
     const key = all[this.#chosen.key];
-    const others = all.filter((each) => isUsed(each) && each !== key && each.index !== this.#chosen.count);
+    const chosen = all.filter((each) => each === key || each.index === this.#chosen.count);
+    const usesLate = chosen.some(({ isLate }) => isLate);
+    const others = all.filter((each) => isUsed(each) && !chosen.includes(each) && (usesLate || !each.isLate));
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
     if (key === undefined || differences === undefined) return NOTHING;
 

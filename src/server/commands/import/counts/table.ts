@@ -23,10 +23,27 @@ export interface Table {
    * such as `--table posts`.
    */
   readonly missingFlag?: string;
+  /** For JSON, the lines of the preview that name the parts of the file that are not in this table. */
+  readonly unread?: readonly string[];
+  /** For JSON, the indexes of the columns that come from an object or a list inside the row. */
+  readonly nestedColumns?: ReadonlySet<number>;
+  /** For JSON, the index from which on the columns are late: they were added although the limit had been reached. */
+  readonly firstLateColumn?: number;
+  /** For JSON, yields the lists inside the rows that could be tables themselves. */
+  readonly nestedLists?: () => Iterable<NestedList>;
+  /** For JSON, returns a warning for each nested list of which the columns with these names read only one element. */
+  readonly warningsOn?: (columns: readonly string[]) => string[];
   /** Yields the data rows, starting from the first row on each call. Throws a BadFile at a malformed row. */
   rows(): Iterable<Row>;
   /** If the file is a JSON export, yields the named totals that make up each count. */
   readonly totals?: () => Iterable<NamedTotal>;
+}
+
+export interface NestedList {
+  /** The flag that selects the list, such as `--table sites.1.pages`. */
+  readonly flag: string;
+  /** Its number of rows and its first values. */
+  readonly outline: string;
 }
 
 /** One of the totals of an exported counter. `name` is a replica id, or the name under which a source was imported. */

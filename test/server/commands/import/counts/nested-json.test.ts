@@ -1,0 +1,215 @@
+/** Tests that `import` reaches all parts of a JSON file, and says which parts it does not read. */
+import { describe, expect, test } from 'vitest';
+import {
+  type Counts,
+  countsOf,
+  type ReadOptions,
+} from '../../../../../src/server/commands/import/counts/counts.ts';
+import { BadFile } from '../../../../../src/server/commands/import/counts/table.ts';
+import { isListedRefusal } from '../refusals.ts';
+
+/** A string stands for the text of the file, and any other value for its JSON. */
+const read = (file: unknown, options?: ReadOptions): Counts =>
+  countsOf(typeof file === 'string' ? file : JSON.stringify(file), options);
+
+const countsIn = (file: unknown, options?: ReadOptions): object =>
+  Object.fromEntries(read(file, options).byKey);
+
+function refusalOf(file: unknown, options?: ReadOptions): string {
+  try {
+    read(file, options);
+  } catch (error) {
+    if (error instanceof BadFile && isListedRefusal(error.message))
+      return [...error.listing, error.message].join('\n');
+    throw error;
+  }
+  throw new Error('the file is imported');
+}
+
+const warningsOf = (file: unknown, options?: ReadOptions): string[] =>
+  read(file, options).remarks.filter((remark) => remark.startsWith('warning:'));
+
+const fields = (count: number, value: unknown = true): object =>
+  Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at + 1}`, value]));
+
+describe('a row with more than 200 fields', () => {
+  const wide = fields(250);
+
+  test.each<[what: string, file: unknown, options: ReadOptions]>([
+    ['its own count follows nested fields', { tea: { wide, views: 5 } }, { countColumn: 'views' }],
+    ['its own key and count follow nested fields', [{ wide, path: 'tea', views: 5 }], {}],
+    [
+      'a flag names a late nested field',
+      [{ path: 'tea', wide, stats: { n: 5 } }],
+      { countColumn: 'Stats.N' },
+    ],
+    ['a flag names a late field of its own', [{ path: 'tea', ...wide, n: 5 }], { countColumn: 'n' }],
+    ['a flag gives the number of a late field', [{ path: 'tea', ...wide, n: 5 }], { countColumn: '252' }],
+    [
+      'flags give the numbers of early columns',
+      [{ a: { b: 'tea', c: 5 }, wide, views: 7 }],
+      { keyColumn: '1', countColumn: '2' },
+    ],
+    [
+      'a late field is named like the number in a flag',
+      [['tea', { a: 4, b: 5, wide }, 7]],
+      { keyColumn: '1', countColumn: '3' },
+    ],
+    ['a late field could also be the key', [{ slug: 'tea', views: 5, wide, url: '/other' }], {}],
+    ['a late number is not named like a count', [{ slug: 'tea', views: 5, wide, rating: 4 }], {}],
+  ])('is imported if %s', (_, file, options) => {
+    expect(countsIn(file, options)).toEqual({ tea: 5 });
+    expect(warningsOf(file, options)).toEqual([]);
+  });
+
+  test.each([20, 100, 250])(
+    'gets a question that lists both its counts, with %d nested fields between them',
+    (count) => {
+      expect(refusalOf([{ slug: 'tea', likes: 2, by: fields(count), views: 5 }])).toMatch(
+        /"likes": 2[^]*"views": 5[^]*which column has the counts/,
+      );
+    },
+  );
+
+  test('gets a question if its count is late, and an early nested field could be the key', () => {
+    expect(refusalOf([{ author: { url: '/ann' }, wide, path: '/tea', views: 5 }])).toContain(
+      'which column has the keys',
+    );
+  });
+
+  test('has its own fields first among the columns that are not used', () => {
+    expect(read([{ slug: 'tea', views: 5, wide, rating: 4 }]).reading.at(-1)).toMatch(
+      /not used: "rating", "wide.f1"/,
+    );
+  });
+});
+
+const pages = [
+  { path: '/tea', views: 5 },
+  { path: '/fog', views: 7 },
+];
+const COUNTS = { '/tea': 5, '/fog': 7 };
+
+describe('a list inside a row', () => {
+  const LONG = 'aListWithANameThatIsMuchTooLongForAMessage';
+
+  describe.each<[what: string, file: unknown, table: string, list: string]>([
+    ['in a list', [{ pages }], '1.pages', 'pages'],
+    [
+      'below objects and lists',
+      { data: { sites: [{ zones: [{ [LONG]: pages }] }] } },
+      `data.sites.1.zones.1.${LONG}`,
+      `zones.1.${LONG}`,
+    ],
+    ['that is the row itself', [pages], '1', ''],
+    [
+      'with dots and blanks in its name',
+      [{ 'a.b': { 'top pages': pages } }],
+      '1.a.b.top pages',
+      'a.b.top pages',
+    ],
+    ['in JSON Lines', `{"site": "a"}\n${JSON.stringify({ pages })}`, '2.pages', 'pages'],
+    ['in an object of rows', { '/a': { all: { pages } } }, '/a.all.pages', 'all.pages'],
+  ])('%s', (_, file, table, list) => {
+    const argument = table.includes(' ') ? `'${table}'` : table;
+    const first = list === '' ? '1' : `${list}.1`;
+
+    test('can be chosen with --table', () => {
+      expect(countsIn(file, { table })).toEqual(COUNTS);
+      expect(warningsOf(file, { table })).toEqual([]);
+    });
+
+    test('is suggested when import asks for the columns', () => {
+      expect(refusalOf(file)).toContain(`add --table ${argument} instead`);
+    });
+
+    test('gets a warning with that suggestion if the columns are those of one element', () => {
+      const options = { keyColumn: `${first}.path`, countColumn: `${first}.views`, skipEmpty: true };
+      expect(warningsOf(file, options)).toEqual([expect.stringContaining(`--table ${argument}`)]);
+    });
+  });
+
+  test('is listed with the other lists if there are several', () => {
+    expect(refusalOf([{ pages }, { pages, referrers: pages }])).toMatch(
+      /--table 1.pages: 2 rows.*\n.*--table 2.pages: .*\n.*--table 2.referrers: [^]*add --table PATH/,
+    );
+  });
+
+  test('is listed if --table names a part that does not exist', () => {
+    expect(refusalOf([{ pages }], { table: 'pages' })).toContain('"1.pages": 2 rows');
+  });
+
+  test('gets a warning that --table reads only one row, if other rows have counts too', () => {
+    const file = [{ pages }, { pages: [{ path: '/ink', views: 1 }] }];
+    expect(warningsOf(file, { keyColumn: '1', countColumn: '2' })).toEqual([
+      expect.stringMatching(/--table 1.pages .* leaves out the other rows/),
+    ]);
+  });
+
+  test('gets a warning without --table if it has plain values', () => {
+    const file = [
+      { path: '/tea', days: [1, 2] },
+      { path: '/fog', days: [3] },
+    ];
+    const warnings = warningsOf(file, { countColumn: 'days.1' });
+    expect(warnings).toEqual([expect.stringContaining('only one element of the list "days"')]);
+    expect(warnings[0]).not.toContain('--table');
+  });
+
+  test.each<[what: string, file: unknown, options: ReadOptions]>([
+    ['has one element', pages.map((page) => ({ pages: [page] })), {}],
+    [
+      'has neither the keys nor the counts',
+      pages.map((page) => ({ ...page, tags: [{ a: 'b', c: 'd' }, { a: 'e' }] })),
+      {},
+    ],
+    [
+      'is a pair of a key and an object',
+      pages.map(({ path, views }) => [path, { views, users: 1 }]),
+      { countColumn: '2.views' },
+    ],
+    [
+      'has the same number of plain values in each row',
+      pages.map(({ path, views }) => ({ path, metrics: [views, 1] })),
+      { countColumn: 'metrics.1' },
+    ],
+    [
+      'has the same number of wrapped values in each row',
+      pages.map(({ path, views }) => ({ path, metrics: [{ value: 1 }, { value: views }] })),
+      { countColumn: 'metrics.2.value' },
+    ],
+  ])('gets no warning if it %s', (_, file, options) => {
+    expect(countsIn(file, options)).toEqual(COUNTS);
+    expect(warningsOf(file, options)).toEqual([]);
+  });
+});
+
+describe('the preview', () => {
+  const partsOf = (file: unknown, options?: ReadOptions): string[] =>
+    read(file, options).reading.filter((line) => line.startsWith('parts'));
+
+  test.each<[file: unknown, table: string | undefined, parts: string]>([
+    [{ views: { tea: 5 }, referrers: pages }, undefined, '"views"'],
+    [
+      { ok: true, views: { about: 1, blog: COUNTS }, errors: null, tags: [] },
+      'views.blog',
+      '"ok", "views.about"',
+    ],
+    [{ sites: [{ id: 1, pages }, { pages }] }, 'sites.1.pages', '"sites.2", "sites.1.id"'],
+    [{ rows: [], other: { tea: 5 } }, 'rows', '"other"'],
+    [{ 'a\u001b': 1, pages }, undefined, '"a\\u001b"'],
+  ])('of %j with the table %j names the parts beside it, and does not warn', (file, table, parts) => {
+    expect(partsOf(file, { table })).toEqual([`parts of the file not read: ${parts}`]);
+    expect(warningsOf(file, { table })).toEqual([]);
+  });
+
+  test('names objects and lists before plain values, and counts the parts after the tenth', () => {
+    expect(partsOf({ ...fields(20), views: { tea: 5 }, pages })).toEqual([
+      expect.stringMatching(/: "views", "f1", .*"f9", and 11 more$/),
+    ]);
+  });
+
+  test.each([[pages], [{ data: { pages } }]])('of %j names no parts, because all of it is read', (file) => {
+    expect(partsOf(file)).toEqual([]);
+  });
+});
