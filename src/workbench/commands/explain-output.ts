@@ -44,6 +44,10 @@ const runLines = (explained: NamedResult, run: Diagnosed): string[] => [
 
 const reasonOf = ({ cause, problem }: Diagnosed): string => cause?.id ?? problem;
 
+/** Whether `failure` has the same cause as `before`, the failure of a higher stage of the same challenge. */
+const hasSameReason = (failure: Diagnosed, before: Diagnosed | undefined): boolean =>
+  before?.challenge.workloads === failure.challenge.workloads && reasonOf(failure) === reasonOf(before);
+
 /**
  * Returns the lines that report why the program fails a stage. `previous` is the result that was printed last. If it
  * had the same failure, there are no lines, and if it had the same cause, there is only one sentence.
@@ -59,8 +63,7 @@ export function failureLines(explained: NamedResult, previous: NamedResult | und
   const fails =
     (verdict === 'wrong' ? challenge.wrong : undefined) ?? `fails challenge ${describe(challenge)}`;
   const isLower = before !== undefined && before.challenge.workloads === challenge.workloads;
-  if (isLower && reasonOf(failure) === reasonOf(before))
-    return wrap(`It also ${fails}, for the same reason.`, '');
+  if (hasSameReason(failure, before)) return wrap(`It also ${fails}, for the same reason.`, '');
   const shows = isLong(failure.trace.plan)
     ? 'No small run reproduces it. This is part of a long run:'
     : 'The smallest run that shows it:';
@@ -76,6 +79,8 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
   const { counterexamples, inconclusive, measured, verdict, leftOut } = explained;
   const failure = failureOf(explained);
   const warnings = counterexamples.filter((run) => run !== failure);
+  const before = previous && failureOf(previous);
+  const shownRuns = failure !== undefined && hasSameReason(failure, before) ? warnings : counterexamples;
   const brief = (run: Diagnosed): string[] => [
     ...wrap(`- ${warningOn(run)}`),
     `  ${reached(smallest(explained, run).command, reach)}`,
@@ -88,7 +93,7 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
     isOnePlan || warnings.length === 0
       ? []
       : ['Warnings, each with the command that shows its run:', ...warnings.flatMap(brief)],
-    ...exitParagraphs(exitsBeside(explained, [...counterexamples, previous && failureOf(previous)])),
+    ...exitParagraphs(exitsBeside(explained, [before, ...shownRuns])),
     inconclusive.length === 0 || failure !== undefined ? [] : wrap(unjudged(explained), ''),
     leftOut === 0 || explained.solved === undefined ? [] : wrap(slow, ''),
     isOnePlan ? [] : nextLines(explained, failure),

@@ -1,5 +1,6 @@
 /** Formats a failed run for the user: its story, the problem, the cause, the fix, and the command that repeats it. */
 import { wrap } from '../../common/runtime/fold.ts';
+import { replaceControls } from '../../common/runtime/quoting.ts';
 import type { Cause } from '../causes/causes.ts';
 import { TEXT_LENGTH } from '../causes/protocol.ts';
 import { challengesOf } from '../challenges/course.ts';
@@ -72,7 +73,7 @@ export const smallestLines = (
 /** Wraps the first line of a problem. A stack trace after it is not wrapped, so that its file paths stay clickable. */
 function problemLines(problem: string): string[] {
   const [sentence = '', ...trace] = problem.split('\n');
-  return [...wrap(sentence, ''), ...trace];
+  return [...wrap(sentence, ''), ...trace.map((line) => replaceControls(line.replace(/\r$/, ''), '\t'))];
 }
 
 /** Returns the line that points to the cause's section of the manual, or nothing if the manual is not installed. */

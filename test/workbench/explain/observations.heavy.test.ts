@@ -102,6 +102,21 @@ test('an exit that fails the program is not repeated as a warning, even if its n
   expect(inShort(result)).not.toContain('warning');
 });
 
+test('an exit that fails the program is quoted without control characters', async () => {
+  const text = textOf(await judged(hosted(crashing('ring\u0007ring')), ['1']));
+  expect(text).toContain('ring\ufffdring');
+  expect(text).not.toMatch(/\p{Cc}/u);
+});
+
+test('an exit in a lower stage is quoted if it differs from the exit that was printed for the stage above', async () => {
+  const node: Node = (ports) => crashing(ports.others.length === 0 ? 'alone' : 'in a cluster')(ports);
+  let printed: NamedResult | undefined;
+  const onFailed: Options['onFailed'] = (each) => void (printed = { ...each, name: './node' });
+  const text = render(await judged(hosted(node), ['3a', '3b'], { onFailed }), false, printed).join(' ');
+  expect(text).toContain('Error: alone');
+  expect(text).not.toContain('in a cluster');
+});
+
 test('a node that exits at requests of other challenges gets no warning', async () => {
   const onlyEcho: Node = (ports) => (body, src) =>
     (body['type'] === 'echo' ? correct : crashing('unknown type'))(ports)(body, src);
