@@ -943,8 +943,30 @@ test('a harmless second reply to init is not given as the cause of another probl
   expect((await explained(late)).counterexamples).toMatchObject([{ cause: { id: 'never-answers' } }]);
 });
 
-test('a warning without a cause is left out if a warning of the same kind has one', async () => {
+/** Only n1 also looks at its own key for a read, so only its wrong answers have a known cause. */
+class SumsLaterAndLooks extends SumsLater {
+  readonly #looks: boolean;
+
+  constructor(options: MutantOptions) {
+    super(options);
+    this.#looks = options.nodeId === 'n1';
+  }
+
+  override async read() {
+    if (this.#looks) await this.sum(['counter-n1']);
+    return super.read();
+  }
+}
+
+test('an add that begins after the wrong read is not diagnosed as acknowledged early', async () => {
   const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(SumsLater))(clock), intervalMs: 200 });
+  const plan = planFrom('add n0, read n1, add n1', counter) ?? oneAdd;
+  const { counterexamples } = await searchPlan(plan, { challenge: counter, hostsOn });
+  expect(counterexamples).toMatchObject([{ level: 'strict', cause: undefined }]);
+});
+
+test('a warning without a cause is left out if a warning of the same kind has one', async () => {
+  const hostsOn: HostsOn = (clock) => ({ ...inMemory(nodeWith(SumsLaterAndLooks))(clock), intervalMs: 200 });
   const context = { challenge: counter, hostsOn };
   const { counterexamples } = await findCounterexamples(context, {
     levels: ['required', 'strict'],
