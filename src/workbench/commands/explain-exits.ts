@@ -37,14 +37,27 @@ export function exitsBeside(
   return [...groups.values()];
 }
 
-/** Returns a warning with the end of stderr for each of the first groups. */
-export const exitParagraphs = (groups: readonly ExitGroup[]): string[][] =>
-  groups.slice(0, MAX_QUOTED).map(({ text, plan, count }) => {
+/** Whether two runs ended with exits that are alike, or neither ended with an exit. */
+export function haveSameExit(...runs: readonly [Counterexample, Counterexample]): boolean {
+  const [a, b] = runs.map(({ trace: { stopped } }) => (stopped?.kind === 'exit' ? keyOf(stopped) : ''));
+  return a === b;
+}
+
+/** Returns a warning with the end of stderr for each of the first groups, and the number of the other groups. */
+export function exitParagraphs(groups: readonly ExitGroup[]): string[][] {
+  const quoted = groups.slice(0, MAX_QUOTED).map(({ text, plan, count }) => {
     const [sentence = '', ...stderr] = text.split(/\r?\n/).map(shownInFull);
-    const where = plan === '' ? 'At its start' : `In the plan “${plan}”`;
+    // A correct program may exit when it has no peers, so that exit says nothing about Maelstrom's verdict.
+    const where =
+      plan === ''
+        ? 'When it was started as the only node, to detect its challenge'
+        : `Maelstrom fails any run in which a node exits. In the plan “${plan}”`;
     const often = count === 1 ? '' : ` That happened ${counted(count, 'time')} in all.`;
     return [
-      ...wrap(`Warning: Maelstrom fails any run in which a node exits. ${where}, ${sentence}.${often}`, ''),
+      ...wrap(`Warning: ${where}, ${sentence}.${often}`, ''),
       ...stderr.flatMap((line) => wrap(line, '    ')),
     ];
   });
+  const rest = groups.length - quoted.length;
+  return rest === 0 ? quoted : [...quoted, [`--json lists ${counted(rest, 'more exit')}.`]];
+}

@@ -1,5 +1,6 @@
 /** Formats the results of `explain` as text for the terminal, JSON, SVG and JUnit XML. */
 import { wrap } from '../../common/runtime/fold.ts';
+import { replaceControls } from '../../common/runtime/quoting.ts';
 import { nodeNames } from '../../common/sim/network.ts';
 import { adviceOnAnomalies } from '../causes/general-advice.ts';
 import { hasExitedAtStartup } from '../causes/silence.ts';
@@ -15,7 +16,7 @@ import { standalone } from '../report/svg.ts';
 import { isLong } from '../run/plan.ts';
 import type { Trace } from '../run/trace.ts';
 import { counted, listed, shownInFull } from '../run/words.ts';
-import { exitParagraphs, exitsBeside } from './explain-exits.ts';
+import { exitParagraphs, exitsBeside, haveSameExit } from './explain-exits.ts';
 import { causeLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
@@ -46,7 +47,9 @@ const reasonOf = ({ cause, problem }: Diagnosed): string => cause?.id ?? problem
 
 /** Whether `failure` has the same cause as `before`, the failure of a higher stage of the same challenge. */
 const hasSameReason = (failure: Diagnosed, before: Diagnosed | undefined): boolean =>
-  before?.challenge.workloads === failure.challenge.workloads && reasonOf(failure) === reasonOf(before);
+  before?.challenge.workloads === failure.challenge.workloads &&
+  reasonOf(failure) === reasonOf(before) &&
+  haveSameExit(failure, before);
 
 /**
  * Returns the lines that report why the program fails a stage. `previous` is the result that was printed last. If it
@@ -163,7 +166,9 @@ const otherThanCourse = (workload: string): string =>
 function measuredLines({ results, tables }: CheckedRun, verdict: Judgement): string[] {
   const { problems, valid } = results.verdicts.maelstrom;
   return [
-    ...(valid === true ? [] : ['', ...problems.slice(0, 3).flatMap((problem) => wrap(`- ${problem}`))]),
+    ...(valid === true
+      ? []
+      : ['', ...problems.slice(0, 3).flatMap((problem) => wrap(`- ${replaceControls(problem, '\t\n')}`))]),
     // The notes of the first table tell users of `test` to also try partitions, which `explain` has already done.
     ...tables
       .slice(0, verdict === 'right' ? 1 : undefined)

@@ -65,7 +65,7 @@ export interface Explained extends Findings {
   readonly measured?: CheckedRun;
   /** Set if the program implements a Maelstrom workload that is not part of the course, such as lin-kv. */
   readonly otherWorkload?: string;
-  /** Every exit of a node in a plan of any stage, whether or not it decided the verdict. */
+  /** Every exit of a node in a plan of any stage, whether or not it decided the verdict. `measured` has its own. */
   readonly exits?: readonly PlannedExit[];
 }
 

@@ -91,7 +91,9 @@ describe('a node that exits in only one run', () => {
         },
       };
     };
-    expect(textOf(await judged(hostsOn, [], { stages: undefined }))).toContain('n0 was ended by SIGSEGV');
+    expect(textOf(await judged(hostsOn, [], { stages: undefined }))).toContain(
+      'Warning: When it was started as the only node, to detect its challenge, n0 was ended by SIGSEGV',
+    );
   });
 });
 
@@ -100,6 +102,14 @@ test('an exit that fails the program is not repeated as a warning, even if its n
   expect(result.verdict).toBe('broken');
   expect(textOf(result)).not.toContain('Warning');
   expect(inShort(result)).not.toContain('warning');
+});
+
+test('the report says how many different exits it does not quote', async () => {
+  const result = await judged(inTurn([flaky], correct), ['1']);
+  const exits = Array.from('abcde', (letter) =>
+    (result.exits ?? []).map((exit) => ({ ...exit, text: letter })),
+  );
+  expect(textOf({ ...result, exits: exits.flat() })).toContain('2 more exits');
 });
 
 test('an exit that fails the program is quoted without control characters', async () => {

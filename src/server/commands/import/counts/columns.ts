@@ -5,7 +5,7 @@
 import { isCountName, isIdName, isKeyName, isLabelName, onlyMentionsKey } from './column-names.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
-import { asArgument, BadFile, type Cell, firstRows, shown, someOf, type Table } from './table.ts';
+import { asArgument, BadFile, type Cell, firstRows, isInList, shown, someOf, type Table } from './table.ts';
 
 /** The flags that choose columns. A column is given by its name or by its number, where the first column is 1. */
 export interface ColumnOptions {
@@ -40,8 +40,8 @@ export interface Column {
    */
   readonly isNumeric: boolean;
   /**
-   * Whether the column comes after the limit on the columns of JSON rows. Unless it has the counts or is named like a
-   * count, such a column does not overturn a choice that the earlier columns allow, on which a script may rely.
+   * Whether the column comes after the limit on the columns of JSON rows. Unless it is named like a count or a
+   * key, such a column does not overturn a choice that the earlier columns allow, on which a script may rely.
    */
   readonly isLate: boolean;
 }
@@ -85,10 +85,15 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   const likelyCounts = rivals.filter((each) => !isMetric(each));
   const foundCount = plainCount(likelyCounts, columns) ?? plainCount(rivals, columns);
   const count = countRows ? undefined : (givenCount ?? foundCount);
-  const keyBeside = (other: Column | undefined): Column | undefined =>
-    givenKey ??
-    plainKey(columns.filter((each) => each !== other && (!each.isLate || other?.isLate))) ??
-    plainKey(columns.filter((each) => each !== other));
+  const keyBeside = (other: Column | undefined): Column | undefined => {
+    if (givenKey !== undefined) return givenKey;
+    const candidates = columns.filter((each) => each !== other);
+    const early = other?.isLate === true ? undefined : plainKey(candidates.filter(({ isLate }) => !isLate));
+    if (early === undefined) return plainKey(candidates);
+    // A nested field must not push out the row's own key. A field in a nested list gets a warning instead.
+    if (table.nestedColumns?.has(early.index) !== true || isInList(early.name)) return early;
+    return plainKey(candidates.filter(({ name, isLate }) => !isLate || isKeyName(name)));
+  };
   const key = keyBeside(count);
   const hasCount = countRows || count !== undefined;
   if (key !== undefined && hasCount) return { key: key.index, count: count?.index };
@@ -225,7 +230,7 @@ function refusalWithChoices(message: string, columns: readonly Column[], table: 
   if (list === undefined) return new BadFile(message, undefined, listing);
   const flag =
     another === undefined ? `${list.flag} instead` : '--table PATH instead, which reads only that list';
-  return new BadFile(`${message}. If all counts are in one nested list, add ${flag}`, undefined, [
+  return new BadFile(`${message}. If all keys and counts are in one nested list, add ${flag}`, undefined, [
     ...listing,
     `The ${lists.length > MAX_LISTS ? 'first ' : ''}lists inside the rows:`,
     ...lists.slice(0, MAX_LISTS).map((each) => `  ${each.flag}: ${each.outline}`),

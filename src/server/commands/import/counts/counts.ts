@@ -101,8 +101,9 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
   });
-  const names = table.names.filter((_, index) => index === columns.key || index === columns.count);
-  const remarks = [...(table.warningsOn?.(names) ?? []), ...warnings, ...keyRemarks.lines()];
+  const countName = columns.count === undefined ? undefined : table.names[columns.count];
+  const onLists = table.warningsOn?.(table.names[columns.key] ?? '', countName) ?? [];
+  const remarks = [...onLists, ...warnings, ...keyRemarks.lines()];
   if (columns.count !== undefined)
     remarks.push(...totalRows.check(table, options.force ?? false, isHistory ? byKey : undefined));
   else if (table.names.length > 1) {

@@ -4,7 +4,8 @@
  * A part is an object or a list. Its path joins the names that lead to it with dots, and the elements of a list are
  * numbered from 1, as in `sites.1.pages`. `--table` takes such a path, and columns have such paths within their row.
  */
-import { asArgument, type Cell, type NestedList, shown, someOf } from './table.ts';
+import { printable } from '../../../../common/runtime/quoting.ts';
+import { asArgument, type Cell, isInList, type NestedList, shown, someOf } from './table.ts';
 
 /** A parsed JSON value. `null` is represented as '', and `true` and `false` as the strings 'true' and 'false'. */
 export type Json = Cell | Branch;
@@ -66,6 +67,9 @@ export function outlineOf({ isList, members }: Branch): string {
   return `${members.length} ${members.length === 1 ? 'row' : 'rows'}; ${someOf(cells)}`;
 }
 
+/** Quotes a path without shortening it, so that it can be given to `--table`. */
+export const shownPath = (path: string): string => `"${printable(path)}"`;
+
 /** The number of parts that the preview names. */
 const MAX_NAMED = 10;
 
@@ -86,7 +90,7 @@ export function linesOnUnread(file: Json, [target, table]: Part): string[] {
   // Objects and lists come first, because they are more likely to have counts than single values are.
   const all = [...parts, ...cells];
   const rest = all.length > MAX_NAMED ? [`and ${all.length - MAX_NAMED} more`] : [];
-  const names = [...all.slice(0, MAX_NAMED).map(shown), ...rest];
+  const names = [...all.slice(0, MAX_NAMED).map(shownPath), ...rest];
   return all.length === 0 ? [] : [`parts of the file not read: ${names.join(', ')}`];
 }
 
@@ -117,51 +121,60 @@ export function* nestedListsOf(table: Part): Generator<NestedList, void, void> {
     yield { flag: `--table ${asArgument(path)}`, outline: outlineOf(list) };
 }
 
-/** Returns a warning for each list in the rows of `table` of which the given columns read only one element. */
-export function warningsOnLists(table: Part, columns: readonly string[]): string[] {
-  const inLists = columns.filter((column) => /(?:^|\.)\d+\.|\.\d+$/.test(column));
-  return [...new Set(inLists.flatMap((column) => warningOn(table, column) ?? []))];
+/**
+ * Returns a warning for each list in the rows of `table` of which the column of keys or the column of counts reads only
+ * one element. `count` is undefined if each row counts 1.
+ */
+export function warningsOnLists(table: Part, key: string, count: string | undefined): string[] {
+  const columns = count === undefined ? [key] : [key, count];
+  return [...new Set(columns.filter(isInList).flatMap((column) => warningOn(table, column, columns) ?? []))];
 }
 
-/** What the rows have at the path of one list. */
-interface ListInRows {
-  /** The first such list that has a further element like the one that is read, with its path in the file. */
-  example?: Part;
-  rows: number;
-  readonly lengths: Set<number>;
-  areSingle: boolean;
+/** Analytics services write the figures of a row as a list, such as `"metrics": [5, 3]`. Its elements are columns. */
+const LIST_OF_COLUMNS = /(?:^|\.)(?:(?:metric|dimension)(?:s|_?values)|keys|values|cells|[cf])$/i;
+
+/** Returns the index of the element that a column reads in the list at `path`, or undefined if it is outside the list. */
+function elementOf(column: string, path: string): number | undefined {
+  const prefix = path === '' ? '' : `${path}.`;
+  return column.startsWith(prefix) ? Number.parseInt(column.slice(prefix.length), 10) - 1 : undefined;
 }
 
-function warningOn(table: Part, column: string): string | undefined {
-  const lists = new Map<string, ListInRows>();
+/** Whether `column`, which is one of the `columns` that are read, skips similar elements of the list at `path`. */
+function skipsElements([path, { members }]: Part, column: string, columns: readonly string[]): boolean {
+  if ((path === '' || LIST_OF_COLUMNS.test(path)) && members.every(({ json }) => isSingle(json)))
+    return false;
+  const index = elementOf(column, path) ?? -1;
+  // If the key and the count are different elements, the list holds the cells of one row.
+  if (columns.some((other) => (elementOf(other, path) ?? index) !== index)) return false;
+  const read = members[index];
+  // In a pair such as [1735689600, "5"], the other element is not more of the same.
+  return (
+    read !== undefined && members.some((each) => each !== read && kindOf(each.json) === kindOf(read.json))
+  );
+}
+
+function warningOn(table: Part, column: string, columns: readonly string[]): string | undefined {
+  /** For each path within a row, the first list there of which elements are skipped, with its path in the file. */
+  const examples = new Map<string, Part>();
   for (const [rowPath, row] of childrenOf(table)) {
     for (const [path, json] of along(row, column)) {
-      if (!isBranch(json) || !json.isList) continue;
-      const list: ListInRows = lists.get(path) ?? { rows: 0, lengths: new Set(), areSingle: true };
-      lists.set(path, list);
-      list.rows++;
-      list.lengths.add(json.members.length);
-      list.areSingle &&= json.members.every((member) => isSingle(member.json));
-      const read = json.members[Number.parseInt(column.slice(path === '' ? 0 : path.length + 1), 10) - 1];
-      // In a pair such as ["/tea", {"views": 5}], the other element is not more of the same.
       if (
-        read !== undefined &&
-        json.members.some((each) => each !== read && kindOf(each.json) === kindOf(read.json))
+        !examples.has(path) &&
+        isBranch(json) &&
+        json.isList &&
+        skipsElements([path, json], column, columns)
       )
-        list.example ??= [path === '' ? rowPath : pathTo(rowPath, path), json];
+        examples.set(path, [path === '' ? rowPath : pathTo(rowPath, path), json]);
     }
   }
-  // Analytics services write the figures of a row as a list, such as "metrics": [5, 3]. Its elements are columns.
-  const isColumns = ({ rows, lengths, areSingle }: ListInRows): boolean =>
-    rows > 1 && lengths.size === 1 && areSingle;
-  const partlyRead = [...lists].filter(([, list]) => list.example !== undefined && !isColumns(list));
-  const [path, innermost] = partlyRead.at(-1) ?? [];
-  const example = innermost?.example;
-  if (path === undefined || example === undefined) return undefined;
+  const innermost = [...examples].toSorted(([a], [b]) => a.length - b.length).at(-1);
+  if (innermost === undefined) return undefined;
+  const [path, [pathInFile, list]] = innermost;
   const warning = `warning: only one element of ${path === '' ? 'each row' : `the list ${shown(path)}`} is read, although it has more`;
-  if (!hasRecords(example[1])) return warning;
-  const flag = `--table ${asArgument(example[0])}`;
-  return table[1].members.length === 1 && partlyRead.length === 1
+  // A table of only that list would lack a key or a count that is outside it.
+  if (!hasRecords(list) || columns.some((each) => elementOf(each, path) === undefined)) return warning;
+  const flag = `--table ${asArgument(pathInFile)}`;
+  return table[1].members.length === 1 && examples.size === 1
     ? `${warning}. To read all elements, use ${flag}, and choose the columns again`
     : `${warning}. ${flag} reads one such list in full, but leaves out the other rows. To import all of them, copy the elements into one list`;
 }

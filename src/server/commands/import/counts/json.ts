@@ -7,7 +7,6 @@
 import { LOWER_BOUND } from '../../../../common/crdt/counter-state.ts';
 import { isTotal, value as sumOf } from '../../../../common/crdt/g-counter.ts';
 import { parseJson } from '../../../../common/runtime/json.ts';
-import { printable } from '../../../../common/runtime/quoting.ts';
 import { isCountName, isKeyName } from './column-names.ts';
 import { type ColumnOptions, isSameName } from './columns.ts';
 import {
@@ -22,6 +21,7 @@ import {
   type Part,
   partAt,
   pathTo,
+  shownPath,
   warningsOnLists,
 } from './json-parts.ts';
 import { looksLikeNumber } from './numbers.ts';
@@ -168,7 +168,7 @@ export function jsonTable(text: string, options: JsonOptions): Table {
       format: path === '' ? 'JSON' : `JSON, below ${shown(path)}`,
       unread: linesOnUnread(file, part),
       nestedLists: () => nestedListsOf(part),
-      warningsOn: (columns) => warningsOnLists(part, columns),
+      warningsOn: (key, count) => warningsOnLists(part, key, count),
     };
   };
   const chosen =
@@ -198,11 +198,11 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const sole = chosen && !second && members.length > Math.max(1, beside.length) ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
   throw new BadFile(
-    'it is not clear which part of the file has the counts: add --table PATH, with one of the paths above',
+    `it is not clear which part of the file has the counts: add --table PATH, with one of the paths above${isBranch(file) && file.isList ? ', or leave out --table' : ''}`,
     undefined,
     [
       'The parts of the file:',
-      ...parts.slice(0, MAX_LISTED).map(([each, branch]) => `  "${printable(each)}": ${outlineOf(branch)}`),
+      ...parts.slice(0, MAX_LISTED).map(([each, branch]) => `  ${shownPath(each)}: ${outlineOf(branch)}`),
     ],
   );
 }

@@ -32,12 +32,15 @@ export interface Table {
   /** For JSON, yields the lists inside the rows that could be tables themselves. */
   readonly nestedLists?: () => Iterable<NestedList>;
   /** For JSON, returns a warning for each nested list of which the columns with these names read only one element. */
-  readonly warningsOn?: (columns: readonly string[]) => string[];
+  readonly warningsOn?: (key: string, count: string | undefined) => string[];
   /** Yields the data rows, starting from the first row on each call. Throws a BadFile at a malformed row. */
   rows(): Iterable<Row>;
   /** If the file is a JSON export, yields the named totals that make up each count. */
   readonly totals?: () => Iterable<NamedTotal>;
 }
+
+/** Whether the name of a column is a path through a nested list, such as `pages.1.views`. */
+export const isInList = (column: string): boolean => /(?:^|\.)\d+\.|\.\d+$/.test(column);
 
 export interface NestedList {
   /** The flag that selects the list, such as `--table sites.1.pages`. */

@@ -71,10 +71,11 @@ describe('a row with more than 200 fields', () => {
     },
   );
 
-  test('gets a question if its count is late, and an early nested field could be the key', () => {
-    expect(refusalOf([{ author: { url: '/ann' }, wide, path: '/tea', views: 5 }])).toContain(
-      'which column has the keys',
-    );
+  test.each([
+    { author: { url: '/ann' }, wide, path: '/tea', views: 5 },
+    { views: 5, author: { url: '/ann' }, wide, path: '/tea' },
+  ])('gets a question if its own key is late, and an early nested field could be the key (%#)', (row) => {
+    expect(refusalOf([row])).toContain('which column has the keys');
   });
 
   test('has its own fields first among the columns that are not used', () => {
@@ -136,7 +137,7 @@ describe('a list inside a row', () => {
   });
 
   test('is listed if --table names a part that does not exist', () => {
-    expect(refusalOf([{ pages }], { table: 'pages' })).toContain('"1.pages": 2 rows');
+    expect(refusalOf([{ pages }], { table: 'pages' })).toMatch(/"1.pages": 2 rows[^]*or leave out --table/);
   });
 
   test('gets a warning that --table reads only one row, if other rows have counts too', () => {
@@ -146,14 +147,57 @@ describe('a list inside a row', () => {
     ]);
   });
 
-  test('gets a warning without --table if it has plain values', () => {
-    const file = [
-      { path: '/tea', days: [1, 2] },
-      { path: '/fog', days: [3] },
-    ];
-    const warnings = warningsOf(file, { countColumn: 'days.1' });
+  test.each<[what: string, days: unknown[][], column: string]>([
+    ['plain values', [[1, 2], [3]], 'days.1'],
+    [
+      'the same number of values in each row',
+      [
+        [1, 2],
+        [3, 4],
+      ],
+      'days.1',
+    ],
+    [
+      'wrapped values',
+      [
+        [{ views: 1 }, { views: 2 }],
+        [{ views: 3 }, { views: 4 }],
+      ],
+      'days.1.views',
+    ],
+    [
+      'records without the key',
+      [
+        [
+          { day: 'a', views: 1 },
+          { day: 'b', views: 2 },
+        ],
+      ],
+      'days.1.views',
+    ],
+  ])('gets a warning without --table if it has %s', (_, lists, countColumn) => {
+    const file = lists.map((days, at) => ({ path: `/${at}`, days }));
+    const warnings = warningsOf(file, { keyColumn: 'path', countColumn });
     expect(warnings).toEqual([expect.stringContaining('only one element of the list "days"')]);
     expect(warnings[0]).not.toContain('--table');
+  });
+
+  test('gets a warning for each of two parallel lists', () => {
+    const file = [
+      { paths: ['/a', '/b'], views: [5, 7] },
+      { paths: ['/c', '/d'], views: [1, 2] },
+    ];
+    expect(warningsOf(file, { keyColumn: 'paths.1', countColumn: 'views.1' })).toHaveLength(2);
+  });
+
+  test('gets no warning if it has the metrics of the only row', () => {
+    const file = [
+      {
+        dimensionValues: [{ value: '/tea' }, { value: 'web' }],
+        metricValues: [{ value: '5' }, { value: '3' }],
+      },
+    ];
+    expect(warningsOf(file, { keyColumn: '1', countColumn: '3' })).toEqual([]);
   });
 
   test.each<[what: string, file: unknown, options: ReadOptions]>([
@@ -169,12 +213,17 @@ describe('a list inside a row', () => {
       { countColumn: '2.views' },
     ],
     [
-      'has the same number of plain values in each row',
+      'has the key and the count in different elements',
+      pages.map((page) => Object.values(page).map((value) => ({ type: typeof value, value }))),
+      { keyColumn: '1.value', countColumn: '2.value' },
+    ],
+    [
+      'has the metrics of a row as plain values',
       pages.map(({ path, views }) => ({ path, metrics: [views, 1] })),
       { countColumn: 'metrics.1' },
     ],
     [
-      'has the same number of wrapped values in each row',
+      'has the metrics of a row as wrapped values',
       pages.map(({ path, views }) => ({ path, metrics: [{ value: 1 }, { value: views }] })),
       { countColumn: 'metrics.2.value' },
     ],
@@ -197,6 +246,7 @@ describe('the preview', () => {
     ],
     [{ sites: [{ id: 1, pages }, { pages }] }, 'sites.1.pages', '"sites.2", "sites.1.id"'],
     [{ rows: [], other: { tea: 5 } }, 'rows', '"other"'],
+    [{ ['a'.repeat(50)]: 1, pages }, undefined, `"${'a'.repeat(50)}"`],
     [{ 'a\u001b': 1, pages }, undefined, '"a\\u001b"'],
   ])('of %j with the table %j names the parts beside it, and does not warn', (file, table, parts) => {
     expect(partsOf(file, { table })).toEqual([`parts of the file not read: ${parts}`]);
