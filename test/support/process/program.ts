@@ -85,7 +85,9 @@ export class Program {
 
   constructor(program: string, args: readonly string[], surroundings: Surroundings = {}) {
     const { cwd, stdin = 'ignore', maxFileBlocks, maxOpenFiles, isGroup = false } = surroundings;
-    const { env = { PATH: process.env['PATH'] } } = surroundings;
+    // The mutation tests choose the mutant of a built program with Stryker's variable.
+    const { PATH, __STRYKER_ACTIVE_MUTANT__ } = process.env;
+    const { env = { PATH, __STRYKER_ACTIVE_MUTANT__ } } = surroundings;
     const limits = Object.entries({ f: maxFileBlocks, n: maxOpenFiles }).map(([flag, limit]) =>
       limit === undefined ? '' : `ulimit -${flag} ${limit}; `,
     );
