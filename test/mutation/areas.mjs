@@ -91,7 +91,7 @@ export const areas = [
 
 /** Matches the names of tests that take seconds each, because they use large amounts of data or repeat a scenario. */
 export const LONG_TESTS =
-  /small Merkle leaves|6,000 counters|2,000 counters that both|for a while during the start|however many replica ids|too large for one log record|\(seed [23]\)/;
+  /small Merkle leaves|6,000 counters|2,000 counters that both|for a while during the start|however many replica ids|too large for one log record|does not respond, and succeed once|gets no reply fails with the indefinite|30000 reads|every subcommand|\(seed [23]\)/;
 
 /**
  * Whether `path` is the file `entry`, or is in the folder `entry`.
