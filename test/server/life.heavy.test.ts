@@ -132,6 +132,24 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     expect([a, b, c].map((each) => valueAt(each))).toEqual([7, 7, 7]);
   });
 
+  test('if it only knows its peer from POST /register, and that peer does not answer', async () => {
+    const { machine, started, pass, count, valueAt, run, cut } = begin([]);
+    const [a, b] = [machine('a', 'a', 'registered'), machine('b', 'b', 'registered')];
+    for (const host of [a, b]) await started(host);
+    await run(a.peer?.cluster.register(addressOfNode('b')));
+    await pass(1000);
+    const snapshot = a.disk.snapshot();
+    await count(a);
+    await pass(1000);
+    a.kill();
+    a.disk = snapshot;
+    cut.add('a');
+    await count(await started(a));
+    cut.clear();
+    await pass(60_000);
+    expect([valueAt(a), valueAt(b)]).toEqual([2, 2]);
+  });
+
   test('if the only peer that answers also lacks the counts from after the snapshot', async () => {
     const { a, b, c, cut, started, count, pass, valueAt } = await rolledBack(true);
     cut.add('c');
@@ -152,6 +170,59 @@ test('a server keeps its replica id if all peers answer when it restarts', async
     await started(a);
   }
   expect(a.disk.parts('k').size).toBe(1);
+});
+
+test('servers that restart at the same time serve before the 2 s have passed, and keep their replica ids', async () => {
+  const { machine, started, pass } = begin(['a', 'b', 'c']);
+  const all = [machine('a'), machine('b'), machine('c')];
+  for (const host of all) await started(host);
+  const replicaIds = all.map(({ disk }) => disk.replicaId);
+  for (const host of all) host.kill();
+  for (const host of all) host.start();
+  await pass(1900);
+  expect(all.map(({ peer }) => peer?.state)).toEqual(['serving', 'serving', 'serving']);
+  expect(all.map(({ disk }) => disk.replicaId)).toEqual(replicaIds);
+});
+
+test('two servers with one node id count under different replica ids, even if neither has met a peer', async () => {
+  const { machine, started, cut } = begin(['a', 'b']);
+  cut.add('a').add('second');
+  const [first, second] = [await started(machine('a')), await started(machine('a', 'second'))];
+  expect(new Set(['a', first.disk.replicaId, second.disk.replicaId]).size).toBe(3);
+});
+
+test('a server without peers serves at once, under its plain node id', async () => {
+  const { machine, pass, count } = begin([]);
+  const a = machine('a', 'a', 'registered');
+  a.start();
+  await pass(100);
+  expect([await count(a), a.disk.replicaId]).toEqual([1, 'a']);
+});
+
+test('a server that is registered again while it stops does not serve again', async () => {
+  const { machine, started, pass, count, run } = begin(['a', 'b', 'c']);
+  const [a, b] = [await started(machine('a')), await started(machine('b'))];
+  await count(b);
+  await run(a.peer?.cluster.remove('b'));
+  // The stop waits for c, which never answers.
+  void b.peer?.stop(() => Promise.resolve());
+  await run(a.peer?.cluster.register(addressOfNode('b')));
+  await pass(5000);
+  expect([b.peer?.state, await count(b)]).toEqual(['draining', 'unavailable']);
+});
+
+test('a server that was removed while it was down never serves after its restart', async () => {
+  const { machine, started, pass, count, run, requests } = begin(['a', 'b']);
+  const [a, b] = [await started(machine('a')), await started(machine('b'))];
+  b.kill();
+  await pass(30_000);
+  await run(a.peer?.cluster.remove('b'));
+  // A refused ping would reveal the removal too, but it may arrive after the comparison.
+  requests.isRejected = ({ body }) => body.type === 'ping';
+  b.start();
+  const outcomes = new Set<unknown>();
+  for (let ms = 0; ms < 3000; ms += 10, await pass(10)) outcomes.add(typeof (await count(b)));
+  expect([outcomes.has('number'), b.peer?.state]).toEqual([false, 'out']);
 });
 
 test('a start without a reachable peer only adds a total to a counter if the server then increments that counter', async () => {

@@ -356,6 +356,65 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
   });
 });
 
+test('one exchange makes both replicas equal if a response fills up in the middle of a Merkle leaf', async () => {
+  const pair = new Pair();
+  const large = (total: number): GCounter =>
+    new Map(Array.from({ length: 100 }, (_, node) => [`${node}`.padEnd(200, 'x'), total]));
+  for (let number = 0; number < 10; number++) pair.both(`key-${number}`, totalOf(1));
+  for (const [at, each] of oneLeaf.slice(0, 20).entries()) {
+    pair.b.replica.restore(each, large(2));
+    if (at % 3 > 0) pair.a.replica.add(each);
+  }
+  await pair.run();
+  expectEqual(pair);
+  const responses = pair.bodies.filter(({ type }) => type === 'entries');
+  expect(responses.length).toBeGreaterThan(1);
+  expect(pair.told).toBe(20 + 13);
+});
+
+describe('a server with a duplicate node id', () => {
+  async function withManyPages(): Promise<Pair> {
+    const pair = new Pair();
+    await pair.a.replica.useRandomReplicaId();
+    for (let number = 0; number < 600; number++) pair.a.replica.add(`${number}`.padEnd(250, '-'));
+    return pair;
+  }
+
+  test('confirms that the peer has its counts, even if they fill several pages', async () => {
+    const { a, b } = await withManyPages();
+    expect(await a.antiEntropy.sendOwn((body) => b.answer(body))).toBe(true);
+  });
+
+  test('confirms nothing if the peer does not list its counters', async () => {
+    const { a, b } = await withManyPages();
+    const ask = async (body: RequestBody): Promise<ResponseBody> =>
+      body.type === 'list' ? { type: 'done' } : b.answer(body);
+    expect(await a.antiEntropy.sendOwn(ask)).toBe(false);
+  });
+
+  test('does not send a lower bound or a total before it has a random replica id', async () => {
+    const { a, b } = new Pair();
+    a.replica.restore(
+      'likes',
+      new Map([
+        ['node-1', 3],
+        [LOWER_BOUND, 9],
+      ]),
+    );
+    expect([await a.antiEntropy.sendOwn((body) => b.answer(body)), b.replica.contents()]).toEqual([
+      false,
+      {},
+    ]);
+  });
+});
+
+test('a counter that is incremented during every step of an exchange counts as delivered', async () => {
+  const { a, b } = new Pair();
+  a.replica.add('likes');
+  const exchanged = await a.antiEntropy.runAndCheck(overText(b, () => a.replica.add('likes')));
+  expect(exchanged.isAllTaken).toBe(true);
+});
+
 describe('when most counters differ', () => {
   const differing = (): Pair => {
     const pair = new Pair();

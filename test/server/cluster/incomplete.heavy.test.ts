@@ -256,3 +256,23 @@ test('removing a server warns if its disk has not finished an increment that it 
   await run(a.peer?.cluster.remove(addressOfNode('b')));
   expect(logs.filter((line) => line.startsWith('b was removed, but'))).toHaveLength(1);
 });
+
+test('removing a server warns if the comparison with it fails', async () => {
+  const { a, run, requests, logs } = await pair();
+  requests.isRejected = ({ body }) => body.type === 'compare';
+  await run(a.peer?.cluster.remove('b'));
+  expect(logs.filter((line) => line.startsWith('b was removed, but'))).toHaveLength(1);
+});
+
+test.each(['compare', 'gossip'])(
+  'a removed server does not log that it can be stopped while its %s requests fail',
+  async (type) => {
+    const { a, b, count, run, pass, requests, logs } = await pair();
+    await count(b);
+    await pass(100);
+    requests.isRejected = ({ from, body }) => from.id === 'b' && body.type === type;
+    await run(a.peer?.cluster.remove('b'));
+    await pass(30_000);
+    expect([b.peer?.state, logs.includes(CAN_BE_STOPPED)]).toEqual(['out', false]);
+  },
+);

@@ -102,6 +102,27 @@ describe('a peer may lack counts', () => {
     expect(replication.mayLack(peer)).toBe(false);
   });
 
+  test('if it has acknowledged an update, but not a change from while that update was in flight', async () => {
+    const { replica, peer, replication, network, pass, join } = setUp();
+    await join();
+    network.intercept = () => {
+      network.intercept = () => REFUSED;
+      replica.add('views');
+      return undefined;
+    };
+    replica.add('likes');
+    await pass(1000);
+    expect(replication.mayLack(peer)).toBe(true);
+  });
+
+  test('if this server has counted during a comparison, and the update has not arrived', async () => {
+    const { clock, replica, peer, replication, network, join } = setUp();
+    await join();
+    network.intercept = () => (replica.add('likes'), { type: 'differ', nodes: [] });
+    await clock.run(replication.exchange(peer));
+    expect(replication.mayLack(peer)).toBe(true);
+  });
+
   test('until a comparison has succeeded, even if it acknowledges every update', async () => {
     const { replica, peer, replication, pass } = setUp();
     replica.add('likes');

@@ -42,7 +42,11 @@ export function begin(
         ? Promise.reject(new RpcError('it responds with status 403'))
         : transport.send(address, text, timeoutMs),
   });
-  const machine = (nodeId: string, name = nodeId): Host => {
+  const machine = (
+    nodeId: string,
+    name = nodeId,
+    joining: 'configured' | 'registered' = 'configured',
+  ): Host => {
     const host = new Host({
       nodeId,
       nodeIds,
@@ -58,7 +62,7 @@ export function begin(
       clock,
       streams: streams(name.length),
       clockRate: 1,
-      joining: 'configured',
+      joining,
       onFailure,
     });
     host.machine = name;
