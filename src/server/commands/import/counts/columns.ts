@@ -2,7 +2,14 @@
  * Chooses the column of keys and the column of counts. If the choice is not clear, the refusal names the flags that
  * make it.
  */
-import { isCountName, isIdName, isKeyName, isLabelName, onlyMentionsKey } from './column-names.ts';
+import {
+  isCountName,
+  isIdName,
+  isKeyName,
+  isPlainKeyName,
+  isLabelName,
+  onlyMentionsKey,
+} from './column-names.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
 import { asArgument, BadFile, type Cell, firstRows, isInList, shown, someOf, type Table } from './table.ts';
@@ -92,7 +99,7 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
     if (early === undefined) return plainKey(candidates);
     // A nested field must not push out the row's own key. A field in a nested list gets a warning instead.
     if (table.nestedColumns?.has(early.index) !== true || isInList(early.name)) return early;
-    return plainKey(candidates.filter(({ name, isLate }) => !isLate || isKeyName(name)));
+    return candidates.some(({ name, isLate }) => isLate && isPlainKeyName(name)) ? undefined : early;
   };
   const key = keyBeside(count);
   const hasCount = countRows || count !== undefined;

@@ -131,7 +131,7 @@ export function warningsOnLists(table: Part, key: string, count: string | undefi
 }
 
 /** Analytics services write the figures of a row as a list, such as `"metrics": [5, 3]`. Its elements are columns. */
-const LIST_OF_COLUMNS = /(?:^|\.)(?:(?:metric|dimension)(?:s|_?values)|keys|values|cells|[cf])$/i;
+const LIST_OF_COLUMNS = /(?:^|\.)(?:(?:metric|dimension)(?:s|_?values)|keys|values|data|stats|cells|[cf])$/i;
 
 /** Returns the index of the element that a column reads in the list at `path`, or undefined if it is outside the list. */
 function elementOf(column: string, path: string): number | undefined {

@@ -56,6 +56,11 @@ describe('a row with more than 200 fields', () => {
       { keyColumn: '1', countColumn: '3' },
     ],
     ['a late field could also be the key', [{ slug: 'tea', views: 5, wide, url: '/other' }], {}],
+    [
+      'its key is nested, and a late field is its title',
+      [{ page: { path: 'tea' }, views: 5, wide, name: 'Tea' }],
+      {},
+    ],
     ['a late number is not named like a count', [{ slug: 'tea', views: 5, wide, rating: 4 }], {}],
   ])('is imported if %s', (_, file, options) => {
     expect(countsIn(file, options)).toEqual({ tea: 5 });
