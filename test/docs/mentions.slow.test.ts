@@ -127,9 +127,9 @@ test('the docs mention exactly the environment variables that the programs, scri
     ),
   ].map(([, long, short]) => long ?? short ?? '');
   const ofTests = filesBelow('test')
-    .filter((path) => path.endsWith('.ts'))
+    .filter((path) => /\.(?:ts|mjs)$/.test(path))
     .flatMap((path) => [...read(path).matchAll(/process\.env\['(\w+)'\]/g)].map(([, name = '']) => name))
-    .filter((name) => !['ETCD', 'PATH', 'SUITE'].includes(name));
+    .filter((name) => !['ETCD', 'MUTATION_TESTS', 'PATH', 'SUITE'].includes(name));
   const ofCompose = filesBelow('deploy')
     .filter((path) => basename(path).startsWith('compose.'))
     .flatMap((path) => [...read(path).matchAll(/\$\{([A-Z_]+):-/g)].map(([, name = '']) => name));
