@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
+import { commandLine } from '../../../src/workbench/run/words.ts';
 import { WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
 const workbenches = new WorkbenchDirectory();
@@ -84,7 +85,9 @@ test('replay suggests --store memory only if the node asks a store that the fixt
     readFileSync(fixture('challenge.jsonl'), 'utf8').replaceAll(/^\{"src":"n1".*\n/gm, ''),
   );
   for (const file of [fixture('challenge.jsonl'), input])
-    expect((await workbenches.run(['replay', file])).stderr).toContain(`replay ${file} -- --store memory\n`);
+    expect((await workbenches.run(['replay', file])).stderr).toContain(
+      `${commandLine(['replay', file])} -- --store memory\n`,
+    );
   for (const args of [[fixture('combined.jsonl')], [fixture('restart.jsonl'), '--', '--store', 'lin-kv']])
     expect(await workbenches.run(['replay', ...args])).toMatchObject({ status: 1, stderr: '' });
 });
