@@ -12,12 +12,17 @@ import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts';
 import { ClusterFile, type Remembered } from './cluster/cluster-file.ts';
-import { withRemovalAdvice } from './cluster/removals.ts';
+import { type Removals, withRemovalAdvice } from './cluster/removals.ts';
 import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
 import { DISK_TIMEOUT_MS } from './store/disk/group-commit.ts';
-import { type Decision, decideReplicaId, unconfirmedPeers } from './store/new-replica-id.ts';
+import {
+  type Confirmations,
+  type Decision,
+  decideReplicaId,
+  unconfirmedPeers,
+} from './store/new-replica-id.ts';
 
 export type LifeState = 'joining' | 'serving' | 'draining' | 'out';
 
@@ -56,6 +61,8 @@ export class Life {
   readonly served: Promise<void>;
   readonly #options: LifeOptions;
   readonly #clusterFile: ClusterFile;
+  /** The node ids of the peers that the previous run saved. */
+  readonly #savedPeerIds: readonly string[] = [];
   #state: LifeState = 'joining';
   #hasServed = false;
   /** How many times the server has begun to join its cluster. It does so again when it is registered after a removal. */
@@ -81,7 +88,10 @@ export class Life {
     this.cluster = new Cluster({
       ...options,
       remembered,
-      remember: (latest) => clusterFile.write(latest),
+      remember: (latest) => {
+        this.#checkRemovals(latest.removals);
+        return clusterFile.write(latest);
+      },
       needsConfirmation: () => this.#decideReplicaId() !== 'keep',
       onCompared: () => {
         this.cluster.forgetLeftAddresses();
@@ -93,6 +103,7 @@ export class Life {
         options.onDuplicate(address);
       },
     });
+    this.#savedPeerIds = this.cluster.confirmations.known;
   }
 
   get state(): LifeState {
@@ -170,27 +181,47 @@ export class Life {
   }
 
   /** Decides whether the server could keep its replica id if it began to serve now. */
-  #decideReplicaId(): Decision {
+  #decideReplicaId(peers: Confirmations = this.cluster.confirmations): Decision {
     // The disk cannot be rolled back under a running process, so the question only comes up before the first increment.
     if (this.#hasServed) return 'keep';
     const isInherited = this.store.hasInheritedReplicaId;
-    return decideReplicaId({ kind: 'serve', isInherited, peers: this.cluster.confirmations });
+    return decideReplicaId({ kind: 'serve', isInherited, peers });
+  }
+
+  /**
+   * Takes a new replica id if a saved peer has been removed without confirming the present one. That peer may be the only
+   * server with the totals from after a snapshot, and it hands them over if it runs again. The decision cannot wait until
+   * the server begins to serve: once the removal is saved, the next run no longer knows that the peer is missing.
+   */
+  #checkRemovals(removals: Removals): void {
+    const known = this.#savedPeerIds.filter((nodeId) => removals.get(nodeId)?.removed);
+    if (known.length === 0) return;
+    const removed = { known, confirmed: this.cluster.confirmations.confirmed, unidentified: [] };
+    if (this.#decideReplicaId(removed) === 'keep') return;
+    const reasons = unconfirmedPeers(removed).map((id) => `${id} was removed without confirming that id`);
+    // If the disk fails, the store takes another replica id as soon as the disk works again.
+    this.#renewReplicaId(reasons, []).catch(() => {});
   }
 
   /** Takes a new replica id if a peer has not confirmed the present one. Rejects if the disk fails. */
   async #makeReplicaIdSafe(): Promise<void> {
     if (this.#decideReplicaId() === 'keep') return;
-    const { replicaId } = this.store;
     const unconfirmed = unconfirmedPeers(this.cluster.confirmations);
     const answering = this.cluster.peerIds.filter((id) => unconfirmed.includes(id));
     const missing = unconfirmed.filter((id) => !answering.includes(id));
-    await this.store.renewReplicaId();
     const reasons = [
       ...(missing.length > 0 ? [`not all peers answer (missing: ${missing.join(', ')})`] : []),
       ...(answering.length > 0
         ? [`the comparison of counters with ${answering.join(', ')} was incomplete`]
         : []),
     ];
+    await this.#renewReplicaId(reasons, missing);
+  }
+
+  /** Takes a new replica id and logs the reasons, with advice on removing the `missing` peers. Rejects if the disk fails. */
+  async #renewReplicaId(reasons: readonly string[], missing: readonly string[]): Promise<void> {
+    const { replicaId } = this.store;
+    await this.store.renewReplicaId();
     const line = `this server now counts as ${this.store.replicaId} instead of ${replicaId}: ${reasons.join(' and ')}, so the server cannot rule out that its disk was rolled back`;
     this.#options.log(withRemovalAdvice(line, missing));
   }

@@ -1,5 +1,6 @@
 /** Tests when a server accepts increments, from its start to its stop, in virtual time. */
 import { describe, expect, test } from 'vitest';
+import type { Host } from '../../src/server/simulation/peers/host.ts';
 import { addressOfNode } from '../../src/server/simulation/peers/peer.ts';
 import { begin } from '../support/cluster/sim-machines.ts';
 
@@ -159,6 +160,52 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     await pass(60_000);
     expect([a, b, c].map((each) => valueAt(each))).toEqual([7, 7, 7]);
   });
+
+  test.each([
+    ['serves', false],
+    ['crashes during its start', true],
+  ])(
+    'if only a peer that has been removed since has those counts, and the server %s',
+    async (_, isCrashing) => {
+      const { a, b, c, started, count, pass, run, valueAt } = await rolledBack(true);
+      c.kill();
+      await started(b);
+      await run(b.peer?.cluster.remove('c'));
+      if (isCrashing) {
+        a.start();
+        await pass(500);
+        a.kill();
+      }
+      await count(await started(a));
+      await started(c);
+      await pass(60_000);
+      expect([valueAt(a), valueAt(b)]).toEqual([7, 7]);
+    },
+  );
+});
+
+test.each([
+  ['keeps its replica id', 'it was running', true],
+  ['takes one new replica id', 'it was down', false],
+])('a server %s if a peer was removed while %s', async (_, __, isRunning) => {
+  const { machine, started, run, pass, logs } = begin([]);
+  const [a, b, c] = ['a', 'b', 'c'].map((id) => machine(id, id, 'registered')) as [Host, Host, Host];
+  for (const host of [a, b, c]) await started(host);
+  for (const id of ['a', 'c']) await run(b.peer?.cluster.register(addressOfNode(id)));
+  await pass(10_000);
+  for (const host of isRunning ? [c] : [a, c]) host.kill();
+  logs.length = 0;
+  await run(b.peer?.cluster.remove('c'));
+  await pass(1000);
+  for (let starts = 0; starts < 3; starts++) {
+    a.kill();
+    await started(a);
+  }
+  const reason =
+    'c was removed without confirming that id, so the server cannot rule out that its disk was rolled back';
+  expect(logs.flatMap((line) => /now counts as .*?: (.*)/.exec(line)?.[1] ?? [])).toEqual(
+    isRunning ? [] : [reason],
+  );
 });
 
 test('a server keeps its replica id if all peers answer when it restarts', async () => {

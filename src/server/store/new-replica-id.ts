@@ -25,7 +25,8 @@
  *    can reveal a rollback. A peer confirms the id in a complete comparison of counters (../cluster/replication.ts),
  *    which fires trigger 3 if the peer holds more. Peers are identified by their node ids, so it does not matter at
  *    which address a peer answers, and no other server can confirm in its place. A configured address where nobody has
- *    ever answered counts as a peer that has not confirmed.
+ *    ever answered counts as a peer that has not confirmed. So does a peer that the previous run knew, and that has been
+ *    removed since.
  *
  * The number of ids has no limit, because a server that kept its id at some limit would lose increments after a
  * rollback. Counters grow by at most one total for each start, and only if the server increments them in that run.
