@@ -64,7 +64,7 @@ export const areas = [
   {
     sources: [
       'src/server/life.ts',
-      ...['anti-entropy', 'disk-replica', 'replica', 'replication', 'slices'].map(
+      ...['anti-entropy', 'disk-replica', 'replication', 'slices'].map(
         (name) => `src/server/cluster/${name}.ts`,
       ),
     ],
@@ -78,13 +78,14 @@ export const areas = [
     ].map((name) => `test/server/${name}.test.ts`),
   },
   {
-    sources: ['src/server/cluster/cluster.ts', 'src/server/cluster/membership.ts'],
+    sources: ['cluster', 'membership', 'replica'].map((name) => `src/server/cluster/${name}.ts`),
     tests: [
       'cluster/incomplete.heavy',
       'cluster/hand-over.heavy',
       'life.heavy',
       'cluster/displaced.heavy',
       'cluster/moved.heavy',
+      'cluster/cluster',
     ].map((name) => `test/server/${name}.test.ts`),
   },
 ];

@@ -1,6 +1,8 @@
 /** Tests discovery and replication in simulated clusters, in virtual time. */
 import { describe, expect, test, vi } from 'vitest';
+import { Keyring } from '../../../src/server/cluster/hmac.ts';
 import type { Member } from '../../../src/server/cluster/member.ts';
+import { PeerRpc } from '../../../src/server/cluster/peer-rpc.ts';
 import {
   KEY,
   type ServerSetup,
@@ -97,6 +99,19 @@ describe('a contacted server', () => {
     expect(sim.requests.length).toBeLessThan(30);
     // On the wire, an `identify` request has the type `hello`.
     expect(sim.requests.filter(({ text }) => !text.includes('"type":"hello"'))).toEqual([]);
+  });
+
+  test('refuses the totals that a server with another cluster name sends, even if the key is the same', async () => {
+    const sim = new SimCluster();
+    const { address, bootId, cluster, replica } = sim.start();
+    const stranger = new PeerRpc({
+      self: () => ({ cluster: 'village', id: 'node-2', bootId: 'stranger', at: 7000, upMs: 0 }),
+      keyring: new Keyring([KEY]),
+      transport: { send: (_, text) => cluster.receive(text, '10.0.0.2') },
+    });
+    const totals = new Map([['likes', new Map([['node-2~k3f9qz', 5]])]]);
+    const { body } = await sim.run(stranger.ask(address, bootId, { type: 'update', totals }, 1000));
+    expect([body.type, replica.contents()]).toEqual(['refused', {}]);
   });
 
   test('with another cluster key becomes a peer once the two share a key, even if that key is not its first', async () => {

@@ -214,6 +214,21 @@ describe('a removed server does not log that it can be stopped', () => {
     },
   );
 
+  test('if it learns during its handover that the receiver has been removed, and the receiver does not say so', async () => {
+    const { a, b, count, pass, requests, logs } = await pair();
+    // Server a never learns of its removal, so it responds like a removed server of an older version.
+    requests.isRejected = ({ body }, to) => to === 'a' && body.type === 'gossip' && body.removals.has('a');
+    a.disk.fault = 'hung';
+    await count(b);
+    void a.peer?.cluster.remove('b');
+    await pass(500);
+    void b.peer?.cluster.remove('a');
+    await pass(500);
+    a.disk.fault = undefined;
+    await pass(2000);
+    expect([a.peer?.state, b.peer?.state, logs.includes(CAN_BE_STOPPED)]).toEqual(['serving', 'out', false]);
+  });
+
   test('while its disk may still store an increment, whose retry it would then acknowledge', async () => {
     const { a, b, run, pass, valueAt, logs } = await pair(() => {});
     b.disk.fault = 'hung';
@@ -255,6 +270,20 @@ test('removing a server warns if its disk has not finished an increment that it 
   b.request(({ store }) => store.increment([{ key: 'k', amount: 1 }])).catch(() => {});
   await run(a.peer?.cluster.remove(addressOfNode('b')));
   expect(logs.filter((line) => line.startsWith('b was removed, but'))).toHaveLength(1);
+});
+
+test('a server only responds to its removal when it has stored its increments, because older versions fetch them at once', async () => {
+  const { a, b, run, pass, valueAt, requests } = await pair();
+  // Older versions send no empty update before they fetch. The removed server cannot send its totals by itself either.
+  requests.isRejected = ({ from, body }) =>
+    body.type === 'update' || (from.id === 'b' && body.type === 'compare');
+  b.disk.fault = 'hung';
+  const counted = b.request(({ store }) => store.increment([{ key: 'k', amount: 1 }]));
+  const removed = a.peer?.cluster.remove('b');
+  await pass(500);
+  b.disk.fault = undefined;
+  await run(Promise.all([counted, removed]));
+  expect(valueAt(a)).toBe(1);
 });
 
 test('removing a server warns if the comparison with it fails', async () => {

@@ -139,8 +139,8 @@ describe('silent peer addresses that version 0.2.0 has saved without node ids', 
   const LEFT = '10.0.0.99:7000';
 
   async function upgraded(isThirdUp: boolean) {
-    const { sim, a, c } = await three(1, false);
-    c.replica.add('k', 1);
+    const { sim, a, b, c } = await three(1, false);
+    for (const { replica } of [b, c]) replica.add('k', 1);
     await sim.pass(1000);
     if (!isThirdUp) c.die();
     const peers = [...a.remembered.peers, LEFT];
@@ -160,5 +160,63 @@ describe('silent peer addresses that version 0.2.0 has saved without node ids', 
     const { again, c } = await upgraded(false);
     expect(unconfirmedPeers(again.cluster.confirmations)).toEqual([c.address, LEFT]);
     expect(again.remembered.peers).toContain(c.address);
+  });
+
+  test.each([
+    ['before a peer has been compared with', true],
+    ['after a peer has brought the counts of a server that is down', false],
+  ])('are kept %s, although the disk has no counts of other servers', async (_, isSecondDown) => {
+    const { sim, a, b, c } = await three(1, false);
+    a.die();
+    c.replica.add('k', 1);
+    await sim.pass(1000);
+    c.die();
+    if (isSecondDown) b.die();
+    // A server that finds itself at a saved address reads the node ids in its counters whenever it is asked.
+    const again = a.restart({ remembered: { ...NOTHING, peers: [a.address, b.address, c.address] } });
+    for (let ms = 0; ms < 100; ms++, await sim.pass(1)) void again.cluster.confirmations;
+    await sim.pass(2000);
+    again.cluster.forgetLeftAddresses();
+    expect(unconfirmedPeers(again.cluster.confirmations)).toContain(c.address);
+  });
+});
+
+test.each(['configured', 'registered'])(
+  'a %s address at which no server has ever answered counts as an unconfirmed peer in every run',
+  async (source) => {
+    const SILENT = '10.0.0.99:7000';
+    const { sim, a } = await three(1, false);
+    if (source === 'registered') await sim.run(a.cluster.register(SILENT));
+    await sim.run(a.cluster.save());
+    for (let runs = 0, running = a; runs < 3; runs++) {
+      running = running.restart();
+      if (source === 'configured') running.cluster.addConfiguredPeer(SILENT);
+      await sim.pass(2000);
+      running.cluster.forgetLeftAddresses();
+      expect(unconfirmedPeers(running.cluster.confirmations)).toEqual([SILENT]);
+    }
+  },
+);
+
+test('a restarting server waits for a peer that is down, even if its address is no longer configured', async () => {
+  const { sim, a, b } = await three(1, false);
+  a.die();
+  const again = b.restart();
+  await sim.pass(2000);
+  expect(unconfirmedPeers(again.cluster.confirmations)).toEqual(['node-1']);
+});
+
+test('a handover does not count the old address of a peer as a server that has received the counts', async () => {
+  const sim = new SimCluster(1);
+  const [a, b] = await sim.startAll(2);
+  if (a === undefined || b === undefined) throw new Error('there are two');
+  const moved = b.restart({ host: '10.0.0.77' });
+  await sim.pass(WITHIN_MS);
+  moved.die();
+  await sim.pass(WITHIN_MS);
+  a.replica.add('k', 1);
+  expect(await sim.run(a.cluster.handOver(sim.clock.nowMs() + 8000))).toEqual({
+    isComplete: false,
+    lacking: [moved.address],
   });
 });
