@@ -50,10 +50,11 @@ describe('while a batch is being written', () => {
   });
 });
 
-test('closing the store commits a batch that has not begun to be written', async () => {
+test('closing the store commits a batch that has not begun to be written, and includes it in counters.json', async () => {
   const sim = await begin();
   expect(await sim.run(Promise.all([sim.add('likes'), sim.store.close()]))).toEqual([1, undefined]);
   expect((await SimDiskStore.begin(sim.files.crash(nothing))).value('likes')).toBe(1);
+  expect(JSON.parse(sim.files.bytes('counters.json').toString())).toEqual({ likes: { 'node-1': 1 } });
 });
 
 test('merges into an existing counter, and merges that change nothing, take up no room for counters', async () => {
