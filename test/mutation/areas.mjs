@@ -19,7 +19,7 @@
 export const areas = [
   {
     sources: ['src/node/main.ts', 'src/node/message-loop.ts'],
-    tests: ['message-loop', 'init', 'requests', 'process', 'store', 'replay'].map(
+    tests: ['message-loop', 'init', 'requests', 'process', 'store', 'replay', 'replay-warnings'].map(
       (name) => `test/node/${name}.test.ts`,
     ),
     startsPrograms: true,

@@ -53,6 +53,7 @@ describe('the init message', () => {
       { node_id: 7, node_ids: [7] },
       { node_id: 'n1', node_ids: 'n1' },
       { node_id: 'n1', node_ids: ['n2', null] },
+      { node_id: 'n1', node_ids: ['n1', null] },
       { node_id: 'n1', node_ids: ['n2'] },
     ];
     const lines = await converse(

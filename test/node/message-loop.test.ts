@@ -1,4 +1,4 @@
-/** Tests the order in which a node begins requests. No time passes in these tests. */
+/** Tests how a node dispatches requests, and the order in which it begins them. No time passes in these tests. */
 import { describe, expect, test } from 'vitest';
 import { gTotal } from '../../src/common/crdt/g-counter.ts';
 import type { Message } from '../../src/common/message.ts';
@@ -8,7 +8,7 @@ import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 import { MaelstromNode } from '../../src/node/message-loop.ts';
 import { counterNodeDefaults, createCounterNode } from '../../src/node/options.ts';
 import { RequestError } from '../../src/node/requests.ts';
-import { add, init, read, replyTo } from '../support/process/node-process.ts';
+import { add, init, read, replyTo, toNode } from '../support/process/node-process.ts';
 
 const settle = (): Promise<void> => new Promise(setImmediate);
 
@@ -25,6 +25,10 @@ async function setUp(isSequential: boolean) {
         return new Promise((_, reject) => void rejections.push(reject));
       },
       read: async () => 0,
+      handlers: new Map([
+        ['echo', async ({ text }) => ({ type: 'echo_ok', text })],
+        ['bug', () => Promise.reject(new TypeError('a bug'))],
+      ]),
       close() {
         for (const reject of rejections) reject(new RequestError('timeout', 'closed'));
       },
@@ -46,6 +50,16 @@ test('a concurrent node begins a request while an earlier request is unanswered'
   const { node, begun } = await setUp(false);
   for (const id of [2, 3]) node.deliver(add(id, id));
   expect(begun).toEqual([2, 3]);
+});
+
+test.each([
+  ['replies with the result of that handler', 'echo', { type: 'echo_ok', text: 'hello' }],
+  ['replies with the indefinite error 13 if that handler has a bug', 'bug', { type: 'error', code: 13 }],
+])('a node whose counter handles a further type of request %s', async (_, type, reply) => {
+  const { node, replies } = await setUp(false);
+  node.deliver(toNode({ type, msg_id: 2, text: 'hello' }));
+  await settle();
+  expect(replies).toMatchObject([{ ...reply, in_reply_to: 2 }]);
 });
 
 describe('a sequential node', () => {
