@@ -2,17 +2,10 @@
  * Chooses the column of keys and the column of counts. If the choice is not clear, the refusal names the flags that
  * make it.
  */
-import {
-  isCountName,
-  isIdName,
-  isKeyName,
-  isPlainKeyName,
-  isLabelName,
-  onlyMentionsKey,
-} from './column-names.ts';
+import { isCountName, isIdName, isKeyName, isLabelName, onlyMentionsKey } from './column-names.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
-import { asArgument, BadFile, type Cell, firstRows, isInList, shown, someOf, type Table } from './table.ts';
+import { asArgument, BadFile, type Cell, firstRows, shown, someOf, type Table } from './table.ts';
 
 /** The flags that choose columns. A column is given by its name or by its number, where the first column is 1. */
 export interface ColumnOptions {
@@ -47,8 +40,8 @@ export interface Column {
    */
   readonly isNumeric: boolean;
   /**
-   * Whether the column comes after the limit on the columns of JSON rows. Unless it is named like a count or a
-   * key, such a column does not overturn a choice that the earlier columns allow, on which a script may rely.
+   * Whether the column comes after the limit on the columns of JSON rows. Such a column only competes with an
+   * earlier column in the two cases that docs/moving.md describes, because a script may rely on the earlier choice.
    */
   readonly isLate: boolean;
 }
@@ -97,9 +90,10 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
     const candidates = columns.filter((each) => each !== other);
     const early = other?.isLate === true ? undefined : plainKey(candidates.filter(({ isLate }) => !isLate));
     if (early === undefined) return plainKey(candidates);
-    // A nested field must not push out the row's own key. A field in a nested list gets a warning instead.
-    if (table.nestedColumns?.has(early.index) !== true || isInList(early.name)) return early;
-    return candidates.some(({ name, isLate }) => isLate && isPlainKeyName(name)) ? undefined : early;
+    // A nested field must not silently push out the row's own key.
+    const isSilent =
+      table.nestedColumns?.has(early.index) && table.warningsOn?.(early.name, other?.name).length === 0;
+    return isSilent && candidates.some(isLateKey) ? undefined : early;
   };
   const key = keyBeside(count);
   const hasCount = countRows || count !== undefined;
@@ -131,6 +125,10 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   const caution = columns.length > 1 ? 'remove any rows of bots and events, which would count too, and ' : '';
   throw refusal(`${why}. If each row is one visit, ${caution}add ${flags}--count-rows`);
 }
+
+/** Whether a late column is named like a key. That excludes `name`, which is usually a title. */
+const isLateKey = ({ name, isLate }: Column): boolean =>
+  isLate && isKeyName(name) && !onlyMentionsKey(name) && !isSameName(name, 'name');
 
 /** Whether the file may have one row per visit and no counts, so that a refusal should suggest `--count-rows`. */
 function mayBeVisits(

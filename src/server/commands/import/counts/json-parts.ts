@@ -5,7 +5,7 @@
  * numbered from 1, as in `sites.1.pages`. `--table` takes such a path, and columns have such paths within their row.
  */
 import { printable } from '../../../../common/runtime/quoting.ts';
-import { asArgument, type Cell, isInList, type NestedList, shown, someOf } from './table.ts';
+import { asArgument, type Cell, type NestedList, shown, someOf } from './table.ts';
 
 /** A parsed JSON value. `null` is represented as '', and `true` and `false` as the strings 'true' and 'false'. */
 export type Json = Cell | Branch;
@@ -120,6 +120,9 @@ export function* nestedListsOf(table: Part): Generator<NestedList, void, void> {
   for (const [path, list] of listsIn(table))
     yield { flag: `--table ${asArgument(path)}`, outline: outlineOf(list) };
 }
+
+/** Whether the name of a column is a path through a nested list, such as `pages.1.views`. */
+const isInList = (column: string): boolean => /(?:^|\.)\d+\.|\.\d+$/.test(column);
 
 /**
  * Returns a warning for each list in the rows of `table` of which the column of keys or the column of counts reads only

@@ -39,9 +39,6 @@ export interface Table {
   readonly totals?: () => Iterable<NamedTotal>;
 }
 
-/** Whether the name of a column is a path through a nested list, such as `pages.1.views`. */
-export const isInList = (column: string): boolean => /(?:^|\.)\d+\.|\.\d+$/.test(column);
-
 export interface NestedList {
   /** The flag that selects the list, such as `--table sites.1.pages`. */
   readonly flag: string;

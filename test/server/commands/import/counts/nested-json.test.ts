@@ -61,6 +61,11 @@ describe('a row with more than 200 fields', () => {
       [{ page: { path: 'tea' }, views: 5, wide, name: 'Tea' }],
       {},
     ],
+    [
+      'its key is nested, and a late field only mentions a key',
+      [{ page: { path: 'tea' }, views: 5, wide, url_length: 12 }],
+      {},
+    ],
     ['a late number is not named like a count', [{ slug: 'tea', views: 5, wide, rating: 4 }], {}],
   ])('is imported if %s', (_, file, options) => {
     expect(countsIn(file, options)).toEqual({ tea: 5 });
@@ -79,6 +84,8 @@ describe('a row with more than 200 fields', () => {
   test.each([
     { author: { url: '/ann' }, wide, path: '/tea', views: 5 },
     { views: 5, author: { url: '/ann' }, wide, path: '/tea' },
+    { views: 5, author: { url: '/ann' }, wide, key: 'tea' },
+    { views: 5, authors: [{ url: '/ann' }], wide, path: '/tea' },
   ])('gets a question if its own key is late, and an early nested field could be the key (%#)', (row) => {
     expect(refusalOf([row])).toContain('which column has the keys');
   });
