@@ -471,6 +471,12 @@ describe('limits', () => {
     expect(clock.nowMs()).toBe(startedMs);
   });
 
+  test('requests that have been answered do not count toward that maximum', async () => {
+    const { clock, counter } = setUp();
+    await clock.run(Promise.all(Array.from({ length: MAX_OPEN_REQUESTS }, () => counter.read())));
+    expect(await clock.run(counter.read())).toBe(0);
+  });
+
   test('at most 16 groups of reads fetch the totals at the same time, and further reads wait and then succeed', async () => {
     const { clock, store, counter, pass } = setUp(['n0']);
     store.roundTripMs = 2;

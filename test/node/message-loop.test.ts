@@ -5,7 +5,7 @@ import type { Message } from '../../src/common/message.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import { streams } from '../../src/common/sim/random.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
-import { MaelstromNode } from '../../src/node/message-loop.ts';
+import { type Handler, MaelstromNode } from '../../src/node/message-loop.ts';
 import { counterNodeDefaults, createCounterNode } from '../../src/node/options.ts';
 import { RequestError } from '../../src/node/requests.ts';
 import { add, init, read, replyTo, toNode } from '../support/process/node-process.ts';
@@ -25,7 +25,7 @@ async function setUp(isSequential: boolean) {
         return new Promise((_, reject) => void rejections.push(reject));
       },
       read: async () => 0,
-      handlers: new Map([
+      handlers: new Map<string, Handler>([
         ['echo', async ({ text }) => ({ type: 'echo_ok', text })],
         ['bug', () => Promise.reject(new TypeError('a bug'))],
       ]),

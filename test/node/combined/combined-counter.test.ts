@@ -146,6 +146,21 @@ describe('a read includes every add that was acknowledged before it', () => {
   });
 });
 
+test('an add that fails with a definite error while it waits for its turn never takes effect', async () => {
+  const { clock, first, second, pass } = setUp();
+  const adds = Array.from({ length: 20 }, async (_, n) => {
+    await pass(n);
+    return second.add(1).catch((error: RequestError) => error.kind);
+  });
+  await clock.run(pass(21));
+  second.close();
+  const outcomes = await clock.run(Promise.all(adds));
+  await clock.run(pass(1000));
+  const uncertain = outcomes.filter((kind) => kind === 'timeout').length;
+  expect(outcomes).toContain('temporarily-unavailable');
+  expect(await clock.run(first.read())).toBeLessThanOrEqual(uncertain);
+});
+
 test('an add succeeds although the store keeps showing a stale vector until the node writes a barrier', async () => {
   const { clock, store, first, second, reachable } = setUp();
   reachable.clear();
