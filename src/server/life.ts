@@ -12,7 +12,7 @@ import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts';
 import { ClusterFile, type Remembered } from './cluster/cluster-file.ts';
-import { type Removals, withRemovalAdvice } from './cluster/removals.ts';
+import { withRemovalAdvice } from './cluster/removals.ts';
 import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
@@ -65,6 +65,8 @@ export class Life {
   readonly #savedPeerIds: readonly string[] = [];
   #state: LifeState = 'joining';
   #hasServed = false;
+  /** Whether one of the `#savedPeerIds` was removed before it had confirmed the replica id. */
+  #hasLostPeer = false;
   /** How many times the server has begun to join its cluster. It does so again when it is registered after a removal. */
   #joins = 0;
   #onServing: () => void = () => {};
@@ -88,10 +90,7 @@ export class Life {
     this.cluster = new Cluster({
       ...options,
       remembered,
-      remember: (latest) => {
-        this.#checkRemovals(latest.removals);
-        return clusterFile.write(latest);
-      },
+      remember: (latest) => this.#remember(latest),
       needsConfirmation: () => this.#decideReplicaId() !== 'keep',
       onCompared: () => {
         this.cluster.forgetLeftAddresses();
@@ -189,18 +188,27 @@ export class Life {
   }
 
   /**
-   * Takes a new replica id if a saved peer has been removed without confirming the present one. That peer may be the only
-   * server with the totals from after a snapshot, and it hands them over if it runs again. The decision cannot wait until
-   * the server begins to serve: once the removal is saved, the next run no longer knows that the peer is missing.
+   * Saves the peers and removals. If a saved peer has been removed without confirming the replica id, this first takes a
+   * new id. That peer may be the only server with the totals from after a snapshot, and it hands them over if it runs
+   * again.
+   *
+   * The new id must reach the disk before the removal does, because a run that starts with the removal no longer knows
+   * that the peer is missing. For the same reason, a stopping server leaves such a removal to its next run.
    */
-  #checkRemovals(removals: Removals): void {
-    const known = this.#savedPeerIds.filter((nodeId) => removals.get(nodeId)?.removed);
-    if (known.length === 0) return;
-    const removed = { known, confirmed: this.cluster.confirmations.confirmed, unidentified: [] };
-    if (this.#decideReplicaId(removed) === 'keep') return;
-    const reasons = unconfirmedPeers(removed).map((id) => `${id} was removed without confirming that id`);
-    // If the disk fails, the store takes another replica id as soon as the disk works again.
-    this.#renewReplicaId(reasons, []).catch(() => {});
+  async #remember(latest: Remembered): Promise<void> {
+    const known = this.#savedPeerIds.filter((nodeId) => latest.removals.get(nodeId)?.removed);
+    if (known.length > 0) {
+      const removed = { known, confirmed: this.cluster.confirmations.confirmed, unidentified: [] };
+      if (this.#decideReplicaId(removed) === 'renew') {
+        if (this.#state === 'draining') return;
+        this.#hasLostPeer = true;
+        const reasons = unconfirmedPeers(removed).map((id) => `${id} was removed without confirming that id`);
+        this.#renewReplicaId(reasons, []).catch(() => {});
+      }
+      // An empty merge waits for a new id, even if an earlier call has taken it, and rejects if the disk has failed.
+      if (this.#hasLostPeer) await this.#options.replica.merge(new Map());
+    }
+    await this.#clusterFile.write(latest);
   }
 
   /** Takes a new replica id if a peer has not confirmed the present one. Rejects if the disk fails. */

@@ -161,20 +161,21 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     expect([a, b, c].map((each) => valueAt(each))).toEqual([7, 7, 7]);
   });
 
-  test.each([
-    ['serves', false],
-    ['crashes during its start', true],
-  ])(
+  test.each(['serves', 'crashes during its start', 'crashes after it could only write cluster.json'])(
     'if only a peer that has been removed since has those counts, and the server %s',
-    async (_, isCrashing) => {
-      const { a, b, c, started, count, pass, run, valueAt } = await rolledBack(true);
+    async (how) => {
+      const { a, b, c, started, count, pass, run, valueAt } = await rolledBack(true, () => {});
       c.kill();
       await started(b);
       await run(b.peer?.cluster.remove('c'));
-      if (isCrashing) {
+      if (how !== 'serves') {
         a.start();
+        while (a.peer === undefined) await pass(1);
+        a.disk.needsSpace = (operation) => /^(?:append|create) (?!cluster\.json)/.test(operation);
+        if (how.endsWith('cluster.json')) a.disk.fault = 'full';
         await pass(500);
         a.kill();
+        a.disk.fault = undefined;
       }
       await count(await started(a));
       await started(c);

@@ -272,7 +272,7 @@ test('removing a server warns if its disk has not finished an increment that it 
   expect(logs.filter((line) => line.startsWith('b was removed, but'))).toHaveLength(1);
 });
 
-test('a server only responds to its removal when it has stored its increments, because older versions fetch them at once', async () => {
+test('a server waits for a slow disk before it responds to its removal, because older versions fetch its counts at once', async () => {
   const { a, b, run, pass, valueAt, requests } = await pair();
   // Older versions send no empty update before they fetch. The removed server cannot send its totals by itself either.
   requests.isRejected = ({ from, body }) =>

@@ -165,20 +165,24 @@ describe('silent peer addresses that version 0.2.0 has saved without node ids', 
   test.each([
     ['before a peer has been compared with', true],
     ['after a peer has brought the counts of a server that is down', false],
-  ])('are kept %s, although the disk has no counts of other servers', async (_, isSecondDown) => {
-    const { sim, a, b, c } = await three(1, false);
-    a.die();
-    c.replica.add('k', 1);
-    await sim.pass(1000);
-    c.die();
-    if (isSecondDown) b.die();
-    // A server that finds itself at a saved address reads the node ids in its counters whenever it is asked.
-    const again = a.restart({ remembered: { ...NOTHING, peers: [a.address, b.address, c.address] } });
-    for (let ms = 0; ms < 100; ms++, await sim.pass(1)) void again.cluster.confirmations;
-    await sim.pass(2000);
-    again.cluster.forgetLeftAddresses();
-    expect(unconfirmedPeers(again.cluster.confirmations)).toContain(c.address);
-  });
+  ])(
+    'are kept %s, although the disk had no counts of other servers at the start',
+    async (_, isSecondDown) => {
+      const { sim, a, b, c } = await three(1, false);
+      a.die();
+      c.replica.add('k', 1);
+      await sim.pass(1000);
+      c.die();
+      if (isSecondDown) b.die();
+      // A server that finds itself at a saved address reads the node ids in its counters whenever it is asked.
+      const again = a.restart({ remembered: { ...NOTHING, peers: [a.address, b.address, c.address] } });
+      for (let ms = 0; ms < 100; ms++, await sim.pass(1)) void again.cluster.confirmations;
+      await sim.pass(2000);
+      again.cluster.forgetLeftAddresses();
+      expect(again.replica.value('k')).toBe(isSecondDown ? 0 : 1);
+      expect(unconfirmedPeers(again.cluster.confirmations)).toContain(c.address);
+    },
+  );
 });
 
 test.each(['configured', 'registered'])(

@@ -237,6 +237,8 @@ export class Disk {
   store: Pick<DiskStore, 'counters' | 'identity'> | undefined;
   /** The simulated fault of the disk, if any: it has no space left, or it does not respond. */
   fault: 'full' | 'hung' | undefined;
+  /** Whether a full disk rejects an operation, such as `append cluster.json.tmp`. */
+  needsSpace = (operation: string): boolean => /^(?:append|create)/.test(operation);
   readonly #random: Random;
   #directory = new Directory();
 
@@ -260,7 +262,7 @@ export class Disk {
   mount(clock: Clock): Files {
     return new SimulatedFiles(this.#directory, async (operation) => {
       while (this.fault === 'hung') await pause(clock, HUNG_MS);
-      if (this.fault === 'full' && /^(?:append|create)/.test(operation)) throw new NoSpaceError('ENOSPC');
+      if (this.fault === 'full' && this.needsSpace(operation)) throw new NoSpaceError('ENOSPC');
       if (operation.startsWith('sync')) await pause(clock, 2 * SYNC_MS * this.#random.next());
     });
   }
