@@ -111,6 +111,8 @@ describe('a merge', () => {
 
 test('concurrent requests that are too large for one log record are split into several records, in order', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: { maxCounters: 100_000 } });
+  // The first write takes time, so that the other records have to wait for it.
+  sim.clock.after(10, sim.files.hold('sync'));
   const requests = Array.from({ length: 60 }, (_, at) =>
     sim.addAll(
       Array.from({ length: 500 }, (__, n) => ({

@@ -1,6 +1,6 @@
 /** Tests what happens to operations that share a batch, or that arrive while a batch is being written. */
-import { describe, expect, test } from 'vitest';
-import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 const begin = (limits = {}): Promise<SimDiskStore> => SimDiskStore.begin(new MemoryFiles(), { limits });
@@ -92,4 +92,22 @@ test('a merge can raise a total of a counter to which peers have given more tota
   const sim = await begin({ maxNodes: 1 });
   await sim.run(sim.store.mergeAll(new Map([['likes', new Map(Object.entries({ b: 1, c: 1 }))]])));
   expect(await sim.run(sim.merge('likes', { b: 2 }))).toBe(3);
+});
+
+test('the failure of a write that no request waits for does not end the process', async () => {
+  const onUnhandled = vi.fn<() => void>();
+  process.on('unhandledRejection', onUnhandled);
+  onTestFinished(() => void process.off('unhandledRejection', onUnhandled));
+  const sim = await begin();
+  const { replicaId } = sim;
+  // The store repeats a failed change of its replica id by itself, and that write fails too.
+  for (let writes = 0; writes < 2; writes++) sim.files.fail('append counters-', new DiskError('ENOSPC'));
+  await sim.run(sim.store.renewReplicaId().catch(() => {}));
+  await sim.pass(60_000);
+  expect([sim.failures.length, sim.store.failure, sim.replicaId === replicaId]).toEqual([
+    2,
+    undefined,
+    false,
+  ]);
+  expect(onUnhandled).not.toHaveBeenCalled();
 });

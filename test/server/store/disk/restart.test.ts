@@ -40,6 +40,29 @@ test('a copied directory that was never synced is synced at startup, so its coun
   });
 });
 
+test.each([
+  ['the directory', async (files: MemoryFiles) => files],
+  ['a copy of the directory that was never synced', (files: MemoryFiles) => files.unsyncedCopy()],
+])(
+  'if a restarted server dies between starting a segment and writing its snapshot, %s keeps all counts through a power loss',
+  async (_, take) => {
+    const first = await SimDiskStore.begin(new MemoryFiles());
+    await first.run(Promise.all([first.add('likes', 1), first.store.close()]));
+    const second = await SimDiskStore.begin(first.files.clone(), { minLogBytes: 1 });
+    second.files.hold('create counters.json.tmp');
+    await second.run(second.add('views', 2));
+    await second.pass(1000);
+    await second.run(second.add('stars', 3));
+    expect(second.files.names().filter((name) => name.endsWith('.log')).length).toBeGreaterThan(1);
+
+    const files = await take(second.files.clone());
+    files.hold('create counters.json.tmp');
+    await SimDiskStore.begin(files);
+    const last = await SimDiskStore.begin(files.crash(nothing));
+    expect(['likes', 'views', 'stars'].map((key) => last.value(key))).toEqual([1, 2, 3]);
+  },
+);
+
 /** Starts to open a store, and lets it run for 10 ms or until it blocks on a file operation. */
 async function tryToOpen(files: MemoryFiles): Promise<void> {
   const clock = new VirtualClock();
