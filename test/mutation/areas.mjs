@@ -70,6 +70,7 @@ export const areas = [
     ],
     tests: [
       'cluster/replication',
+      'cluster/disk-replica',
       'cluster/incomplete.heavy',
       'cluster/hand-over.heavy',
       'life.heavy',

@@ -12,7 +12,10 @@ export class DistantStore implements KeyValueStore {
   /** Decides the fate of each request: `deaf` loses the request, and `mute` performs it but loses the reply. */
   behave: (request: string) => 'answer' | 'deaf' | 'mute' = () => 'answer';
   roundTripMs = ROUND_TRIP_MS;
-  /** If set, the store answers from this older state until the next change, as `seq-kv` may. */
+  /**
+   * If set, the store answers from this older state until the next change, as `seq-kv` may. Writes then take 1 ms longer
+   * to arrive, so that a read overtakes a barrier unless the node waits for the barrier's reply.
+   */
   stale: KeyValueStore | undefined;
   readonly #clock: VirtualClock;
 
@@ -54,9 +57,10 @@ export class DistantStore implements KeyValueStore {
   #request<T>(request: string, operation: () => Promise<T>): Promise<T> {
     this.requests.push(request);
     const behaviour = this.behave(request);
+    const extraMs = this.stale !== undefined && request.startsWith('write') ? 1 : 0;
     return new Promise((resolve) => {
       if (behaviour === 'deaf') return;
-      this.#clock.after(this.roundTripMs / 2, () => {
+      this.#clock.after(this.roundTripMs / 2 + extraMs, () => {
         void operation().then((answer) => {
           if (behaviour === 'answer') this.#clock.after(this.roundTripMs / 2, () => resolve(answer));
         });

@@ -239,6 +239,49 @@ test('two servers with one node id count under different replica ids, even if ne
   expect(new Set(['a', first.disk.replicaId, second.disk.replicaId]).size).toBe(3);
 });
 
+test('a server with the settings of a cluster counts under a random replica id, even if it finds no peer', async () => {
+  const { machine, started } = begin([]);
+  expect((await started(machine('a'))).disk.replicaId).toMatch(/^a~\w{6}$/);
+});
+
+test('a lone server takes a random replica id before it sends its counts to its first peer', async () => {
+  const { machine, started, pass, count, run, requests } = begin([]);
+  const [a, b] = [machine('a', 'a', 'registered'), machine('b', 'b', 'registered')];
+  for (const host of [a, b]) await started(host);
+  // A request from the peer would cause the change too.
+  requests.isRejected = ({ from }) => from.id === 'b';
+  await run(a.peer?.cluster.register(addressOfNode('b')));
+  await count(a);
+  await pass(1000);
+  expect([...b.disk.parts('k').keys()]).toEqual([expect.stringMatching(/^a~\w{6}$/)]);
+});
+
+test('a starting server waits for a comparison that takes more than two seconds, and keeps its replica id', async () => {
+  const { machine, started, pass, count } = begin(['a', 'b']);
+  const [a, b] = [await started(machine('a')), await started(machine('b'))];
+  const { replicaId } = a.disk;
+  a.kill();
+  b.disk.fault = 'hung';
+  void b.request(({ store }) => store.increment([{ key: 'k', amount: 1 }]));
+  await started(a);
+  expect(await count(a)).toBe('starting');
+  b.disk.fault = undefined;
+  await pass(1000);
+  expect([await count(a), a.disk.replicaId]).toEqual([2, replicaId]);
+});
+
+test('a stopping server hands over the increments of the requests that it finishes', async () => {
+  const { machine, started, pass, valueAt, run } = begin(['a', 'b']);
+  const [a, b] = [await started(machine('a')), await started(machine('b'))];
+  let finish = (): void => {};
+  const stopped = a.peer?.stop(() => new Promise((resolve) => (finish = resolve)));
+  await pass(1000);
+  await run(a.peer?.store.increment([{ key: 'k', amount: 1 }]));
+  finish();
+  await run(stopped);
+  expect(valueAt(b)).toBe(1);
+});
+
 test('a server without peers serves at once, under its plain node id', async () => {
   const { machine, pass, count } = begin([]);
   const a = machine('a', 'a', 'registered');

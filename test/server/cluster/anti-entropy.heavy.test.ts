@@ -372,6 +372,18 @@ test('one exchange makes both replicas equal if a response fills up in the middl
   expect(pair.told).toBe(20 + 13);
 });
 
+test.each([499, 500, 501])(
+  'one exchange fetches the last key of a Merkle leaf, if the server has %i earlier keys in it',
+  async (count) => {
+    const pair = new Pair();
+    const keys = oneLeaf.toSorted().slice(0, count + 1);
+    for (const each of keys.slice(0, -1)) pair.both(each, totalOf(3));
+    pair.b.replica.add(keys.at(-1) ?? '');
+    await pair.run();
+    expectEqual(pair);
+  },
+);
+
 describe('a server with a duplicate node id', () => {
   async function withManyPages(): Promise<Pair> {
     const pair = new Pair();

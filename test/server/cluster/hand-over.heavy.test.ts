@@ -128,6 +128,13 @@ describe('a handover while a peer is down', () => {
     expect(sim.clock.nowMs() - startMs).toBe(HAND_OVER_MS);
   });
 
+  test('reports the peer as lacking counts if the deadline has passed before it begins', async () => {
+    const { sim, a, b } = await pairOf(1);
+    b.die();
+    count(a, 1);
+    expect(await sim.run(a.cluster.handOver(0))).toEqual({ isComplete: false, lacking: [b.address] });
+  });
+
   test('reports a configured peer that has never answered as lacking counts', async () => {
     const sim = new SimCluster(1);
     const a = sim.start({ nodeId: 'node-1' });
@@ -247,6 +254,24 @@ test('removing the address of a dead server that had the same node id as this se
   expect(await sim.run(a.cluster.remove(twin.address))).toEqual({ kind: 'address-forgotten' });
   await sim.pass(10_000);
   expect([a.isOut, b.peers]).toEqual([false, [a.address]]);
+});
+
+test('removing an address at which no server has ever answered only forgets the address', async () => {
+  const { sim, a } = await pairOf(1);
+  await sim.run(a.cluster.register('10.0.0.9:7000'));
+  expect(await sim.run(a.cluster.remove('10.0.0.9:7000'))).toEqual({ kind: 'address-forgotten' });
+  expect(a.cluster.confirmations.unidentified).toEqual([]);
+});
+
+test('a removed server that restarts still knows where to hand over its counts', async () => {
+  const { sim, a, b } = await pairOf(1);
+  await sim.run(b.cluster.remove(a.address));
+  await sim.pass(10_000);
+  await sim.run(a.cluster.save());
+  count(a, 1);
+  const again = a.restart();
+  expect(await handOver(sim, again)).toEqual({ isComplete: true, lacking: [] });
+  expect(b.replica.contents()).toEqual(a.replica.contents());
 });
 
 test('a handover is reported as incomplete if the disk does not finish its writes', async () => {

@@ -17,7 +17,10 @@ function setUp() {
   const other = new Side(new MemoryReplica('node-2'));
   const asked: string[] = [];
   /** A test can replace `intercept`. The peer answers each request for which it returns undefined. */
-  const network = { intercept: (_body: RequestBody): ResponseBody | undefined => undefined };
+  const network = {
+    intercept: (_body: RequestBody): ResponseBody | undefined => undefined,
+    isInstant: false,
+  };
   const members = new MemberTable({ clock, maxMembers: 1, onDue: () => {}, onDelete: () => {} });
   const peer = members.add('127.0.0.1:8081', 'configured');
   if (peer === undefined) throw new Error('there is no room for a peer');
@@ -27,7 +30,7 @@ function setUp() {
     clock,
     ask: async ({ process }, body) => {
       asked.push(body.type);
-      await pause(clock, 1);
+      if (!network.isInstant) await pause(clock, 1);
       return process?.bootId === peer.process?.bootId
         ? (network.intercept(body) ?? other.answer(body))
         : REFUSED;
@@ -80,6 +83,41 @@ describe('digests', () => {
   });
 });
 
+describe('a server that is still building its Merkle index', () => {
+  const KEYS = Array.from({ length: 5000 }, (_, n) => `key-${n}`);
+
+  test('sends all of its counters in an exchange', async () => {
+    const { clock, replica, other, peer, replication, network } = setUp();
+    for (const key of KEYS) replica.add(key);
+    // The peer has the counters that a partly built index contains, so such an index would look equal to the peer's.
+    for (const key of KEYS.toSorted().slice(0, 2048)) other.replica.restore(key, new Map([['node-1', 1]]));
+    network.isInstant = true;
+    await clock.run(replication.exchange(peer));
+    expect(other.replica.counters.size).toBe(KEYS.length);
+  });
+
+  test('responds to a comparison only when the index is complete', async () => {
+    const { clock, replica, other, peer, replication } = setUp();
+    for (const key of KEYS) replica.add(key);
+    for (const key of KEYS.toSorted().slice(0, 2048)) other.replica.restore(key, new Map([['node-1', 1]]));
+    const digests = other.index.tree.children(0, 0);
+    const response = await clock.run(
+      replication.handle({ type: 'compare', level: 0, nodes: [0], digests }, peer),
+    );
+    expect(response).not.toEqual({ type: 'differ', nodes: [] });
+  });
+});
+
+test('a server that drops an update only acknowledges it when the sender has been told', async () => {
+  const { clock, replica, peer, replication, network } = setUp();
+  replica.maxCounters = 0;
+  const events: string[] = [];
+  network.intercept = ({ type }) => (events.push(type), { type: 'done' });
+  const totals = new Map([['likes', new Map([['node-2', 1]])]]);
+  await clock.run(replication.handle({ type: 'update', totals }, peer).then(({ type }) => events.push(type)));
+  expect(events).toEqual(['dropped', 'done']);
+});
+
 test('a comparison fails if another process takes over the address of the peer', async () => {
   const { clock, replica, peer, replication, network } = setUp();
   replica.add('likes');
@@ -122,6 +160,20 @@ describe('a peer may lack counts', () => {
     await clock.run(replication.exchange(peer));
     expect(replication.mayLack(peer)).toBe(true);
   });
+
+  test.each([false, true])(
+    'if totals of a third server have arrived since it stopped being a peer (after a later exchange: %s)',
+    async (isExchanged) => {
+      const { clock, replica, peer, replication, join } = setUp();
+      replica.add('likes');
+      await join();
+      replication.leave(peer, false);
+      if (isExchanged) await clock.run(replication.exchange(peer));
+      expect(replication.mayLack(peer)).toBe(false);
+      await replica.merge(new Map([['likes', new Map([['node-3', 1]])]]));
+      expect(replication.mayLack(peer)).toBe(true);
+    },
+  );
 
   test('until a comparison has succeeded, even if it acknowledges every update', async () => {
     const { replica, peer, replication, pass } = setUp();
