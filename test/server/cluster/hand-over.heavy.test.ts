@@ -216,6 +216,20 @@ describe.each(SEEDS)('a server that finds an older server with the same node id 
     expect((await handOver(sim, younger)).isComplete).toBe(false);
   });
 
+  test('does not complete the handover of a removed server, because it only passes on its own counts', async () => {
+    const { sim, older, younger } = await twins(0);
+    const removed = sim.start({ nodeId: 'node-2', host: '10.0.0.3' });
+    sim.cut(removed, older);
+    sim.cut(older, removed);
+    younger.cluster.addConfiguredPeer(removed.address);
+    await sim.pass(1000);
+    younger.cluster.addConfiguredPeer(older.address);
+    await sim.pass(1000);
+    await sim.run(younger.cluster.remove('node-2'));
+    removed.replica.add('likes');
+    expect([(await handOver(sim, removed)).isComplete, younger.replica.value('likes')]).toEqual([false, 1]);
+  });
+
   test('does not mistake its own address for the older server during a handover', async () => {
     const { sim, older, younger } = await twins(0);
     for (const { address } of [younger, older]) younger.cluster.addConfiguredPeer(address);
