@@ -404,6 +404,14 @@ describe('a server with a duplicate node id', () => {
     expect(await a.antiEntropy.sendOwn(ask)).toBe(false);
   });
 
+  test('confirms nothing if it has counted under its plain node id, even if the peer has a larger total for that id', async () => {
+    const { a, b } = new Pair();
+    a.replica.add('likes', 3);
+    await a.replica.useRandomReplicaId();
+    b.replica.restore('likes', new Map([['node-1', 5]]));
+    expect(await a.antiEntropy.sendOwn((body) => b.answer(body))).toBe(false);
+  });
+
   test('does not send a lower bound or a total before it has a random replica id', async () => {
     const { a, b } = new Pair();
     a.replica.restore(
@@ -420,11 +428,15 @@ describe('a server with a duplicate node id', () => {
   });
 });
 
-test('a counter that is incremented during every step of an exchange counts as delivered', async () => {
+test.each([
+  ['counts as delivered', Infinity],
+  ['does not count as delivered if the peer refuses it', 0],
+])('a counter that is incremented during every step of an exchange %s', async (_, maxCounters) => {
   const { a, b } = new Pair();
   a.replica.add('likes');
+  b.replica.maxCounters = maxCounters;
   const exchanged = await a.antiEntropy.runAndCheck(overText(b, () => a.replica.add('likes')));
-  expect(exchanged.isAllTaken).toBe(true);
+  expect(exchanged.isAllTaken).toBe(maxCounters > 0);
 });
 
 describe('when most counters differ', () => {

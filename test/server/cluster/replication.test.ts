@@ -175,6 +175,14 @@ describe('a peer may lack counts', () => {
     },
   );
 
+  test('if it refuses a counter in a comparison, even if it does not report that, like an older version', async () => {
+    const { replica, other, peer, replication, join } = setUp();
+    replica.add('likes');
+    other.replica.maxCounters = 0;
+    await join();
+    expect(replication.mayLack(peer)).toBe(true);
+  });
+
   test('until a comparison has succeeded, even if it acknowledges every update', async () => {
     const { replica, peer, replication, pass } = setUp();
     replica.add('likes');
