@@ -79,6 +79,10 @@ export const areas = [
     ].map((name) => `test/server/${name}.test.ts`),
   },
   {
+    sources: ['src/server/cluster/merkle-index.ts'],
+    tests: ['merkle-index.heavy', 'replication'].map((name) => `test/server/cluster/${name}.test.ts`),
+  },
+  {
     sources: ['cluster', 'membership', 'replica'].map((name) => `src/server/cluster/${name}.ts`),
     tests: [
       'cluster/incomplete.heavy',

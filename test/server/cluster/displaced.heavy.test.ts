@@ -104,6 +104,19 @@ test('a restarting server does not wait for a removed peer whose address a new s
   expect(unconfirmedAt(again)).toEqual([]);
 });
 
+test('a restarting server waits for a peer that was removed and then registered again at another server', async () => {
+  const { sim, a, b, c } = await withBDown();
+  const back = b.restart();
+  await sim.run(c.cluster.remove('node-2'));
+  await sim.pass(10_000);
+  await sim.run(c.cluster.register(back.address));
+  await sim.pass(10_000);
+  for (const server of [back, c]) server.die();
+  const again = a.restart();
+  await sim.pass(2000);
+  expect(unconfirmedAt(again).toSorted()).toEqual(['node-2', 'node-3']);
+});
+
 test('a server of another cluster that uses the address of a peer for a while is not recorded as a peer', async () => {
   const { sim, a, b } = await withBDown();
   const stranger = sim.start({ nodeId: 'stranger', host: b.host, cluster: 'other' });
