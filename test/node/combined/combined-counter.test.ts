@@ -92,6 +92,18 @@ function setUp(nodeIds = ['n0', 'n1', 'n2']) {
   };
 }
 
+/** Two nodes that cannot reach each other have added 1 and 10, and the store shows the state between the two adds. */
+async function withStaleStore() {
+  const world = setUp();
+  const { clock, store, first, second, reachable } = world;
+  reachable.clear();
+  await clock.run(first.add(1));
+  const old = await store.copyOf('totals');
+  await clock.run(second.add(10));
+  store.stale = old;
+  return world;
+}
+
 const errorKind = (promise: Promise<unknown>): Promise<unknown> =>
   promise.then(
     () => 'no error',
@@ -136,12 +148,7 @@ describe('a read includes every add that was acknowledged before it', () => {
   });
 
   test('if the store answers from a stale state', async () => {
-    const { clock, store, first, second, reachable } = setUp();
-    reachable.clear();
-    await clock.run(first.add(1));
-    const old = await store.copyOf('totals');
-    await clock.run(second.add(10));
-    store.stale = old;
+    const { clock, first } = await withStaleStore();
     expect(await clock.run(first.read())).toBe(11);
   });
 });
@@ -150,7 +157,7 @@ test('an add that fails with a definite error while it waits for its turn never 
   const { clock, first, second, pass } = setUp();
   const adds = Array.from({ length: 20 }, async (_, n) => {
     await pass(n);
-    return second.add(1).catch((error: RequestError) => error.kind);
+    return errorKind(second.add(1));
   });
   await clock.run(pass(21));
   second.close();
@@ -162,12 +169,7 @@ test('an add that fails with a definite error while it waits for its turn never 
 });
 
 test('an add succeeds although the store keeps showing a stale vector until the node writes a barrier', async () => {
-  const { clock, store, first, second, reachable } = setUp();
-  reachable.clear();
-  await clock.run(first.add(1));
-  const old = await store.copyOf('totals');
-  await clock.run(second.add(10));
-  store.stale = old;
+  const { clock, first, second } = await withStaleStore();
   const startedMs = clock.nowMs();
   await clock.run(first.add(100));
   // The add needs a refused swap, a stale read, a barrier, a read and a swap.

@@ -180,8 +180,9 @@ test('an index includes the counters that were added or changed while it was bei
   let pauses = 0;
   await index.complete(() => {
     pauses++;
-    // Increment every third key. Half of these counters are new.
+    // Increment every third key, half of which are new, and every key that existed, including the last one that was read.
     for (let number = pauses; number < 9000; number += 3) replica.add(`key-${number}`);
+    for (let number = 0; number < 9000; number += 2) replica.add(`key-${number}`);
     return Promise.resolve();
   });
   expect(pauses).toBeGreaterThan(1);
@@ -191,6 +192,14 @@ test('an index includes the counters that were added or changed while it was bei
   const keys = (of: MerkleIndex): string[][] =>
     Array.from({ length: LEAVES }, (_, leaf) => of.leaf(leaf).map((counter) => counter.key));
   expect(keys(index)).toEqual(keys(seeing.index));
+});
+
+test('an increment under a new replica id is pushed, even if its total equals the total under the old id', () => {
+  const { replica, index } = new Side(new MemoryReplica('node-1'));
+  replica.add('likes');
+  replica.become(RANDOM_SUFFIX);
+  replica.add('likes');
+  expect(index.changes.position).toBe(2);
 });
 
 test('only local increments and lower bounds are pushed to peers', async () => {
