@@ -1,6 +1,5 @@
 /** Tests when a server accepts increments, from its start to its stop, in virtual time. */
 import { describe, expect, test } from 'vitest';
-import type { Host } from '../../src/server/simulation/peers/host.ts';
 import { addressOfNode } from '../../src/server/simulation/peers/peer.ts';
 import { begin } from '../support/cluster/sim-machines.ts';
 
@@ -190,8 +189,8 @@ test.each([
   ['takes one new replica id', 'it was down', false],
 ])('a server %s if a peer was removed while %s', async (_, __, isRunning) => {
   const { machine, started, run, pass, logs } = begin([]);
-  const [a, b, c] = ['a', 'b', 'c'].map((id) => machine(id, id, 'registered')) as [Host, Host, Host];
-  for (const host of [a, b, c]) await started(host);
+  const alone = (nodeId: string) => started(machine(nodeId, nodeId, 'registered'));
+  const [a, b, c] = [await alone('a'), await alone('b'), await alone('c')];
   for (const id of ['a', 'c']) await run(b.peer?.cluster.register(addressOfNode(id)));
   await pass(10_000);
   for (const host of isRunning ? [c] : [a, c]) host.kill();
