@@ -91,9 +91,8 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
     const early = other?.isLate === true ? undefined : plainKey(candidates.filter(({ isLate }) => !isLate));
     if (early === undefined) return plainKey(candidates);
     // A nested field must not silently push out the row's own key.
-    const isSilent =
-      table.nestedColumns?.has(early.index) && table.warningsOn?.(early.name, other?.name).length === 0;
-    return isSilent && candidates.some(isLateKey) ? undefined : early;
+    if (!table.nestedColumns?.has(early.index) || !candidates.some(isLateKey)) return early;
+    return table.warningOn?.(early.name, other?.name) === undefined ? undefined : early;
   };
   const key = keyBeside(count);
   const hasCount = countRows || count !== undefined;
@@ -127,8 +126,8 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
 }
 
 /** Whether a late column is named like a key. That excludes `name`, which is usually a title. */
-const isLateKey = ({ name, isLate }: Column): boolean =>
-  isLate && isKeyName(name) && !onlyMentionsKey(name) && !isSameName(name, 'name');
+const isLateKey = (column: Column): boolean =>
+  column.isLate && isKeyName(column.name) && !isMetric(column) && !isSameName(column.name, 'name');
 
 /** Whether the file may have one row per visit and no counts, so that a refusal should suggest `--count-rows`. */
 function mayBeVisits(

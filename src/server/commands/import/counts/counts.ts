@@ -101,9 +101,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
   });
-  const countName = columns.count === undefined ? undefined : table.names[columns.count];
-  const onLists = table.warningsOn?.(table.names[columns.key] ?? '', countName) ?? [];
-  const remarks = [...onLists, ...warnings, ...keyRemarks.lines()];
+  const remarks = [...warningsOnLists(table, columns), ...warnings, ...keyRemarks.lines()];
   if (columns.count !== undefined)
     remarks.push(...totalRows.check(table, options.force ?? false, isHistory ? byKey : undefined));
   else if (table.names.length > 1) {
@@ -152,6 +150,15 @@ function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOpti
     ? 'add --paths, which decodes paths and drops queries'
     : 'correct or remove the row';
   throw new BadFile(`the key ${shown(key)} ${fault}: ${remedy}`, line);
+}
+
+/** Returns one warning for each nested list of which the keys or the counts are only one element. */
+function warningsOnLists({ names, warningOn }: Table, { key, count }: Columns): string[] {
+  const keyName = names[key] ?? '';
+  const countName = count === undefined ? undefined : names[count];
+  const onKey = warningOn?.(keyName, countName);
+  const onCount = countName === undefined ? undefined : warningOn?.(countName, keyName);
+  return [...new Set([onKey, onCount])].filter((warning) => warning !== undefined);
 }
 
 function readingOf(table: Table, { key, count }: Columns): string[] {

@@ -124,15 +124,6 @@ export function* nestedListsOf(table: Part): Generator<NestedList, void, void> {
 /** Whether the name of a column is a path through a nested list, such as `pages.1.views`. */
 const isInList = (column: string): boolean => /(?:^|\.)\d+\.|\.\d+$/.test(column);
 
-/**
- * Returns a warning for each list in the rows of `table` of which the column of keys or the column of counts reads only
- * one element. `count` is undefined if each row counts 1.
- */
-export function warningsOnLists(table: Part, key: string, count: string | undefined): string[] {
-  const columns = count === undefined ? [key] : [key, count];
-  return [...new Set(columns.filter(isInList).flatMap((column) => warningOn(table, column, columns) ?? []))];
-}
-
 /** Analytics services write the figures of a row as a list, such as `"metrics": [5, 3]`. Its elements are columns. */
 const LIST_OF_COLUMNS = /(?:^|\.)(?:(?:metric|dimension)(?:s|_?values)|keys|values|data|stats|cells|[cf])$/i;
 
@@ -156,7 +147,10 @@ function skipsElements([path, { members }]: Part, column: string, columns: reado
   );
 }
 
-function warningOn(table: Part, column: string, columns: readonly string[]): string | undefined {
+/** Implements `Table.warningOn` for the rows of `table`. */
+export function warningOnList(table: Part, column: string, other: string | undefined): string | undefined {
+  if (!isInList(column)) return undefined;
+  const columns = other === undefined ? [column] : [column, other];
   /** For each path within a row, the first list there of which elements are skipped, with its path in the file. */
   const examples = new Map<string, Part>();
   for (const [rowPath, row] of childrenOf(table)) {

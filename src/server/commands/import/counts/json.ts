@@ -22,7 +22,7 @@ import {
   partAt,
   pathTo,
   shownPath,
-  warningsOnLists,
+  warningOnList,
 } from './json-parts.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
@@ -168,7 +168,7 @@ export function jsonTable(text: string, options: JsonOptions): Table {
       format: path === '' ? 'JSON' : `JSON, below ${shown(path)}`,
       unread: linesOnUnread(file, part),
       nestedLists: () => nestedListsOf(part),
-      warningsOn: (key, count) => warningsOnLists(part, key, count),
+      warningOn: (column, other) => warningOnList(part, column, other),
     };
   };
   const chosen =

@@ -31,8 +31,11 @@ export interface Table {
   readonly firstLateColumn?: number;
   /** For JSON, yields the lists inside the rows that could be tables themselves. */
   readonly nestedLists?: () => Iterable<NestedList>;
-  /** For JSON, returns a warning for each nested list of which the columns with these names read only one element. */
-  readonly warningsOn?: (key: string, count: string | undefined) => string[];
+  /**
+   * For JSON, returns a warning if the column with this name reads only one element of a nested list. `other` is the name
+   * of the second column that is read, or undefined if each row counts 1.
+   */
+  readonly warningOn?: (column: string, other: string | undefined) => string | undefined;
   /** Yields the data rows, starting from the first row on each call. Throws a BadFile at a malformed row. */
   rows(): Iterable<Row>;
   /** If the file is a JSON export, yields the named totals that make up each count. */

@@ -85,9 +85,20 @@ describe('a row with more than 200 fields', () => {
     { author: { url: '/ann' }, wide, path: '/tea', views: 5 },
     { views: 5, author: { url: '/ann' }, wide, path: '/tea' },
     { views: 5, author: { url: '/ann' }, wide, key: 'tea' },
+    { views: 5, author: { url: '/ann' }, wide, pathName: '/tea' },
     { views: 5, authors: [{ url: '/ann' }], wide, path: '/tea' },
   ])('gets a question if its own key is late, and an early nested field could be the key (%#)', (row) => {
     expect(refusalOf([row])).toContain('which column has the keys');
+  });
+
+  test('gets that question even if a warning is due about the list of its count', () => {
+    const row = { author: { url: '/ann' }, daily: [{ views: 5 }, { views: 7 }], wide, path: '/tea' };
+    expect(refusalOf([row], { countColumn: 'daily.1.views' })).toContain('which column has the keys');
+  });
+
+  test('gets a warning instead if the early key is in one of several elements of a list', () => {
+    const row = { views: 5, links: [{ url: '/ann' }, { title: 'Bob' }], wide, path: '/tea' };
+    expect(warningsOf([row])).toEqual([expect.stringContaining('one element of the list "links"')]);
   });
 
   test('has its own fields first among the columns that are not used', () => {
