@@ -17,12 +17,7 @@ import { enterCluster, type Replica } from './cluster/replica.ts';
 import { ApiError } from './store/api-error.ts';
 import type { DiskStore } from './store/disk/disk-store.ts';
 import { DISK_TIMEOUT_MS } from './store/disk/group-commit.ts';
-import {
-  type Confirmations,
-  type Decision,
-  decideReplicaId,
-  unconfirmedPeers,
-} from './store/new-replica-id.ts';
+import { type Decision, decideReplicaId, unconfirmedPeers } from './store/new-replica-id.ts';
 
 export type LifeState = 'joining' | 'serving' | 'draining' | 'out';
 
@@ -65,8 +60,6 @@ export class Life {
   readonly #savedPeerIds: readonly string[] = [];
   #state: LifeState = 'joining';
   #hasServed = false;
-  /** Whether one of the `#savedPeerIds` was removed before it had confirmed the replica id. */
-  #hasLostPeer = false;
   /** How many times the server has begun to join its cluster. It does so again when it is registered after a removal. */
   #joins = 0;
   #onServing: () => void = () => {};
@@ -180,35 +173,35 @@ export class Life {
   }
 
   /** Decides whether the server could keep its replica id if it began to serve now. */
-  #decideReplicaId(peers: Confirmations = this.cluster.confirmations): Decision {
+  #decideReplicaId(): Decision {
     // The disk cannot be rolled back under a running process, so the question only comes up before the first increment.
     if (this.#hasServed) return 'keep';
     const isInherited = this.store.hasInheritedReplicaId;
-    return decideReplicaId({ kind: 'serve', isInherited, peers });
+    return decideReplicaId({ kind: 'serve', isInherited, peers: this.cluster.confirmations });
   }
 
   /**
    * Saves the peers and removals. If a saved peer has been removed without confirming the replica id, this first takes a
-   * new id. That peer may be the only server with the totals from after a snapshot, and it hands them over if it runs
-   * again.
+   * new id. That peer may be the only server with the totals from after a snapshot. If it ran again, those totals would
+   * hide the increments that this server has counted under the old id in the meantime.
    *
-   * The new id must reach the disk before the removal does, because a run that starts with the removal no longer knows
-   * that the peer is missing. For the same reason, a stopping server leaves such a removal to its next run.
+   * The new id must reach the disk before the removal does, because a run that starts with the removal does not know that
+   * the peer is missing. For the same reason, a stopping server leaves such a removal to its next run.
    */
   async #remember(latest: Remembered): Promise<void> {
-    const known = this.#savedPeerIds.filter((nodeId) => latest.removals.get(nodeId)?.removed);
-    if (known.length > 0) {
-      const removed = { known, confirmed: this.cluster.confirmations.confirmed, unidentified: [] };
-      if (this.#decideReplicaId(removed) === 'renew') {
-        if (this.#state === 'draining') return;
-        this.#hasLostPeer = true;
-        const reasons = unconfirmedPeers(removed).map((id) => `${id} was removed without confirming that id`);
-        this.#renewReplicaId(reasons, []).catch(() => {});
-      }
-      // An empty merge waits for a new id, even if an earlier call has taken it, and rejects if the disk has failed.
-      if (this.#hasLostPeer) await this.#options.replica.merge(new Map());
+    const missing = this.#savedPeerIds.filter(
+      (nodeId) => latest.removals.get(nodeId)?.removed && !this.cluster.confirmations.confirmed.has(nodeId),
+    );
+    if (missing.length === 0 || this.store.hasStoredNewReplicaId) return this.#clusterFile.write(latest);
+    if (this.#state === 'draining') return;
+    if (this.store.hasInheritedReplicaId) {
+      const reasons = missing.map((nodeId) => `${nodeId} was removed without confirming that id`);
+      this.#renewReplicaId(reasons, []).catch(() => {});
     }
-    await this.#clusterFile.write(latest);
+    // An empty merge waits for the new id, whoever has taken it, and rejects if the disk has failed.
+    await this.#options.replica.merge(new Map());
+    // `latest` may be outdated by now.
+    return this.cluster.save();
   }
 
   /** Takes a new replica id if a peer has not confirmed the present one. Rejects if the disk fails. */

@@ -160,33 +160,59 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     expect([a, b, c].map((each) => valueAt(each))).toEqual([7, 7, 7]);
   });
 
-  test.each(['serves', 'crashes during its start', 'crashes after it could only write cluster.json'])(
-    'if only a peer that has been removed since has those counts, and the server %s',
-    async (how) => {
-      const { a, b, c, started, count, pass, run, valueAt } = await rolledBack(true, () => {});
+  describe('if only a peer that has been removed since has those counts', () => {
+    type World = Awaited<ReturnType<typeof rolledBack>>;
+
+    const start = async ({ a, pass }: World): Promise<void> => {
+      a.start();
+      while (a.peer === undefined) await pass(1);
+    };
+    const startWithFailingLog = async (world: World): Promise<void> => {
+      await start(world);
+      world.a.disk.needsSpace = (operation) => /^(?:append|create) (?!cluster\.json)/.test(operation);
+      world.a.disk.fault = 'full';
+    };
+
+    /** What the server goes through before it is killed and started for good. */
+    const firstRuns: Readonly<Record<string, (world: World) => Promise<unknown>>> = {
+      'has not run since': () => Promise.resolve(),
+      'has crashed at each moment of its start': async (world) => {
+        for (let ms = 0; ms < 40; ms++, world.a.kill()) await start(world).then(() => world.pass(ms));
+      },
+      'has been stopped before it heard of the removal': async (world) => {
+        await start(world);
+        await world.run(world.a.stop());
+      },
+      'could only write cluster.json': (world) => startWithFailingLog(world).then(() => world.pass(500)),
+      'had already failed to store a new replica id when it heard of the removal': async (world) => {
+        world.cut.add('a');
+        await startWithFailingLog(world);
+        await world.pass(2500);
+        world.cut.clear();
+        await world.pass(10_000);
+      },
+    };
+
+    test.each(Object.entries(firstRuns))('and the server %s', async (_, firstRun) => {
+      const world = await rolledBack(true, () => {});
+      const { a, b, c, started, count, pass, run, valueAt } = world;
       c.kill();
       await started(b);
       await run(b.peer?.cluster.remove('c'));
-      if (how !== 'serves') {
-        a.start();
-        while (a.peer === undefined) await pass(1);
-        a.disk.needsSpace = (operation) => /^(?:append|create) (?!cluster\.json)/.test(operation);
-        if (how.endsWith('cluster.json')) a.disk.fault = 'full';
-        await pass(500);
-        a.kill();
-        a.disk.fault = undefined;
-      }
+      await firstRun(world);
+      a.kill();
+      a.disk.fault = undefined;
       await count(await started(a));
       await started(c);
       await pass(60_000);
       expect([valueAt(a), valueAt(b)]).toEqual([7, 7]);
-    },
-  );
+    });
+  });
 });
 
 test.each([
-  ['keeps its replica id', 'it was running', true],
-  ['takes one new replica id', 'it was down', false],
+  ['keeps its replica id', 'the server was running', true],
+  ['takes one new replica id', 'the server was down', false],
 ])('a server %s if a peer was removed while %s', async (_, __, isRunning) => {
   const { machine, started, run, pass, logs } = begin([]);
   const alone = (nodeId: string) => started(machine(nodeId, nodeId, 'registered'));

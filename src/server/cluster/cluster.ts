@@ -43,7 +43,7 @@ export interface ClusterOptions {
   readonly remembered: Remembered;
   /**
    * Saves the peers and removals for the next start, and is called whenever they change. Resolves when they are on the
-   * disk. If the write fails, it logs the error and rejects.
+   * disk. If the disk fails, that is logged and the promise rejects.
    */
   readonly remember: (remembered: Remembered) => Promise<void>;
   /** Whether this server is waiting for its peers to confirm its replica id (see store/new-replica-id.ts). */

@@ -15,7 +15,7 @@ import { encodeDigest, type Hash, hashPart, hashText, leafOf, LEAVES, MerkleTree
 /** How many local changes are kept for pushing to peers. A peer that is further behind catches up by anti-entropy. */
 export const REMEMBERED = 65_536;
 /** The number of counters read between two pauses: about a millisecond of work. */
-const SLICE_COUNTERS = 2048;
+export const SLICE_COUNTERS = 2048;
 
 export class MerkleIndex {
   readonly tree = new MerkleTree();

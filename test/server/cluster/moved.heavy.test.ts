@@ -174,7 +174,8 @@ describe('silent peer addresses that version 0.2.0 has saved without node ids', 
       await sim.pass(1000);
       c.die();
       if (isSecondDown) b.die();
-      // A server that finds itself at a saved address reads the node ids in its counters whenever it is asked.
+      // A server that finds itself at a saved address reads the node ids in its counters for `confirmations`. Ask for them
+      // all the time, because the server must not cache a result from before the first comparison.
       const again = a.restart({ remembered: { ...NOTHING, peers: [a.address, b.address, c.address] } });
       for (let ms = 0; ms < 100; ms++, await sim.pass(1)) void again.cluster.confirmations;
       await sim.pass(2000);

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { MemberTable } from '../../../src/server/cluster/member-table.ts';
-import { REMEMBERED } from '../../../src/server/cluster/merkle-index.ts';
+import { REMEMBERED, SLICE_COUNTERS } from '../../../src/server/cluster/merkle-index.ts';
 import { MerkleTree } from '../../../src/server/cluster/merkle-tree.ts';
 import type { RequestBody, ResponseBody } from '../../../src/server/cluster/messages.ts';
 import { Replication } from '../../../src/server/cluster/replication.ts';
@@ -84,13 +84,14 @@ describe('digests', () => {
 });
 
 describe('a server that is still building its Merkle index', () => {
-  const KEYS = Array.from({ length: 5000 }, (_, n) => `key-${n}`);
+  const KEYS = Array.from({ length: 2 * SLICE_COUNTERS + 1 }, (_, n) => `key-${n}`);
 
   test('sends all of its counters in an exchange', async () => {
     const { clock, replica, other, peer, replication, network } = setUp();
     for (const key of KEYS) replica.add(key);
     // The peer has the counters that a partly built index contains, so such an index would look equal to the peer's.
-    for (const key of KEYS.toSorted().slice(0, 2048)) other.replica.restore(key, new Map([['node-1', 1]]));
+    for (const key of KEYS.toSorted().slice(0, SLICE_COUNTERS))
+      other.replica.restore(key, new Map([['node-1', 1]]));
     network.isInstant = true;
     await clock.run(replication.exchange(peer));
     expect(other.replica.counters.size).toBe(KEYS.length);
@@ -99,16 +100,17 @@ describe('a server that is still building its Merkle index', () => {
   test('responds to a comparison only when the index is complete', async () => {
     const { clock, replica, other, peer, replication } = setUp();
     for (const key of KEYS) replica.add(key);
-    for (const key of KEYS.toSorted().slice(0, 2048)) other.replica.restore(key, new Map([['node-1', 1]]));
+    for (const key of KEYS.toSorted().slice(0, SLICE_COUNTERS))
+      other.replica.restore(key, new Map([['node-1', 1]]));
     const digests = other.index.tree.children(0, 0);
     const response = await clock.run(
       replication.handle({ type: 'compare', level: 0, nodes: [0], digests }, peer),
     );
-    expect(response).not.toEqual({ type: 'differ', nodes: [] });
+    expect(response).toEqual({ type: 'differ', nodes: expect.arrayContaining([expect.any(Number)]) });
   });
 });
 
-test('a server that drops an update only acknowledges it when the sender has been told', async () => {
+test('a server that drops an update only acknowledges it after it has sent `dropped`', async () => {
   const { clock, replica, peer, replication, network } = setUp();
   replica.maxCounters = 0;
   const events: string[] = [];

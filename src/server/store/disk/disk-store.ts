@@ -366,6 +366,11 @@ export class DiskStore implements Store {
     return this.#identity.suffix === this.#inheritedSuffix;
   }
 
+  /** Whether a replica id that this run has chosen is on the disk, so that a later run cannot return to the inherited id. */
+  get hasStoredNewReplicaId(): boolean {
+    return this.#log.identity.suffix !== this.#inheritedSuffix;
+  }
+
   /**
    * Switches to a new random replica id. Resolves when the id is on the disk, and rejects with an ApiError if that
    * fails.

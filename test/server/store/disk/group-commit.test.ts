@@ -109,5 +109,6 @@ test('the failure of a write that no request waits for does not end the process'
     undefined,
     false,
   ]);
+  await new Promise(setImmediate);
   expect(onUnhandled).not.toHaveBeenCalled();
 });
