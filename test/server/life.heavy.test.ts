@@ -1,5 +1,6 @@
 /** Tests when a server accepts increments, from its start to its stop, in virtual time. */
 import { describe, expect, test } from 'vitest';
+import type { Host } from '../../src/server/simulation/peers/host.ts';
 import { addressOfNode } from '../../src/server/simulation/peers/peer.ts';
 import { begin } from '../support/cluster/sim-machines.ts';
 
@@ -45,6 +46,19 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
     a.kill();
     a.disk = snapshot;
     return { ...world, a, b, c };
+  }
+
+  /** Server a counts 1 after a snapshot, is rolled back, and counts 1 more before it can reach a peer again. */
+  async function countAroundRollback({ started, pass, count, cut }: ReturnType<typeof begin>, a: Host) {
+    const snapshot = a.disk.snapshot();
+    await count(a);
+    await pass(1000);
+    a.kill();
+    a.disk = snapshot;
+    cut.add('a');
+    await count(await started(a));
+    cut.clear();
+    await pass(60_000);
   }
 
   test('if no peer answers when it starts', async () => {
@@ -93,22 +107,15 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
   });
 
   test('if no peer answers, however many replica ids it has used before', async () => {
-    const { machine, started, pass, count, valueAt, cut } = begin(['a', 'b']);
+    const world = begin(['a', 'b']);
+    const { machine, started, count, valueAt } = world;
     const [a, b] = [machine('a'), machine('b')];
     for (let n = 0; n < 100; n++) {
       a.kill();
       await count(await started(a));
     }
     await started(b);
-    const snapshot = a.disk.snapshot();
-    await count(a);
-    await pass(1000);
-    a.kill();
-    a.disk = snapshot;
-    cut.add('a');
-    await count(await started(a));
-    cut.clear();
-    await pass(60_000);
+    await countAroundRollback(world, a);
     expect([a, b].map((each) => valueAt(each))).toEqual([102, 102]);
   });
 
@@ -133,20 +140,13 @@ describe('a server whose disk was rolled back to a snapshot loses none of the in
   });
 
   test('if it only knows its peer from POST /register, and that peer does not answer', async () => {
-    const { machine, started, pass, count, valueAt, run, cut } = begin([]);
+    const world = begin([]);
+    const { machine, started, pass, valueAt, run } = world;
     const [a, b] = [machine('a', 'a', 'registered'), machine('b', 'b', 'registered')];
     for (const host of [a, b]) await started(host);
     await run(a.peer?.cluster.register(addressOfNode('b')));
     await pass(1000);
-    const snapshot = a.disk.snapshot();
-    await count(a);
-    await pass(1000);
-    a.kill();
-    a.disk = snapshot;
-    cut.add('a');
-    await count(await started(a));
-    cut.clear();
-    await pass(60_000);
+    await countAroundRollback(world, a);
     expect([valueAt(a), valueAt(b)]).toEqual([2, 2]);
   });
 
