@@ -198,7 +198,8 @@ export class Life {
       const reasons = missing.map((nodeId) => `${nodeId} was removed without confirming that id`);
       this.#renewReplicaId(reasons, []).catch(() => {});
     }
-    // An empty merge waits for the new id, whoever has taken it, and rejects if the disk has failed.
+    // An empty merge waits for all pending writes, so it also covers a new id that was taken for another reason. It rejects
+    // if the disk has failed.
     await this.#options.replica.merge(new Map());
     // `latest` may be outdated by now.
     return this.cluster.save();

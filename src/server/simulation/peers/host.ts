@@ -237,7 +237,10 @@ export class Disk {
   store: Pick<DiskStore, 'counters' | 'identity'> | undefined;
   /** The simulated fault of the disk, if any: it has no space left, or it does not respond. */
   fault: 'full' | 'hung' | undefined;
-  /** Whether a full disk rejects an operation, such as `append cluster.json.tmp`. */
+  /**
+   * Whether a full disk rejects an operation, such as `append cluster.json.tmp`. A test can replace this function, so that
+   * only some files fail.
+   */
   needsSpace = (operation: string): boolean => /^(?:append|create)/.test(operation);
   readonly #random: Random;
   #directory = new Directory();

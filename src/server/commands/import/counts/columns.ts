@@ -90,7 +90,8 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
     const candidates = columns.filter((each) => each !== other);
     const early = other?.isLate === true ? undefined : plainKey(candidates.filter(({ isLate }) => !isLate));
     if (early === undefined) return plainKey(candidates);
-    // A nested field must not silently push out the row's own key.
+    // If a nested field would be chosen although the row has a late key of its own, return no key, so that import asks.
+    // A warning about the nested field's list takes the place of that question.
     if (!table.nestedColumns?.has(early.index) || !candidates.some(isLateKey)) return early;
     return table.warningOn?.(early.name, other?.name) === undefined ? undefined : early;
   };
