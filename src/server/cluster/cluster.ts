@@ -186,7 +186,9 @@ export class Cluster {
 
   /** Which peers have to confirm this server's replica id, and which have done so. */
   get confirmations(): Confirmations {
-    // Versions up to 0.2.0 saved no node ids, so only the counters show who may have had an address that changed hands.
+    // Versions up to 0.2.0 saved the addresses of peers without their node ids. If another server now answers at such
+    // an address, we cannot know which peer had the address before, and that peer may hold our later totals. So every
+    // server that has a total in our counters must confirm as well.
     const counting = this.#membership.hasLostNamelessPeer ? this.#othersThatCounted() : [];
     return {
       known: [...new Set([...this.#membership.knownNodeIds(), ...counting])],

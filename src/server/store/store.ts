@@ -20,8 +20,12 @@ export interface Store {
    */
   readonly disk?: string;
   /**
-   * Whether this server may handle a request whose idempotency key names `disk`. It may if its own disk has or had that
-   * name, or if it has a record with this `id`. Undefined on etcd.
+   * Whether a request whose idempotency key contains `;at=DISK` has reached the server that it is meant for. Another
+   * server must refuse the request, because it would not recognize a retry and would count it again.
+   *
+   * Returns true if `disk` is the current or an earlier value of the property `disk` above. It also returns true if the
+   * store has an idempotency record with this `id`, which proves that it handled the first attempt. The function is
+   * undefined on etcd.
    */
   readonly isFor?: (disk: string, id: string) => boolean;
   /** How long, and by which servers, retries are recognized. */

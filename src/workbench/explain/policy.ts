@@ -171,7 +171,8 @@ export function isTimeout({ kind, operation, trace: { stopped } }: Counterexampl
 export function maySettle(found: Counterexample): boolean {
   // Waiting helps neither a counter that has counted too much, nor a node that has given out the same id twice.
   if (found.kind !== 'violation' || found.isPermanent || found.isContradiction) return false;
-  // It helps a node that gossips from a timer, and only with the reads that come after the wait.
+  // A node that gossips from a timer may not have sent its latest update yet. The nodes only get time to settle before
+  // the final reads, so more time cannot change the answer to an earlier read.
   return found.trace.hasTimers && found.operation.final;
 }
 

@@ -153,7 +153,9 @@ export async function recognise(
   const queue = new Queue(AT_ONCE);
   const alone = async (requests: readonly OutgoingBody[]): Promise<readonly Reaction[]> =>
     (await queue.run(() => reactionsTo(requests, hosts, true))) ?? [];
-  // If the node exited, a later request may have caused that. The nonsense request is then repeated on a fresh node.
+  // The reaction to the nonsense request is the reference that shows how the program treats an unknown type. If the
+  // node exited or hung without replying to that request, any of the other requests may have been the reason, because
+  // all were sent together. In that case, a fresh node gets the nonsense request alone.
   const isClear = hasSurvived || unknown.reply !== undefined || unknown.fate === 'no handler';
   const reference = isClear ? Promise.resolve([unknown]) : alone([NONSENSE]);
   const findingsOf = (probes: readonly Probe[]) =>
