@@ -83,7 +83,7 @@ const isStream = (name: string): boolean => name === 'GET /counters/watch 200';
 
 describe('the server can produce every response that the OpenAPI document lists', () => {
   const names = documentedResponses.filter((name) => !isStream(name));
-  test.each(names)('%s', async (name) => {
+  test.for(names)('%s', async (name, { skip }) => {
     const { request, code } = /^(?:any|other) /.test(name)
       ? { request: name.endsWith('bad_request') ? 'GET /health' : ANY, code: name.split(' ')[2] }
       : { request: name.split(' ').slice(0, 2).join(' '), code: name.split(' ')[3] };
@@ -92,7 +92,7 @@ describe('the server can produce every response that the OpenAPI document lists'
     const usual = acceptingIn.get(name) ?? (name.includes(' text/plain') ? acceptingText : accepting);
     const situation = code === undefined || usual === acceptingText ? usual : codeSituations.get(code);
     if (situation === undefined) throw new Error(`in which situation is there ${code}?`);
-    if (code === 'not_local' && !isReachable) return;
+    skip(code === 'not_local' && !isReachable, 'this machine has no address other than loopback');
     const isOfCluster = listFrom(operation.operation['tags']).includes('Cluster');
     expect(await responseIn(situation(), exampleOf(operation), isOfCluster)).toBe(name);
   });
