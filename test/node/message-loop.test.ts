@@ -53,6 +53,15 @@ test('a concurrent node begins a request while an earlier request is unanswered'
 });
 
 test.each([
+  ['is addressed to another node', { ...add(3, 5), dest: 'n2' }],
+  ['repeats the msg_id of an earlier add', add(2, 5)],
+])('a node counts an add that %s', async (_, second) => {
+  const { node, begun } = await setUp(false);
+  for (const request of [add(2, 5), second]) node.deliver(request);
+  expect(begun).toEqual([5, 5]);
+});
+
+test.each([
   ['replies with the result of that handler', 'echo', { type: 'echo_ok', text: 'hello' }],
   ['replies with the indefinite error 13 if that handler has a bug', 'bug', { type: 'error', code: 13 }],
 ])('a node whose counter handles a further type of request %s', async (_, type, reply) => {
