@@ -193,7 +193,8 @@ export const serverHelp = `Usage: g-counter-server [options]
        g-counter-server health [options]
 
 Serves named counters over HTTP. An increment is acknowledged only after it is
-stored, and is never lost or counted twice.
+stored. A retry is safe if it has the same Idempotency-Key as the first attempt.
+For the conditions, see docs/server.md#when-counts-are-exact.
 
 Commands, each with its own --help:
   restore   creates a data directory from a backup (GET /backup)

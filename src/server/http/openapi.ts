@@ -24,7 +24,7 @@ export function openApiDocument(version: string): Schema {
     info: {
       title: 'g-counter',
       version,
-      summary: 'Named counters that only grow, and never lose or double-count an increment.',
+      summary: 'Named counters that only grow, with durable increments and idempotency keys for retries.',
       description: DESCRIPTION,
       license: { name: 'MIT', identifier: 'MIT' },
     },
@@ -62,7 +62,8 @@ HEAD works wherever GET does. An unknown path gets 404 \`not_found\`. An unsuppo
 \`method_not_allowed\` with an \`Allow\` header. A CORS preflight request from an allowed origin gets 204.
 
 An increment whose response was lost may have been counted. To make retries safe, send a unique \`Idempotency-Key\`
-with each increment, and the same key with each retry.`;
+with each increment, and the same key with each retry. The manual lists the conditions under which no increment is lost
+or counted twice, in \`docs/server.md#when-counts-are-exact\`.`;
 
 const tags: Readonly<Record<RouteDocs['tag'], string>> = {
   Counters: 'Increment, read, list and merge counters by key.',
