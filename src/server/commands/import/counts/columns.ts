@@ -80,11 +80,7 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
 
   const others = columns.filter((each) => each !== givenKey && (!isKeyName(each.name) || isMetric(each)));
   const counts = others.filter(({ name, isNumeric }) => isNumeric || isCountName(name));
-  // If there is both a column such as "Key events" and a column such as "Views", the latter has the counts.
-  const rivals = counts.filter(({ name, isLate }) => !isLate || isCountName(name));
-  const likelyCounts = rivals.filter((each) => !isMetric(each));
-  const foundCount = plainCount(likelyCounts, columns) ?? plainCount(rivals, columns);
-  const count = countRows ? undefined : (givenCount ?? foundCount);
+  const count = countRows ? undefined : (givenCount ?? detectCount(counts, columns));
   const keyBeside = (other: Column | undefined): Column | undefined => {
     if (givenKey !== undefined) return givenKey;
     const candidates = columns.filter((each) => each !== other);
@@ -124,6 +120,22 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   if (!mayBeVisits(key, counts, columns)) throw refusal(why);
   const caution = columns.length > 1 ? 'remove any rows of bots and events, which would count too, and ' : '';
   throw refusal(`${why}. If each row is one visit, ${caution}add ${flags}--count-rows`);
+}
+
+/**
+ * Returns the column of counts, or undefined if import has to ask. If the early columns alone single out a column, a
+ * late column never replaces it. A late column that is named like a count can only lead to the question.
+ */
+function detectCount(counts: readonly Column[], columns: readonly Column[]): Column | undefined {
+  const choose = (candidates: readonly Column[]): Column | undefined => {
+    // If there is both a column such as "Key events" and a column such as "Views", the latter has the counts.
+    const likelyCounts = candidates.filter((each) => !isMetric(each));
+    return plainCount(likelyCounts, columns) ?? plainCount(candidates, columns);
+  };
+  const early = choose(counts.filter(({ isLate }) => !isLate));
+  if (early === undefined) return choose(counts);
+  const rivals = counts.filter(({ name, isLate }) => !isLate || isCountName(name));
+  return choose(rivals) === early ? early : undefined;
 }
 
 /** Whether a late column is named like a key. That excludes `name`, which is usually a title. */

@@ -82,6 +82,16 @@ describe('a row with more than 200 fields', () => {
   );
 
   test.each([
+    { path: '/tea', url_clicks: 500, wide, likes: 3 },
+    { path: '/tea', wide, word_count: 900, reads: 5 },
+  ])(
+    'gets a question if a late column is named like a count, but another could have the counts (%#)',
+    (row) => {
+      expect(refusalOf([row])).toContain('which column has the counts');
+    },
+  );
+
+  test.each([
     { author: { url: '/ann' }, wide, path: '/tea', views: 5 },
     { views: 5, author: { url: '/ann' }, wide, path: '/tea' },
     { views: 5, author: { url: '/ann' }, wide, key: 'tea' },
