@@ -17,7 +17,7 @@ import {
 } from '../../support/process/releases.ts';
 import { ServerProcess } from '../../support/process/server-process.ts';
 import { freePort } from '../../support/process/servers.ts';
-import { scaled } from '../../support/suite.ts';
+import { scaled, scaledReleases } from '../../support/suite.ts';
 
 const CLIENTS = scaled(16, 4);
 const KEYS = ['a', 'b', 'c', 'd'];
@@ -77,7 +77,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
     },
   );
 
-  test.each(['a7cf8b44', '4d7a9ba5', '2be8cdb2'] as const)(
+  test.each(scaledReleases(['a7cf8b44', '4d7a9ba5', '2be8cdb2', '3ceaac3f'] as const))(
     'from release %s and rolling back, one server at a time under load, counts each acknowledged increment once',
     async (earlier) => {
       const prefix = `rolling-${earlier}`;

@@ -7,20 +7,23 @@ import { temporaryDirectory } from '../../../support/process/program.ts';
 import { hasReleases, launcherOf, releasesSuffix } from '../../../support/process/releases.ts';
 import { type ServerProcess, startServer } from '../../../support/process/server-process.ts';
 import { freePort } from '../../../support/process/servers.ts';
-import { scaled } from '../../../support/suite.ts';
+import { scaled, scaledReleases } from '../../../support/suite.ts';
 
 const CLIENTS = scaled(16, 4);
 /** The number of requests that are acknowledged between two steps. */
 const MORE = scaled(200, 40);
 
-// The format on disk has not changed since 0.3.0, so the servers can also go back to the later releases.
-test.runIf(hasReleases).each([
-  ['7c94479', 'is upgraded'],
-  ['0d50b57', 'is upgraded'],
-  ['d001218', 'is upgraded'],
-  ['4d7a9ba5', 'is upgraded and downgraded'],
-  ['2be8cdb2', 'is upgraded and downgraded'],
-] as const)(
+/** The format on disk has not changed since 0.3.0, so the servers can also go back to these releases. */
+const RECENT = scaledReleases(['4d7a9ba5', '2be8cdb2', '3ceaac3f'] as const);
+
+test
+  .runIf(hasReleases)
+  .each([
+    ['7c94479', 'is upgraded'],
+    ['0d50b57', 'is upgraded'],
+    ['d001218', 'is upgraded'],
+    ...RECENT.map((release) => [release, 'is upgraded and downgraded'] as const),
+  ] as const)(
   `a cluster of release %s %s one server at a time under load, and counts each increment exactly once${releasesSuffix}`,
   async (release, steps) => {
     const ports = [await freePort(), await freePort(), await freePort()];
@@ -47,7 +50,7 @@ test.runIf(hasReleases).each([
   },
 );
 
-describe.skipIf(!hasReleases).each(['4d7a9ba5', '2be8cdb2'] as const)(
+describe.skipIf(!hasReleases).each(RECENT)(
   `data that release %s wrote while it was repeatedly killed under load${releasesSuffix}`,
   (release) => {
     /** Kills the release three times while clients increment, and then lets the current server answer their retries. */
