@@ -24,7 +24,7 @@ metadata:
 spec:
   selector: { app: g-counter }
   # Idempotency keys are not replicated, so a retry should reach the same server as the original request. The g-counter
-  # client library never counts twice, even without session affinity.
+  # client library's own retries are safe even without session affinity. See docs/server.md#when-counts-are-exact.
   sessionAffinity: ClientIP
   ports: [{ name: http, port: 80, targetPort: http }]
 ---

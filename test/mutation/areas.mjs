@@ -1,5 +1,5 @@
 /**
- * Lists the code that protects counts, and the tests that are run against its mutants.
+ * Lists the core of the code that protects counts, and the tests that are run against its mutants.
  *
  * A mutant that survives costs one run of every test that reaches it, so each area names only the quicker tests of its
  * code. They run in the order given, and the first failure ends the run.

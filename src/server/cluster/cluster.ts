@@ -186,9 +186,9 @@ export class Cluster {
 
   /** Which peers have to confirm this server's replica id, and which have done so. */
   get confirmations(): Confirmations {
-    // Versions up to 0.2.0 saved the addresses of peers without their node ids. If another server now answers at such
-    // an address, we cannot know which peer had the address before, and that peer may hold our later totals. So every
-    // server that has a total in our counters must confirm as well.
+    // Versions up to 0.2.0 saved the addresses of peers without their node ids. If such an address no longer leads to
+    // a peer of its own (see `hasLostNamelessPeer`), the peer that had the address may be missing, and may hold our
+    // later totals. We do not know its node id, so every server that has a total in our counters must confirm as well.
     const counting = this.#membership.hasLostNamelessPeer ? this.#othersThatCounted() : [];
     return {
       known: [...new Set([...this.#membership.knownNodeIds(), ...counting])],

@@ -23,9 +23,9 @@ export interface Store {
    * Whether a request whose idempotency key contains `;at=DISK` has reached the server that it is meant for. Another
    * server must refuse the request, because it would not recognize a retry and would count it again.
    *
-   * Returns true if `disk` is the current or an earlier value of the property `disk` above. It also returns true if the
-   * store has an idempotency record with this `id`, which proves that it handled the first attempt. The function is
-   * undefined on etcd.
+   * Returns true if `disk` is the value of the property `disk` above, or names an earlier replica id under which this
+   * data directory has counted since it was last copied. It also returns true if the store has an idempotency record
+   * with this `id`, which proves that it handled the first attempt. The function is undefined on etcd.
    */
   readonly isFor?: (disk: string, id: string) => boolean;
   /** How long, and by which servers, retries are recognized. */

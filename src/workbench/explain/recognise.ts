@@ -155,7 +155,8 @@ export async function recognise(
     (await queue.run(() => reactionsTo(requests, hosts, true))) ?? [];
   // The reaction to the nonsense request is the reference that shows how the program treats an unknown type. If the
   // node exited or hung without replying to that request, any of the other requests may have been the reason, because
-  // all were sent together. In that case, a fresh node gets the nonsense request alone.
+  // all were sent together. In that case, a fresh node gets the nonsense request alone, unless the node's error already
+  // shows that it lacks a handler.
   const isClear = hasSurvived || unknown.reply !== undefined || unknown.fate === 'no handler';
   const reference = isClear ? Promise.resolve([unknown]) : alone([NONSENSE]);
   const findingsOf = (probes: readonly Probe[]) =>

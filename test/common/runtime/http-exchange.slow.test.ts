@@ -7,13 +7,19 @@ test('the error names each address if all addresses of a host name refuse the co
   const port = await freePort();
   const addresses = [
     { address: '127.0.0.1', family: 4 },
-    { address: '::1', family: 6 },
+    { address: '::ffff:127.0.0.1', family: 6 },
   ];
-  const agent = new Agent({ lookup: (_name, _options, callback) => callback(null, addresses) });
+  const agent = new Agent({
+    lookup: (_name, _options, callback) => callback(null, addresses),
+    // By default, Node.js gives up on the first address after 250 ms, which a busy machine can exceed.
+    autoSelectFamilyAttemptTimeout: 60_000,
+  });
   await expect(
     exchange({ host: 'etcd.test', port, agent }, '', { timeoutMs: 60_000, maxBytes: 1 }),
   ).rejects.toMatchObject({
     code: 'ECONNREFUSED',
-    message: expect.stringMatching(`^connect ECONNREFUSED 127.0.0.1:${port}, connect .*::1:${port}`),
+    message: expect.stringMatching(
+      `^connect ECONNREFUSED 127.0.0.1:${port}, connect .*::ffff:127.0.0.1:${port}`,
+    ),
   });
 });

@@ -123,8 +123,9 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
 }
 
 /**
- * Returns the column of counts, or undefined if import has to ask. If the early columns alone single out a column, a
- * late column never replaces it. A late column that is named like a count can only lead to the question.
+ * Returns the column of counts, or undefined if import has to ask. If the early columns alone single out a column, the
+ * result is that column, or undefined if a late column that is named like a count competes with it. Otherwise, all
+ * columns are candidates.
  */
 function detectCount(counts: readonly Column[], columns: readonly Column[]): Column | undefined {
   const choose = (candidates: readonly Column[]): Column | undefined => {
