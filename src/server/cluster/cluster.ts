@@ -301,7 +301,7 @@ export class Cluster {
   /** Informs a server of its removal, and fetches what it has counted. Logs a warning if that fails. */
   async #fetchCounts(member: Member, nodeId: string): Promise<void> {
     const { warn } = this.#options;
-    const failure = `${nodeId} was removed, but fetching its counts failed: if it may have counts that no other server has, run it until its log says that it can be stopped`;
+    const failure = `${nodeId} was removed, but this server could not verify that it has fetched all counts from there: if ${nodeId} may have counts that no other server has, run it until its log says that it can be stopped`;
     try {
       // The removed server responds once it has stopped accepting increments.
       await this.#membership.sendGossip(member, GOSSIP_TIMEOUT_MS);

@@ -183,7 +183,7 @@ export class Replication {
     const link = this.#links.get(member);
     if (link === undefined) return;
     const nowMs = this.#options.clock.nowMs();
-    const isEqual = digest === this.digest;
+    const isEqual = digest !== NO_DIGEST && digest === this.digest;
     if (isEqual && link.isComplete) this.#completed(link, nowMs);
     else if (isEqual || nowMs - link.comparedMs >= link.restMs) void this.#compare(link);
   }

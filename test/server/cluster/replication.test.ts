@@ -54,6 +54,14 @@ describe('digests', () => {
     expect(replication.digest).not.toBe(new MerkleTree().root);
   });
 
+  test('a server that leaves the first comparison to its peer does not start its own while neither has an index', async () => {
+    const { peer, replication, asked, pass } = setUp();
+    replication.join(peer, false);
+    replication.compareWith(peer, replication.digest);
+    await pass(100);
+    expect(asked).toEqual([]);
+  });
+
   test('an equal digest does not confirm a replica id, because an older peer may not have built its index', async () => {
     const { peer, replication, network, pass, join } = setUp();
     network.intercept = () => REFUSED;
