@@ -43,18 +43,20 @@ export function haveSameExit(...runs: readonly [Counterexample, Counterexample])
   return a === b;
 }
 
+/** Names the run of an exit. A correct program may exit without peers, or after a fault that Maelstrom does not inject. */
+export const whereItExited = ({ plan }: PlannedExit): string =>
+  plan === ''
+    ? 'at a start as the only node, to detect the challenge (harmless if the program needs peers)'
+    : `in the plan “${plan}”`;
+
 /** Returns a warning with the end of stderr for each of the first groups, and the number of the other groups. */
 export function exitParagraphs(groups: readonly ExitGroup[]): string[][] {
-  const quoted = groups.slice(0, MAX_QUOTED).map(({ text, plan, count }) => {
+  const quoted = groups.slice(0, MAX_QUOTED).map((exit) => {
+    const { text, count } = exit;
     const [sentence = '', ...stderr] = text.split(/\r?\n/).map(shownInFull);
-    // A correct program may exit when it has no peers, so that exit says nothing about Maelstrom's verdict.
-    const where =
-      plan === ''
-        ? 'When it was started as the only node, to detect its challenge'
-        : `Maelstrom fails any run in which a node exits. In the plan “${plan}”`;
     const often = count === 1 ? '' : ` That happened ${counted(count, 'time')} in all.`;
     return [
-      ...wrap(`Warning: ${where}, ${sentence}.${often}`, ''),
+      ...wrap(`Warning: ${whereItExited(exit)}, ${sentence}.${often}`, ''),
       ...stderr.flatMap((line) => wrap(line, '    ')),
     ];
   });

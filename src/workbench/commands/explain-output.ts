@@ -16,7 +16,7 @@ import { standalone } from '../report/svg.ts';
 import { isLong } from '../run/plan.ts';
 import type { Trace } from '../run/trace.ts';
 import { counted, listed, shownInFull } from '../run/words.ts';
-import { exitParagraphs, exitsBeside, haveSameExit } from './explain-exits.ts';
+import { exitParagraphs, exitsBeside, haveSameExit, whereItExited } from './explain-exits.ts';
 import { causeLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
@@ -153,7 +153,10 @@ function oneLineProblem(
 const otherExitInShort = (explained: Explained, reported: Diagnosed | undefined): string[] =>
   exitsBeside(explained, [reported])
     .slice(0, 1)
-    .map((stopped) => oneLineProblem({ problem: stopped.text, trace: { stopped } }));
+    .map(
+      (stopped) =>
+        `${whereItExited(stopped)}, ${oneLineProblem({ problem: stopped.text, trace: { stopped } })}`,
+    );
 
 const describe = ({ name, title }: Challenge): string => `${name} (${title})`;
 const otherThanCourse = (workload: string): string =>
@@ -289,9 +292,7 @@ export function asSvg(all: readonly NamedResult[]): string {
     ...all.flatMap((each) => failureOf(each) ?? []),
     ...all.flatMap((each) => each.counterexamples),
   ];
-  const exits = all
-    .flatMap((each) => otherExitInShort(each, run))
-    .map((exit) => `Warning: in one run, ${exit}.`);
+  const exits = all.flatMap((each) => otherExitInShort(each, run)).map((exit) => `Warning: ${exit}.`);
   if (run === undefined)
     return standalone({ ...smallestPicture([]), title: 'No small run fails', note: exits.join(' ') });
   const why = run.cause === undefined || run.cause.evidence === run.problem ? '' : `. ${run.cause.evidence}`;

@@ -91,9 +91,20 @@ describe('a node that exits in only one run', () => {
         },
       };
     };
-    expect(textOf(await judged(hostsOn, [], { stages: undefined }))).toContain(
-      'Warning: When it was started as the only node, to detect its challenge, n0 was ended by SIGSEGV',
-    );
+    const result = await judged(hostsOn, [], { stages: undefined });
+    for (const output of [textOf(result), inShort(result)])
+      expect(output).toMatch(
+        /as the only node.*harmless if the program needs peers.*n0 was ended by SIGSEGV/,
+      );
+  });
+
+  test('is reported with its plan in every format, because the plan may have a fault that Maelstrom lacks', async () => {
+    const result = await judged(inTurn([flaky], correct), ['1']);
+    const svg = asSvg([result]).replaceAll(/(?:<[^>]*>)+/g, ' ');
+    for (const output of [textOf(result), inShort(result), asJUnit([result]), svg]) {
+      expect(output).toContain(`in the plan “${result.exits?.[0]?.plan}”`);
+      expect(output).not.toContain('Maelstrom fails');
+    }
   });
 });
 
