@@ -8,13 +8,16 @@ import type { Counterexample } from '../explain/counterexample.ts';
 import type { Explained } from '../explain/explain.ts';
 import type { PlannedExit } from '../run/planned-run.ts';
 import type { ExitStop } from '../run/trace.ts';
-import { counted, shownInFull } from '../run/words.ts';
+import { counted, shownInFull, shownUpTo } from '../run/words.ts';
 
-/** The first of several exits that are alike, and their number. */
+/** One of several exits that are alike, and their number. It is the first exit in a plan, if there is one. */
 export type ExitGroup = PlannedExit & { readonly count: number };
 
 /** The number of different exits whose stderr is printed. */
 const MAX_QUOTED = 3;
+
+/** A longer plan is shortened in a warning. `--json` has the whole plan. */
+const MAX_PLAN_CHARS = 120;
 
 /** Returns a key that is equal for exits that only differ in words with digits, such as node ids, times and addresses. */
 function keyOf(stopped: ExitStop): string {
@@ -30,7 +33,9 @@ export function exitsBeside(
   const groups = new Map<string, ExitGroup>();
   for (const exit of exits) {
     const first = groups.get(keyOf(exit)) ?? { ...exit, count: 0 };
-    groups.set(keyOf(exit), { ...first, count: first.count + 1 });
+    // An exit in a plan matters more than an exit during the detection, which may only be due to the lack of peers.
+    const example = first.plan === '' ? exit : first;
+    groups.set(keyOf(exit), { ...example, count: first.count + 1 });
   }
   for (const run of reported)
     if (run?.trace.stopped?.kind === 'exit') groups.delete(keyOf(run.trace.stopped));
@@ -47,7 +52,7 @@ export function haveSameExit(...runs: readonly [Counterexample, Counterexample])
 export const whereItExited = ({ plan }: PlannedExit): string =>
   plan === ''
     ? 'at a start as the only node, to detect the challenge (harmless if the program needs peers)'
-    : `in the plan “${plan}”`;
+    : `in the plan “${shownUpTo(MAX_PLAN_CHARS, plan.trim().replaceAll(/\s+/g, ' '))}”`;
 
 /** Returns a warning with the end of stderr for each of the first groups, and the number of the other groups. */
 export function exitParagraphs(groups: readonly ExitGroup[]): string[][] {

@@ -123,6 +123,19 @@ test('the report says how many different exits it does not quote', async () => {
   expect(textOf({ ...result, exits: exits.flat() })).toContain('2 more exits');
 });
 
+test.each<[what: string, plans: string[], expected: RegExp]>([
+  [
+    'names a plan if the same exit also happened during the detection',
+    ['', 'echo n0'],
+    /in the plan “echo n0”/,
+  ],
+  ['shortens a long plan to fit on the line', ['echo n0,\n'.repeat(100)], /^.{0,300}$/],
+])('the summary of an exit %s', async (_, plans, expected) => {
+  const result = await judged(inTurn([flaky], correct), ['1']);
+  const exits = plans.flatMap((plan) => (result.exits ?? []).map((exit) => ({ ...exit, plan })));
+  expect(inShort({ ...result, exits })).toMatch(expected);
+});
+
 test('an exit that fails the program is quoted without control characters', async () => {
   const text = textOf(await judged(hosted(crashing('ring\u0007ring')), ['1']));
   expect(text).toContain('ring\ufffdring');
