@@ -39,7 +39,8 @@ export function exitsBeside(
   }
   for (const run of reported)
     if (run?.trace.stopped?.kind === 'exit') groups.delete(keyOf(run.trace.stopped));
-  return [...groups.values()];
+  // Exits in plans come first, because a summary on one line only shows the first group.
+  return [...groups.values()].toSorted((a, b) => Number(a.plan === '') - Number(b.plan === ''));
 }
 
 /** Whether two runs ended with exits that are alike, or neither ended with an exit. */
@@ -51,7 +52,7 @@ export function haveSameExit(...runs: readonly [Counterexample, Counterexample])
 /** Names the run of an exit. A correct program may exit without peers, or after a fault that Maelstrom does not inject. */
 export const whereItExited = ({ plan }: PlannedExit): string =>
   plan === ''
-    ? 'at a start as the only node, to detect the challenge (harmless if the program needs peers)'
+    ? 'at a start as the only node, to detect the challenge (harmless if the lack of peers caused it)'
     : `in the plan “${shownUpTo(MAX_PLAN_CHARS, plan.trim().replaceAll(/\s+/g, ' '))}”`;
 
 /** Returns a warning with the end of stderr for each of the first groups, and the number of the other groups. */

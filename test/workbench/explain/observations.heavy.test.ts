@@ -94,7 +94,7 @@ describe('a node that exits in only one run', () => {
     const result = await judged(hostsOn, [], { stages: undefined });
     for (const output of [textOf(result), inShort(result)])
       expect(output).toMatch(
-        /as the only node.*harmless if the program needs peers.*n0 was ended by SIGSEGV/,
+        /as the only node.*harmless if the lack of peers caused it.*n0 was ended by SIGSEGV/,
       );
   });
 
@@ -134,6 +134,12 @@ test.each<[what: string, plans: string[], expected: RegExp]>([
   const result = await judged(inTurn([flaky], correct), ['1']);
   const exits = plans.flatMap((plan) => (result.exits ?? []).map((exit) => ({ ...exit, plan })));
   expect(inShort({ ...result, exits })).toMatch(expected);
+});
+
+test('the summary prefers an exit in a plan to a different exit during the detection', async () => {
+  const result = await judged(inTurn([flaky], correct), ['1']);
+  const exits = (result.exits ?? []).flatMap((exit) => [{ ...exit, plan: '', text: 'no peers' }, exit]);
+  expect(inShort({ ...result, exits })).toMatch(/in the plan.*the table is not ready/);
 });
 
 test('an exit that fails the program is quoted without control characters', async () => {
