@@ -301,6 +301,8 @@ test('package.json has types and typesVersions that point to packed files, for T
   const versions = objectFrom(objectFrom(manifest['typesVersions'])['*']);
   const types = [manifest['types'], ...Object.values(versions).flat()].map((path) => textFrom(path).slice(2));
   expect(types).toHaveLength(3);
-  for (const path of types) expect(readFileSync(path, 'utf8')).not.toContain('#');
+  // A private name such as `#private` does not compile to ES5. Comments are left out, because a link may have an anchor.
+  for (const path of types)
+    expect(readFileSync(path, 'utf8').replace(/\/\*[^]*?\*\//g, '')).not.toContain('#');
   for (const path of [...types, textFrom(manifest['main']).slice(2)]) expect(files).toContain(path);
 });
