@@ -301,8 +301,13 @@ test('package.json has types and typesVersions that point to packed files, for T
   const versions = objectFrom(objectFrom(manifest['typesVersions'])['*']);
   const types = [manifest['types'], ...Object.values(versions).flat()].map((path) => textFrom(path).slice(2));
   expect(types).toHaveLength(3);
-  // A private name such as `#private` does not compile to ES5. Comments are left out, because a link may have an anchor.
-  for (const path of types)
-    expect(readFileSync(path, 'utf8').replace(/\/\*[^]*?\*\//g, '')).not.toContain('#');
   for (const path of [...types, textFrom(manifest['main']).slice(2)]) expect(files).toContain(path);
+});
+
+test('no packed declaration has a private name such as #private, which is an error for users who compile to ES5', () => {
+  const declarations = files.filter((path) => /\.d\.c?ts$/.test(path));
+  expect(declarations.length).toBeGreaterThan(3);
+  // Ignore comments, because a link in a comment may contain `#`.
+  const codeOf = (path: string) => readFileSync(path, 'utf8').replace(/\/\*[^]*?\*\//g, '');
+  expect(declarations.filter((path) => codeOf(path).includes('#'))).toEqual([]);
 });
