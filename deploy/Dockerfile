@@ -28,7 +28,9 @@ USER 1000:1000
 ENV DATA_DIR=/data NODE_ENV=production
 VOLUME /data
 EXPOSE 8080/tcp 7000/udp
-HEALTHCHECK --interval=10s --timeout=3s --start-period=30s \
+# The command limits its own request. Docker's timeout also counts the start of Node.js, which can take seconds on a busy
+# machine, so it keeps its generous default.
+HEALTHCHECK --interval=10s --start-period=30s \
   CMD ["node", "bin/g-counter-server", "health"]
 # Run Node.js directly as process 1, without a shell, so that it receives the signal from `docker stop`.
 ENTRYPOINT ["node", "bin/g-counter-server", "--host", "0.0.0.0"]

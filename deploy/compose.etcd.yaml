@@ -16,10 +16,10 @@ x-any: &any
 x-etcd: &etcd
   <<: *any
   image: ${ETCD_IMAGE:-gcr.io/etcd-development/etcd:v3.5.36}
+  # etcdctl limits its own request, so Docker's timeout keeps its generous default.
   healthcheck:
     test: [CMD, etcdctl, --endpoints=http://127.0.0.1:2379, endpoint, health]
     interval: 5s
-    timeout: 3s
     start_period: 30s
 
 # Settings for all etcd members. Keep automatic compaction on, or etcd retains every deleted log entry and fills up.

@@ -5,9 +5,17 @@
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
-import { BASE, Container, Load, docker, ensureBase, obstacle } from '../support/process/containers.ts';
+import {
+  BASE,
+  Container,
+  Load,
+  docker,
+  ensureBase,
+  obstacle,
+  untilHealthy,
+} from '../support/process/containers.ts';
 import { eventually, until } from '../support/eventually.ts';
 import { freeBasePort } from '../support/process/servers.ts';
 
@@ -19,6 +27,13 @@ const project = `g-counter-test-${process.pid}`;
 interface Finished {
   readonly status: number | null;
   readonly output: string;
+}
+
+/** Starts a container outside the cluster for the rest of the test, and resolves with its id. */
+async function runAlone(...args: string[]): Promise<string> {
+  const id = await docker('run', '--detach', '--rm', ...args);
+  onTestFinished(async () => void (await docker('stop', id)));
+  return id;
 }
 
 describe.skipIf(missing !== undefined)(`three servers in Docker containers${suffix}`, () => {
@@ -89,7 +104,7 @@ describe.skipIf(missing !== undefined)(`three servers in Docker containers${suff
 
   test('pass the health check of Docker', async () => {
     for (const each of containers) {
-      await eventually(async () => expect(await each.inspect('{{.State.Health.Status}}')).toBe('healthy'));
+      await expect(untilHealthy(await each.name())).resolves.toBeUndefined();
     }
   });
 
@@ -147,10 +162,20 @@ describe.skipIf(missing !== undefined)(`three servers in Docker containers${suff
   });
 
   test('pass the health check of Docker if the port and host are set by flags instead of environment variables', async () => {
-    const id = await docker('run', '--detach', '--rm', IMAGE, '--port', '9000', '--host', '127.0.0.1');
-    const health = (): Promise<string> => docker('inspect', '--format', '{{.State.Health.Status}}', id);
-    await eventually(async () => expect(await health()).toBe('healthy'));
-    await docker('stop', id);
+    const id = await runAlone(IMAGE, '--port', '9000', '--host', '127.0.0.1');
+    await expect(untilHealthy(id)).resolves.toBeUndefined();
+  });
+
+  test('pass the health check of Docker if Node.js takes 4 s to start, as on a busy machine', async () => {
+    const delay = encodeURIComponent('await new Promise((resolve) => setTimeout(resolve, 4000))');
+    const id = await runAlone(
+      '--env',
+      `NODE_OPTIONS=--import=data:text/javascript,${delay}`,
+      IMAGE,
+      '--host',
+      '127.0.0.1',
+    );
+    await expect(untilHealthy(id)).resolves.toBeUndefined();
   });
 
   test('exit with status 0 on `docker stop` under load, and lose no increment', async () => {

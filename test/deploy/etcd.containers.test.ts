@@ -15,8 +15,9 @@ import {
   ensureImage,
   missingPrograms,
   obstacle,
+  untilHealthy,
 } from '../support/process/containers.ts';
-import { eventually, until } from '../support/eventually.ts';
+import { until } from '../support/eventually.ts';
 import { freeBasePort } from '../support/process/servers.ts';
 
 const absent = missingPrograms(['etcd', 'etcdctl', 'haproxy']);
@@ -83,11 +84,9 @@ describe.skipIf(missing !== undefined)(`servers, etcd and HAProxy in Docker cont
 
   const proxyServes = (): Promise<number> => until(() => proxy.value('any'));
 
-  const health = (container: Container): Promise<string> => container.inspect('{{.State.Health.Status}}');
-
   test('the servers and the etcd members pass the health check of Docker', async () => {
     for (const each of [...members, ...servers]) {
-      await eventually(async () => expect(await health(each)).toBe('healthy'));
+      await expect(untilHealthy(await each.name())).resolves.toBeUndefined();
     }
   });
 
@@ -112,7 +111,7 @@ describe.skipIf(missing !== undefined)(`servers, etcd and HAProxy in Docker cont
         await each.do('kill', '--signal', signal);
         await load.more(50);
         await each.do('start');
-        await until(async () => (await health(each)) === 'healthy');
+        await untilHealthy(await each.name());
       }
       const total = await load.end();
       expect(total).toBeGreaterThan(100);

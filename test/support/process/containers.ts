@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { parseJson } from '../../../src/common/runtime/json.ts';
-import { until } from '../eventually.ts';
+import { eventually, until } from '../eventually.ts';
 import { numberFrom, objectFrom } from '../json.ts';
 import { isScaled } from '../suite.ts';
 
@@ -95,6 +95,13 @@ export function ensureImage(
 
 /** Creates the base image, unless it exists, from this machine's Node.js and the programs that the Dockerfile runs. */
 export const ensureBase = (): (() => void) => ensureImage(BASE, ['node', 'sh', 'mkdir', 'chown', 'chmod']);
+
+/** Waits until Docker calls a container healthy. Otherwise rejects with the output of the latest health checks. */
+export const untilHealthy = (name: string): Promise<void> =>
+  eventually(async () => {
+    const health = await docker('inspect', '--format', '{{json .State.Health}}', name);
+    if (objectFrom(parseJson(health))['Status'] !== 'healthy') throw new Error(`${name}: ${health}`);
+  });
 
 /** The statuses, from a proxy or a server, after which it is unknown whether the request has taken effect. */
 const UNSURE = new Set([502, 503, 504]);
