@@ -28,8 +28,8 @@ USER 1000:1000
 ENV DATA_DIR=/data NODE_ENV=production
 VOLUME /data
 EXPOSE 8080/tcp 7000/udp
-# The command limits its own request. Docker's timeout also counts the start of Node.js, which can take seconds on a busy
-# machine, so it keeps its generous default.
+# The health command gives its request 3 s. Docker's timeout also includes the start of Node.js, which can take seconds
+# on a busy machine, so we leave that timeout at its default of 30 s.
 HEALTHCHECK --interval=10s --start-period=30s \
   CMD ["node", "bin/g-counter-server", "health"]
 # Run Node.js directly as process 1, without a shell, so that it receives the signal from `docker stop`.

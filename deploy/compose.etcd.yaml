@@ -16,7 +16,7 @@ x-any: &any
 x-etcd: &etcd
   <<: *any
   image: ${ETCD_IMAGE:-gcr.io/etcd-development/etcd:v3.5.36}
-  # etcdctl limits its own request, so Docker's timeout keeps its generous default.
+  # etcdctl limits its own request, so we leave Docker's timeout at its default of 30 s.
   healthcheck:
     test: [CMD, etcdctl, --endpoints=http://127.0.0.1:2379, endpoint, health]
     interval: 5s

@@ -80,6 +80,7 @@ spec:
           # /health answers with 503 while the server is starting, and when its disk has failed.
           readinessProbe:
             httpGet: { path: /health, port: http }
+            timeoutSeconds: 5
             periodSeconds: 5
           # Probe / instead of /health. The server serves / during startup and when its disk is full, which a restart would
           # not fix. A TCP probe is not enough, because the kernel accepts connections even if the process hangs.
