@@ -25,6 +25,17 @@ const count = ({ replica }: SimServer, counters: number): void => {
   for (let n = 0; n < counters; n++) replica.add(`likes/${n}`);
 };
 
+/** Starts three servers that have the same counts, on a network that is slow enough for requests to overlap. */
+async function agreeingTrio() {
+  const sim = new SimCluster(1);
+  const [a, b] = await sim.startAll(3);
+  if (a === undefined || b === undefined) throw new Error('there are three');
+  sim.delayMs = 50;
+  count(a, 1);
+  await sim.pass(5000);
+  return { sim, a, b };
+}
+
 describe.each(SEEDS)('with a peer that can only store 40 counters (seed %i)', (seed) => {
   test.each([41, 60, 400])(
     'the handover of %i counters is reported as incomplete, and completes once the limit is lifted',
@@ -164,6 +175,34 @@ describe('a handover while a peer is down', () => {
     const startMs = sim.clock.nowMs();
     expect((await handOver(sim, a)).lacking).toEqual([]);
     expect(sim.clock.nowMs() - startMs).toBeLessThanOrEqual(1000);
+  });
+
+  test('ends after one timeout if a peer that had all counts falls silent, even if it falls behind meanwhile', async () => {
+    const { sim, a, b } = await agreeingTrio();
+    sim.cutOff(b);
+    sim.clock.after(1000, () => count(a, 2));
+    const startMs = sim.clock.nowMs();
+    expect((await handOver(sim, a)).lacking).toEqual([b.address]);
+    expect(sim.clock.nowMs() - startMs).toBeLessThan(5100);
+  });
+});
+
+describe('a handover that begins before this server has noticed that a peer has restarted', () => {
+  test('reaches the new process, at whichever moment a ping finds that process', async () => {
+    for (let pauseMs = 0; pauseMs < 1000; pauseMs += 50) {
+      const { sim, a, b } = await agreeingTrio();
+      b.restart();
+      await sim.pass(pauseMs);
+      expect(await handOver(sim, a), `after ${pauseMs} ms`).toEqual({ isComplete: true, lacking: [] });
+    }
+  });
+
+  test('reports the peer if the new process has lost the counts and cannot store them', async () => {
+    const { sim, a, b } = await agreeingTrio();
+    const replica = new MemoryReplica('node-2');
+    replica.maxCounters = 0;
+    b.restart({ replica });
+    expect((await handOver(sim, a)).lacking).toEqual([b.address]);
   });
 });
 
