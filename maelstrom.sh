@@ -9,6 +9,7 @@
 # The program that runs a test is called the engine. The script uses the first of these that is available: $MAELSTROM (the
 # path of Maelstrom's launcher script), $MAELSTROM_JAR, maelstrom on the PATH, an earlier download in .maelstrom/, a new
 # download if Java is installed, and finally the workbench. Set ENGINE=maelstrom or ENGINE=workbench to force one of them.
+# Without arguments and without these variables, it also uses the workbench if Maelstrom lacks a tool or does not start.
 # In the default run, Maelstrom checks only the final reads, and the workbench checks every read.
 #
 # A download comes from Maelstrom's releases on GitHub over HTTPS, and is not checked against a hash. To use a copy that
@@ -58,32 +59,54 @@ can_download() {
   return 1
 }
 
-# Deletes a failed download, records the failure so that the next run uses the workbench, and exits.
-not_usable() {
-  rm -rf .maelstrom/unpacked .maelstrom/release.part
-  : >"$FAILED"
-  die 1 "$1; set ENGINE=workbench to run without Maelstrom"
+# Records the reason $1 in $why_not, and fails.
+because() {
+  why_not=$1
+  return 1
 }
 
-# Downloads and unpacks Maelstrom. It is moved to its final path only after it has started successfully, so a later run
-# never finds an incomplete copy.
-download() {
-  mkdir -p .maelstrom
-  rm -rf .maelstrom/unpacked
+# Succeeds if the programs that Maelstrom's test needs are installed, and otherwise names them in $why_not. Jepsen runs git
+# when a test begins, and draws PNG files with gnuplot when it ends. Graphviz is not needed for a counter.
+has_tools() {
+  missing=
+  case $(java -version 2>&1 || echo 'no java') in
+    *'no java' | *'version "1.'* | *'version "9'[.\"]* | *'version "10'[.\"]*) missing=', Java 11 or newer' ;;
+  esac
+  gnuplot -e 'set term png' </dev/null >/dev/null 2>&1 || missing="$missing, gnuplot with PNG support"
+  command -v git >/dev/null || missing="$missing, git"
+  [ -z "$missing" ] || because "to use Maelstrom, install ${missing#, }"
+}
+
+# Succeeds if the launcher script $1 starts Maelstrom, and otherwise puts the reason into $why_not.
+starts() {
+  output=$("$1" test --help 2>&1 </dev/null) ||
+    because "Maelstrom does not start: $(printf '%s\n' "$output" | tail -n 1); it needs bash, Java 11 or newer, and its lib folder"
+}
+
+# Downloads and unpacks Maelstrom, or else puts the reason into $why_not and fails. The release is moved to its final path
+# only after it has started successfully, so a later run never finds an incomplete copy.
+fetch_release() {
+  mkdir -p .maelstrom/unpacked 2>/dev/null || because 'the folder .maelstrom cannot be written' || return
   curl -fL --progress-bar --connect-timeout 5 --speed-limit 1000 --speed-time 30 -o .maelstrom/release.part "$URL" ||
-    not_usable 'the download failed'
+    because 'the download failed' || return
   # Take the Content-Length of the last response, if it has one. The earlier responses are redirects.
   length=$(printf '%s\n' "$headers" | tr -d '\r' |
     awk '/^HTTP/ { said = "" } tolower($1) == "content-length:" { said = $2 } END { print said }')
   [ -z "$length" ] || [ "$(wc -c <.maelstrom/release.part)" -eq "$length" ] ||
-    not_usable "the download does not have the expected size of $length bytes"
-  mkdir .maelstrom/unpacked
-  tar -xjf .maelstrom/release.part -C .maelstrom/unpacked || not_usable 'the download cannot be unpacked'
-  output=$(.maelstrom/unpacked/maelstrom/maelstrom test --help 2>&1 </dev/null) ||
-    not_usable "the download does not start: $(printf '%s\n' "$output" | tail -n 1)"
-  rm -rf .maelstrom/maelstrom
-  mv .maelstrom/unpacked/maelstrom .maelstrom/maelstrom
-  rm -rf .maelstrom/unpacked .maelstrom/release.part "$FAILED"
+    because "the download does not have the expected size of $length bytes" || return
+  output=$(tar -xjf .maelstrom/release.part -C .maelstrom/unpacked 2>&1) ||
+    because "the download cannot be unpacked, which needs tar and bzip2: $(printf '%s\n' "$output" | head -n 1)" || return
+  starts .maelstrom/unpacked/maelstrom/maelstrom || return
+  { rm -rf .maelstrom/maelstrom "$FAILED" && mv .maelstrom/unpacked/maelstrom .maelstrom/maelstrom; } ||
+    because 'the folder .maelstrom cannot be written'
+}
+
+# Like fetch_release, but leaves no temporary files, and records a failure so that the next run uses the workbench.
+download() {
+  rm -rf .maelstrom/unpacked 2>/dev/null
+  fetch_release || touch "$FAILED" 2>/dev/null
+  rm -rf .maelstrom/unpacked .maelstrom/release.part 2>/dev/null
+  [ -x "$DOWNLOADED" ]
 }
 
 set_up() {
@@ -221,12 +244,29 @@ else
   why=$why_not
 fi
 
-if [ -n "$launcher" ]; then
-  echo "engine: Maelstrom ($why)"
-else
-  echo "engine: the built-in workbench ($why)"
+# The script may only change its mind if the user has chosen neither an engine nor a test. It does so before the test
+# begins, so a verdict of Maelstrom is never replaced.
+may_fall_back=
+[ $# -gt 0 ] || [ -n "${ENGINE:-}${MAELSTROM:-}${MAELSTROM_JAR:-}" ] || may_fall_back=yes
+fall_back() {
+  launcher=
+  why=$why_not
+}
+needs_download() {
+  [ "$launcher" = "$DOWNLOADED" ] && [ ! -x "$DOWNLOADED" ]
+}
+
+if [ -n "$launcher" ] && [ -n "$may_fall_back" ]; then
+  { has_tools && { needs_download || starts "$launcher"; }; } || fall_back
+elif [ -n "$launcher" ] && [ "${1:-test}" = test ]; then
+  has_tools || echo "maelstrom.sh: warning: $why_not" >&2
 fi
-[ "$launcher" != "$DOWNLOADED" ] || [ -x "$DOWNLOADED" ] || download
+[ -z "$launcher" ] || echo "engine: Maelstrom ($why)"
+if needs_download && ! download; then
+  [ -n "$may_fall_back" ] || die 1 "$why_not; set ENGINE=workbench to run without Maelstrom"
+  fall_back
+fi
+[ -n "$launcher" ] || printf '%s\n' "engine: the built-in workbench ($why)"
 set_up
 
 if [ $# -eq 0 ]; then

@@ -9,6 +9,8 @@ import {
   existsSync,
   linkSync,
   mkdirSync,
+  readdirSync,
+  readFileSync,
   realpathSync,
   renameSync,
   rmSync,
@@ -17,7 +19,7 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { temporaryDirectory } from './support/process/program.ts';
 
@@ -361,6 +363,7 @@ describe('downloading Maelstrom', () => {
   }
 
   const WORKS = '[ "$*" = "test --help" ] || { echo "ran $*"; exit 7; }';
+  const WRONG_SIZE = 'the download does not have the expected size of \\d+ bytes';
 
   test('uses a working release right away, and reuses it in the next run', () => {
     const { run, first, isThere } = downloading('good', WORKS);
@@ -377,22 +380,159 @@ describe('downloading Maelstrom', () => {
   });
 
   test.each([
-    ['too short', WORKS, (bytes: number) => bytes + 1, 'does not have the expected size of \\d+ bytes'],
-    ['too long', WORKS, (bytes: number) => bytes - 1, 'does not have the expected size of \\d+ bytes'],
-    ['broken', 'echo no main manifest >&2; exit 1', undefined, 'does not start: no main manifest'],
+    ['too short', WORKS, (bytes: number) => bytes + 1, WRONG_SIZE],
+    ['too long', WORKS, (bytes: number) => bytes - 1, WRONG_SIZE],
+    [
+      'broken',
+      'echo no main manifest >&2; exit 1',
+      undefined,
+      'Maelstrom does not start: no main manifest; it needs .*',
+    ],
   ])(
     'discards a release that is %s, and uses the workbench in the next run on the same day',
     (name, launched, length, why) => {
       const { run, first, isThere } = downloading(name, launched, length);
       expect([first.status, isThere]).toEqual([1, false]);
       expect(first.stderr).toMatch(
-        new RegExp(`^maelstrom.sh: the download ${why}; set ENGINE=workbench to run without Maelstrom\n$`),
+        new RegExp(`^maelstrom.sh: ${why}; set ENGINE=workbench to run without Maelstrom\n$`),
       );
       expect(run().stdout).toMatch(
         /^engine: the built-in workbench \(Maelstrom could not be downloaded today/,
       );
     },
   );
+});
+
+describe('on a machine with Java', () => {
+  /** Shell code for each mock program, or undefined if the machine lacks the program. */
+  type Programs = Readonly<Record<string, string | undefined>>;
+
+  const MAELSTROM = '[ "$*" = "test --help" ] || { echo "Maelstrom ran $1"; exit "${VERDICT:-0}"; }';
+  const BROKEN = 'echo "Unable to access jarfile" >&2; exit 1';
+  const javaOf = (version: string): string => `echo 'openjdk version "${version}" 2024-01-16' >&2`;
+  const SOURCES = ['the PATH', 'an earlier download', 'a new download'] as const;
+  let machines = 0;
+
+  /**
+   * Creates a checkout and a PATH that has only basic tools and mocks. The programs `launcher` and `download` stand for
+   * Maelstrom's launcher script and for what curl does to fetch the release. Returns a function that runs the script.
+   */
+  function machine(source: (typeof SOURCES)[number], programs: Programs = {}) {
+    const path = project(`machine ${++machines}`);
+    const folder = join(path, 'path');
+    const write = (file: string, code: string): void => {
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(file, `#!/bin/sh\n${code}\n`, { mode: 0o755 });
+    };
+    const archive = join(path, 'release.tar.bz2');
+    const { launcher: code = MAELSTROM, download = `cp '${archive}' "$2"`, ...others } = programs;
+    write(join(path, 'release/maelstrom/maelstrom'), code);
+    spawnSync('tar', ['-cjf', archive, '-C', join(path, 'release'), 'maelstrom']);
+    if (source === 'the PATH') write(join(folder, 'maelstrom'), code);
+    if (source === 'an earlier download') write(join(path, '.maelstrom/maelstrom/maelstrom'), code);
+    const curl = `[ "$1" = -fsSIL ] || { while [ "$1" != -o ]; do shift; done; ${download}; }`;
+    const mocks: Programs = { java: javaOf('11.0.22'), gnuplot: ':', git: ':', curl, ...others };
+    for (const [name, mock] of Object.entries(mocks)) if (mock !== undefined) write(join(folder, name), mock);
+    const basics = 'awk bzip2 chmod cp find grep head mkdir mv rm tail tar touch tr wc'.split(' ');
+    for (const name of basics.filter((each) => !(each in mocks)))
+      symlinkSync(
+        spawnSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).stdout.trim(),
+        join(folder, name),
+      );
+    symlinkSync(process.execPath, join(folder, 'node'));
+    const run = (env: Record<string, string> = {}, ...args: string[]) =>
+      spawnSync(join(path, 'maelstrom.sh'), args, { encoding: 'utf8', env: { PATH: folder, ...env } });
+    return Object.assign(run, { path });
+  }
+
+  /** Checks that the workbench has run the challenge, and returns the reason that the script has printed. */
+  function reasonIn({ status, stdout, stderr }: SpawnSyncReturns<string>): string | undefined {
+    const [, reason, args] = /^engine: the built-in workbench \((.*)\)\n([^]*)/m.exec(stdout) ?? [];
+    expect([status, stderr, args?.replaceAll(/[<>]/g, '').replaceAll('\n', ' ').trim()]).toEqual([
+      7,
+      '',
+      CHALLENGE,
+    ]);
+    return reason;
+  }
+
+  describe.each(SOURCES)('and with Maelstrom from %s', (source) => {
+    test.each([0, 1, 2, 255])(
+      'runs only Maelstrom if nothing is missing, and exits with its status %i',
+      (verdict) => {
+        const { status, stdout, stderr } = machine(source)({ VERDICT: String(verdict) });
+        expect([status, stderr]).toEqual([verdict, '']);
+        expect(stdout).toMatch(/^engine: Maelstrom \(.*\)\nMaelstrom ran test\n$/);
+      },
+    );
+
+    test.each<[what: string, programs: Programs, reason: string]>([
+      ['gnuplot is missing', { gnuplot: undefined }, 'install gnuplot'],
+      ['gnuplot cannot draw PNG files', { gnuplot: 'exit 1' }, 'install gnuplot with PNG support'],
+      ['git is missing', { git: undefined }, 'install git'],
+      ['both are missing', { gnuplot: undefined, git: undefined }, 'install gnuplot with PNG support, git'],
+      ['Java is missing after all', { java: undefined }, 'Java'],
+      ['Java has version 8', { java: javaOf('1.8.0_402') }, 'install Java 11 or newer'],
+      ['Java has version 10', { java: javaOf('10') }, 'install Java 11 or newer'],
+      [
+        'Maelstrom does not start',
+        { launcher: BROKEN },
+        'does not start: Unable to access jarfile; it needs',
+      ],
+    ])('runs the challenge on the workbench if %s, and says why', (_, programs, reason) => {
+      expect(reasonIn(machine(source, programs)())).toContain(reason);
+    });
+
+    test.each<[what: string, env: Record<string, string>, args: string[]]>([
+      ['ENGINE', { ENGINE: 'maelstrom' }, []],
+      ['arguments', {}, ['test', '-w', 'echo']],
+    ])('only names a missing tool if the user has given %s', (_, env, args) => {
+      const { stdout, stderr } = machine(source, { git: undefined })(env, ...args);
+      expect(stdout).toMatch(/^engine: Maelstrom \(.*\)\nMaelstrom ran test\n$/);
+      expect(stderr).toBe('maelstrom.sh: warning: to use Maelstrom, install git\n');
+    });
+  });
+
+  test.each(['MAELSTROM', 'MAELSTROM_JAR'])(
+    'only names a missing tool if the user has set %s',
+    (variable) => {
+      const run = machine('a new download', { gnuplot: undefined });
+      const { stdout, stderr } = run({ [variable]: join(run.path, 'release/maelstrom/maelstrom') });
+      expect(stdout).toMatch(
+        new RegExp(`^engine: Maelstrom \\(selected by ${variable}\\)\n(?:Maelstrom ran test\n)?$`),
+      );
+      expect(stderr).toContain('install gnuplot');
+    },
+  );
+
+  describe.each<[what: string, programs: Programs, reason: string]>([
+    ['breaks off', { download: 'exit 18' }, 'the download failed'],
+    ['is not an archive', { download: 'echo "<html>" >"$2"' }, 'cannot be unpacked'],
+    ['cannot be unpacked', { tar: undefined }, 'needs tar and bzip2'],
+    ['cannot be stored', { mkdir: 'exit 1' }, 'cannot be written'],
+    ['cannot be moved into place', { mv: 'exit 1' }, 'cannot be written'],
+  ])('and a download that %s', (_, programs, reason) => {
+    test('runs the challenge on the workbench, and keeps no part of the download', () => {
+      const run = machine('a new download', programs);
+      expect(reasonIn(run())).toContain(reason);
+      for (const name of ['maelstrom', 'unpacked', 'release.part'])
+        expect(existsSync(join(run.path, '.maelstrom', name))).toBe(false);
+    });
+
+    test('fails with ENGINE=maelstrom', () => {
+      const { status, stdout, stderr } = machine('a new download', programs)({ ENGINE: 'maelstrom' });
+      expect([status, stdout]).toEqual([1, 'engine: Maelstrom (release v0.2.4 is being downloaded)\n']);
+      expect(stderr).toContain(reason);
+    });
+  });
+});
+
+test('every step of a GitHub workflow that runs the script sets ENGINE=maelstrom, so that it cannot fall back', () => {
+  const steps = readdirSync('.github/workflows')
+    .flatMap((file) => readFileSync(join('.github/workflows', file), 'utf8').split(/^ {6}- /m))
+    .filter((step) => step.includes('./maelstrom.sh'));
+  expect(steps).not.toEqual([]);
+  for (const step of steps) expect(step).toMatch(/^ +ENGINE: maelstrom$/m);
 });
 
 test('falls back to the workbench without an error if the download fails and the failure cannot be recorded on disk', () => {
