@@ -58,7 +58,11 @@ export const fileFlags = {
     'the encoding, such as windows-1252, if it is not UTF-8 or UTF-16',
     encodingFrom,
   ),
-  table: text('--table PATH', 'the part of a JSON file that has the counts, such as data.Counter', String),
+  table: text(
+    '--table PATH',
+    'the part of a JSON file that has the counts, such as data.Counter, or . for the top level',
+    String,
+  ),
   sumTotals: toggle('--sum-totals', 'add up the inner numbers of JSON such as {"tea": {"a": 1, "b": 2}}'),
   force: toggle('--force', 'import a row labeled as a total, or totals that the server already has'),
 };

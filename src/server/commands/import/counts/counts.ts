@@ -1,7 +1,7 @@
 /** Reads a CSV or JSON text into a count for each key, and collects the warnings about its contents. */
 import { plus } from '../../../../common/crdt/g-counter.ts';
 import { nameFault } from '../../../../common/crdt/names.ts';
-import { chooseColumns, type Columns, labelOf, ownFirst } from './columns.ts';
+import { chooseColumns, type ColumnOptions, type Columns, isSameName, labelOf, ownFirst } from './columns.ts';
 import { csvTable } from './csv.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
@@ -101,7 +101,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
   });
-  const remarks = [...warningsOnLists(table, columns), ...warnings, ...keyRemarks.lines()];
+  const remarks = [...warningsOnLists(table, columns, options), ...warnings, ...keyRemarks.lines()];
   if (columns.count !== undefined)
     remarks.push(...totalRows.check(table, options.force ?? false, isHistory ? byKey : undefined));
   else if (table.names.length > 1) {
@@ -152,12 +152,22 @@ function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOpti
   throw new BadFile(`the key ${shown(key)} ${fault}: ${remedy}`, line);
 }
 
-/** Returns one warning for each nested list of which the keys or the counts are only one element. */
-function warningsOnLists({ names, warningOn }: Table, { key, count }: Columns): string[] {
+/**
+ * Returns one warning for each nested list of which the keys or the counts are only one element, unless a flag names that
+ * element.
+ */
+function warningsOnLists(
+  { names, warningOn }: Table,
+  { key, count }: Columns,
+  { keyColumn = '', countColumn = '' }: ColumnOptions,
+): string[] {
   const keyName = names[key] ?? '';
   const countName = count === undefined ? undefined : names[count];
-  const onKey = warningOn?.(keyName, countName);
-  const onCount = countName === undefined ? undefined : warningOn?.(countName, keyName);
+  const named = [keyName, countName ?? ''].filter(
+    (name) => name !== '' && (isSameName(name, keyColumn) || isSameName(name, countColumn)),
+  );
+  const onKey = warningOn?.(keyName, countName, named);
+  const onCount = countName === undefined ? undefined : warningOn?.(countName, keyName, named);
   return [...new Set([onKey, onCount])].filter((warning) => warning !== undefined);
 }
 

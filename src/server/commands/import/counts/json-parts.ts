@@ -86,7 +86,10 @@ export function linesOnUnread(file: Json, [target, table]: Part): string[] {
     }
     inner.forEach(visit);
   };
-  visit(['', file]);
+  // A table of the figures at the top level has only some of the file's members, and the others are not read.
+  const isFigures = target === '' && isBranch(file) && file !== table;
+  const read = new Set(isFigures ? table.members : []);
+  visit(['', isFigures ? { ...file, members: file.members.filter((member) => !read.has(member)) } : file]);
   // Objects and lists come first, because they are more likely to have counts than single values are.
   const all = [...parts, ...cells];
   const rest = all.length > MAX_NAMED ? [`and ${all.length - MAX_NAMED} more`] : [];
@@ -148,7 +151,12 @@ function skipsElements([path, { members }]: Part, column: string, columns: reado
 }
 
 /** Implements `Table.warningOn` for the rows of `table`. */
-export function warningOnList(table: Part, column: string, other: string | undefined): string | undefined {
+export function warningOnList(
+  table: Part,
+  column: string,
+  other: string | undefined,
+  named: readonly string[],
+): string | undefined {
   if (!isInList(column)) return undefined;
   const columns = other === undefined ? [column] : [column, other];
   /** For each path within a row, the first list there of which elements are skipped, with its path in the file. */
@@ -159,6 +167,7 @@ export function warningOnList(table: Part, column: string, other: string | undef
         !examples.has(path) &&
         isBranch(json) &&
         json.isList &&
+        named.every((each) => elementOf(each, path) === undefined) &&
         skipsElements([path, json], column, columns)
       )
         examples.set(path, [path === '' ? rowPath : pathTo(rowPath, path), json]);

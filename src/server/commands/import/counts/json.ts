@@ -8,7 +8,7 @@ import { LOWER_BOUND } from '../../../../common/crdt/counter-state.ts';
 import { isTotal, value as sumOf } from '../../../../common/crdt/g-counter.ts';
 import { parseJson } from '../../../../common/runtime/json.ts';
 import { isCountName, isKeyName } from './column-names.ts';
-import { type ColumnOptions, isSameName } from './columns.ts';
+import { argumentFor, type ColumnOptions, columnsOf, isSameName } from './columns.ts';
 import {
   type Branch,
   isBranch,
@@ -30,18 +30,20 @@ import {
   asArgument,
   BadFile,
   type Cell,
+  firstRows,
   lineBreaksIn,
   MAX_LISTED,
   type NamedTotal,
   type Row,
   shown,
+  someOf,
   type Table,
 } from './table.ts';
 
 export interface JsonOptions extends ColumnOptions {
   /**
    * The value of `--table`: the dotted path of the nested object or list that has the counts, such as `data.Counter`
-   * or `sites.1.pages`.
+   * or `sites.1.pages`. `TOP_LEVEL` stands for the top level of the file.
    */
   readonly table?: string | undefined;
   readonly sumTotals?: boolean;
@@ -168,23 +170,30 @@ export function jsonTable(text: string, options: JsonOptions): Table {
       format: path === '' ? 'JSON' : `JSON, below ${shown(path)}`,
       unread: linesOnUnread(file, part),
       nestedLists: () => nestedListsOf(part),
-      warningOn: (column, other) => warningOnList(part, column, other),
+      warningOn: (column, other, named = []) => warningOnList(part, column, other, named),
     };
   };
-  const chosen =
-    given === undefined ? branches[0] : (branches.find(([path]) => path === given) ?? partAt(file, given));
+  const [top] = branches;
+  const partNamed = (name: string): Part | undefined =>
+    branches.find(([path]) => path === name) ??
+    partAt(file, name) ??
+    (name === TOP_LEVEL ? (figuresOf(top) ?? top) : undefined);
+  const chosen = given === undefined ? top : partNamed(given);
   const lists = branches.filter(([, { isList, members }]) => isList && isBranch(members[0]?.json));
   const table = chosen && tableAt(chosen);
   if (table !== undefined) return table;
 
-  const parts = [...tablesIn(chosen ?? branches[0], options)];
+  const parts = [...tablesIn(chosen ?? top, options)];
+  const topLevel = given === undefined ? topLevelChoices(top, partNamed(TOP_LEVEL), options) : [];
   const [list, another] = given === undefined ? lists : [];
   const hasPaths = parts.some(([, { members }]) => members.some(({ name }) => looksLikePath(name)));
   const listed = list && !another && !hasPaths ? tableAt(list) : undefined;
-  if (listed !== undefined) return listed;
+  if (listed !== undefined) return { ...listed, topLevel };
 
   const [first, second] = parts;
+  const question = 'it is not clear which part of the file has the counts';
   if (first === undefined) {
+    if (topLevel.length > 0) throw new BadFile(`${question}: ${FOR_TOP_LEVEL}`, undefined, topLevel);
     throw new BadFile(
       given === undefined
         ? 'the file has no table of counts: write an object such as {"/tea": 5}, or a list of rows'
@@ -192,19 +201,71 @@ export function jsonTable(text: string, options: JsonOptions): Table {
     );
   }
   const [path, { members }] = first;
-  // Suggest a single nested part only if it has more members than there are numbers next to it. Otherwise those
-  // numbers could just as well be the counts.
-  const beside = chosen?.[1].members.filter(({ json }) => !isBranch(json) && looksLikeNumber(json)) ?? [];
-  const sole = chosen && !second && members.length > Math.max(1, beside.length) ? tableAt(first) : undefined;
+  // Suggest a single nested part only if nothing else could be read, and if it has more members than there are numbers
+  // next to it. Otherwise those numbers could just as well be the counts.
+  const beside = chosen?.[1].members.filter(isFigure) ?? [];
+  const isSole = chosen && !second && topLevel.length === 0 && members.length > Math.max(1, beside.length);
+  const sole = isSole ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
+  const orElse = isBranch(file) && file.isList ? ', or leave out --table' : '';
   throw new BadFile(
-    `it is not clear which part of the file has the counts: add --table PATH, with one of the paths above${isBranch(file) && file.isList ? ', or leave out --table' : ''}`,
+    `${question}: add --table PATH, with one of the paths above${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
     undefined,
     [
       'The parts of the file:',
       ...parts.slice(0, MAX_LISTED).map(([each, branch]) => `  ${shownPath(each)}: ${outlineOf(branch)}`),
+      ...topLevel,
     ],
   );
+}
+
+/** The value of `--table` that selects the top level of a file, unless a part has this name. */
+const TOP_LEVEL = '.';
+const FOR_TOP_LEVEL = 'add one of the flags that read the top level';
+
+const isFigure = ({ json }: Member): boolean => !isBranch(json) && looksLikeNumber(json);
+
+/**
+ * Returns the figures of an object, which are its plain numbers, as a part of their own. Returns undefined unless the
+ * object has both figures and nested parts.
+ */
+function figuresOf(part: Part | undefined): Part | undefined {
+  if (part === undefined) return undefined;
+  const [path, { isList, members }] = part;
+  const isMixed = !isList && members.some(isFigure) && members.some(({ json }) => isBranch(json));
+  return isMixed ? [path, { isList, members: members.filter(isFigure) }] : undefined;
+}
+
+/**
+ * Returns the lines of a question that list the flags which read the top level of a file, or no lines if there are no
+ * such flags. `named` is the part that `--table` selects with `TOP_LEVEL`.
+ */
+function topLevelChoices(top: Part | undefined, named: Part | undefined, options: JsonOptions): string[] {
+  if (top === undefined) return [];
+  const hasFigures = named !== undefined && named !== top && named[0] === '';
+  const choices = hasFigures
+    ? [`--table ${TOP_LEVEL} (${outlineOf(named[1])})`]
+    : countColumnsOf(top[1], options).slice(0, MAX_LISTED);
+  if (choices.length === 0) return [];
+  return ['The flags that read the top level of the file:', ...choices.map((choice) => `  ${choice}`)];
+}
+
+/** Describes each `--count-column` with which the members of an object can be read as rows. */
+function countColumnsOf(object: Branch, options: JsonOptions): string[] {
+  if (!object.members.every(({ json }) => isBranch(json) && !json.isList)) return [];
+  const rows = { ...rowsTable(object.members, true, options), format: '' };
+  const sample = firstRows(rows.rows());
+  const columns = columnsOf(rows);
+  return columns.slice(1).flatMap((column) => {
+    const { name, index, cells, isNumeric } = column;
+    // A name that only one inner object has, or that is a path, is more likely a key than a column.
+    const isColumn = isNumeric && !looksLikePath(name) && (cells.length > 1 || isCountName(name));
+    if (!isColumn || !hasRows(object, { countColumn: name })) return [];
+    const pairs = sample.flatMap(({ cells: row }) =>
+      row[index] === undefined ? [] : `${row[0]} ${row[index]}`,
+    );
+    return `--count-column ${argumentFor(column, columns)} (${someOf(pairs)})`;
+  });
 }
 
 /**

@@ -25,6 +25,8 @@ export interface Table {
   readonly missingFlag?: string;
   /** For JSON, the lines of the preview that name the parts of the file that are not in this table. */
   readonly unread?: readonly string[];
+  /** For a nested part of a JSON file that no flag has chosen, the lines that list how to read the top level instead. */
+  readonly topLevel?: readonly string[];
   /** For JSON, the indexes of the columns that come from an object or a list inside the row. */
   readonly nestedColumns?: ReadonlySet<number>;
   /** For JSON, the index from which on the columns are late: they were added although the limit had been reached. */
@@ -33,9 +35,14 @@ export interface Table {
   readonly nestedLists?: () => Iterable<NestedList>;
   /**
    * For JSON, returns a warning if the column with this name reads only one element of a nested list. `other` is the name
-   * of the second column that is read, or undefined if each row counts 1.
+   * of the second column that is read, or undefined if each row counts 1. `named` are the columns whose names the user
+   * has written in a flag. There is no warning about an element whose number is in such a name.
    */
-  readonly warningOn?: (column: string, other: string | undefined) => string | undefined;
+  readonly warningOn?: (
+    column: string,
+    other: string | undefined,
+    named?: readonly string[],
+  ) => string | undefined;
   /** Yields the data rows, starting from the first row on each call. Throws a BadFile at a malformed row. */
   rows(): Iterable<Row>;
   /** If the file is a JSON export, yields the named totals that make up each count. */

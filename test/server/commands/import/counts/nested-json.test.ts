@@ -157,9 +157,16 @@ describe('a list inside a row', () => {
       expect(refusalOf(file)).toContain(`add --table ${argument} instead`);
     });
 
-    test('gets a warning with that suggestion if the columns are those of one element', () => {
-      const options = { keyColumn: `${first}.path`, countColumn: `${first}.views`, skipEmpty: true };
+    const named = { keyColumn: `${first}.path`, countColumn: `${first}.views`, skipEmpty: true };
+
+    test('gets a warning with that suggestion if the numbers of the columns select one element', () => {
+      const [keyColumn, countColumn] = refusalOf(file).match(/\d+(?= ".*": (?:\/tea|5)$)/gm) ?? [];
+      const options = { ...named, keyColumn, countColumn };
       expect(warningsOf(file, options)).toEqual([expect.stringContaining(`--table ${argument}`)]);
+    });
+
+    test('gets no warning if the flags name that element', () => {
+      expect([countsIn(file, named), warningsOf(file, named)]).toEqual([{ '/tea': 5 }, []]);
     });
   });
 
@@ -180,8 +187,8 @@ describe('a list inside a row', () => {
     ]);
   });
 
-  test.each<[what: string, days: unknown[][], column: string]>([
-    ['plain values', [[1, 2], [3]], 'days.1'],
+  test.each<[what: string, days: unknown[][], column: string, number: string]>([
+    ['plain values', [[1, 2], [3]], 'days.1', '2'],
     [
       'the same number of values in each row',
       [
@@ -189,6 +196,7 @@ describe('a list inside a row', () => {
         [3, 4],
       ],
       'days.1',
+      '2',
     ],
     [
       'wrapped values',
@@ -197,6 +205,7 @@ describe('a list inside a row', () => {
         [{ views: 3 }, { views: 4 }],
       ],
       'days.1.views',
+      '2',
     ],
     [
       'records without the key',
@@ -207,20 +216,28 @@ describe('a list inside a row', () => {
         ],
       ],
       'days.1.views',
+      '3',
     ],
-  ])('gets a warning without --table if it has %s', (_, lists, countColumn) => {
-    const file = lists.map((days, at) => ({ path: `/${at}`, days }));
-    const warnings = warningsOf(file, { keyColumn: 'path', countColumn });
-    expect(warnings).toEqual([expect.stringContaining('only one element of the list "days"')]);
-    expect(warnings[0]).not.toContain('--table');
-  });
+  ])(
+    'gets a warning without --table if it has %s, unless a flag names the element',
+    (_, lists, countColumn, number) => {
+      const file = lists.map((days, at) => ({ path: `/${at}`, days }));
+      const warnings = warningsOf(file, { keyColumn: 'path', countColumn: number });
+      expect(warnings).toEqual([expect.stringContaining('only one element of the list "days"')]);
+      expect(warnings[0]).not.toContain('--table');
+      expect(warningsOf(file, { keyColumn: 'path', countColumn: countColumn.toUpperCase() })).toEqual([]);
+    },
+  );
 
-  test('gets a warning for each of two parallel lists', () => {
+  test('gets a warning for each of two parallel lists whose element no flag names', () => {
     const file = [
       { paths: ['/a', '/b'], views: [5, 7] },
       { paths: ['/c', '/d'], views: [1, 2] },
     ];
-    expect(warningsOf(file, { keyColumn: 'paths.1', countColumn: 'views.1' })).toHaveLength(2);
+    expect(warningsOf(file, { keyColumn: '1', countColumn: '3' })).toHaveLength(2);
+    expect(warningsOf(file, { keyColumn: 'paths.1', countColumn: '3' })).toEqual([
+      expect.stringContaining('"views"'),
+    ]);
   });
 
   test('gets no warning if it has the metrics of the only row', () => {
@@ -234,6 +251,11 @@ describe('a list inside a row', () => {
   });
 
   test.each<[what: string, file: unknown, options: ReadOptions]>([
+    [
+      'has the parts of a compound key, and a flag names one of them',
+      pages.map(({ path, views }) => ({ key: ['views', path], value: views })),
+      { keyColumn: 'key.2' },
+    ],
     ['has one element', pages.map((page) => ({ pages: [page] })), {}],
     [
       'has neither the keys nor the counts',
@@ -266,6 +288,56 @@ describe('a list inside a row', () => {
   });
 });
 
+describe('a question about the parts of a file', () => {
+  const figures = { pageviews: 500, visitors: 70 };
+  const tea = { downloads: 900, '1.0': 600 };
+  const downloads = { tea: 900, fog: 70 };
+
+  test.each<[what: string, file: unknown, flag: string, counts: object]>([
+    ['figures beside an object', { ...figures, before: { pageviews: 3, visitors: 4 } }, '--table .', figures],
+    ['figures beside a larger object', { ...figures, before: fields(5, 1) }, '--table .', figures],
+    ['figures beside two lists', { pages, site: 'a', ...figures, more: pages }, '--table .', figures],
+    ['figures beside an object without counts', { ...figures, site: { name: 'a' } }, '--table .', figures],
+    [
+      'figures beside a list without counts',
+      { ...figures, tags: [{ a: 'b' }, { a: 'c' }] },
+      '--table .',
+      figures,
+    ],
+    ['figures in strings', { pageviews: '500', visitors: '70', before: figures }, '--table .', figures],
+    [
+      'rows with a slash in one name',
+      { tea, fog: { downloads: 70, 'beta/2': 5 } },
+      '--count-column downloads',
+      downloads,
+    ],
+    ['a single row', { tea: { ...tea, 'beta/2': 5 } }, '--count-column downloads', { tea: 900 }],
+    [
+      'rows with nested counts and a path',
+      { tea: { all: { n: 900 }, '/a': 1 }, fog: { all: { n: 70 } } },
+      '--count-column all.n',
+      downloads,
+    ],
+  ])('lists a flag that reads the top level, if that has %s', (_, file, flag, counts) => {
+    expect(refusalOf(file)).toContain(`\n  ${flag} (`);
+    const [name, value] = flag.split(' ');
+    expect(countsIn(file, name === '--table' ? { table: value } : { countColumn: value })).toEqual(counts);
+  });
+
+  test.each([
+    [{ views: COUNTS, likes: COUNTS }],
+    [{ ok: true, counts: COUNTS }],
+    [{ views: 5, '.': COUNTS, other: COUNTS }],
+  ])('lists no such flag for %j', (file) => {
+    expect(refusalOf(file)).not.toContain('top level');
+  });
+
+  test('is not asked with --table . if the whole file is a table, or if a part has that name', () => {
+    for (const file of [COUNTS, pages, { views: 5, '.': COUNTS }])
+      expect(countsIn(file, { table: '.' })).toEqual(COUNTS);
+  });
+});
+
 describe('the preview', () => {
   const partsOf = (file: unknown, options?: ReadOptions): string[] =>
     read(file, options).reading.filter((line) => line.startsWith('parts'));
@@ -278,6 +350,7 @@ describe('the preview', () => {
       '"ok", "views.about"',
     ],
     [{ sites: [{ id: 1, pages }, { pages }] }, 'sites.1.pages', '"sites.2", "sites.1.id"'],
+    [{ site: 'a', views: 5, pages }, '.', '"pages", "site"'],
     [{ rows: [], other: { tea: 5 } }, 'rows', '"other"'],
     [{ ['a'.repeat(50)]: 1, pages }, undefined, `"${'a'.repeat(50)}"`],
     [{ 'a\u001b': 1, pages }, undefined, '"a\\u001b"'],
