@@ -6,6 +6,7 @@
 import type { Message } from '../../common/message.ts';
 import type { MessageCounts } from '../../common/sim/network.ts';
 import { type Cause, causesFrom } from '../causes/causes.ts';
+import { ADVICE_BY_ANOMALY } from '../causes/general-advice.ts';
 import { errorOnStderr } from '../causes/stderr.ts';
 import type { RunOptions } from '../run/options.ts';
 import type { Run } from '../run/run.ts';
@@ -153,6 +154,21 @@ export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescr
   };
   return { trace, problems, results, tables, spread };
 }
+
+/**
+ * Whether a broadcast has lost values, and has also got advice because it misses a limit of 3d or 3e. The loss has to be
+ * presented first, because faster messages can hide it without fixing it.
+ */
+export const isLossBesideLimits = ({ anomalies, figures, diagnoses }: Results): boolean =>
+  anomalies?.['lost'] !== undefined &&
+  diagnoses.length > 0 &&
+  Object.values(Object(figures['meets'])).includes(false);
+
+/** Returns the advice that precedes the causes of such a run, unless the smallest failing run explains the loss. */
+export const adviceOnLoss = (results: Results): string | undefined =>
+  isLossBesideLimits(results) && !results.smallest
+    ? `Fix the lost values first. ${ADVICE_BY_ANOMALY.lost}`
+    : undefined;
 
 /** Returns the names of the kinds of request in a run, such as `add` and `read`. */
 export const kindsIn = ({ stats }: Results): string[] => Object.keys(stats).filter((f) => f !== 'all');

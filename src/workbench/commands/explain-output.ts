@@ -10,14 +10,22 @@ import { challenges } from '../challenges/course.ts';
 import { type CheckedRun, paceNotes } from '../challenges/results.ts';
 import type { Diagnosed } from '../explain/diagnose.ts';
 import type { Explained, Judgement } from '../explain/explain.ts';
-import { commandToExplain, diagramOf, reached, smallestLines, smallestRun } from '../explain/smallest-run.ts';
+import { levelOf } from '../explain/select-plans.ts';
+import {
+  commandToExplain,
+  commandToTest,
+  diagramOf,
+  reached,
+  smallestLines,
+  smallestRun,
+} from '../explain/smallest-run.ts';
 import { smallestPicture } from '../report/messages.ts';
 import { standalone } from '../report/svg.ts';
-import { isLong } from '../run/plan.ts';
+import { isBurst, isLong, type Plan } from '../run/plan.ts';
 import type { Trace } from '../run/trace.ts';
 import { counted, listed, shownInFull } from '../run/words.ts';
 import { exitParagraphs, exitsBeside, haveSameExit, whereItExited } from './explain-exits.ts';
-import { causeLines, tableLines } from './run-output.ts';
+import { causeLines, lossLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
 /**
@@ -99,6 +107,7 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
     ...exitParagraphs(exitsBeside(explained, [before, ...shownRuns])),
     inconclusive.length === 0 || failure !== undefined ? [] : wrap(unjudged(explained), ''),
     leftOut === 0 || explained.solved === undefined ? [] : wrap(slow, ''),
+    isOnePlan ? [] : fullRunLines(explained),
     isOnePlan ? [] : nextLines(explained, failure),
   ];
   return paragraphs.flatMap((lines) => (lines.join('') === '' ? [] : ['', ...lines])).slice(1);
@@ -178,11 +187,19 @@ function measuredLines({ results, tables }: CheckedRun, verdict: Judgement): str
       .flatMap((table, at) => tableLines(at === 0 ? { ...table, notes: [] } : table)),
     ...results.verdicts.strict.remarks.flatMap((remark) => wrap(`- ${remark}`)),
     ...(verdict === 'right' ? [] : paceNotes(results).flatMap((note) => ['', ...wrap(note, '')])),
+    ...lossLines(results),
     ...causeLines(results.diagnoses, reach),
     ...(verdict === 'wrong' && results.diagnoses.length === 0
       ? ['', ...wrap(`Try: ${adviceOnAnomalies(results.anomalies)}`)]
       : []),
   ];
+}
+
+/** Says what a pass has not tried. A pass of 3d or 3e needs no such lines, because it includes the course's run. */
+function fullRunLines({ solved, program }: Explained): string[] {
+  if (solved === undefined || solved.hasLimits) return [];
+  const text = `The loads of explain are shorter than the course's ${solved.course.seconds} s, so they can miss a mistake that takes longer to show. For the full-length run of challenge ${solved.name}, use:`;
+  return [...wrap(text, ''), `  ${reached(commandToTest(program, solved.name), reach)}`];
 }
 
 /** Suggests 3d and 3e if the program passed 3c, or if it sent a message to a node that only exists in those stages. */
@@ -201,10 +218,16 @@ function nextLines({ challenge, verdict, program }: Explained, failure: Diagnose
   return [lead, `  ${reached(commandToExplain(program, { challenge: next.name }), reach)}`];
 }
 
-const labelOf = ({ level, challenge }: Diagnosed): string =>
+/** Says how a plan at the level `clients` differs from the course's run: in its clients, its rate, or both. */
+function excessOf(plan: Plan, challenge: Challenge): string {
+  if (!isBurst(plan)) return 'more clients';
+  return levelOf(plan, challenge) === 'clients' ? 'more clients and a higher rate' : 'a higher request rate';
+}
+
+const labelOf = ({ level, challenge, trace }: Diagnosed): string =>
   ({
     required: '',
-    clients: 'It fails under more load than the course uses',
+    clients: `It fails with ${excessOf(trace.plan, challenge)} than the course uses`,
     strict: challenge.strict.warning,
     faults: 'It fails after a fault that Maelstrom does not inject',
     protocol: 'It breaks the protocol',

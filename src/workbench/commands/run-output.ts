@@ -5,8 +5,10 @@ import type { Cause } from '../causes/causes.ts';
 import { adviceOnAnomalies } from '../causes/general-advice.ts';
 import type { Problem, Sums, Table } from '../challenges/challenge.ts';
 import {
+  adviceOnLoss,
   type CheckedRun,
   type FunctionStats,
+  isLossBesideLimits,
   kindsIn,
   paceNotes,
   type Results,
@@ -32,6 +34,8 @@ export function formatResults(
   const others = causes.filter((cause) => !isShown(cause));
   const { details, verdicts } = verdictLines(results, problems);
   const heading = valid === true ? LUCKY : 'The smallest run that shows what is wrong:';
+  const story = smallest ? ['', heading, '', ...smallestLines(smallest, causes.find(isShown), reach)] : [];
+  const advice = causeLines(others, reach);
   return [
     ...(stats.all.count === 0 ? [] : figures(results)),
     // If the program failed, skip the challenge's performance tables, unless there are further causes that they may
@@ -39,8 +43,8 @@ export function formatResults(
     ...(results.verdicts.maelstrom.valid === false && others.length === 0 ? [] : tables.flatMap(tableLines)),
     ...paceNotes(results).flatMap((note) => ['', ...wrap(note, '')]),
     ...(details.length === 0 ? [] : ['', ...details]),
-    ...causeLines(others, reach),
-    ...(smallest ? ['', heading, '', ...smallestLines(smallest, causes.find(isShown), reach)] : []),
+    ...lossLines(results),
+    ...(isLossBesideLimits(results) ? [...story, ...advice] : [...advice, ...story]),
     ...(smallest === null && valid !== true && others.length === 0
       ? ['', NOT_FOUND, `  ${reached(commandToExplain(program, { challenge }), reach)}`]
       : []),
@@ -54,6 +58,11 @@ export function formatResults(
 
 const NOT_FOUND = 'A quick search found no small run that fails. For a full search, run:';
 const LUCKY = 'This run passed by luck. The smallest run that fails:';
+
+export function lossLines(results: Results): string[] {
+  const advice = adviceOnLoss(results);
+  return advice === undefined ? [] : ['', ...wrap(`Try: ${advice}`)];
+}
 
 /** Returns the lines that list each recognised cause, with its evidence and its remedy. */
 export function causeLines(causes: readonly Cause[], reach: Reach): string[] {

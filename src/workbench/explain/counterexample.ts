@@ -4,7 +4,7 @@ import { dataRaceIn, endlessCasLoopsIn, hasBrokenProtocol, lossyWriteIn } from '
 import { isPeerMessage } from '../facts/peer-messages.ts';
 import { isBetweenNodes } from '../hosts/addresses.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
-import { isFaultFree, isLong, type Plan, sharedNode } from '../run/plan.ts';
+import { isBurst, isFaultFree, isLong, type Plan, sharedNode } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
 import type { Operation } from '../run/trace.ts';
 import { counted, grouped } from '../run/words.ts';
@@ -83,7 +83,7 @@ export function levelOfProblem(found: Counterexample, level: Level): Level {
   // Two requests at one node are enough for a data race, and the course's command has that many.
   if (dataRaceIn(trace) !== undefined && (challenge.course.clients ?? 1) > 1) return 'required';
   // A burst is faster than the course's rate, so correct nodes may still be catching up at the final reads.
-  return operation?.final && trace.plan.steps.flat().some(({ f }) => f === 'burst') ? 'clients' : level;
+  return operation?.final && isBurst(trace.plan) ? 'clients' : level;
 }
 
 /** Returns a few of the operations that are involved in a problem. For a crash, these are the node's last two. */
@@ -199,7 +199,7 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge, check?: Check
  */
 function mostlyRefusedIn({ operations, plan }: PlanTrace) {
   // A burst is so short that a correct program may spend all of it electing a leader.
-  if (plan.steps.flat().some(({ f }) => f === 'burst')) return [];
+  if (isBurst(plan)) return [];
   for (const f of new Set(operations.map((each) => each.f))) {
     const all = operations.filter((each) => each.f === f);
     const refused = all.filter(({ failure }) => failure?.kind === 'error');

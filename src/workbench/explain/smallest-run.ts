@@ -40,16 +40,23 @@ export const diagramOf = (found: Diagnosed): Row[] => linesOf(found).flatMap(({ 
 
 /** Returns the command line that runs `explain` on a program, optionally for one stage or one plan. */
 export function commandToExplain(
-  [bin = '', ...args]: readonly string[],
+  program: readonly string[],
   { challenge, plan }: { readonly challenge?: string | undefined; readonly plan?: string } = {},
 ): string {
-  const options = [
-    ...(challenge === undefined ? [] : ['--challenge', challenge]),
-    '--bin',
-    bin,
-    ...(plan === undefined ? [] : ['--plan', plan]),
-  ];
-  const words = ['explain', ...options, ...(args.length === 0 ? [] : ['--', ...args])];
+  const stage = challenge === undefined ? [] : ['--challenge', challenge];
+  return commandFor(program, ['explain', ...stage], plan === undefined ? [] : ['--plan', plan]);
+}
+
+/** Returns the command line that runs the course's test of a stage on a program. */
+export const commandToTest = (program: readonly string[], challenge: string): string =>
+  commandFor(program, ['test', '--challenge', challenge]);
+
+function commandFor(
+  [bin = '', ...args]: readonly string[],
+  before: readonly string[],
+  after: readonly string[] = [],
+): string {
+  const words = [...before, '--bin', bin, ...after, ...(args.length === 0 ? [] : ['--', ...args])];
   return `${NAME} ${commandLine(words)}`;
 }
 

@@ -4,7 +4,7 @@
 import { formatRanges, type Ranges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
 import { type Check, checks } from '../challenges/challenge.ts';
-import { type FunctionStats, paceNotes } from '../challenges/results.ts';
+import { adviceOnLoss, type FunctionStats, paceNotes } from '../challenges/results.ts';
 import { eventualNote, type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { counted, cut, duration, grouped } from '../run/words.ts';
 import { percent, sentence } from './format.ts';
@@ -182,10 +182,12 @@ const storyLine = (line: string): string =>
   `<span style="--hang:${line.search(/\S|$/) + 2}ch">${escape(line)}\n</span>`;
 
 /** Renders each cause that was recognised, with its remedy. Returns an empty string if there are no causes. */
-export function causesHtml({ results: { diagnoses: causes } }: View): string {
+export function causesHtml({ results }: Pick<View, 'results'>): string {
+  const { diagnoses: causes } = results;
   if (causes.length === 0) return '';
+  const first = adviceOnLoss(results);
   return `<section id="diagnoses"><h2>Why, and what to try</h2>
-${causes.map(causeHtml).join('\n')}</section>`;
+${first === undefined ? '' : `<p><b>Try:</b> ${escape(first)}</p>\n`}${causes.map(causeHtml).join('\n')}</section>`;
 }
 
 function causeHtml({ id, count, evidence, remedy, docs }: Cause): string {

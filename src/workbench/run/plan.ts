@@ -72,6 +72,8 @@ const MAX_SMALL = 100;
 export const isLong = ({ steps }: Plan): boolean =>
   steps.length > MAX_SMALL || steps.flat().some(({ f }) => f === 'load' || f === 'burst');
 
+export const isBurst = ({ steps }: Plan): boolean => steps.flat().some(({ f }) => f === 'burst');
+
 export const requestsIn = ({ steps }: Plan): number => steps.flat().filter(({ f }) => f === 'ask').length;
 
 /** Parses a step that does not name a node, such as `heal` or `pause 50`. Returns undefined if the step is invalid. */

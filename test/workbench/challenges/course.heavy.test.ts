@@ -17,6 +17,19 @@ import {
   transactions,
 } from './nodes.ts';
 
+/** Makes a log return at most one message of each key in a poll, which the course allows. */
+const oneAtATime =
+  (node: Node): Node =>
+  (ports) => {
+    const handle = node(ports);
+    return async (body, src) => {
+      const answer = await handle(body, src);
+      if (answer?.['type'] !== 'poll_ok') return answer;
+      const logs = Object.entries<unknown[]>(Object(answer['msgs']));
+      return { ...answer, msgs: Object.fromEntries(logs.map(([key, all]) => [key, all.slice(0, 1)])) };
+    };
+  };
+
 /** The mistakes of each challenge, with the level at which each is found and the id of its cause. */
 const mistakes: Readonly<
   Record<string, readonly (readonly [what: string, node: Node, level: string, id: string | undefined])[]>
@@ -99,6 +112,21 @@ const mistakes: Readonly<
       'crashes',
     ],
     ['lose their committed offsets', log({ remembers: false }), 'strict', 'forgets-commit'],
+    [
+      'are polled one at a time, and lose their committed offsets',
+      oneAtATime(log({ remembers: false })),
+      'strict',
+      'forgets-commit',
+    ],
+    [
+      'are polled one at a time, and have their committed offsets at only one node',
+      oneAtATime((ports) => {
+        const [shared, own] = [log()(ports), log({ store: '' })(ports)];
+        return (body, src) => (String(body['type']).includes('commit') ? own : shared)(body, src);
+      }),
+      'strict',
+      'forgets-commit',
+    ],
   ],
   6: [
     ['wait for the other node', transactions({ tells: 'first' }), 'required', 'waits-for-others'],

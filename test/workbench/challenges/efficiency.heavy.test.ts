@@ -6,7 +6,11 @@ import { nodeNames } from '../../../src/common/sim/network.ts';
 import { standingOf } from '../../../src/workbench/challenges/broadcast/advice.ts';
 import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
 import { type CheckedRun, checkRun, paceNotes } from '../../../src/workbench/challenges/results.ts';
-import { type Node, wholeRun } from './nodes.ts';
+import { render } from '../../../src/workbench/commands/explain-output.ts';
+import { formatResults } from '../../../src/workbench/commands/run-output.ts';
+import { NOTHING } from '../../../src/workbench/explain/search.ts';
+import { causesHtml } from '../../../src/workbench/report/summary.ts';
+import { lighter, type Node, wholeRun } from './nodes.ts';
 
 interface Design {
   readonly shape?: 'hub' | 'grid' | 'total';
@@ -217,4 +221,39 @@ test('a latency close to its limit passes, with a remark that it is close', asyn
   expect(verdicts.strict.remarks).toContainEqual(
     expect.stringMatching(/stable latency: .* too close to decide/),
   );
+});
+
+test('a run that loses values and misses a limit gets the advice on the loss first, in every output', async () => {
+  const run = await runOf({
+    batchMs: 600,
+    pack: (values) => ({ values: values.filter((value) => value !== 7) }),
+  });
+  const { results } = run;
+  expect([results.anomalies, adviceIn(run)]).toEqual([{ lost: 24 }, ['waits-at-nodes']]);
+  const reach = { command: 'workbench', pageOf: () => undefined };
+  const challenge = lighter('3d');
+  const explained = {
+    ...NOTHING,
+    name: 'node',
+    program: [],
+    challenge,
+    verdict: 'wrong',
+    measured: run,
+  } as const;
+  const outputs = [formatResults(run, reach), render(explained, false).join('\n'), causesHtml(run)];
+  for (const output of outputs)
+    expect(output).toMatch(/Every acknowledged value must reach[^]*waits-at-nodes/);
+
+  const small = {
+    plan: '',
+    problem: 'a value is lost',
+    story: [],
+    diagnosis: undefined,
+    command: '',
+    diagram: [],
+  };
+  expect(formatResults({ ...run, results: { ...results, smallest: small } }, reach)).toMatch(
+    /The smallest run[^]*waits-at-nodes/,
+  );
+  expect(formatResults(await runOf({ batchMs: 600 }), reach)).not.toContain('lost values');
 });

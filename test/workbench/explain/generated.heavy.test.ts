@@ -267,10 +267,9 @@ test('if stage 5a passes with a warning and 5b fails, the output still includes 
     { challenge: '5b', demand: 'sum', diagnosis: { id: 'own-logs' } },
     { challenge: '5a', demand: 'reads', diagnosis: { id: 'forgets-commit' } },
   ]);
-  expect(named && render(named, false).slice(-2)).toEqual([
-    expect.stringMatching(/ had acknowledged the commit\. \(forgets-commit\)$/),
-    expect.stringMatching(/ explain --bin \.\/node --plan '.*list n0'$/),
-  ]);
+  expect(named && render(named, false).join('\n')).toMatch(
+    / had acknowledged the commit\. \(forgets-commit\)\n.* explain --bin \.\/node --plan '.*list n0'\n/,
+  );
 });
 
 test('a plan that fails stage 3c is not run again for stage 3b, which has the same plan', async () => {

@@ -10,8 +10,10 @@ import {
   type NamedResult,
   render,
 } from '../../../src/workbench/commands/explain-output.ts';
+import { atLevel } from '../../../src/workbench/explain/counterexample.ts';
 import { explain } from '../../../src/workbench/explain/explain.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { planFrom } from '../../../src/workbench/run/plan.ts';
 import { foundIn } from '../challenges/first-counterexample.ts';
 import { broadcast, echo, hosted, lighter, type Node } from '../challenges/nodes.ts';
 
@@ -226,4 +228,38 @@ describe('the cause acknowledged-early', () => {
   test('is not named if the nodes had time to settle, and only the final reads made them send the add', async () => {
     expect((await foundIn('4', 'add n1', sendingLate())).cause?.id).toBe('reads-memory');
   });
+});
+
+describe('the command for the full-length run', () => {
+  test('follows a pass, with the reason and the arguments of the program', async () => {
+    const result = await judged(hosted(correct), ['1']);
+    expect(textOf({ ...result, program: ['./my node', '--fast'] })).toMatch(
+      /shorter than the course's 4 s.* test --challenge 1 --bin '\.\/my node' -- --fast$/,
+    );
+  });
+
+  test('is for the stage that the program solves, if it fails a higher one', async () => {
+    const result = await judged(hosted(broadcast({ tells: () => [] })), ['3a', '3b']);
+    expect(textOf(result)).toContain(' test --challenge 3a --bin ./node');
+  });
+
+  test('is left out if the program solves nothing, or has only run one plan', async () => {
+    const onePlan = await judged(hosted(correct), ['1'], { plan: 'echo n0' });
+    expect(render(onePlan, true).join(' ')).not.toContain('full-length');
+    expect(textOf(await judged(hosted(incorrect), ['1']))).not.toContain('full-length');
+  });
+});
+
+test.each([
+  ['broadcast n0 + broadcast n0', 'more clients than'],
+  ['burst 20', 'a higher request rate than'],
+  ['burst 20 by 5', 'more clients and a higher rate than'],
+])('a warning about the plan "%s" says that it has %s the course', async (plan, excess) => {
+  const found = await foundIn('3b', 'broadcast n0', broadcast({ tells: () => [] }));
+  const trace = { ...found.trace, plan: planFrom(plan, found.challenge) ?? found.trace.plan };
+  const result = await judged(hosted(correct), ['1'], { plan: 'echo n0' });
+  const warning = { ...atLevel({ ...found, trace }, 'clients'), cause: undefined };
+  expect(textOf({ ...result, counterexamples: [warning] })).toContain(
+    `It fails with ${excess} the course uses`,
+  );
 });

@@ -132,7 +132,12 @@ const base = {
   review,
 } satisfies Partial<Challenge>;
 
-const LISTED = 'send k1 n0, send k1 n0, poll n0, commit k1 n0, list n0';
+/**
+ * Returns a plan that commits an offset at n0, and asks `node` for it. The offset has to be above 0, because a missing
+ * offset counts as 0. That takes two messages, and two polls in case each poll returns only one message.
+ */
+const listedAt = (node: string): string =>
+  `send k1 n0, send k1 n0, poll n0, poll n0, commit k1 n0, list ${node}`;
 
 export const log: readonly Challenge[] = [
   challenge({
@@ -140,7 +145,7 @@ export const log: readonly Challenge[] = [
     name: '5a',
     title: 'a log at one node',
     first: ['send k1 n0', 'send k1 n0, send k1 n0', 'send k1 n0 + send k1 n0', COMMITTED],
-    plans: { strict: ['send k1 n0', LISTED] },
+    plans: { strict: ['send k1 n0', listedAt('n0')] },
   }),
   challenge({
     ...base,
@@ -150,7 +155,7 @@ export const log: readonly Challenge[] = [
     title: 'a log at two nodes',
     nodes: 2,
     first: ['send k1 n0', 'send k1 n1', 'send k1 n0, send k1 n1', 'send k1 n0 + send k1 n1', COMMITTED],
-    plans: { strict: ['send k1 n0', LISTED, 'send k1 n0, poll n0, commit k1 n0, list n1'] },
+    plans: { strict: ['send k1 n0', listedAt('n0'), listedAt('n1')] },
   }),
 ];
 
