@@ -268,7 +268,10 @@ export const syncShared = route('POST /sync', {
   words: {
     tag: 'Shared counter',
     summary: 'Raise the shared counter to a lower bound',
-    description: 'Raises the value to `count` if it is lower. It is safe to repeat the request.',
+    description:
+      'Raises the value to `count` if it is lower. It is safe to repeat the request. ' +
+      'In a cluster, concurrent increments at different servers can show up as one for as long as this lower bound is above ' +
+      'the sum of the totals, so do not use this route if every increment matters.',
     responses: { 200: shared },
     errors: storeErrors.raiseTo,
   },
