@@ -208,8 +208,9 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const sole = isSole ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
   const orElse = isBranch(file) && file.isList ? ', or leave out --table' : '';
+  const flag = second || topLevel.length === 0 ? 'PATH, with one of the paths above' : asArgument(path);
   throw new BadFile(
-    `${question}: add --table PATH, with one of the paths above${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
+    `${question}: add --table ${flag}${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
     undefined,
     [
       'The parts of the file:',
@@ -258,8 +259,9 @@ function countColumnsOf(object: Branch, options: JsonOptions): string[] {
   const columns = columnsOf(rows);
   return columns.slice(1).flatMap((column) => {
     const { name, index, cells, isNumeric } = column;
-    // A name that only one inner object has, or that is a path, is more likely a key than a column.
-    const isColumn = isNumeric && !looksLikePath(name) && (cells.length > 1 || isCountName(name));
+    // A path is more likely a key than a column. So is a name that only one row has, unless it is a count of that row.
+    const isOwnCount = isCountName(name) && rows.nestedColumns?.has(index) === false;
+    const isColumn = isNumeric && !looksLikePath(name) && (cells.length > 1 || isOwnCount);
     if (!isColumn || !hasRows(object, { countColumn: name })) return [];
     const pairs = sample.flatMap(({ cells: row }) =>
       row[index] === undefined ? [] : `${row[0]} ${row[index]}`,

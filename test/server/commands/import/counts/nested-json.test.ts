@@ -327,6 +327,7 @@ describe('a question about the parts of a file', () => {
   test.each([
     [{ views: COUNTS, likes: COUNTS }],
     [{ ok: true, counts: COUNTS }],
+    [{ posts: { tea: { views: 5, likes: 1 }, fog: { views: 7, likes: 2 } } }],
     [{ views: 5, '.': COUNTS, other: COUNTS }],
   ])('lists no such flag for %j', (file) => {
     expect(refusalOf(file)).not.toContain('top level');
