@@ -242,7 +242,7 @@ function refusalWithChoices(message: string, columns: readonly Column[], table: 
       ({ name, index, cells }) => `  ${index + 1}${name === '' ? '' : ` ${shown(name)}`}: ${someOf(cells)}`,
     );
   const rest = columns.length > MAX_LISTED ? [`  and ${columns.length - MAX_LISTED} more`] : [];
-  const listing = ['The columns, with their first values:', ...lines, ...rest, ...(table.topLevel ?? [])];
+  const listing = ['The columns, with their first values:', ...lines, ...rest, ...(table.topLevel?.() ?? [])];
   const lists = firstRows(table.nestedLists?.() ?? []);
   const [list, another] = lists;
   if (list === undefined) return new BadFile(message, undefined, listing);

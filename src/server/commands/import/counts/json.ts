@@ -184,13 +184,14 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   if (table !== undefined) return table;
 
   const parts = [...tablesIn(chosen ?? top, options)];
-  const topLevel = given === undefined ? topLevelChoices(top, partNamed(TOP_LEVEL), options) : [];
+  const choices = (): string[] => (chosen === top ? topLevelChoices(top, partNamed(TOP_LEVEL), options) : []);
   const [list, another] = given === undefined ? lists : [];
   const hasPaths = parts.some(([, { members }]) => members.some(({ name }) => looksLikePath(name)));
   const listed = list && !another && !hasPaths ? tableAt(list) : undefined;
-  if (listed !== undefined) return { ...listed, topLevel };
+  if (listed !== undefined) return { ...listed, topLevel: choices };
 
   const [first, second] = parts;
+  const topLevel = choices();
   const question = 'it is not clear which part of the file has the counts';
   if (first === undefined) {
     if (topLevel.length > 0) throw new BadFile(`${question}: ${FOR_TOP_LEVEL}`, undefined, topLevel);
@@ -203,7 +204,7 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const [path, { members }] = first;
   // Suggest a single nested part only if nothing else could be read, and if it has more members than there are numbers
   // next to it. Otherwise those numbers could just as well be the counts.
-  const beside = chosen?.[1].members.filter(isFigure) ?? [];
+  const beside = chosen?.[1].members.filter(({ json }) => !isBranch(json) && looksLikeNumber(json)) ?? [];
   const isSole = chosen && !second && topLevel.length === 0 && members.length > Math.max(1, beside.length);
   const sole = isSole ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
@@ -224,10 +225,12 @@ export function jsonTable(text: string, options: JsonOptions): Table {
 const TOP_LEVEL = '.';
 const FOR_TOP_LEVEL = 'add one of the flags that read the top level';
 
-const isFigure = ({ json }: Member): boolean => !isBranch(json) && looksLikeNumber(json);
+/** Whether a member is a whole number. It may be written as a string, with thousands separators. */
+const isFigure = ({ json }: Member): boolean =>
+  typeof json === 'string' ? /^\d+(?:[,.' ]\d{3})*$/.test(json) : isTotal(json);
 
 /**
- * Returns the figures of an object, which are its plain numbers, as a part of their own. Returns undefined unless the
+ * Returns the figures of an object, which are its own whole numbers, as a part of their own. Returns undefined unless the
  * object has both figures and nested parts.
  */
 function figuresOf(part: Part | undefined): Part | undefined {
@@ -255,7 +258,14 @@ function topLevelChoices(top: Part | undefined, named: Part | undefined, options
 function countColumnsOf(object: Branch, options: JsonOptions): string[] {
   if (!object.members.every(({ json }) => isBranch(json) && !json.isList)) return [];
   const rows = { ...rowsTable(object.members, true, options), format: '' };
-  const sample = firstRows(rows.rows());
+  let sample: readonly Row[];
+  try {
+    sample = firstRows(rows.rows());
+  } catch (error) {
+    // A name appears twice in one of the objects, so they cannot be read as rows.
+    if (error instanceof BadFile) return [];
+    throw error;
+  }
   const columns = columnsOf(rows);
   return columns.slice(1).flatMap((column) => {
     const { name, index, cells, isNumeric } = column;

@@ -25,8 +25,8 @@ export interface Table {
   readonly missingFlag?: string;
   /** For JSON, the lines of the preview that name the parts of the file that are not in this table. */
   readonly unread?: readonly string[];
-  /** For a nested part of a JSON file that no flag has chosen, the lines that list how to read the top level instead. */
-  readonly topLevel?: readonly string[];
+  /** For a nested part of a JSON file that no flag has chosen, returns the lines that list how to read the top level. */
+  readonly topLevel?: () => readonly string[];
   /** For JSON, the indexes of the columns that come from an object or a list inside the row. */
   readonly nestedColumns?: ReadonlySet<number>;
   /** For JSON, the index from which on the columns are late: they were added although the limit had been reached. */

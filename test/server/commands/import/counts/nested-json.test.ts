@@ -304,6 +304,12 @@ describe('a question about the parts of a file', () => {
       '--table .',
       figures,
     ],
+    [
+      'figures beside a fraction and a version',
+      { ...figures, rate: 0.43, version: '1.2.3', before: figures },
+      '--table .',
+      figures,
+    ],
     ['figures in strings', { pageviews: '500', visitors: '70', before: figures }, '--table .', figures],
     [
       'rows with a slash in one name',
@@ -327,10 +333,22 @@ describe('a question about the parts of a file', () => {
   test.each([
     [{ views: COUNTS, likes: COUNTS }],
     [{ ok: true, counts: COUNTS }],
+    [{ took: 0.03, counts: COUNTS }],
     [{ posts: { tea: { views: 5, likes: 1 }, fog: { views: 7, likes: 2 } } }],
     [{ views: 5, '.': COUNTS, other: COUNTS }],
   ])('lists no such flag for %j', (file) => {
     expect(refusalOf(file)).not.toContain('top level');
+  });
+
+  test('lists the columns of counts with --table . too, if the top level has rows', () => {
+    expect(refusalOf({ tea, fog: { downloads: 70, 'beta/2': 5 } }, { table: '.' })).toContain(
+      '--count-column downloads',
+    );
+  });
+
+  test('does not complain of a name that appears twice in a part that is not read as a row', () => {
+    expect(countsIn({ query: { 'a.b': 1, a: { b: 1 } }, data: { pages } })).toEqual(COUNTS);
+    expect(refusalOf('{"views": {"/tea": 5, "/tea": 2}}')).toContain('add --table views');
   });
 
   test('is not asked with --table . if the whole file is a table, or if a part has that name', () => {
