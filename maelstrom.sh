@@ -83,6 +83,11 @@ starts() {
     because "Maelstrom does not start: $(printf '%s\n' "$output" | tail -n 1); it needs bash, Java 11 or newer, and its lib folder"
 }
 
+# Succeeds if the launcher script starts without a Java on the PATH. It then brings its own tools, as the package for Nix does.
+is_self_contained() {
+  ! java -version >/dev/null 2>&1 && [ "$launcher" != "$DOWNLOADED" ] && starts "$launcher"
+}
+
 # Downloads and unpacks Maelstrom, or else puts the reason into $why_not and fails. The release is moved to its final path
 # only after it has started successfully, so a later run never finds an incomplete copy.
 fetch_release() {
@@ -256,10 +261,12 @@ needs_download() {
   [ "$launcher" = "$DOWNLOADED" ] && [ ! -x "$DOWNLOADED" ]
 }
 
-if [ -n "$launcher" ] && [ -n "$may_fall_back" ]; then
-  { has_tools && { needs_download || starts "$launcher"; }; } || fall_back
-elif [ -n "$launcher" ] && [ "${1:-test}" = test ]; then
-  has_tools || echo "maelstrom.sh: warning: $why_not" >&2
+if [ -n "$launcher" ] && [ "${1:-test}" = test ] && ! is_self_contained; then
+  if [ -n "$may_fall_back" ]; then
+    { has_tools && { needs_download || starts "$launcher"; }; } || fall_back
+  else
+    has_tools || echo "maelstrom.sh: warning: $why_not" >&2
+  fi
 fi
 [ -z "$launcher" ] || echo "engine: Maelstrom ($why)"
 if needs_download && ! download; then

@@ -471,7 +471,7 @@ describe('on a machine with Java', () => {
       ['gnuplot cannot draw PNG files', { gnuplot: 'exit 1' }, 'install gnuplot with PNG support'],
       ['git is missing', { git: undefined }, 'install git'],
       ['both are missing', { gnuplot: undefined, git: undefined }, 'install gnuplot with PNG support, git'],
-      ['Java is missing after all', { java: undefined }, 'Java'],
+      ['Java is missing after all', { java: undefined, launcher: 'exec java "$@"' }, 'Java'],
       ['Java has version 8', { java: javaOf('1.8.0_402') }, 'install Java 11 or newer'],
       ['Java has version 10', { java: javaOf('10') }, 'install Java 11 or newer'],
       [
@@ -492,6 +492,17 @@ describe('on a machine with Java', () => {
       expect(stderr).toBe('maelstrom.sh: warning: to use Maelstrom, install git\n');
     });
   });
+
+  test.each([[[]], [['test']]])(
+    'trusts a launcher on the PATH that brings its own tools (arguments: %j)',
+    (args) => {
+      const run = machine('the PATH', { java: undefined, gnuplot: undefined, git: undefined });
+      expect(run({}, ...args)).toMatchObject({
+        stdout: expect.stringContaining('Maelstrom ran test'),
+        stderr: '',
+      });
+    },
+  );
 
   test.each(['MAELSTROM', 'MAELSTROM_JAR'])(
     'only names a missing tool if the user has set %s',
