@@ -25,6 +25,8 @@ export interface Refusal {
   /** The error code. Without a code, the body is not JSON, like a response that does not come from g-counter. */
   readonly code?: string;
   readonly message?: string;
+  /** The body, if there is no error code. */
+  readonly body?: string;
   /** The header `Retry-After`, in seconds or as a date. The virtual clock starts on 1 January 1970. */
   readonly retryAfterS?: number | string;
 }
@@ -229,8 +231,8 @@ function requestFrom(path: string, { headers, body }: RequestInit): IncrementReq
   return { id, increments };
 }
 
-function refused({ status, code, message = 'no', retryAfterS }: Refusal): HttpResponse {
-  const text = code === undefined ? 'no' : JSON.stringify({ error: { code, message } });
+function refused({ status, code, message = 'no', body = 'no', retryAfterS }: Refusal): HttpResponse {
+  const text = code === undefined ? body : JSON.stringify({ error: { code, message } });
   return response(status, text, retryAfterS === undefined ? {} : { 'retry-after': `${retryAfterS}` });
 }
 

@@ -3,6 +3,7 @@
  * rejects with an error which says that it was not counted, or that its outcome is unknown.
  */
 import { describe, expect, test } from 'vitest';
+import { Sender } from '../../src/client/sender.ts';
 import { IdempotencyRecords } from '../../src/server/store/idempotency.ts';
 import { type FakeServer, FakeStore, type Fate } from './fake-server.ts';
 import { begin } from './fake-setup.ts';
@@ -29,6 +30,19 @@ describe('an increment with the option idempotencyKey', () => {
     expect(server.value('m')).toBe(11);
   });
 
+  test.each([{}, { once: 'ann' }])(
+    'never shares a request with an earlier or a later call: %j',
+    async (options) => {
+      const { clock, sender, server } = begin();
+      const calls = [{}, { idempotencyKey: 'order-17' }, {}].map((own) =>
+        sender.increment('m', 1, { ...options, ...own }),
+      );
+      await clock.run(Promise.all(calls));
+      expect(server.asked.filter(({ id }) => id === 'order-17')).toMatchObject([{ keys: ['m'] }]);
+      expect(server.asked).toHaveLength('once' in options ? 3 : 2);
+    },
+  );
+
   test.each([
     { idempotencyKey: '' },
     { idempotencyKey: 'größe' },
@@ -44,6 +58,26 @@ describe('an increment with the option idempotencyKey', () => {
       );
     },
   );
+});
+
+test.each([
+  ['a', 0, 'invalid_amount'],
+  ['a', 1.5, 'invalid_amount'],
+  [undefined, 1, 'invalid_key'],
+])(
+  'rejects the key %j with the amount %d as %s, and does not add it to other calls',
+  async (key, amount, code) => {
+    const { clock, server, add } = begin();
+    expect(await clock.run(Promise.all([add('a'), add(Object({ key }).key, amount)]))).toEqual([1, code]);
+    expect([...server.store.values]).toEqual([['a', 1]]);
+  },
+);
+
+test('the first batches of two clients have different idempotency keys, so both count', async () => {
+  const { clock, pool, platform, add } = begin();
+  platform.uniqueId = () => 'second-client';
+  await clock.run(add('a'));
+  expect(await clock.run(new Sender(pool, 10).increment('a', 1, {}))).toBe(2);
 });
 
 test('sends at most one request every 3 ms to a server that cannot free its idempotency records early', async () => {
@@ -178,6 +212,45 @@ test('sums the increments of a counter only up to the maximum amount that the to
   await clock.run(Promise.all([add('a', 2), add('a', 2), add('a', 2), add('a', 5), add('b', 5)]));
   expect([server.value('a'), server.value('b')]).toEqual([11, 5]);
   expect(server.asked).toHaveLength(3);
+});
+
+describe('an increment with the option once', () => {
+  test('counts once if it is sent alone, and again later', async () => {
+    const { clock, sender } = begin();
+    for (let n = 0; n < 2; n++) expect(await clock.run(sender.increment('a', 1, { once: 'ann' }))).toBe(1);
+  });
+
+  test('counts the first amount if a second call for the visitor has another one', async () => {
+    const { clock, sender } = begin();
+    const calls = [5, 1].map((amount) => sender.increment('a', amount, { once: 'ann' }));
+    expect(await clock.run(Promise.all(calls))).toEqual([5, 5]);
+  });
+
+  test('is not split into ordinary increments if a double click is rejected', async () => {
+    const { clock, server, sender, outcome } = begin();
+    server.fates.push({ status: 409, code: 'overflow' });
+    const calls = [1, 2].map(() => outcome(sender.increment('a', 1, { once: 'ann' })));
+    expect(await clock.run(Promise.all(calls))).toEqual(['overflow', 'overflow']);
+  });
+
+  test('does not count if it is aborted in the queue, but the calls of other visitors do', async () => {
+    const { clock, server, sender, outcome } = begin();
+    const { signal, abort } = withAbort();
+    void outcome(sender.increment('a', 1, { once: 'ann', signal }));
+    const other = sender.increment('a', 1, { once: 'bob' });
+    abort();
+    expect([await clock.run(other), server.value('a')]).toEqual([1, 1]);
+  });
+
+  test('is not counted by a second server behind a load balancer after a lost response', async () => {
+    const { clock, server, other, sender, outcome, add } = begin({ servers: NAMED });
+    const reach = behindOneAddress(server);
+    await clock.run(add('other'));
+    server.fates.push('no answer');
+    clock.after(5, () => reach(other));
+    expect(await clock.run(outcome(sender.increment('a', 1, { once: 'ann' })))).toBe('unknown');
+    expect([server.value('a'), other.value('a')]).toEqual([1, 0]);
+  });
 });
 
 test('aborting one of two calls for the same visitor does not stop the other call from counting', async () => {
@@ -323,6 +396,30 @@ test('stops retrying before the idempotency window ends, and rejects with unknow
   expect(server.value('a')).toBe(1);
 });
 
+test.each([
+  { status: 503, code: 'unknown_outcome' },
+  { status: 500, code: 'internal' },
+  { status: 502 },
+  { status: 408 },
+  { status: 200 },
+  { status: 200, body: '{"results":[{"new_value":1}]}' },
+  { status: 200, body: '{"results":[{"new_value":1},{}]}' },
+  { status: 502, body: '{"results":[{"new_value":1},{"new_value":1}]}' },
+] satisfies Fate[])(
+  'rejects with unknown after the response %j, even if all retries are refused, because the first attempt may have counted',
+  async (fate) => {
+    const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
+    server.fates.push(fate, ...Array.from({ length: 100 }, (): Fate => ({ status: 503, code: 'no_space' })));
+    expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual(['unknown', 'unknown']);
+  },
+);
+
+test('gives up on a silent server early enough to retry within a short idempotency window', async () => {
+  const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
+  server.fates.push('silence');
+  expect([await clock.run(add('a')), server.value('a')]).toEqual([1, 1]);
+});
+
 test('does not retry, and rejects with unknown, if the idempotency window has ended while the machine was asleep', async () => {
   const { clock, server, platform, add } = begin();
   server.fates.push('no answer');
@@ -377,6 +474,16 @@ test('retries a batch at another server, and counts it once, if the servers shar
   expect(await clock.run(open)).toBe(2);
   expect(other.asked.some(({ keys }) => keys.includes('a'))).toBe(true);
   expect(store.values.get('a')).toBe(2);
+});
+
+test.each<[what: string, scopes: ('server' | 'store')[]]>([
+  ['has a disk of its own', ['store', 'server']],
+  ['shares a store that the first does not use', ['server', 'store']],
+])('does not retry a batch at a healthy second server that %s', async (_, scopes) => {
+  const { clock, server, other, add } = begin({ servers: scopes.map((scope) => ({ scope })) });
+  server.fates.push(...Array.from({ length: 8 }, (): Fate => 'no answer'));
+  expect(await clock.run(add('a'))).toBe(1);
+  expect([server.value('a'), other.value('a')]).toEqual([1, 0]);
 });
 
 const NAMED = [{ name: 'first-server' }, { name: 'other-server' }];
@@ -496,6 +603,21 @@ test('an increment that is aborted before it is sent rejects with the reason of 
   expect(await add('a', 1, one)).toBe('Error: enough');
 });
 
+test('aborting a call that is queued again after a refused connection does not withdraw a later call for that counter', async () => {
+  const { clock, server, pass, add } = begin();
+  await clock.run(add('a'));
+  server.health = 'no connection';
+  server.fates.push('no connection');
+  const { signal, abort } = withAbort();
+  void add('a', 10, { signal });
+  await pass(10);
+  const later = add('a', 100, { timeoutMs: 60_000 });
+  await pass(10);
+  abort();
+  server.health = 'whole';
+  expect(await clock.run(later)).toBe(101);
+});
+
 test('an increment that is aborted after it was sent rejects with unknown, but its batch is still retried and counted', async () => {
   const { clock, server, pass, add } = begin();
   server.fates.push('no request', 'no request');
@@ -561,7 +683,7 @@ test.each([
 ])(
   'closing keeps retrying the batch of a call that has timed out, ends within the timeout of the client, and sends nothing afterwards, if the server %s',
   async (_, lost, value) => {
-    const { clock, pool, sender, server, pass, add } = begin({ timeoutMs: 500 });
+    const { clock, pool, sender, server, pass, add } = begin({ servers: [{}, {}], timeoutMs: 500 });
     server.fates.push(...Array.from({ length: lost }, (): Fate => 'no request'));
     expect(await clock.run(add('a', 1, { timeoutMs: 100 }))).toBe('unknown');
     pool.closing.abort();
@@ -582,6 +704,21 @@ test('closing waits for the timeout of a pending increment, even if that is long
   pool.closing.abort();
   await clock.run(sender.flush());
   expect([clock.nowMs(), await outcome]).toEqual([900, 'unavailable']);
+});
+
+test('closing still waits for a queued call after the batch of a call that had timed out has been counted', async () => {
+  const { clock, pool, sender, server, pass, add } = begin({ timeoutMs: 500 });
+  server.fates.push('no request');
+  expect(await clock.run(add('a', 1, { timeoutMs: 10 }))).toBe('unknown');
+  await pass(1000);
+  server.health = 'no connection';
+  server.fates.push('no connection');
+  const queued = add('a', 1, { timeoutMs: 60_000 });
+  await pass(10);
+  clock.after(2000, () => (server.health = 'whole'));
+  pool.closing.abort();
+  await clock.run(sender.flush());
+  expect([server.value('a'), await clock.run(queued)]).toEqual([2, 2]);
 });
 
 test('eventually stops all requests, including health checks, after every increment has timed out', async () => {
