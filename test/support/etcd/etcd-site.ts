@@ -18,9 +18,17 @@ export const LIMITS: StoreLimits = {
 };
 
 /**
- * Decides whether a transaction works normally, is lost before it reaches etcd, or is executed but loses its response.
+ * Decides what happens to a transaction:
+ *
+ * - `whole`: it works normally.
+ * - `no request`: it is lost before it reaches etcd.
+ * - `no answer`: it is executed, but its response is lost.
+ * - `slow answer`: it is executed, and its response takes `SLOW_MS`.
+ * - `refused`: etcd rejects it with a definite error.
  */
-export type Fate = (txn: Txn) => 'whole' | 'no request' | 'no answer';
+export type Fate = (txn: Txn) => 'whole' | 'no request' | 'no answer' | 'slow answer' | 'refused';
+
+const SLOW_MS = 500;
 
 export interface SiteServer {
   readonly store: EtcdStore;
@@ -46,8 +54,10 @@ export class EtcdSite {
         txn: async (_, txn) => {
           await pause(clock, 1);
           const chosen = server.fate(txn);
+          if (chosen === 'refused') throw new EtcdError('invalid', chosen);
           const result = chosen === 'no request' ? undefined : this.#txn(txn);
           if (result === undefined || chosen === 'no answer') throw new EtcdError('timeout', chosen);
+          if (chosen === 'slow answer') await pause(clock, SLOW_MS);
           return result;
         },
       },
@@ -94,10 +104,23 @@ export class EtcdSite {
 
   #txn(txn: Txn): ReturnType<EtcdModel['txn']> {
     this.model.expireLeases();
-    return this.model.txn(txn);
+    // A member may answer serializable reads from an old state. Always do so, to expose a server that relies on them.
+    const isLocal =
+      txn.success.length > 0 && txn.success.every((each) => 'range' in each && each.serializable);
+    return isLocal ? this.model.staleTxn(txn, Math.max(1, this.model.revision - 1)) : this.model.txn(txn);
   }
 }
 
 /** Whether a transaction appends to the log. */
 export const appends = ({ success }: Txn): boolean =>
   success.some((each) => 'put' in each && each.put.startsWith('log/'));
+
+/** Returns a fate that lets transactions through until the next append. That gets `first`, and all later ones `later`. */
+export function fromNextAppend(first: ReturnType<Fate>, later: Fate): Fate {
+  let hasAppended = false;
+  return (txn) => {
+    if (hasAppended) return later(txn);
+    hasAppended = appends(txn);
+    return hasAppended ? first : 'whole';
+  };
+}

@@ -138,6 +138,61 @@ test("a snapshot keeps a client's done number, so a late copy is refused even af
   expect(apply(loaded(state.pieces()), 0, [add('c;n=2;done=0')])).toEqual(['idempotency_key_reused']);
 });
 
+test('an entry whose writer had not seen an idempotency record cannot make that record expire', () => {
+  const state = new LogState();
+  const add: Request = {
+    type: 'increment',
+    increments: [{ key: 'a', amount: 1 }],
+    idempotency: { id: 'key', fingerprint: '' },
+  };
+  apply(state, 0, [{ type: 'limits', limits: limitsFrom({ windowMs: 1000 }) }, add]);
+  state.apply(decodeEntry('[1,"idle",1,"",600000,0,0,[]]'), 0, 9, 0);
+  expect(state.answerTo(add)).toMatchObject({ values: [1] });
+});
+
+test('a visitor counts again after the window that the log has set', () => {
+  const state = new LogState();
+  const like: Request = {
+    type: 'increment',
+    increments: withHashes([{ key: 'a', amount: 1, once: 'ann' }]),
+    idempotency: undefined,
+  };
+  apply(state, 0, [{ type: 'limits', limits: limitsFrom({ onceWindowMs: 10 * HOUR_MS }) }]);
+  expect([0, HOUR_MS, 50 * HOUR_MS].flatMap((laterMs) => apply(state, laterMs, [like]))).toMatchObject([
+    { values: [1] },
+    { values: [1] },
+    { values: [2] },
+  ]);
+});
+
+test('a server notices that the writer of an entry has computed other results, also for an earlier position', () => {
+  const state = new LogState();
+  apply(state, 0, []);
+  const head = { writer: 'w', serial: 1, slot: '', timeMs: 0, position: 1, checksum: state.checksum };
+  apply(state, 0, []);
+  const heads = [head, { ...head, checksum: 1 }, { ...head, position: 3, checksum: state.checksum }];
+  expect(heads.map((each) => state.agreesWith(each))).toEqual([true, false, false]);
+});
+
+test.each([
+  ['is a retry if that record was copied from the old layout', 'copied', 'f', 0],
+  ['counts if the copied record is for another request', 'copied', 'g', 1],
+  ['counts if that record was made in the log', 'counted', 'f', 1],
+  ['counts if there is no such record', 'unknown', 'f', 1],
+])(
+  'a request that 0.2.0 has written with the id of a former record %s',
+  (_, formerId, fingerprint, added) => {
+    const state = new LogState();
+    const increments = [{ key: 'a', amount: 1 }];
+    apply(state, 0, [
+      { type: 'records', records: [{ id: 'copied', fingerprint: 'f', values: '\x85\x01', nodeId: 'old' }] },
+      { type: 'increment', increments, idempotency: { id: 'counted', fingerprint: 'f' } },
+      { type: 'increment', increments, idempotency: { id: 'token\tkey', formerId, fingerprint } },
+    ]);
+    expect(state.counters.get('a')?.value).toBe(1 + added);
+  },
+);
+
 test('a snapshot is split into pieces below 1 MiB, even within a counter that has many totals', () => {
   const state = new LogState();
   const parts = Array.from({ length: 3000 }, (_, n) => [`${'€'.repeat(80)}~${n}`, 1] as const);

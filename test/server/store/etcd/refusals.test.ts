@@ -171,6 +171,11 @@ describe('a merge with very many totals', () => {
     expect([await client.value('likes'), site.all('retired').length]).toEqual([900, 900]);
   });
 
+  test('stores all of them if it needs several log entries', async () => {
+    const { client } = await new EtcdSite().open({ limits: { ...LIMITS, maxNodes: 4000 } });
+    expect((await client.mergeParts('likes', totals(4000, '~')))[0]).toBe(4000);
+  });
+
   test('fails with unknown_outcome if it needs several log entries and etcd fills up between them', async () => {
     const site = new EtcdSite();
     const server = await site.open({ limits: { ...LIMITS, maxNodes: 4000 } });

@@ -1,6 +1,6 @@
 /** Tests, in virtual time, servers whose etcd is restored from a backup. */
 import { expect, test } from 'vitest';
-import { appends, EtcdSite, type SiteServer } from '../../../support/etcd/etcd-site.ts';
+import { appends, EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 
 /** Settings that make a server write a snapshot after every entry. */
 const SNAPSHOTS = { minLogBytes: 1 };
@@ -35,6 +35,8 @@ test.each([
   async (_, settings) => {
     const site = new EtcdSite();
     const early = await site.open(settings);
+    // The serial numbers in the two entries get more than one digit.
+    for (let n = 0; n < 10; n++) await early.client.merge('kept', {});
     await site.pass(100);
     const restore = site.model.backUp();
     await early.client.add('gone');
@@ -136,3 +138,36 @@ test.each([2, 3, 4])(
     expect(await client.largest('', 2000)).toHaveLength(1200);
   },
 );
+
+test.each(['before', 'after'])(
+  'a snapshot is discarded if a restore removes its pieces %s the server has checked them',
+  async (when) => {
+    const site = new EtcdSite();
+    const server = await site.open({ minLogBytes: 1500 });
+    let restore: (() => void) | undefined;
+    server.fate = ({ success }) => {
+      const last = success.at(-1) ?? { range: '' };
+      // The backup has the first piece of the snapshot, and lacks the second.
+      if ('put' in last && last.put.endsWith('/000001')) restore ??= site.model.backUp();
+      const isCheck = 'range' in last && last.range.startsWith('snapshot/');
+      if (when === 'before' ? isCheck : 'put' in last && last.put === 'head') restore?.();
+      return 'whole';
+    };
+    await server.client.add('likes');
+    await site.pass(100);
+    expect([site.all('snapshot').length, await (await site.open()).client.value('likes')]).toEqual([1, 1]);
+  },
+);
+
+test('after a restore, a server writes its own limits again, so that its idempotency window does not shrink', async () => {
+  const site = new EtcdSite();
+  const earlier = await site.open({ limits: { ...LIMITS, windowMs: 2000 } });
+  await site.clock.run(earlier.store.close());
+  const restore = site.model.backUp();
+  const { client } = await site.open();
+  restore();
+  await site.pass(1000);
+  await client.add('likes', 1, 'key');
+  await site.pass(5000);
+  expect(await client.add('likes', 1, 'key')).toBe(1);
+});

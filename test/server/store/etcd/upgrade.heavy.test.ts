@@ -2,9 +2,10 @@
  * Tests, in virtual time, the upgrade that copies data from the old layout (one etcd key for each total) into the log.
  * commands/etcd-upgrade.soak.test.ts runs the old versions themselves.
  */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { packIntegers } from '../../../../src/server/store/packed-integers.ts';
-import { appends, EtcdSite, LIMITS } from '../../../support/etcd/etcd-site.ts';
+import { appends, EtcdSite, fromNextAppend, LIMITS } from '../../../support/etcd/etcd-site.ts';
+import { orCode } from '../store-client.ts';
 
 const record = (fingerprint: string, value: number): string =>
   JSON.stringify({ f: fingerprint, s: 'node-2', o: '', v: packIntegers([value]) });
@@ -93,7 +94,7 @@ test('replica ids whose totals are in the log are marked as retired, so that ser
   ]);
 });
 
-test.each(['x', '', '-1', '1.5', '9007199254740991', '9007199254740992'])(
+test.each(['x', '', '-1', '1.5', '1e3', '9007199254740991', '9007199254740992'])(
   'the upgrade skips the invalid or overflowing total %j with a warning, and copies the other totals',
   async (value) => {
     const { client, said } = await siteWith({
@@ -109,3 +110,69 @@ test.each(['x', '', '-1', '1.5', '9007199254740991', '9007199254740992'])(
     ]);
   },
 );
+
+test('the upgrade copies more totals than it reads at once', async () => {
+  const totals = Array.from({ length: 20_001 }, (_, n) => [`c/${n}\0node-1`, '1']);
+  const { store, client } = await siteWith(Object.fromEntries(totals)).open();
+  expect((await client.run(store.health())).counters).toBe(20_001);
+});
+
+test('the upgrade does not end before the names of the old servers are retired', async () => {
+  const site = siteWith({ 'c/a\0node-1': '3' });
+  let losses = 5;
+  await site.open({}, ({ success }) =>
+    success.some((each) => 'put' in each && each.put.startsWith('retired/')) && losses-- > 0
+      ? 'no request'
+      : 'whole',
+  );
+  expect(site.all('retired')).toHaveLength(2);
+});
+
+describe('if an old server has counted a request, its retry at a new server counts nothing', () => {
+  const counted = { 'seq/node-1': 'claim:1', 'c/a\0node-1': '1', 'idem/key': record('[["a",1]]', 1) };
+
+  test('while the retry waits in an entry without a response', async () => {
+    const site = new EtcdSite();
+    const server = await site.open();
+    server.fate = fromNextAppend('no request', () => {
+      server.fate = () => 'whole';
+      site.put(counted);
+      return 'whole';
+    });
+    expect(await server.client.add('a', 1, 'key')).toBe('unavailable');
+    await site.pass(1000);
+    expect([await server.client.add('a', 1, 'key'), await server.client.value('a')]).toEqual([1, 1]);
+  });
+
+  test('at any moment of the upgrade', async () => {
+    const site = new EtcdSite();
+    const { store, client } = await site.open();
+    site.put(counted);
+    const retries: Promise<unknown>[] = [];
+    for (let ms = 0; ms < 30; ms++) {
+      retries.push(
+        orCode(store.increment([{ key: 'a', amount: 1 }], { id: 'key', fingerprint: '[["a",1]]' })),
+      );
+      await site.pass(1);
+    }
+    expect(await client.run(Promise.all(retries))).toContain('unavailable');
+    expect(await client.value('a')).toBe(1);
+  });
+});
+
+test('a repeated upgrade does not replace the record of a newer request with the same idempotency key', async () => {
+  const site = new EtcdSite();
+  const { client } = await site.open();
+  await client.add('a', 5, 'key');
+  site.put({ 'seq/node-1': 'claim:1', 'idem/key': record('another request', 1) });
+  await site.pass(1000);
+  expect(await client.add('a', 5, 'key')).toBe(5);
+});
+
+test('a server that starts from a snapshot does not repeat the upgrade', async () => {
+  const site = siteWith({ 'c/a\0node-1': '3' });
+  const first = await site.open({ minLogBytes: 1 });
+  for (let n = 0; n < 10; n++) await first.client.add('a');
+  const { client, said } = await site.open();
+  expect([await client.value('a'), said.filter((line) => line.startsWith('upgrad'))]).toEqual([13, []]);
+});
