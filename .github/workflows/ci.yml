@@ -75,7 +75,7 @@ jobs:
         with:
           node-version: 24
           cache: npm
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server etcd-client haproxy prometheus
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server etcd-client haproxy prometheus strace
       - run: npm ci && npm run test:${{ matrix.suite }}
 
   # The job above uses Ubuntu's etcd. This one repeats the etcd tests against the official releases.

@@ -72,6 +72,12 @@ export function temporaryDirectory(): string {
   return directory;
 }
 
+/** Returns PATH, and the variable with which the mutation tests choose the mutant of a built program. */
+export function minimalEnv(): NodeJS.ProcessEnv {
+  const { PATH, __STRYKER_ACTIVE_MUTANT__ } = process.env;
+  return { PATH, __STRYKER_ACTIVE_MUTANT__ };
+}
+
 /** A running process, together with everything that it has printed. */
 export class Program {
   readonly child: ChildProcess;
@@ -85,9 +91,7 @@ export class Program {
 
   constructor(program: string, args: readonly string[], surroundings: Surroundings = {}) {
     const { cwd, stdin = 'ignore', maxFileBlocks, maxOpenFiles, isGroup = false } = surroundings;
-    // The mutation tests choose the mutant of a built program with Stryker's variable.
-    const { PATH, __STRYKER_ACTIVE_MUTANT__ } = process.env;
-    const { env = { PATH, __STRYKER_ACTIVE_MUTANT__ } } = surroundings;
+    const { env = minimalEnv() } = surroundings;
     const limits = Object.entries({ f: maxFileBlocks, n: maxOpenFiles }).map(([flag, limit]) =>
       limit === undefined ? '' : `ulimit -${flag} ${limit}; `,
     );

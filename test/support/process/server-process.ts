@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { documentedAs } from '../http/api-document.ts';
 import { type Counter, counterFrom, numberFrom, objectFrom, totalsFrom } from '../json.ts';
-import { type Exit, Program, type Surroundings, temporaryDirectory } from './program.ts';
+import { type Exit, minimalEnv, Program, type Surroundings, temporaryDirectory } from './program.ts';
 
 export interface Settings extends Pick<Surroundings, 'env' | 'maxFileBlocks' | 'maxOpenFiles'> {
   /** The data directory. By default, the server gets a new temporary directory. */
@@ -64,7 +64,7 @@ export class ServerProcess extends Program {
       ...limits,
       // Discovery is off, so that the server does not contact the servers of other tests or of other users of this
       // machine.
-      env: { PATH: process.env['PATH'], DISABLE_DISCOVERY: '1', ...env },
+      env: { ...minimalEnv(), DISABLE_DISCOVERY: '1', ...env },
     });
     this.#settings = settings;
     this.dataDir = dataDir;
