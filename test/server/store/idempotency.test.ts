@@ -1,5 +1,7 @@
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
+  hasCountedFrom,
   type IdempotencyRecord,
   IdempotencyRecords,
   valuesAfterEach,
@@ -26,6 +28,35 @@ test('a record that replaces one with the same id becomes the newest record', ()
   expect(records.get('a', 1149)).toEqual(record(1050, 2));
   expect(records.ids()).toEqual(['b', 'a']);
   expect(records.hasRoomFor(1, 1101)).toBe(true);
+});
+
+test('after any sequence of new, replaced and expired records, exactly those within their window are kept', () => {
+  const step = fc.tuple(fc.constantFrom('a', 'b', 'c', 'd'), fc.nat(60), fc.boolean());
+  const property = fc.property(fc.array(step, { maxLength: 30, size: 'max' }), (steps) => {
+    const records = recordsWith({});
+    const times = new Map<string, number>();
+    let nowMs = 0;
+    for (const [id, laterMs, isSorted] of steps) {
+      nowMs += laterMs;
+      records.set(id, record(nowMs));
+      times.set(id, nowMs);
+      if (isSorted) records.sort(nowMs);
+      else records.dropExpired(nowMs);
+      const fresh = [...times].filter(([, timeMs]) => nowMs - timeMs < 100).map(([each]) => each);
+      if (records.ids().toSorted().join() !== fresh.toSorted().join()) return false;
+    }
+    return true;
+  });
+  expect(fc.check(property).counterexample).toBeNull();
+});
+
+test('a record says which increments of a batch with visitors have counted', () => {
+  const increments = [
+    { key: 'a', amount: 1 },
+    { key: 'a', amount: 1, once: 'ann' },
+  ];
+  expect(hasCountedFrom(increments, valuesToKeep(increments, [5, 5], [true, false]))).toEqual([true, false]);
+  expect(hasCountedFrom(increments, packIntegers([5, 5]))).toBeUndefined();
 });
 
 test('get does not return a record whose idempotency window has passed', () => {

@@ -176,3 +176,12 @@ test('the content of a snapshot file can be merged into a new server with a diff
   expect(sim.nodes('likes')).toEqual({ ...after?.counters['likes'], 'node-9': 1 });
   expect(sim.nodes('views')).toEqual(after?.counters['views']);
 });
+
+test('a zeroed sector that joins the last two records is reported, because the first of them was acknowledged', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles());
+  for (const letter of 'ab') await sim.run(sim.add(letter.repeat(2000)));
+  const bytes = Buffer.from(sim.files.bytes(OLDER));
+  const sector = bytes.lastIndexOf('\n', -2) & ~511;
+  sim.files.put(OLDER, bytes.fill(0, sector, sector + 512));
+  expect(await look(sim.files)).toMatchObject({ message: expect.stringContaining(`${OLDER} is corrupt`) });
+});

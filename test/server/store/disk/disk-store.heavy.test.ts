@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { ApiError } from '../../../../src/server/store/api-error.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 
@@ -90,6 +91,59 @@ describe('the limit on the number of counters', () => {
     const counters = [...sim.store.counters.list('')];
     expect(counters.map(({ key }) => key)).toEqual(['a', 'b', 'c']);
   });
+});
+
+test.each<[what: string, request: (sim: SimDiskStore) => Promise<unknown>]>([
+  ['a merge', (sim) => sim.merge('likes', { 'node-2': 1 })],
+  ['a merge that raises no total', (sim) => sim.merge('likes', {})],
+  ['totals from a peer', ({ store }) => store.mergeAll(new Map([['views', new Map([['node-2', 1]])]]))],
+  ['an empty update from a peer', ({ store }) => store.mergeAll(new Map())],
+  ['a lower bound that the pending increment reaches', ({ store }) => store.raiseTo('likes', 1)],
+])('the response to %s waits until an earlier increment is synced', async (_, request) => {
+  const sim = await begin();
+  const release = sim.files.hold(`sync ${LOG}`);
+  void sim.add('likes');
+  const watch = new Watch(request(sim));
+  await sim.pass(100);
+  expect(watch.answers).toEqual([]);
+  release();
+  await sim.pass(100);
+  expect(watch.answers).toHaveLength(1);
+});
+
+test('totals from a peer are merged even if one counter is refused, and the result reports that refusal', async () => {
+  const sim = await begin({ limits: { maxCounters: 2 } });
+  await sim.run(sim.add('c'));
+  const totals = new Map(['a', 'b', 'c'].map((key) => [key, new Map([['node-2', 1]])]));
+  expect(await sim.run(sim.store.mergeAll(totals))).toMatchObject({ code: 'too_many_counters' });
+  expect(['a', 'b', 'c'].map((key) => sim.value(key))).toEqual([1, 0, 2]);
+});
+
+test('a store that is told to refuse requests counts and merges nothing, but still answers retries', async () => {
+  const sim = await begin();
+  await sim.run(sim.add('likes', 1, 'key'));
+  sim.store.refusal = new ApiError('starting', 'the server is starting');
+  const requests = [sim.add('likes'), sim.merge('likes', { 'node-2': 1 }), sim.add('likes', 1, 'key')];
+  expect(await sim.run(Promise.all(requests))).toEqual(['starting', 'starting', 1]);
+});
+
+test('a store knows whether it has left the replica id that it found on its disk, and whether the disk has the new id', async () => {
+  const sim = await begin();
+  const state = (): boolean[] => [sim.store.hasInheritedReplicaId, sim.store.hasStoredNewReplicaId];
+  expect(state()).toEqual([true, false]);
+  const renewed = sim.store.renewReplicaId();
+  expect(state()).toEqual([false, false]);
+  await sim.run(renewed);
+  expect(state()).toEqual([false, true]);
+});
+
+test('a retry is recognized after a restart, however long the process has run before it opens the store', async () => {
+  const sim = await begin();
+  await sim.run(sim.add('likes', 1, 'key'));
+  sim.end();
+  await sim.pass(50_000);
+  const next = await SimDiskStore.begin(sim.files.crash(nothing), { clock: sim.clock });
+  expect(await next.run(next.add('likes', 1, 'key'))).toBe(1);
 });
 
 describe('a merge', () => {

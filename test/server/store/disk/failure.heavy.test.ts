@@ -7,6 +7,7 @@ import { pause } from '../../../../src/common/runtime/clock.ts';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
 import { ApiError } from '../../../../src/server/store/api-error.ts';
 import { below, streams } from '../../../../src/common/sim/random.ts';
+import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
 import { DiskError, everything, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
@@ -108,6 +109,16 @@ describe('a disk that is full', () => {
     },
   );
 
+  test('delays the start until there is room, and the store then accepts increments', async () => {
+    const [files, clock] = [new MemoryFiles(), new VirtualClock()];
+    clock.after(5000, fill(files));
+    const sim = await SimDiskStore.begin(files, { clock });
+    expect([await sim.run(sim.add('likes')), sim.warnings]).toEqual([
+      1,
+      [expect.stringContaining('the disk is full')],
+    ]);
+  });
+
   test('does not delay closing the store', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     fill(sim.files);
@@ -176,6 +187,28 @@ test.each([
     expect((await SimDiskStore.begin(files.crash(nothing))).value('likes')).toBe(3);
   },
 );
+
+test('closing waits for a repair of the log, so that no file changes after the directory is unlocked', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles());
+  sim.files.fail('sync', new DiskError('EIO'));
+  await sim.run(sim.add('likes'));
+  sim.clock.after(3000, sim.files.hold('rename counters.log.tmp'));
+  await sim.pass(2500);
+  await sim.run(sim.store.close());
+  const operations = [...sim.files.operations];
+  await sim.pass(10_000);
+  expect(sim.files.operations).toEqual(operations);
+});
+
+test('a replica id that is stored after the start of a new segment has failed survives a restart', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes: 1000 });
+  sim.files.hold('create counters.json.tmp');
+  sim.files.fail('syncDirectory', new DiskError('EIO'));
+  await sim.run(sim.add('x'.repeat(1000)));
+  await sim.run(sim.store.renewReplicaId());
+  expect(sim.files.names()).toEqual([LOG, 'counters-000002.log']);
+  expect((await SimDiskStore.begin(sim.files.crash(everything))).replicaId).toBe(sim.replicaId);
+});
 
 describe('a disk that does not respond', () => {
   test.each([
@@ -433,6 +466,20 @@ describe('a snapshot that fails', () => {
       expect(sim.files.names()).not.toContain('counters-000001.log');
     },
   );
+
+  test('repeatedly at its rename leaves a directory that opens with the earlier snapshot', async () => {
+    const sim = await SimDiskStore.begin(new MemoryFiles());
+    await sim.run(sim.add('likes'));
+    await sim.pass(1000);
+    sim.files.before = async (operation) => {
+      if (operation.startsWith('rename counters.json.tmp')) throw new DiskError('EIO');
+    };
+    for (let value = 2; value <= 5; value++) {
+      await sim.run(sim.add('likes'));
+      await sim.pass(30_000);
+      expect((await SimDiskStore.begin(sim.files.crash(nothing))).value('likes')).toBe(value);
+    }
+  });
 
   test('repeatedly is retried with backoff, and causes only one warning', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());

@@ -86,6 +86,10 @@ describe('a server that has lost its disk', () => {
     const next = await restarted(sim);
     await next.run(next.merge('b', { 'node-1': 300 }));
     expect(next.nodes('b')).toEqual({ 'node-1': 300, [next.replicaId]: 2 });
+    // A clean stop deletes the log record of the move, so the head of the next segment has to carry it.
+    await sim.run(sim.store.close());
+    const last = await restarted(sim);
+    expect(await last.run(last.merge('b', { 'node-1': 300 }))).toBe(302);
   });
 
   test('attributes all merged totals under its plain node id to others if it had counted nothing under that id', async () => {

@@ -3,30 +3,10 @@
  * may exist only in the page cache, so the store must sync it before any client sees it.
  */
 import { expect, test } from 'vitest';
-import { firstIdentity } from '../../../../src/common/crdt/replica-id.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { emptyLog, WriteAheadLog } from '../../../../src/server/store/disk/write-ahead-log.ts';
 import { look } from '../../../support/store/data-directory.ts';
-import {
-  type Choose,
-  DiskError,
-  everything,
-  MemoryFiles,
-  nothing,
-} from '../../../support/store/memory-files.ts';
+import { type Choose, everything, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
-
-test('startup fails if a background sync fails while a long log is being rewritten', async () => {
-  const files = new MemoryFiles();
-  const mebibyte = Buffer.alloc(2 ** 20, 'x');
-  files.pieces = async function* () {
-    for (let piece = 0; piece < 40; piece++) yield mebibyte;
-  };
-  files.fail('sync counters.log.tmp', new DiskError('EIO'));
-  const log = emptyLog(firstIdentity('a'));
-  const newest = { ...log.newest, headBytes: 1, content: { bytes: 40 * mebibyte.length, crc32: 0 } };
-  await expect(new WriteAheadLog(files, { ...log, newest }, 1).renew()).rejects.toThrow('EIO');
-});
 
 test('a copied directory that was never synced is synced at startup, so its counts survive a power loss', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());

@@ -2,7 +2,7 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import { copyOf } from './directory-7c94479.ts';
 import { look } from '../../../support/store/data-directory.ts';
-import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+import { SimDiskStore, WINDOW_MS } from '../../../support/store/sim-disk-store.ts';
 import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 
 const [FIRST, SECOND, THIRD] = ['counters-000001.log', 'counters-000002.log', 'counters-000003.log'];
@@ -29,6 +29,33 @@ test('the log is split into small segments even while no snapshot can be written
   const sim = await SimDiskStore.begin(files.crash(nothing), { minLogBytes });
   expect(sim.value('likes')).toBe(60);
   expect(await sim.run(sim.add('likes', 1, 'id-0'))).toBe(1);
+});
+
+test('recovery reads the segments in their order, however the directory lists them', async () => {
+  const files = await manySegments();
+  files.list = () => Promise.resolve(files.names().toReversed());
+  expect((await SimDiskStore.begin(files, { minLogBytes })).value('likes')).toBe(60);
+});
+
+test('recovery does not take a directory for a new one if only an empty later segment is left in it', async () => {
+  const files = new MemoryFiles();
+  files.put(SECOND, Buffer.alloc(0));
+  expect(await look(files)).toMatchObject({ message: expect.stringContaining(`${SECOND} is corrupt`) });
+});
+
+test('a truncation keeps the idempotency records that have not expired, even if they need several log records', async () => {
+  const limits = { maxIdempotencyRecords: 2000 };
+  const sim = await SimDiskStore.begin(new MemoryFiles(), { limits });
+  await sim.run(sim.add('likes', 1, 'expired'));
+  await sim.pass(WINDOW_MS - 100);
+  const ids = Array.from({ length: 1000 }, (_, at) => `${at}`.padEnd(200, 'x'));
+  await sim.run(Promise.all(ids.map((id) => sim.add('likes', 1, id))));
+  await sim.pass(200);
+  await sim.run(sim.store.close());
+  expect(sim.files.names()).not.toContain(FIRST);
+  const next = await SimDiskStore.begin(sim.files.crash(nothing), { limits });
+  await next.run(Promise.all(ids.map((id) => next.add('likes', 1, id))));
+  expect(next.value('likes')).toBe(1001);
 });
 
 test('the size of the log stays proportional to its unexpired idempotency records under a steady stream of batches', async () => {
@@ -81,6 +108,13 @@ describe('recovery reports that log segments do not belong together, and changes
     const newest = files.names().at(-1) ?? '';
     const broken = files.clone();
     broken.put(newest, other.bytes(newest));
+    expect(await messageOf(broken)).toContain('do not belong together');
+  });
+
+  test('if the newest segment is replaced by an empty one from another data directory', async () => {
+    const newest = files.names().at(-1) ?? '';
+    const [broken, bytes] = [files.clone(), other.bytes(newest)];
+    broken.put(newest, bytes.subarray(0, bytes.indexOf('\n') + 1));
     expect(await messageOf(broken)).toContain('do not belong together');
   });
 
