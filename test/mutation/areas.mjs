@@ -1,5 +1,5 @@
 /**
- * Lists the core of the code that protects counts, and the tests that are run against its mutants.
+ * Lists the code that protects counts, and the tests that are run against its mutants.
  *
  * A mutant that survives costs one run of every test that reaches it, so each area names only the quicker tests of its
  * code. They run in the order given, and the first failure ends the run.
@@ -63,6 +63,109 @@ export const areas = [
   },
   {
     sources: [
+      'write-ahead-log',
+      'disk-store',
+      'snapshotter',
+      'snapshot',
+      'replay',
+      'frame',
+      'piece-reader',
+      'record',
+      'backup',
+      'lock',
+    ].map((name) => `src/server/store/disk/${name}.ts`),
+    tests: [
+      'disk/write-ahead-log.heavy',
+      'conformance',
+      'retries',
+      ...[
+        'frame',
+        'record',
+        'lock',
+        'identity',
+        'group-commit',
+        'idempotency',
+        'once',
+        'restart',
+        'version-before',
+        'recovery',
+        'snapshot',
+        'snapshotter',
+        'disk-store.heavy',
+        'corruption.heavy',
+        'backup-stream.heavy',
+        'backup.heavy',
+        'segments.heavy',
+        'failure.heavy',
+        'crash',
+      ].map((name) => `disk/${name}`),
+    ].map((name) => `test/server/store/${name}.test.ts`),
+  },
+  {
+    sources: ['src/server/store/disk/system-files.ts'],
+    tests: ['files', 'synced.slow'].map((name) => `test/server/store/disk/${name}.test.ts`),
+    startsPrograms: true,
+  },
+  {
+    sources: ['src/server/store/idempotency.ts'],
+    tests: [
+      'idempotency',
+      'conformance',
+      'retries',
+      'disk/idempotency',
+      'disk/once',
+      'disk/record',
+      'disk/restart',
+      'disk/version-before',
+      'etcd/log-state.heavy',
+      'disk/backup-stream.heavy',
+      'disk/segments.heavy',
+      'disk/failure.heavy',
+      'disk/crash',
+    ].map((name) => `test/server/store/${name}.test.ts`),
+  },
+  {
+    sources: [
+      'appender',
+      'shared-log',
+      'reads',
+      'fence',
+      'follower',
+      'merges',
+      'snapshots',
+      'log-state',
+      'entry',
+      'etcd-store',
+      'preparation',
+      'upgrade',
+      'endpoints',
+      'store-location',
+      'errors',
+    ].map((name) => `src/server/store/etcd/${name}.ts`),
+    tests: [
+      ...[
+        'appender',
+        'outcomes.heavy',
+        'reads.heavy',
+        'refusals',
+        'stale-refusals',
+        'restore',
+        'no-space',
+        'errors.slow',
+        'shared-log.heavy',
+        'store-location.heavy',
+        'log-state.heavy',
+        'upgrade.heavy',
+      ].map((name) => `test/server/store/etcd/${name}.test.ts`),
+      'test/server/store/retries.test.ts',
+    ],
+  },
+  {
+    sources: ['sender', 'batch', 'endpoint'].map((name) => `src/client/${name}.ts`),
+    tests: ['sender', 'pool'].map((name) => `test/client/${name}.test.ts`),
+  },
+  {
+    sources: [
       'src/server/life.ts',
       ...['anti-entropy', 'disk-replica', 'replication', 'slices'].map(
         (name) => `src/server/cluster/${name}.ts`,
@@ -97,7 +200,7 @@ export const areas = [
 
 /** Matches the names of tests that take seconds each, because they use large amounts of data or repeat a scenario. */
 export const LONG_TESTS =
-  /small Merkle leaves|6,000 counters|2,000 counters that both|for a while during the start|however many replica ids|too large for one log record|does not respond, and succeed once|gets no reply fails with the indefinite|30000 reads|every subcommand|\(seed [23]\)/;
+  /small Merkle leaves|6,000 counters|2,000 counters that both|for a while during the start|however many replica ids|too large for one log record|does not respond, and succeed once|gets no reply fails with the indefinite|30000 reads|every subcommand|after any bit in|final snapshot of 100,000|fewer than half of the increments|9,001 counters|stays proportional|each run ends with: a |\(seed [23]\)/;
 
 /**
  * Whether `path` is the file `entry`, or is in the folder `entry`.
