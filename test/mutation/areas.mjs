@@ -82,6 +82,7 @@ export const areas = [
         'frame',
         'record',
         'lock',
+        'lock.slow',
         'identity',
         'group-commit',
         'idempotency',

@@ -5,17 +5,18 @@ import { describe, expect, test } from 'vitest';
 import { restoreBackup, RestoreError } from '../../../../src/server/store/disk/backup.ts';
 import { encodeFrame } from '../../../../src/server/store/disk/frame.ts';
 import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
-import { MemoryFiles } from '../../../support/store/memory-files.ts';
-import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { SimDiskStore, WINDOW_MS } from '../../../support/store/sim-disk-store.ts';
 
 async function* inPieces(bytes: Buffer, length = 1000): AsyncGenerator<Buffer> {
   for (let at = 0; at < bytes.length; at += length) yield bytes.subarray(at, at + length);
 }
 
+/** Restores a backup, cuts the power, and opens the store. */
 async function restored(bytes: Buffer): Promise<SimDiskStore> {
   const files = new MemoryFiles();
   await restoreBackup(inPieces(bytes), files);
-  return SimDiskStore.begin(files, { clock: new VirtualClock() });
+  return SimDiskStore.begin(files.crash(nothing), { clock: new VirtualClock() });
 }
 
 async function whole(sim: SimDiskStore): Promise<Buffer> {
@@ -247,3 +248,27 @@ describe('restoring a file that was saved by another tool', async () => {
     await expect(restoring).rejects.toThrow(message);
   });
 });
+
+test('a backup has no idempotency record of an increment that came after it began, even if the key was used before', async () => {
+  const sim = await filled();
+  await sim.run(Promise.all([sim.add('likes', 1, 'reused'), sim.add('likes', 1, 'expired')]));
+  const copying = sim.store.backup();
+  const pieces = [(await sim.run(copying.next())).value ?? Buffer.alloc(0)];
+  await sim.pass(WINDOW_MS + 1);
+  expect(await sim.run(sim.add('likes', 1, 'reused'))).toBe(3);
+  const copy = async (): Promise<void> => {
+    for await (const piece of copying) pieces.push(piece);
+  };
+  await sim.run(copy());
+  const next = await restored(Buffer.concat(pieces));
+  expect([await next.run(next.add('likes', 1, 'reused')), next.value('likes')]).toEqual([3, 3]);
+});
+
+test.each(['append', 'sync counters', 'syncDirectory'])(
+  'a restore fails if the operation "%s" fails',
+  async (operation) => {
+    const files = new MemoryFiles();
+    files.fail(operation, new DiskError('EIO'));
+    await expect(restoreBackup(inPieces(await whole(await filled(1))), files)).rejects.toThrow('EIO');
+  },
+);
