@@ -4,7 +4,7 @@ import { ApiError } from '../../../src/server/store/api-error.ts';
 import { SHARED_OWNER } from '../../../src/server/store/key-owners.ts';
 import { idempotencyFor } from '../../../src/server/store/retries.ts';
 import type { Increment, Store } from '../../../src/server/store/store.ts';
-import { EtcdSite, LIMITS, type SiteServer } from '../../support/etcd/etcd-site.ts';
+import { appends, EtcdSite, fromNextAppend, LIMITS, type SiteServer } from '../../support/etcd/etcd-site.ts';
 import { openStore } from '../../support/http/http-server.ts';
 
 /** `main` is the main token. The other names are restricted tokens. */
@@ -160,6 +160,66 @@ describe('on etcd', () => {
     expect(await site.clock.run(callers.send(other.store, 'new'))).toBe(1);
   });
 
+  test('a retry with a new token is recognized by a server that has not read the first attempt yet, if a restart has removed the old token', async () => {
+    const site = new EtcdSite();
+    const [one, other] = [await site.open(), await site.open()];
+    const callers = new Callers();
+    await site.clock.run(callers.send(other.store, 'shop', 'earlier'));
+    await site.clock.run(callers.send(one.store, 'shop'));
+    callers.remove('shop', -Infinity);
+    expect(await site.clock.run(callers.send(other.store, 'new'))).toBe(2);
+  });
+
+  test.each([0, 9000])(
+    'a retry with a new token counts once while an attempt with the removed token waits for etcd (sent %i ms after the first)',
+    async (laterMs) => {
+      const site = new EtcdSite();
+      const server = await site.open();
+      const callers = new Callers();
+      server.fate = (txn) => (appends(txn) ? 'no request' : 'whole');
+      void callers.send(server.store, 'shop').catch(() => {});
+      await site.pass(laterMs);
+      const waiting = callers.send(server.store, 'shop');
+      await site.pass(1500);
+      callers.remove('shop', site.clock.nowMs());
+      const retry = callers.send(server.store, 'new');
+      await site.pass(2000);
+      server.fate = () => 'whole';
+      expect(await site.clock.run(Promise.all([waiting, retry]))).toEqual([1, 1]);
+    },
+  );
+
+  test.each(['the same', 'another'])(
+    'a retry with a restricted token counts once if %s server has counted it for the main token, and etcd is unreachable',
+    async (which) => {
+      const site = new EtcdSite();
+      const [server, other] = [await site.open(), await site.open()];
+      const callers = new Callers();
+      server.fate =
+        which === 'another' ? () => 'no request' : fromNextAppend('no answer', () => 'no request');
+      await site.clock.run(
+        callers.send((which === 'another' ? other : server).store, 'main').catch(() => {}),
+      );
+      await site.pass(1000);
+      const retry = callers.send(server.store, 'shop');
+      await site.pass(1000);
+      server.fate = () => 'whole';
+      expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 1]);
+    },
+  );
+
+  test('a retry with a restricted token counts once if the server is still waiting for a response from before the first attempt', async () => {
+    const site = new EtcdSite();
+    const [server, other] = [await site.open(), await site.open()];
+    const callers = new Callers();
+    server.fate = () => 'slow answer';
+    void server.store.read('a');
+    await site.pass(10);
+    await site.clock.run(callers.send(other.store, 'main'));
+    await site.pass(450);
+    expect(await site.clock.run(callers.send(server.store, 'shop'))).toBe(1);
+  });
+
   test('a retry with a new token, after the old token was removed, gets its original response while etcd is unavailable', async () => {
     const site = new EtcdSite();
     const server = await site.open();
@@ -170,7 +230,16 @@ describe('on etcd', () => {
     expect(await site.clock.run(callers.send(server.store, 'new'))).toBe(1);
   });
 
-  test('a request needs a second etcd transaction only during the idempotency window after a token was removed', async () => {
+  test('a request with the main token does not wait for an extra read at a server that lags', async () => {
+    const site = new EtcdSite();
+    const server = await site.open();
+    server.fate = () => 'no request';
+    await site.pass(1000);
+    void new Callers().send(server.store, 'main');
+    expect(server.store.statistics.waiting).toBe(1);
+  });
+
+  test('while etcd is healthy, a request needs a second transaction only during the idempotency window after a token was removed', async () => {
     const site = new EtcdSite();
     const server = await site.open({ limits: { ...LIMITS, windowMs: 5000 } });
     const callers = new Callers();

@@ -15,6 +15,7 @@ import { within } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
+import { keyIn } from '../key-owners.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
 import { type OwnerView, withFirstId } from '../retries.ts';
@@ -181,9 +182,8 @@ export class EtcdStore implements Store {
     const request = { type: 'increment', increments: withHashes(increments) } as const;
     if (idempotency?.validOwners === undefined) return this.#append({ ...request, idempotency });
     const arrivedMs = this.#options.clock.nowMs();
-    if (this.#wasTokenRemoved(idempotency.validOwners)) {
-      // The log only recognizes a retry under the id of its first attempt. Another server may have appended that attempt a
-      // moment ago, with the removed token, so this server reads the log before it chooses the id.
+    if (this.#mayLackFirstAttempt(idempotency.id, idempotency.validOwners)) {
+      // The log only recognizes a retry under the id of its first attempt, so read the log before choosing the id.
       try {
         await this.#log.catchUp();
       } catch (error) {
@@ -287,6 +287,16 @@ export class EtcdStore implements Store {
     if (isComplete) return undefined;
     const isKnown = obstacle !== undefined && obstacle.code !== 'unknown_outcome';
     return isKnown ? obstacle : new ApiError('starting', 'the server is starting');
+  }
+
+  /**
+   * Whether the log may have a first attempt with another token that this server has not read yet. That token can be one
+   * that was removed or, if the request has a restricted token, the main token. A caller rarely changes from the main token
+   * to a restricted one, so this case only costs an extra read while the server lags.
+   */
+  #mayLackFirstAttempt(id: string, valid: ValidOwners): boolean {
+    const isRestricted = keyIn(id) !== id;
+    return this.#wasTokenRemoved(valid) || (isRestricted && this.#log.isLagging);
   }
 
   /** Whether a token was removed so recently that requests which came with it can still be retried. */
