@@ -2,7 +2,7 @@
  * Tests how `Sender` delivers increments to fake servers, in virtual time. Each increment counts once, unless its call
  * rejects with an error which says that it was not counted, or that its outcome is unknown.
  */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Sender } from '../../src/client/sender.ts';
 import { IdempotencyRecords } from '../../src/server/store/idempotency.ts';
 import { type FakeServer, FakeStore, type Fate } from './fake-server.ts';
@@ -28,6 +28,18 @@ describe('an increment with the option idempotencyKey', () => {
     await clock.run(Promise.all([order('order-17'), add('m'), order('order-18')]));
     await clock.run(order('order-17'));
     expect(server.value('m')).toBe(11);
+  });
+
+  test('is sent in the same form from Node.js and from a browser, so that either can retry it', async () => {
+    const requests = [false, true].map(async (hasPreflights) => {
+      const { clock, platform, sender } = begin();
+      const request = vi.spyOn(platform, 'request');
+      platform.hasPreflights = hasPreflights;
+      await clock.run(sender.increment('m', 1, { idempotencyKey: 'order-17' }));
+      const [url, init] = request.mock.lastCall ?? [];
+      return [url, init?.body];
+    });
+    expect(await requests[0]).toEqual(await requests[1]);
   });
 
   test.each([{}, { once: 'ann' }])(
@@ -124,7 +136,13 @@ test.each([true, false])(
   async (hasPreflights) => {
     const { clock, platform, server, add } = begin();
     platform.hasPreflights = hasPreflights;
-    for (const key of ['a/b', '..', '?', 'ä', '%2F']) expect(await clock.run(add(key, 2))).toBe(2);
+    const request = vi.spyOn(platform, 'request');
+    for (const key of ['a/b', '..', '?', 'ä', '%2F']) {
+      await clock.run(add(key));
+      // A proxy or the URL parser could change such a key in a path, and another counter would be incremented.
+      expect(request.mock.lastCall?.[0]).toBe(`${server.url}/counters/incr`);
+      expect(await clock.run(add(key))).toBe(2);
+    }
     expect([...server.store.values]).toEqual(['a/b', '..', '?', 'ä', '%2F'].map((key) => [key, 2]));
   },
 );
@@ -484,6 +502,17 @@ test.each<[what: string, scopes: ('server' | 'store')[]]>([
   server.fates.push(...Array.from({ length: 8 }, (): Fate => 'no answer'));
   expect(await clock.run(add('a'))).toBe(1);
   expect([server.value('a'), other.value('a')]).toEqual([1, 0]);
+});
+
+test('does not move a retry from a server on a shared store to a server with its own disk, even if later calls go there', async () => {
+  const { clock, server, other, pool, pass, add } = begin({ servers: [{ scope: 'store' }, {}] });
+  server.fates.push(...Array.from({ length: 8 }, (): Fate => 'no answer'));
+  const open = add('a');
+  await pass(20);
+  server.health = 'no request';
+  await clock.run(add('b'));
+  expect(pool.inTurn[0]?.isShared).toBe(false);
+  expect([await clock.run(open), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
 });
 
 const NAMED = [{ name: 'first-server' }, { name: 'other-server' }];

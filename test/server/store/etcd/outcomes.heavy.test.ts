@@ -130,7 +130,10 @@ test('a server that stops for a fatal error gives unknown_outcome for what it ha
 test('increments that are together too large for one etcd request all count', async () => {
   const { site, server } = await begin();
   const batch = Array.from({ length: 1000 }, (_, n) => ({ key: `${n}`.padEnd(250, 'x'), amount: 1 }));
-  const all = Array.from({ length: 8 }, () => server.store.increment(batch));
+  // The idempotency keys make the requests differ, because identical requests take almost no space.
+  const all = Array.from({ length: 8 }, (_, n) =>
+    server.store.increment(batch, { id: `${n}`, fingerprint: '' }),
+  );
   expect((await site.clock.run(Promise.all(all))).map(({ values }) => values[0])).toEqual([
     1, 2, 3, 4, 5, 6, 7, 8,
   ]);

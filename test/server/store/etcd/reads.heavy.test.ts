@@ -93,3 +93,10 @@ test('a server whose last entry is in a lane that has become idle notices that l
   expect(await late.client.value('likes')).toBe(52);
   expect(late.said.filter((line) => line.includes('gone back'))).toEqual([]);
 });
+
+test('a new server reads all of a lane that has more than a thousand entries', async () => {
+  const site = new EtcdSite();
+  const { client } = await site.open();
+  for (let n = 0; n < 1100; n++) await client.add('likes');
+  expect(await (await site.open()).client.value('likes')).toBe(1100);
+});

@@ -360,11 +360,15 @@ describe('a starting server', () => {
     expect([await (await site.start()).client.add('likes'), stray.revision]).toEqual([1, 1]);
   });
 
-  test('creates no store if each half of its addresses leads to another empty cluster', async () => {
-    const site = new Addresses('ab');
-    site.at['b'] = site.cluster();
-    await expect(site.start()).rejects.toThrow('are not members of one cluster');
-  });
+  test.each(['ab', 'abcd'])(
+    'creates no store if each half of its addresses (%s) leads to another empty cluster',
+    async (names) => {
+      const site = new Addresses(names);
+      const other = site.cluster();
+      for (const name of names.slice(names.length / 2)) site.at[name] = other;
+      await expect(site.start()).rejects.toThrow('are not members of one cluster');
+    },
+  );
 
   test('creates no store if one address rejects its user', async () => {
     const site = new Addresses();
