@@ -225,6 +225,17 @@ test('sends the last increments in separate requests when the page is left, so t
   expect(['spam', 'new', 'a', 'b'].map((key) => server.value(key))).toEqual([0, 0, 1, 1]);
 });
 
+test('counts each increment once when the page is left and the queue is spread over several requests', async () => {
+  const { server, platform, pass, add } = begin();
+  const keys = Array.from({ length: 20 }, (_, n) => `key-${n}`);
+  void Promise.all(keys.map((key) => add(key)));
+  await Promise.resolve();
+  platform.pageHide();
+  await pass(1000);
+  expect(server.asked.length).toBeGreaterThan(1);
+  expect(keys.map((key) => server.value(key))).toEqual(keys.map(() => 1));
+});
+
 test('sums the increments of a counter only up to the maximum amount that the token permits in one request', async () => {
   const { clock, server, add } = begin({ servers: [{ maxAmount: 5 }], isPage: true });
   await clock.run(Promise.all([add('a', 2), add('a', 2), add('a', 2), add('a', 5), add('b', 5)]));

@@ -70,6 +70,7 @@ test('the oldest record expires first and frees its room, even if the records we
   records.restore('early', record(1000), 1);
   records.sort(1051);
   expect(records.hasRoomFor(1, 1101)).toBe(true);
+  expect(records.hasRoomFor(2, 1150)).toBe(true);
 });
 
 test('if two records with the same id are restored from the log, the record with the later time is kept', () => {

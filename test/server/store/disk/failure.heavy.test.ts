@@ -188,17 +188,25 @@ test.each([
   },
 );
 
-test('closing waits for a repair of the log, so that no file changes after the directory is unlocked', async () => {
-  const sim = await SimDiskStore.begin(new MemoryFiles());
-  sim.files.fail('sync', new DiskError('EIO'));
-  await sim.run(sim.add('likes'));
-  sim.clock.after(3000, sim.files.hold('rename counters.log.tmp'));
-  await sim.pass(2500);
-  await sim.run(sim.store.close());
-  const operations = [...sim.files.operations];
-  await sim.pass(10_000);
-  expect(sim.files.operations).toEqual(operations);
-});
+test.each([
+  ['is due', 0, false],
+  ['is running', 2500, false],
+  ['is running and then fails', 2500, true],
+])(
+  'no file changes after the store has closed, even if a repair of the log %s',
+  async (_, afterMs, fails) => {
+    const sim = await SimDiskStore.begin(new MemoryFiles());
+    sim.files.fail('sync', new DiskError('EIO'));
+    await sim.run(sim.add('likes'));
+    sim.clock.after(3000, sim.files.hold('rename counters.log.tmp'));
+    if (fails) sim.files.fail('rename counters.log.tmp', new DiskError('EIO'));
+    await sim.pass(afterMs);
+    await sim.run(sim.store.close());
+    const operations = [...sim.files.operations];
+    await sim.pass(10_000);
+    expect(sim.files.operations).toEqual(operations);
+  },
+);
 
 test('a replica id that is stored after the start of a new segment has failed survives a restart', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes: 1000 });

@@ -122,7 +122,8 @@ test('a frame whose length field points past the end of the file is reported as 
   expect(await outcome(bytes)).toBe(0);
 });
 
-test.each([1, 7, 10_000])(
+// With 627 bytes, the line feed of the first frame is the first byte of the last piece.
+test.each([1, 7, 627, 10_000])(
   'a frame whose first sector is zeroed is not taken for a torn write if another frame follows (pieces of %i bytes)',
   async (length) => {
     expect(await outcome(encode(['a'.repeat(600), 'b']).fill(0, 0, 512), length)).toBe(0);

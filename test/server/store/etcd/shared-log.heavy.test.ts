@@ -38,6 +38,16 @@ describe('snapshots', () => {
     expect([await client.add('likes', 5, 'key'), await client.add('other')]).toEqual([5, 201]);
   });
 
+  test('that have more pieces than a server reads at once are loaded in full', async () => {
+    const site = new EtcdSite();
+    const { client } = await site.open(SNAPSHOTS);
+    await site.pass(100);
+    await client.addAll(...Array.from({ length: 3000 }, (_, n) => [`${n}`.padEnd(250, 'x'), 1] as const));
+    await site.pass(100);
+    expect(site.all('snapshot').length).toBeGreaterThan(6);
+    expect(await (await site.open()).client.keys('', undefined, 5000)).toHaveLength(3000);
+  });
+
   test('that a lagging server has to load invalidate the positions of its watchers, but do not fail its pending increment', async () => {
     const site = new EtcdSite();
     const [busy, late] = [await site.open(SNAPSHOTS), await site.open()];
@@ -108,6 +118,12 @@ test('1,000 identical concurrent increments get distinct values, and are stored 
   const values = await Promise.all(Array.from({ length: 1000 }, () => client.add('likes')));
   expect(new Set(values).size).toBe(1000);
   expect(site.all('log').at(-1)?.value.length).toBeLessThan(100);
+});
+
+test('several runs of identical increments in one log entry each count for their own counter', async () => {
+  const { client } = await new EtcdSite().open();
+  const keys = ['a', 'a', 'b', 'b', 'b', 'a', 'c', 'c'];
+  expect(await Promise.all(keys.map((key) => client.add(key)))).toEqual([1, 2, 1, 2, 3, 3, 1, 2]);
 });
 
 test('when etcd stops responding, an increment that was sent fails with unknown_outcome, and an unsent one fails with unavailable and never counts', async () => {
