@@ -128,7 +128,11 @@ export function check(trace: string, root: string, trustsDsync: boolean): Findin
     } else if (call.startsWith('mkdir')) {
       name(path, end);
     } else if (call.startsWith('rename')) {
-      step(`rename to ${basename(target)}`, isClean(path, start), 'the file is not synced');
+      step(
+        `rename to ${basename(target)}`,
+        isClean(path, start) && isNamed(dirname(target), start),
+        'the file, or the name of its directory, is not synced',
+      );
       inodes.set(target, inodeAt(path)).delete(path);
       name(target, end);
     } else {

@@ -3,7 +3,7 @@
  * Also tests what a simulated crash can leave behind.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdir, symlink } from 'node:fs/promises';
+import { mkdir, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -73,6 +73,13 @@ describe.each(Object.entries(kinds))('%s', (_, create) => {
     expect(await append(files, 'a', 'two')).toBe(fingerprint);
     expect(await append(files, 'b', 'onetwo')).not.toBe(fingerprint);
   });
+});
+
+// Logs of earlier releases contain this text, and a file system may give a copy the inode number of a deleted original.
+test('the fingerprint of a real file consists of its inode number and the time of its creation', async () => {
+  const fingerprint = await append(await openDirectory(join(temporary, 'fingerprint')), 'a', '');
+  const { ino, birthtimeNs } = await stat(join(temporary, 'fingerprint/a'), { bigint: true });
+  expect(fingerprint).toBe(`${ino}-${birthtimeNs}`);
 });
 
 test('a large file is read in several pieces that together equal its content, both on disk and in memory', async () => {

@@ -20,7 +20,8 @@ describe.skipIf(!hasStrace).each([
 ])(`a real disk, used %s${straceSuffix}`, (_, platform, commitCall) => {
   function begin() {
     const root = realpathSync(temporaryDirectory());
-    const dataDir = join(root, 'new/folders/data');
+    // Syncing this many new names takes longer than the rest of the start, so a server that does not wait is noticed.
+    const dataDir = join(root, 'several/levels/of/new/folders/data');
     const [trace, preload] = [
       join(temporaryDirectory(), 'trace'),
       join(temporaryDirectory(), 'platform.cjs'),

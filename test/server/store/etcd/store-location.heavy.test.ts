@@ -370,6 +370,16 @@ describe('a starting server', () => {
     },
   );
 
+  test('writes nothing to a cluster that fails the startup checks', async () => {
+    const site = new Addresses();
+    const checkCluster = async () => {
+      await pause(site.clock, 1000);
+      throw new Error('the prefix overlaps another store');
+    };
+    await expect(site.start({ checkCluster })).rejects.toThrow('the prefix overlaps another store');
+    expect(site.model.revision).toBe(1);
+  });
+
   test('creates no store if one address rejects its user', async () => {
     const site = new Addresses();
     site.at['c'] = 'other users';
