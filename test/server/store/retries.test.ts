@@ -1,6 +1,8 @@
 /** Tests the rule that decides whether a request is a retry, with one row for each case, on both engines. */
 import { describe, expect, test } from 'vitest';
 import { ApiError } from '../../../src/server/store/api-error.ts';
+import { MAX_REQUESTS } from '../../../src/server/store/etcd/entry.ts';
+import type { Txn } from '../../../src/server/store/etcd/etcd.ts';
 import { SHARED_OWNER } from '../../../src/server/store/key-owners.ts';
 import { idempotencyFor } from '../../../src/server/store/retries.ts';
 import type { Increment, Store } from '../../../src/server/store/store.ts';
@@ -208,16 +210,112 @@ describe('on etcd', () => {
     },
   );
 
-  test('a retry with a restricted token counts once if the server is still waiting for a response from before the first attempt', async () => {
+  test('a retry with the main token counts once at a server that was restarted without the old token, and cannot reach etcd', async () => {
     const site = new EtcdSite();
     const [server, other] = [await site.open(), await site.open()];
     const callers = new Callers();
-    server.fate = () => 'slow answer';
-    void server.store.read('a');
-    await site.pass(10);
+    server.fate = () => 'no request';
+    await site.clock.run(callers.send(other.store, 'shop'));
+    callers.remove('shop', -Infinity);
+    await site.pass(1000);
+    const retry = callers.send(server.store, 'main');
+    await site.pass(1000);
+    server.fate = () => 'whole';
+    expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 1]);
+  });
+
+  test.each([
+    ['is still waiting for', 1200],
+    ['has just got', 1520],
+  ])(
+    'a retry with a restricted token counts once if the server %s a response from before the first attempt',
+    async (_, laterMs) => {
+      const site = new EtcdSite();
+      site.slowMs = 1500;
+      const [server, other] = [await site.open({ timeoutMs: 2000 }), await site.open()];
+      const callers = new Callers();
+      server.fate = () => 'slow answer';
+      void server.store.read('a');
+      await site.pass(10);
+      server.fate = () => 'whole';
+      await site.clock.run(callers.send(other.store, 'main'));
+      await site.pass(laterMs);
+      expect(await site.clock.run(callers.send(server.store, 'shop'))).toBe(1);
+    },
+  );
+
+  test('a retry with a restricted token counts once if the server is in the middle of catching up', async () => {
+    const site = new EtcdSite();
+    const [server, other] = [await site.open(), await site.open()];
+    const callers = new Callers();
+    server.fate = () => 'no request';
+    for (let n = 0; n < 300; n++) await other.client.add('b');
     await site.clock.run(callers.send(other.store, 'main'));
-    await site.pass(450);
-    expect(await site.clock.run(callers.send(server.store, 'shop'))).toBe(1);
+    await site.pass(2000);
+    const retry = new Promise((resolve) => {
+      let transactions = 0;
+      server.fate = () => {
+        if (++transactions === 2) resolve(callers.send(server.store, 'shop'));
+        return 'whole';
+      };
+    });
+    expect(await site.clock.run(retry)).toBe(1);
+  });
+
+  test('a retry with a restricted token counts once if the first attempt, at the same server, reaches etcd after it has timed out', async () => {
+    const site = new EtcdSite();
+    const server = await site.open();
+    const callers = new Callers();
+    const delayed: Txn[] = [];
+    server.fate = (txn) => {
+      if (appends(txn)) delayed.push(txn);
+      return delayed.length > 0 ? 'no request' : 'whole';
+    };
+    void callers.send(server.store, 'main').catch(() => {});
+    await site.pass(5000);
+    const retry = callers.send(server.store, 'shop');
+    await site.pass(5500);
+    server.fate = (txn) => {
+      if (appends(txn)) for (const each of delayed.splice(0)) site.model.txn(each);
+      return 'whole';
+    };
+    expect([await site.clock.run(retry), await server.client.value('a')]).toEqual([1, 1]);
+  });
+
+  test('a retry with a restricted token does not overtake a first attempt that waits for a read, when the server stops lagging', async () => {
+    const site = new EtcdSite();
+    const server = await site.open();
+    const callers = new Callers();
+    server.fate = () => 'no request';
+    await site.pass(2000);
+    await site.clock.run(
+      new Promise<void>((resolve) => {
+        server.fate = () => {
+          resolve();
+          return 'slow answer';
+        };
+      }),
+    );
+    const first = callers.send(server.store, 'main');
+    await site.pass(600);
+    const retry = callers.send(server.store, 'shop');
+    expect(await site.clock.run(Promise.all([first, retry]))).toEqual([1, 1]);
+  });
+
+  test('a retry does not count if the record of its first attempt expires while the retry waits for a read', async () => {
+    const site = new EtcdSite();
+    const limits = { ...LIMITS, windowMs: 8000 };
+    const [server, other] = [await site.open({ limits }), await site.open({ limits })];
+    const callers = new Callers();
+    server.fate = () => 'no request';
+    await site.clock.run(callers.send(other.store, 'shop'));
+    await site.pass(5000);
+    const retry = callers.send(server.store, 'shop');
+    await site.pass(5000);
+    await other.client.add('b');
+    server.fate = () => 'whole';
+    await expect(site.clock.run(retry)).rejects.toMatchObject({ code: 'unavailable' });
+    expect(await other.client.value('a')).toBe(1);
   });
 
   test('a retry with a new token, after the old token was removed, gets its original response while etcd is unavailable', async () => {
@@ -230,13 +328,18 @@ describe('on etcd', () => {
     expect(await site.clock.run(callers.send(server.store, 'new'))).toBe(1);
   });
 
-  test('a request with the main token does not wait for an extra read at a server that lags', async () => {
+  test('requests that wait for a read count toward the limit of waiting writes, until they are answered', async () => {
     const site = new EtcdSite();
     const server = await site.open();
     server.fate = () => 'no request';
-    await site.pass(1000);
-    void new Callers().send(server.store, 'main');
-    expect(server.store.statistics.waiting).toBe(1);
+    await site.pass(2000);
+    const send = (key: string) => new Callers().send(server.store, 'shop', key);
+    for (let n = 1; n < MAX_REQUESTS; n++) server.store.increment([{ key: 'a', amount: 1 }]).catch(() => {});
+    send('last').catch(() => {});
+    expect(server.store.statistics.waiting).toBe(MAX_REQUESTS);
+    await expect(site.clock.run(send('too many'))).rejects.toMatchObject({ code: 'too_many_requests' });
+    await site.pass(11_000);
+    expect(server.store.statistics.waiting).toBe(0);
   });
 
   test('while etcd is healthy, a request needs a second transaction only during the idempotency window after a token was removed', async () => {

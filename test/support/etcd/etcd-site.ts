@@ -23,12 +23,10 @@ export const LIMITS: StoreLimits = {
  * - `whole`: it works normally.
  * - `no request`: it is lost before it reaches etcd.
  * - `no answer`: it is executed, but its response is lost.
- * - `slow answer`: it is executed, and its response takes `SLOW_MS`.
+ * - `slow answer`: it is executed, and its response takes `EtcdSite.slowMs`.
  * - `refused`: etcd rejects it with a definite error.
  */
 export type Fate = (txn: Txn) => 'whole' | 'no request' | 'no answer' | 'slow answer' | 'refused';
-
-const SLOW_MS = 500;
 
 export interface SiteServer {
   readonly store: EtcdStore;
@@ -41,6 +39,8 @@ export interface SiteServer {
 export class EtcdSite {
   readonly clock = new VirtualClock();
   readonly model = new EtcdModel({ nowMs: () => this.clock.nowMs() });
+  /** How long a slow response takes. */
+  slowMs = 500;
   readonly #streams = streams(1);
   #servers = 0;
 
@@ -57,7 +57,7 @@ export class EtcdSite {
           if (chosen === 'refused') throw new EtcdError('invalid', chosen);
           const result = chosen === 'no request' ? undefined : this.#txn(txn);
           if (result === undefined || chosen === 'no answer') throw new EtcdError('timeout', chosen);
-          if (chosen === 'slow answer') await pause(clock, SLOW_MS);
+          if (chosen === 'slow answer') await pause(clock, this.slowMs);
           return result;
         },
       },

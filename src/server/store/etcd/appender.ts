@@ -25,7 +25,7 @@ import { type Random, uniqueIntegers } from '../../../common/runtime/random.ts';
 import { TimeoutQueue } from '../../../common/runtime/timeout-queue.ts';
 import { ApiError } from '../api-error.ts';
 import { encodeEntry, encodeRequest, type EntryHead, MAX_REQUESTS, type Request } from './entry.ts';
-import { unavailable, unknownOutcome } from './errors.ts';
+import { tooManyRequests, unavailable, unknownOutcome } from './errors.ts';
 import { type Follower, MAX_LANES } from './follower.ts';
 import { type Outcome, TIME_SLACK_MS } from './log-state.ts';
 import { Task } from './reads.ts';
@@ -140,11 +140,7 @@ export class Appender {
    * waited elsewhere in this server, pass its original arrival time as `arrivedMs`.
    */
   add(request: Request, arrivedMs?: number): Promise<Answer> {
-    if (this.#unanswered.size >= MAX_REQUESTS) {
-      return Promise.reject(
-        new ApiError('too_many_requests', 'too many requests are waiting for etcd; try again later'),
-      );
-    }
+    if (this.#unanswered.size >= MAX_REQUESTS) return Promise.reject(tooManyRequests());
     const write = new Write(request, this.#sendByMs(request, arrivedMs));
     write.ticket = this.#unanswered.add(write);
     this.arrivals = write.ticket + 1;

@@ -35,8 +35,8 @@ import type {
   ValidOwners,
 } from '../store.ts';
 import { type Connection, Endpoints, type EndpointsOptions } from './endpoints.ts';
-import type { EntryHead, IncrementRequest } from './entry.ts';
-import { asApiError, unavailable } from './errors.ts';
+import { type EntryHead, type IncrementRequest, MAX_REQUESTS } from './entry.ts';
+import { asApiError, tooManyRequests, unavailable } from './errors.ts';
 import { EtcdHealth, HEALTH_TIMEOUT_MS } from './etcd-health.ts';
 import { UPGRADING } from './fence.ts';
 import { Keyspace } from './keys.ts';
@@ -114,6 +114,10 @@ export class EtcdStore implements Store {
     hasClientOf: (id) => this.#log.state.records.hasClientOf(id),
     isDone: (id) => this.#log.state.records.isDone(id),
   };
+  /** The number of increments that wait for a read of the log before they are appended. */
+  #waitingForRead = 0;
+  /** The latest of those increments for each idempotency key, whatever its token. */
+  readonly #latestWaiting = new Map<string, Idempotency>();
   #onServed: () => void = () => {};
   #onFailure: (error: unknown) => void = () => {};
 
@@ -173,7 +177,8 @@ export class EtcdStore implements Store {
 
   get statistics(): EtcdStatistics {
     const { isHeld, name, leaseLeftMs, claimsLost } = this.#slots;
-    const { answersRecovered, waiting } = this.#log.statistics;
+    const { answersRecovered } = this.#log.statistics;
+    const waiting = this.#log.statistics.waiting + this.#waitingForRead;
     return { slot: isHeld ? name : undefined, leaseLeftMs, claimsLost, answersRecovered, waiting };
   }
 
@@ -182,13 +187,20 @@ export class EtcdStore implements Store {
     const request = { type: 'increment', increments: withHashes(increments) } as const;
     if (idempotency?.validOwners === undefined) return this.#append({ ...request, idempotency });
     const arrivedMs = this.#options.clock.nowMs();
-    if (this.#mayLackFirstAttempt(idempotency.id, idempotency.validOwners)) {
+    if (this.#mayLackFirstAttempt(idempotency, idempotency.validOwners)) {
       // The log only recognizes a retry under the id of its first attempt, so read the log before choosing the id.
+      if (this.statistics.waiting >= MAX_REQUESTS) throw tooManyRequests();
+      const key = keyIn(idempotency.id);
+      this.#waitingForRead++;
+      this.#latestWaiting.set(key, idempotency);
       try {
         await this.#log.catchUp();
       } catch (error) {
         const retry = { ...request, idempotency: withFirstId(this.#owners, idempotency) };
         return this.#log.state.answerTo(retry) ?? Promise.reject(error);
+      } finally {
+        this.#waitingForRead--;
+        if (this.#latestWaiting.get(key) === idempotency) this.#latestWaiting.delete(key);
       }
     }
     const first = withFirstId(this.#owners, idempotency);
@@ -290,13 +302,14 @@ export class EtcdStore implements Store {
   }
 
   /**
-   * Whether the log may have a first attempt with another token that this server has not read yet. That token can be one
-   * that was removed or, if the request has a restricted token, the main token. A caller rarely changes from the main token
-   * to a restricted one, so this case only costs an extra read while the server lags.
+   * Whether the log may have a first attempt with another token that this server has not read yet. That is the case after a
+   * token was removed, and while this server lags. A retry also waits if it would overtake an attempt that waits for a read.
    */
-  #mayLackFirstAttempt(id: string, valid: ValidOwners): boolean {
-    const isRestricted = keyIn(id) !== id;
-    return this.#wasTokenRemoved(valid) || (isRestricted && this.#log.isLagging);
+  #mayLackFirstAttempt(idempotency: Idempotency, valid: ValidOwners): boolean {
+    const wouldOvertake = this.#latestWaiting.has(keyIn(idempotency.id));
+    if (!wouldOvertake && !this.#wasTokenRemoved(valid) && !this.#log.isLagging) return false;
+    // An attempt that waits to be appended can time out during the read and still count, so its id must be taken now.
+    return !this.#unanswered.has(withFirstId(this.#owners, idempotency).id);
   }
 
   /** Whether a token was removed so recently that requests which came with it can still be retried. */
