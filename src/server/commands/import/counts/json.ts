@@ -24,7 +24,7 @@ import {
   shownPath,
   warningOnList,
 } from './json-parts.ts';
-import { looksLikeNumber } from './numbers.ts';
+import { canBeCount, looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
 import {
   asArgument,
@@ -225,9 +225,7 @@ export function jsonTable(text: string, options: JsonOptions): Table {
 const TOP_LEVEL = '.';
 const FOR_TOP_LEVEL = 'add one of the flags that read the top level';
 
-/** Whether a member is a whole number. It may be written as a string, with thousands separators. */
-const isFigure = ({ json }: Member): boolean =>
-  typeof json === 'string' ? /^\d+(?:[,.' ]\d{3})*$/.test(json) : isTotal(json);
+const isFigure = ({ json }: Member): boolean => (typeof json === 'string' ? canBeCount(json) : isTotal(json));
 
 /**
  * Returns the figures of an object, which are its own whole numbers, as a part of their own. Returns undefined unless the

@@ -42,6 +42,10 @@ function countWith(mark: Mark, text: string): number | undefined {
   return isTotal(count) ? count : undefined;
 }
 
+/** Whether a text is a count with either choice of thousands separator. */
+export const canBeCount = (text: string): boolean =>
+  MARKS.some((mark) => countWith(mark, text.trim()) !== undefined);
+
 /** Parses the counts of one file. It keeps state, because one count can show that an earlier count was ambiguous. */
 export class CountReader {
   readonly #thousands: Mark | undefined;

@@ -351,6 +351,11 @@ describe('a question about the parts of a file', () => {
     expect(refusalOf('{"views": {"/tea": 5, "/tea": 2}}')).toContain('add --table views');
   });
 
+  test('reads the same forms of a count with --table . as in any other table, and no fractions', () => {
+    const file = { a: '12,34,567', b: '1’234', c: '500.0', rate: '0.125', before: { a: 3 } };
+    expect(countsIn(file, { table: '.' })).toEqual({ a: 1_234_567, b: 1234, c: 500 });
+  });
+
   test('is not asked with --table . if the whole file is a table, or if a part has that name', () => {
     for (const file of [COUNTS, pages, { views: 5, '.': COUNTS }])
       expect(countsIn(file, { table: '.' })).toEqual(COUNTS);
