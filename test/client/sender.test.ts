@@ -80,6 +80,7 @@ test.each([
   'rejects the key %j with the amount %d as %s, and does not add it to other calls',
   async (key, amount, code) => {
     const { clock, server, add } = begin();
+    // `Object` hides the type of the key, because a caller in JavaScript can pass anything.
     expect(await clock.run(Promise.all([add('a'), add(Object({ key }).key, amount)]))).toEqual([1, code]);
     expect([...server.store.values]).toEqual([['a', 1]]);
   },
@@ -687,6 +688,26 @@ test('does not send a batch to another server after a lost response, even if the
   server.fates.push('no answer', ...Array.from({ length: 100 }, (): Fate => 'no connection'));
   expect(await clock.run(add('a'))).toBe('unknown');
   expect(other.value('a')).toBe(0);
+});
+
+test.each(['ETIMEDOUT', 'ECONNRESET', 'EPIPE', 'EHOSTUNREACH', 'UND_ERR_SOCKET', 'UND_ERR_HEADERS_TIMEOUT'])(
+  'retries a batch with the same idempotency key after %s, which can also end an open connection',
+  async (code) => {
+    const { clock, platform, server, add } = begin({ servers: [{}, {}] });
+    await clock.run(add('a'));
+    vi.spyOn(platform, 'request').mockImplementationOnce(async (url, init) => {
+      await server.take(url.slice(server.url.length), init);
+      throw new TypeError('fetch failed', { cause: { code } });
+    });
+    expect([await clock.run(add('a')), server.store.answers.size]).toEqual([2, 2]);
+  },
+);
+
+test('follows no redirect, because the other server may not know the idempotency key', async () => {
+  const { clock, platform, add } = begin();
+  const request = vi.spyOn(platform, 'request');
+  await clock.run(add('a'));
+  expect(request.mock.calls.map(([, { redirect }]) => redirect)).toEqual(['manual', 'manual']);
 });
 
 test('an increment that times out before it is sent rejects with unavailable and the cause, and never counts', async () => {

@@ -17,7 +17,7 @@ describe.skipIf(!hasStrace).each([
   ['on Linux', 'linux', 'write'],
   // On a Mac, O_DSYNC leaves the data in the drive's cache, so only a call to sync counts there.
   ['as on a Mac', 'darwin', 'fdatasync'],
-])(`a real disk, used %s${straceSuffix}`, (_, platform, commitCall) => {
+])(`on a real disk, used %s${straceSuffix}`, (_, platform, commitCall) => {
   function begin() {
     const root = realpathSync(temporaryDirectory());
     // Syncing this many new names takes longer than the rest of the start, so a server that does not wait is noticed.
@@ -38,7 +38,7 @@ describe.skipIf(!hasStrace).each([
     return { dataDir, trace, env, command, serve, findings };
   }
 
-  test('has each increment before it is acknowledged, each file before it is renamed, and each name before it is relied on', async () => {
+  test('the server syncs each increment before it acknowledges it, each file before it renames it, and each name before it relies on it', async () => {
     const { serve, findings } = begin();
     for (const run of [1, 2]) {
       const server = await serve();
@@ -58,7 +58,7 @@ describe.skipIf(!hasStrace).each([
     }
   });
 
-  test('has the list of peers before it is renamed, and has its name afterwards', async () => {
+  test('the server syncs the list of peers before it renames the file, and syncs the name afterwards', async () => {
     const { serve, findings } = begin();
     const server = await serve();
     await server.post('/register', { id: await nobody() });
@@ -70,7 +70,7 @@ describe.skipIf(!hasStrace).each([
     });
   });
 
-  test('has a restored backup and its name before restore exits', async () => {
+  test('restore syncs the backup and its name before it exits', async () => {
     const original = await startServer();
     await original.increment('likes');
     const { dataDir, trace, env, command, findings } = begin();
@@ -83,7 +83,7 @@ describe.skipIf(!hasStrace).each([
     expect(findings()).toEqual({ problems: [], steps: [`rename to ${LOG}`, `leave ${LOG}`] });
   });
 
-  test('does not get an increment acknowledged if the call that should make it durable fails', async () => {
+  test('an increment is not acknowledged if the call that should make it durable fails', async () => {
     const { dataDir, trace, serve } = begin();
     const server = await serve([
       '-D',
@@ -98,7 +98,7 @@ describe.skipIf(!hasStrace).each([
     expect((await server.post('/counter/incr/likes')).status).toBeGreaterThanOrEqual(500);
   });
 
-  test('has every acknowledged increment after a write that the system has cut short', async () => {
+  test('every acknowledged increment survives a write that the system has cut short', async () => {
     const { dataDir, trace, serve } = begin();
     // The limit on the size of a file ends in the middle of a record.
     const server = await serve(['-D', '-o', trace, '-e', 'trace=none'], 2);

@@ -139,9 +139,12 @@ test('the end of an upgrade is not written after a reload, because the restored 
   expect([await sent, await queued]).toEqual([['unknown_outcome', 'unknown_outcome'], 'unavailable']);
 });
 
-test.each(['follow', 'load'] as const)(
-  'a server that has been idle does not move the time of the log far ahead of an entry that it gets by "%s"',
-  async (how) => {
+test.each([
+  ['the log', 'follow'],
+  ['a snapshot', 'load'],
+] as const)(
+  'a server that has been idle does not move the time of the log far ahead of an entry that it gets from %s',
+  async (_, how) => {
     const server = begin();
     server.follow(foreign());
     await server.pass(600_000);

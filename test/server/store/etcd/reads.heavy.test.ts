@@ -58,7 +58,10 @@ describe('a server that has missed many entries in several lanes', () => {
     return { site, late, countTo };
   }
 
-  test.each(['no request', 'slow answer'] as const)('reads all of them after the fate "%s"', async (fate) => {
+  test.each([
+    ['lost', 'no request'],
+    ['slow', 'slow answer'],
+  ] as const)('reads all of them after its transactions were %s', async (_, fate) => {
     const { site, late, countTo } = await lagging();
     late.fate = () => fate;
     await site.pass(110);
