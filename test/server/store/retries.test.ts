@@ -215,13 +215,14 @@ describe('on etcd', () => {
     const [server, other] = [await site.open(), await site.open()];
     const callers = new Callers();
     server.fate = () => 'no request';
+    void callers.send(server.store, 'main', 'unrelated', 10);
     await site.clock.run(callers.send(other.store, 'shop'));
     callers.remove('shop', -Infinity);
     await site.pass(1000);
     const retry = callers.send(server.store, 'main');
     await site.pass(1000);
     server.fate = () => 'whole';
-    expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 1]);
+    expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 11]);
   });
 
   test.each([
@@ -288,6 +289,8 @@ describe('on etcd', () => {
     const callers = new Callers();
     server.fate = () => 'no request';
     await site.pass(2000);
+    // Another caller uses the same key. Its request only waits for the first of the reads.
+    void callers.send(server.store, 'other');
     await site.clock.run(
       new Promise<void>((resolve) => {
         server.fate = () => {
@@ -299,7 +302,7 @@ describe('on etcd', () => {
     const first = callers.send(server.store, 'main');
     await site.pass(600);
     const retry = callers.send(server.store, 'shop');
-    expect(await site.clock.run(Promise.all([first, retry]))).toEqual([1, 1]);
+    expect(await site.clock.run(Promise.all([first, retry]))).toEqual([2, 2]);
   });
 
   test('a retry does not count if the record of its first attempt expires while the retry waits for a read', async () => {
