@@ -50,7 +50,7 @@ export class Tokens {
   /** Grows whenever the tokens are replaced. */
   version = 0;
   /** The owners of the current restricted tokens. A store needs them to recognize a retry after a token was removed. */
-  validOwners = NO_OWNERS;
+  readonly validOwners = { ...NO_OWNERS };
   #secret = '';
   #grants: ReadonlyMap<string, Grant> = new Map();
 
@@ -71,10 +71,11 @@ export class Tokens {
       ...grants,
       ...full.map((token) => [this.#digest(token), 'everything'] as const),
     ]);
-    const before = this.validOwners;
     const owners = new Set(Array.from(grants.values(), ({ owner }) => owner));
-    const isAnyRemoved = [...before.owners].some((owner) => !owners.has(owner));
-    this.validOwners = { owners, lastRemovalMs: isAnyRemoved ? nowMs : before.lastRemovalMs };
+    // The object is updated in place, so that a request which waits in the store does not take a new token for a removed one.
+    const valid = this.validOwners;
+    if ([...valid.owners].some((owner) => !owners.has(owner))) valid.lastRemovalMs = nowMs;
+    valid.owners = owners;
     this.version++;
   }
 

@@ -1,5 +1,6 @@
 /** Tests the rule that decides whether a request is a retry, with one row for each case, on both engines. */
 import { describe, expect, test } from 'vitest';
+import { Tokens } from '../../../src/server/http/tokens.ts';
 import { ApiError } from '../../../src/server/store/api-error.ts';
 import { MAX_REQUESTS } from '../../../src/server/store/etcd/entry.ts';
 import type { Txn } from '../../../src/server/store/etcd/etcd.ts';
@@ -210,7 +211,7 @@ describe('on etcd', () => {
     },
   );
 
-  test('a retry with the main token counts once at a server that was restarted without the old token, and cannot reach etcd', async () => {
+  test('a retry with a new token counts once at a server that was restarted without the old token, and cannot reach etcd', async () => {
     const site = new EtcdSite();
     const [server, other] = [await site.open(), await site.open()];
     const callers = new Callers();
@@ -219,7 +220,7 @@ describe('on etcd', () => {
     await site.clock.run(callers.send(other.store, 'shop'));
     callers.remove('shop', -Infinity);
     await site.pass(1000);
-    const retry = callers.send(server.store, 'main');
+    const retry = callers.send(server.store, 'new');
     await site.pass(1000);
     server.fate = () => 'whole';
     expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 11]);
@@ -283,26 +284,65 @@ describe('on etcd', () => {
     expect([await site.clock.run(retry), await server.client.value('a')]).toEqual([1, 1]);
   });
 
-  test('a retry with a restricted token does not overtake a first attempt that waits for a read, when the server stops lagging', async () => {
+  test('a request with the main token waits for no read, which would give a retry at another server time to overtake it', async () => {
+    const site = new EtcdSite();
+    site.slowMs = 900;
+    const [server, other] = [await site.open(), await site.open()];
+    const callers = new Callers();
+    server.fate = () => 'slow answer';
+    await site.pass(3500);
+    const first = callers.send(server.store, 'main');
+    await site.pass(1100);
+    const retry = callers.send(other.store, 'shop');
+    expect(await site.clock.run(Promise.all([first, retry]))).toEqual([1, 1]);
+  });
+
+  test('a retry whose read fails has an unknown outcome while its first attempt can still count', async () => {
     const site = new EtcdSite();
     const server = await site.open();
     const callers = new Callers();
     server.fate = () => 'no request';
-    await site.pass(2000);
-    // Another caller uses the same key. Its request only waits for the first of the reads.
-    void callers.send(server.store, 'other');
-    await site.clock.run(
-      new Promise<void>((resolve) => {
-        server.fate = () => {
-          resolve();
-          return 'slow answer';
-        };
-      }),
-    );
-    const first = callers.send(server.store, 'main');
-    await site.pass(600);
-    const retry = callers.send(server.store, 'shop');
-    expect(await site.clock.run(Promise.all([first, retry]))).toEqual([2, 2]);
+    await site.pass(1500);
+    const first = callers.send(server.store, 'shop');
+    await site.pass(3000);
+    // Only the read of the first attempt succeeds, and the retry arrives during that read.
+    const retry = new Promise((resolve) => {
+      server.fate = () => {
+        server.fate = () => 'no request';
+        resolve(callers.send(server.store, 'shop'));
+        return 'slow answer';
+      };
+    });
+    await expect(site.clock.run(retry)).rejects.toMatchObject({ code: 'unknown_outcome' });
+    server.fate = () => 'whole';
+    expect(await site.clock.run(first)).toBe(1);
+  });
+
+  test('a token that is added while a request waits for a read is not taken for a removed token', async () => {
+    const site = new EtcdSite();
+    const [server, other] = [await site.open(), await site.open()];
+    const listOf = (...names: string[]) => ({
+      full: ['main'],
+      restricted: names.map(
+        (token) => ({ token, action: 'increment', keyOrPrefix: 'a', isPrefix: false, maxAmount: 1 }) as const,
+      ),
+    });
+    const tokens = new Tokens(listOf('shop'));
+    const send = ({ store }: SiteServer, token: string) => {
+      const increments = [{ key: 'a', amount: 1 }];
+      const owner: string = Object(tokens.grantOf(token)).owner;
+      return store.increment(
+        increments,
+        idempotencyFor({ key: 'k', owner, route: 'one', increments }, tokens.validOwners),
+      );
+    };
+    server.fate = () => 'no request';
+    await site.pass(1500);
+    const waiting = send(server, 'shop');
+    tokens.use(listOf('shop', 'new'), site.clock.nowMs());
+    await site.clock.run(send(other, 'new'));
+    server.fate = () => 'whole';
+    expect((await site.clock.run(waiting)).values).toEqual([2]);
   });
 
   test('a retry does not count if the record of its first attempt expires while the retry waits for a read', async () => {

@@ -36,7 +36,7 @@ import type {
 } from '../store.ts';
 import { type Connection, Endpoints, type EndpointsOptions } from './endpoints.ts';
 import { type EntryHead, type IncrementRequest, MAX_REQUESTS } from './entry.ts';
-import { asApiError, tooManyRequests, unavailable } from './errors.ts';
+import { asApiError, tooManyRequests, unavailable, unknownOutcome } from './errors.ts';
 import { EtcdHealth, HEALTH_TIMEOUT_MS } from './etcd-health.ts';
 import { UPGRADING } from './fence.ts';
 import { Keyspace } from './keys.ts';
@@ -116,8 +116,6 @@ export class EtcdStore implements Store {
   };
   /** The number of increments that wait for a read of the log before they are appended. */
   #waitingForRead = 0;
-  /** The latest of those increments for each idempotency key, whatever its token. */
-  readonly #latestWaiting = new Map<string, Idempotency>();
   #onServed: () => void = () => {};
   #onFailure: (error: unknown) => void = () => {};
 
@@ -190,17 +188,16 @@ export class EtcdStore implements Store {
     if (this.#mayLackFirstAttempt(idempotency, idempotency.validOwners)) {
       // The log only recognizes a retry under the id of its first attempt, so read the log before choosing the id.
       if (this.statistics.waiting >= MAX_REQUESTS) throw tooManyRequests();
-      const key = keyIn(idempotency.id);
       this.#waitingForRead++;
-      this.#latestWaiting.set(key, idempotency);
       try {
         await this.#log.catchUp();
       } catch (error) {
         const retry = { ...request, idempotency: withFirstId(this.#owners, idempotency) };
-        return this.#log.state.answerTo(retry) ?? Promise.reject(error);
+        const mayCount = this.#unanswered.has(retry.idempotency.id);
+        const failure = mayCount ? unknownOutcome('an earlier attempt is still waiting for etcd') : error;
+        return this.#log.state.answerTo(retry) ?? Promise.reject(failure);
       } finally {
         this.#waitingForRead--;
-        if (this.#latestWaiting.get(key) === idempotency) this.#latestWaiting.delete(key);
       }
     }
     const first = withFirstId(this.#owners, idempotency);
@@ -268,7 +265,7 @@ export class EtcdStore implements Store {
     };
   }
 
-  /** Commits the waiting writes and frees the slot. Do not use the store afterwards. */
+  /** Commits the writes that wait to be appended, and frees the slot. Do not use the store afterwards. */
   async close(): Promise<void> {
     this.#preparation.stop();
     await this.#log.close();
@@ -303,11 +300,12 @@ export class EtcdStore implements Store {
 
   /**
    * Whether the log may have a first attempt with another token that this server has not read yet. That is the case after a
-   * token was removed, and while this server lags. A retry also waits if it would overtake an attempt that waits for a read.
+   * token was removed and, for a request with a restricted token, while this server lags. A request with the main token does
+   * not wait at a server that lags, because a retry at another server could then overtake it.
    */
   #mayLackFirstAttempt(idempotency: Idempotency, valid: ValidOwners): boolean {
-    const wouldOvertake = this.#latestWaiting.has(keyIn(idempotency.id));
-    if (!wouldOvertake && !this.#wasTokenRemoved(valid) && !this.#log.isLagging) return false;
+    const isRestricted = keyIn(idempotency.id) !== idempotency.id;
+    if (!this.#wasTokenRemoved(valid) && !(isRestricted && this.#log.isLagging)) return false;
     // An attempt that waits to be appended can time out during the read and still count, so its id must be taken now.
     return !this.#unanswered.has(withFirstId(this.#owners, idempotency).id);
   }
