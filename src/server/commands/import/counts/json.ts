@@ -209,9 +209,8 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const sole = isSole ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
   const orElse = isBranch(file) && file.isList ? ', or leave out --table' : '';
-  const flag = second || topLevel.length === 0 ? 'PATH, with one of the paths above' : asArgument(path);
   throw new BadFile(
-    `${question}: add --table ${flag}${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
+    `${question}: add --table PATH, with one of the paths above${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
     undefined,
     [
       'The parts of the file:',
