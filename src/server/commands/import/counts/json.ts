@@ -202,15 +202,16 @@ export function jsonTable(text: string, options: JsonOptions): Table {
     );
   }
   const [path, { members }] = first;
-  // Suggest a single nested part only if nothing else could be read, and if it has more members than there are numbers
-  // next to it. Otherwise those numbers could just as well be the counts.
+  // Suggest a single nested part only if it has more members than there are numbers next to it. Otherwise those
+  // numbers could just as well be the counts.
   const beside = chosen?.[1].members.filter(({ json }) => !isBranch(json) && looksLikeNumber(json)) ?? [];
-  const isSole = chosen && !second && topLevel.length === 0 && members.length > Math.max(1, beside.length);
-  const sole = isSole ? tableAt(first) : undefined;
+  const isSole = chosen && !second && members.length > Math.max(1, beside.length);
+  const sole = isSole && topLevel.length === 0 ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
   const orElse = isBranch(file) && file.isList ? ', or leave out --table' : '';
+  const flag = isSole && topLevel.length > 0 ? asArgument(path) : 'PATH, with one of the paths above';
   throw new BadFile(
-    `${question}: add --table PATH, with one of the paths above${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
+    `${question}: add --table ${flag}${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
     undefined,
     [
       'The parts of the file:',
