@@ -86,10 +86,10 @@ export function linesOnUnread(file: Json, [target, table]: Part): string[] {
     }
     inner.forEach(visit);
   };
-  // A table of the figures at the top level has only some of the file's members, and the others are not read.
-  const isFigures = target === '' && isBranch(file) && file !== table;
-  const read = new Set(isFigures ? table.members : []);
-  visit(['', isFigures ? { ...file, members: file.members.filter((member) => !read.has(member)) } : file]);
+  // A table that `--table .` selects can have only some of the file's members, and the others are not read.
+  const isSelection = target === '' && isBranch(file) && file !== table;
+  const read = new Set(isSelection ? table.members : []);
+  visit(['', isSelection ? { ...file, members: file.members.filter((member) => !read.has(member)) } : file]);
   // Objects and lists come first, because they are more likely to have counts than single values are.
   const all = [...parts, ...cells];
   const rest = all.length > MAX_NAMED ? [`and ${all.length - MAX_NAMED} more`] : [];

@@ -161,9 +161,17 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const file = parse(text);
   const branches = [...branchesOf(file, '')];
   const { table: given } = options;
+  const [top] = branches;
+  const [figures, objects] = [figuresOf(top), objectsOf(top)];
+  const rowsAt = (part: Part): Rows | undefined => {
+    const [, branch] = part;
+    if (part === figures) return pairsTable(branch.members);
+    if (part === objects) return rowsTable(branch.members, true, options);
+    return branch.isList ? listTable(branch, options) : objectTable(branch, options);
+  };
   const tableAt = (part: Part): Table | undefined => {
-    const [path, branch] = part;
-    const rows = branch.isList ? listTable(branch, options) : objectTable(branch, options);
+    const [path] = part;
+    const rows = rowsAt(part);
     if (rows === undefined) return undefined;
     return {
       ...rows,
@@ -173,18 +181,20 @@ export function jsonTable(text: string, options: JsonOptions): Table {
       warningOn: (column, other, named = []) => warningOnList(part, column, other, named),
     };
   };
-  const [top] = branches;
   const partNamed = (name: string): Part | undefined =>
-    branches.find(([path]) => path === name) ??
-    partAt(file, name) ??
-    (name === TOP_LEVEL ? (figuresOf(top) ?? top) : undefined);
-  const chosen = given === undefined ? top : partNamed(given);
+    branches.find(([path]) => path === name) ?? partAt(file, name);
+  const atTopLevel = (options.countColumn === undefined ? undefined : objects) ?? figures ?? top;
+  const chosen =
+    given === undefined ? top : (partNamed(given) ?? (given === TOP_LEVEL ? atTopLevel : undefined));
   const lists = branches.filter(([, { isList, members }]) => isList && isBranch(members[0]?.json));
   const table = chosen && tableAt(chosen);
   if (table !== undefined) return table;
 
   const parts = [...tablesIn(chosen ?? top, options)];
-  const choices = (): string[] => (chosen === top ? topLevelChoices(top, partNamed(TOP_LEVEL), options) : []);
+  const choices = (): string[] =>
+    top !== undefined && (chosen ?? top) === top
+      ? topLevelChoices(top, partNamed(TOP_LEVEL) === undefined, options)
+      : [];
   const [list, another] = given === undefined ? lists : [];
   const hasPaths = parts.some(([, { members }]) => members.some(({ name }) => looksLikePath(name)));
   const listed = list && !another && !hasPaths ? tableAt(list) : undefined;
@@ -238,24 +248,39 @@ function figuresOf(part: Part | undefined): Part | undefined {
   return isMixed ? [path, { isList, members: members.filter(isFigure) }] : undefined;
 }
 
+const isObject = ({ json }: Member): boolean => isBranch(json) && !json.isList;
+
+/**
+ * Returns the objects among the members of an object as a part of their own, in which each of them is a row. Returns
+ * undefined unless there are at least two, because a single object is a section of the file.
+ */
+function objectsOf(part: Part | undefined): Part | undefined {
+  if (part === undefined || part[1].isList) return undefined;
+  const members = part[1].members.filter(isObject);
+  return members.length > 1 ? [part[0], { isList: false, members }] : undefined;
+}
+
 /**
  * Returns the lines of a question that list the flags which read the top level of a file, or no lines if there are no
- * such flags. `named` is the part that `--table` selects with `TOP_LEVEL`.
+ * such flags. `hasFlag` is false if a part is named `TOP_LEVEL`, so that `--table` cannot select the top level.
  */
-function topLevelChoices(top: Part | undefined, named: Part | undefined, options: JsonOptions): string[] {
-  if (top === undefined) return [];
-  const hasFigures = named !== undefined && named !== top && named[0] === '';
-  const choices = hasFigures
-    ? [`--table ${TOP_LEVEL} (${outlineOf(named[1])})`]
-    : countColumnsOf(top[1], options).slice(0, MAX_LISTED);
+function topLevelChoices(top: Part, hasFlag: boolean, options: JsonOptions): string[] {
+  const figures = hasFlag ? figuresOf(top) : undefined;
+  const choices = [
+    ...(figures === undefined ? [] : [`--table ${TOP_LEVEL} (${outlineOf(figures[1])})`]),
+    ...countColumnsOf(top, hasFlag, options),
+  ];
   if (choices.length === 0) return [];
   return ['The flags that read the top level of the file:', ...choices.map((choice) => `  ${choice}`)];
 }
 
-/** Describes each `--count-column` with which the members of an object can be read as rows. */
-function countColumnsOf(object: Branch, options: JsonOptions): string[] {
-  if (!object.members.every(({ json }) => isBranch(json) && !json.isList)) return [];
-  const rows = { ...rowsTable(object.members, true, options), format: '' };
+/** Describes each `--count-column` with which the objects at the top level can be read as rows. */
+function countColumnsOf(top: Part, hasFlag: boolean, options: JsonOptions): string[] {
+  const [, object] = top;
+  const rows = {
+    ...rowsTable(object.isList ? [] : object.members.filter(isObject), true, options),
+    format: '',
+  };
   let sample: readonly Row[];
   try {
     sample = firstRows(rows.rows());
@@ -265,16 +290,27 @@ function countColumnsOf(object: Branch, options: JsonOptions): string[] {
     throw error;
   }
   const columns = columnsOf(rows);
-  return columns.slice(1).flatMap((column) => {
+  const [key, ...fields] = columns;
+  return fields.flatMap((column) => {
     const { name, index, cells, isNumeric } = column;
+    const [isOwn, isShared] = [rows.nestedColumns?.has(index) === false, cells.length > 1];
     // A path is more likely a key than a column. So is a name that only one row has, unless it is a count of that row.
-    const isOwnCount = isCountName(name) && rows.nestedColumns?.has(index) === false;
-    const isColumn = isNumeric && !looksLikePath(name) && (cells.length > 1 || isOwnCount);
-    if (!isColumn || !hasRows(object, { countColumn: name })) return [];
+    const isColumn = isNumeric && !looksLikePath(name) && (isShared || (isOwn && isCountName(name)));
+    if (key === undefined || !isColumn) return [];
+    const argument = argumentFor(column, columns);
+    const needsTable = !hasRows(object, { countColumn: argument === asArgument(name) ? name : argument });
+    // Objects that need `--table` to be read as rows may be sections of the file, so they have to share the field.
+    if (needsTable && !(hasFlag && isOwn && isShared)) return [];
+    const hasOtherKey = fields.some((each) => each !== column && isKeyName(each.name));
+    const flags = [
+      ...(needsTable ? [`--table ${TOP_LEVEL}`] : []),
+      ...(hasOtherKey ? [`--key-column ${argumentFor(key, columns)}`] : []),
+      `--count-column ${argument}`,
+    ];
     const pairs = sample.flatMap(({ cells: row }) =>
       row[index] === undefined ? [] : `${row[0]} ${row[index]}`,
     );
-    return `--count-column ${argumentFor(column, columns)} (${someOf(pairs)})`;
+    return `${flags.join(' ')} (${someOf(pairs)})`;
   });
 }
 
@@ -326,6 +362,12 @@ const tableOf = (
     for (const member of members) yield { line: member.line, cells: cellsOf(member) };
   },
 });
+
+/** Returns a table in which the name of each member is a key, and its value is the count. */
+const pairsTable = (
+  members: readonly Member[],
+  countOf = ({ json }: Member): Cell => (isBranch(json) ? '' : json),
+): Rows => tableOf(['key', 'value'], members, (member) => [member.name, countOf(member)]);
 
 /**
  * Returns a table with one row for each member. Nested values become columns with dotted names, so `{"page": {"path":
@@ -454,15 +496,13 @@ function hasRows({ members }: Branch, { countColumn = '' }: JsonOptions): boolea
 function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   const { sumTotals, keyColumn, countColumn } = options;
   const { members } = object;
-  const pairs = (countOf: (member: Member) => Cell): Rows =>
-    tableOf(['key', 'value'], members, (member) => [member.name, countOf(member)]);
   if (!members.some(({ json }) => isBranch(json))) {
     // An object such as {"url": "/", "views": 7} is a JSON Lines file with a single row, not two counters.
     const isRow =
       members.some(({ name, json }) => (isKeyName(name) || name === keyColumn) && typeof json === 'string') &&
       members.some(({ name }) => isCountName(name) || name === countColumn);
     if (isRow) return rowsTable([{ name: '', line: members[0]?.line ?? 1, json: object }], false, options);
-    return pairs(({ json }) => (isBranch(json) ? '' : json));
+    return pairsTable(members);
   }
   if (!hasRows(object, options)) return undefined;
   const names = new Set<string>();
@@ -470,7 +510,7 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
   const all = [...names];
   // If all inner names are words such as `views`, they are not replica ids, so the file is not an export.
   const totals: Rows = {
-    ...pairs(valueOfTotals),
+    ...pairsTable(members, valueOfTotals),
     isExport: !all.every(isCountName),
     *totals() {
       for (const member of members) yield* totalsIn(member.name, member);

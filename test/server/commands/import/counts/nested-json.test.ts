@@ -324,10 +324,56 @@ describe('a question about the parts of a file', () => {
       '--count-column all.n',
       downloads,
     ],
-  ])('lists a flag that reads the top level, if that has %s', (_, file, flag, counts) => {
-    expect(refusalOf(file)).toContain(`\n  ${flag} (`);
-    const [name, value] = flag.split(' ');
-    expect(countsIn(file, name === '--table' ? { table: value } : { countColumn: value })).toEqual(counts);
+    [
+      'figures that are named like the fields of a row',
+      { page: '12', views: 500, before: { views: 310 } },
+      '--table .',
+      { page: 12, views: 500 },
+    ],
+    [
+      'rows with a second field that could be the key',
+      { 101: { name: 'Tea', views: 500, '/tea': 480 }, 102: { name: 'Fog', views: 70, '/fog': 66 } },
+      '--key-column key --count-column views',
+      { 101: 500, 102: 70 },
+    ],
+    [
+      'rows with many columns',
+      { tea: { ...fields(30, 1), downloads: 900 }, fog: { ...fields(30, 1), downloads: 70, 'beta/2': 5 } },
+      '--count-column downloads',
+      downloads,
+    ],
+    [
+      'rows that contain lists',
+      { tea: { downloads: 900, replies: pages }, fog: { downloads: 70, replies: pages } },
+      '--table . --key-column key --count-column downloads',
+      downloads,
+    ],
+    [
+      'rows beside a single value',
+      { tea, fog: { downloads: 70 }, updatedAt: 1_700_000_000_000 },
+      '--table . --count-column downloads',
+      downloads,
+    ],
+  ])('lists a flag that reads the top level, if that has %s', (_, file, flags, counts) => {
+    expect(refusalOf(file)).toContain(`\n  ${flags} (`);
+    const [table, keyColumn, countColumn] = ['table', 'key-column', 'count-column'].map(
+      (flag) => new RegExp(`--${flag} (\\S+)`).exec(flags)?.[1],
+    );
+    expect(countsIn(file, { table, keyColumn, countColumn })).toEqual(counts);
+  });
+
+  test('lists the flags for the top level again after a --table that matches nothing', () => {
+    expect(refusalOf({ ...figures, before: figures }, { table: 'top' })).toContain('\n  --table . (');
+  });
+
+  test('does not offer the fields of a list inside the rows as columns of the top level', () => {
+    const row = { downloads: 900, replies: pages };
+    expect(refusalOf({ tea: row, fog: row })).not.toContain('--count-column replies');
+  });
+
+  test('does not read the only object beside the figures as a row', () => {
+    const options = { table: '.', countColumn: 'pageviews' };
+    expect(refusalOf({ ...figures, before: figures }, options)).toContain('does not match');
   });
 
   test.each([
@@ -365,6 +411,13 @@ describe('a question about the parts of a file', () => {
 describe('the preview', () => {
   const partsOf = (file: unknown, options?: ReadOptions): string[] =>
     read(file, options).reading.filter((line) => line.startsWith('parts'));
+
+  test('names the values that are beside the rows of the top level', () => {
+    const file = { tea: { views: 5 }, fog: { views: 7 }, rain: 3 };
+    expect(partsOf(file, { table: '.', countColumn: 'views' })).toEqual([
+      'parts of the file not read: "rain"',
+    ]);
+  });
 
   test.each<[file: unknown, table: string | undefined, parts: string]>([
     [{ views: { tea: 5 }, referrers: pages }, undefined, '"views"'],
