@@ -125,7 +125,7 @@ export function* nestedListsOf(table: Part): Generator<NestedList, void, void> {
 }
 
 /** Whether the name of a column is a path through a nested list, such as `pages.1.views`. */
-const isInList = (column: string): boolean => /(?:^|\.)\d+\.|\.\d+$/.test(column);
+export const isListColumn = (column: string): boolean => /(?:^|\.)\d+\.|\.\d+$/.test(column);
 
 /** Analytics services write the figures of a row as a list, such as `"metrics": [5, 3]`. Its elements are columns. */
 const LIST_OF_COLUMNS = /(?:^|\.)(?:(?:metric|dimension)(?:s|_?values)|keys|values|data|stats|cells|[cf])$/i;
@@ -157,7 +157,7 @@ export function warningOnList(
   other: string | undefined,
   named: readonly string[],
 ): string | undefined {
-  if (!isInList(column)) return undefined;
+  if (!isListColumn(column)) return undefined;
   const columns = other === undefined ? [column] : [column, other];
   /** For each path within a row, the first list there of which elements are skipped, with its path in the file. */
   const examples = new Map<string, Part>();

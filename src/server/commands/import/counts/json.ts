@@ -12,6 +12,7 @@ import { argumentFor, type ColumnOptions, columnsOf, isSameName } from './column
 import {
   type Branch,
   isBranch,
+  isListColumn,
   type Json,
   linesOnUnread,
   listsIn,
@@ -192,7 +193,7 @@ export function jsonTable(text: string, options: JsonOptions): Table {
 
   const parts = [...tablesIn(chosen ?? top, options)];
   const choices = (): string[] =>
-    top !== undefined && (chosen ?? top) === top
+    top !== undefined && chosen === top
       ? topLevelChoices(top, partNamed(TOP_LEVEL) === undefined, options)
       : [];
   const [list, another] = given === undefined ? lists : [];
@@ -218,7 +219,7 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const isSole = chosen && !second && members.length > Math.max(1, beside.length);
   const sole = isSole && topLevel.length === 0 ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
-  const orElse = isBranch(file) && file.isList ? ', or leave out --table' : '';
+  const orElse = chosen === undefined || (isBranch(file) && file.isList) ? ', or leave out --table' : '';
   const flag = isSole && topLevel.length > 0 ? asArgument(path) : 'PATH, with one of the paths above';
   throw new BadFile(
     `${question}: add --table ${flag}${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
@@ -266,15 +267,21 @@ function objectsOf(part: Part | undefined): Part | undefined {
  */
 function topLevelChoices(top: Part, hasFlag: boolean, options: JsonOptions): string[] {
   const figures = hasFlag ? figuresOf(top) : undefined;
+  const without = options.countColumn === undefined ? '' : ' without --count-column';
   const choices = [
-    ...(figures === undefined ? [] : [`--table ${TOP_LEVEL} (${outlineOf(figures[1])})`]),
+    ...(figures === undefined ? [] : [`--table ${TOP_LEVEL}${without} (${outlineOf(figures[1])})`]),
     ...countColumnsOf(top, hasFlag, options),
   ];
   if (choices.length === 0) return [];
-  return ['The flags that read the top level of the file:', ...choices.map((choice) => `  ${choice}`)];
+  const rest = choices.length > MAX_LISTED ? [`and ${choices.length - MAX_LISTED} more`] : [];
+  const lines = [...choices.slice(0, MAX_LISTED), ...rest].map((choice) => `  ${choice}`);
+  return ['The flags that read the top level of the file:', ...lines];
 }
 
-/** Describes each `--count-column` with which the objects at the top level can be read as rows. */
+/**
+ * Describes each choice of columns with which the objects at the top level can be read as rows. Columns that are named
+ * like counts come first, so that a shortened list still has them.
+ */
 function countColumnsOf(top: Part, hasFlag: boolean, options: JsonOptions): string[] {
   const [, object] = top;
   const rows = {
@@ -291,7 +298,8 @@ function countColumnsOf(top: Part, hasFlag: boolean, options: JsonOptions): stri
   }
   const columns = columnsOf(rows);
   const [key, ...fields] = columns;
-  return fields.flatMap((column) => {
+  const byName = fields.toSorted((a, b) => Number(isCountName(b.name)) - Number(isCountName(a.name)));
+  return byName.flatMap((column) => {
     const { name, index, cells, isNumeric } = column;
     const [isOwn, isShared] = [rows.nestedColumns?.has(index) === false, cells.length > 1];
     // A path is more likely a key than a column. So is a name that only one row has, unless it is a count of that row.
@@ -300,17 +308,22 @@ function countColumnsOf(top: Part, hasFlag: boolean, options: JsonOptions): stri
     const argument = argumentFor(column, columns);
     const needsTable = !hasRows(object, { countColumn: argument === asArgument(name) ? name : argument });
     // Objects that need `--table` to be read as rows may be sections of the file, so they have to share the field.
-    if (needsTable && !(hasFlag && isOwn && isShared)) return [];
-    const hasOtherKey = fields.some((each) => each !== column && isKeyName(each.name));
-    const flags = [
-      ...(needsTable ? [`--table ${TOP_LEVEL}`] : []),
-      ...(hasOtherKey ? [`--key-column ${argumentFor(key, columns)}`] : []),
-      `--count-column ${argument}`,
-    ];
-    const pairs = sample.flatMap(({ cells: row }) =>
-      row[index] === undefined ? [] : `${row[0]} ${row[index]}`,
+    if (needsTable && !(hasFlag && isShared && !isListColumn(name))) return [];
+    const otherKeys = fields.filter((each) => each !== column && isKeyName(each.name));
+    const usable = otherKeys.filter(
+      (each) => !isListColumn(each.name) && each.cells.length === sample.length,
     );
-    return `${flags.join(' ')} (${someOf(pairs)})`;
+    return [key, ...usable].map((keyColumn) => {
+      const flags = [
+        ...(needsTable ? [`--table ${TOP_LEVEL}`] : []),
+        ...(otherKeys.length > 0 ? [`--key-column ${argumentFor(keyColumn, columns)}`] : []),
+        `--count-column ${argument}`,
+      ];
+      const pairs = sample
+        .map(({ cells: row }) => [row[keyColumn.index], row[index]])
+        .flatMap((pair) => (pair.includes(undefined) ? [] : pair.join(' ')));
+      return `${flags.join(' ')} (${someOf(pairs)})`;
+    });
   });
 }
 

@@ -337,6 +337,18 @@ describe('a question about the parts of a file', () => {
       { 101: 500, 102: 70 },
     ],
     [
+      'rows with ids, and a field with the key',
+      { a: { slug: 'tea', downloads: 900 }, b: { slug: 'fog', downloads: 70 }, site: 'a' },
+      '--table . --key-column slug --count-column downloads',
+      downloads,
+    ],
+    [
+      'rows with nested counts beside a single value',
+      { tea: { all: { n: 900 } }, fog: { all: { n: 70 } }, site: 'a' },
+      '--table . --count-column all.n',
+      downloads,
+    ],
+    [
       'rows with many columns',
       { tea: { ...fields(30, 1), downloads: 900 }, fog: { ...fields(30, 1), downloads: 70, 'beta/2': 5 } },
       '--count-column downloads',
@@ -362,13 +374,32 @@ describe('a question about the parts of a file', () => {
     expect(countsIn(file, { table, keyColumn, countColumn })).toEqual(counts);
   });
 
-  test('lists the flags for the top level again after a --table that matches nothing', () => {
-    expect(refusalOf({ ...figures, before: figures }, { table: 'top' })).toContain('\n  --table . (');
+  test.each([
+    [{ ...figures, before: figures }],
+    [{ tea: { title: 'Tea', views: 5 }, fog: { title: 'Fog', views: 7 } }],
+  ])('offers to leave out a --table that matches nothing in %j', (file) => {
+    expect(refusalOf(file, { table: 'top' })).toMatch(/leave out --table$/);
+  });
+
+  test('says that the figures are only read without the --count-column that was given', () => {
+    const file = { views: 500, before: { views: 310 }, after: { views: 600 } };
+    expect(refusalOf(file, { countColumn: 'views' })).toContain('--table . without --count-column (');
+  });
+
+  test('shortens a long list of columns, and says how many choices it leaves out', () => {
+    const lines = refusalOf({ site: 'a', views: fields(100, 1), likes: fields(100, 1) }).split('\n');
+    expect(lines.filter((line) => line.includes('--count-column'))).toHaveLength(20);
+    expect(lines).toContain('  and 80 more');
   });
 
   test('does not offer the fields of a list inside the rows as columns of the top level', () => {
     const row = { downloads: 900, replies: pages };
     expect(refusalOf({ tea: row, fog: row })).not.toContain('--count-column replies');
+  });
+
+  test('does not offer a field as the key if a row lacks it', () => {
+    const refusal = refusalOf({ tea: { slug: 't', views: 5 }, fog: { views: 7 }, site: 'a' });
+    expect(refusal.match(/--key-column \S+/g)).toEqual(['--key-column key']);
   });
 
   test('does not read the only object beside the figures as a row', () => {
