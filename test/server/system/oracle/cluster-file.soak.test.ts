@@ -3,11 +3,12 @@ import { expect, test } from 'vitest';
 import { readDirectory } from '../../../../src/server/data-directory.ts';
 import { openDirectory } from '../../../../src/server/store/disk/system-files.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { hasReleases, launcherOf, ORACLES, releasesSuffix } from '../../../support/process/releases.ts';
+import { hasReleases, launcherOf, releasesSuffix } from '../../../support/process/releases.ts';
 import { startServer } from '../../../support/process/server-process.ts';
 import { addressOf, deaf, freePort, peersOf } from '../../../support/process/servers.ts';
+import { COMPARED } from './compared.ts';
 
-test.skipIf(!hasReleases).each(ORACLES)(
+test.skipIf(!hasReleases).each(COMPARED)(
   `release %s reconnects to the peers that the current server has saved in cluster.json, without warnings${releasesSuffix}`,
   async (release) => {
     const [a, b] = [await deaf('a'), await deaf('b')];

@@ -9,19 +9,14 @@ import { isObject, parseJson } from '../../../../src/common/runtime/json.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
 import { errorOf } from '../../../support/http/api-error.ts';
 import { temporaryDirectory } from '../../../support/process/program.ts';
-import {
-  hasReleases,
-  launcherOf,
-  type Oracle,
-  ORACLES,
-  releasesSuffix,
-} from '../../../support/process/releases.ts';
+import { hasReleases, launcherOf, type Oracle, releasesSuffix } from '../../../support/process/releases.ts';
 import {
   type HttpResponse,
   type ServerProcess,
   startServer,
 } from '../../../support/process/server-process.ts';
 import { scaled, scaledSample } from '../../../support/suite.ts';
+import { COMPARED } from './compared.ts';
 import { type Difference, ofRequests, ofSequences, type Outcome } from './differences.ts';
 import { type Case, casesOf, type Operation, operationsOf, requestOf, textOfCase } from './requests.ts';
 import {
@@ -213,7 +208,7 @@ class Comparison<Subject extends Case | Sequence> {
 const seen = new Set<unknown>();
 
 async function operationsOfAll(): Promise<Operation[]> {
-  const documents = [...ORACLES, 'today' as const].map(async (version) => {
+  const documents = [...COMPARED, 'today' as const].map(async (version) => {
     const server = await new Site(undefined).start(version);
     const { body } = await server.get('/openapi.json');
     await server.kill('SIGKILL');
@@ -245,7 +240,7 @@ const unseen = <Subject>(table: readonly Difference<Subject>[], isOnEtcd: boolea
 /** Whether an event is compared with a release. The last release gets all events, even with `TEST_SCALE`. */
 const isCompared = (release: Oracle, event: Event, isOnEtcd: boolean): boolean =>
   scaledSample(events).includes(event) ||
-  release === ORACLES.at(-1) ||
+  release === COMPARED.at(-1) ||
   unseen(ofSequences, isOnEtcd).some(({ from }) => from === release);
 
 describe.skipIf(!hasReleases)(
@@ -267,7 +262,7 @@ describe.skipIf(!hasReleases)(
             ({ added }, n) => !isOnEtcd || added.length === 0 || n % EVERY_ON_ETCD === 0,
           );
           const servers = await Promise.all(
-            ['today' as const, ...ORACLES].map((version) => new Site(etcd).start(version)),
+            ['today' as const, ...COMPARED].map((version) => new Site(etcd).start(version)),
           );
           // Without a counter, the fields of a list of counters would depend on which request is handled first.
           await Promise.all(
@@ -281,7 +276,7 @@ describe.skipIf(!hasReleases)(
             const [today, ...earlier] = await Promise.all(
               servers.map((server) => answersOf(server, some, batch)),
             );
-            for (const [index, release] of ORACLES.entries()) {
+            for (const [index, release] of COMPARED.entries()) {
               for (const each of some)
                 comparison.add(release, each, textOfCase(each), earlier[index]?.get(each), today?.get(each));
             }
@@ -296,7 +291,7 @@ describe.skipIf(!hasReleases)(
         async () => {
           const comparison = new Comparison(ofSequences, isOnEtcd);
           const outcomes = runOnce(etcd);
-          for (const release of ORACLES) {
+          for (const release of COMPARED) {
             for (const event of events) {
               if (!isCompared(release, event, isOnEtcd)) continue;
               // Only 0.2.0 and later releases can open the data that the current server has stored.
