@@ -64,7 +64,8 @@ export const isUsed = ({ name, cells }: Column): boolean => name !== '' || cells
 export function chooseColumns(table: Table, { keyColumn, countColumn, countRows }: ColumnOptions): Columns {
   const all = columnsOf(table);
   const columns = all.filter(isUsed);
-  const refusal = (message: string): BadFile => refusalWithChoices(message, columns, table);
+  const refusal = (message: string, warning?: string): BadFile =>
+    refusalWithChoices(message, columns, table, warning);
   const find = (flag: string, given: string | undefined): Column | undefined => {
     if (given === undefined) return undefined;
     const found = only(all.filter(({ name }) => isSameName(name, given))) ?? all[Number(given) - 1];
@@ -108,8 +109,10 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   const soleKey = sole && keyBeside(sole);
   if (sole !== undefined && soleKey !== undefined && !hasRepeats(soleKey)) {
     const flags = `${tableFlag}--count-column ${argumentFor(sole, all)}`;
+    // Import does not warn about an element of a list once the suggested flag names it, so it has to warn now.
     throw refusal(
       `only column ${labelOf(sole.name, sole.index)} could have the counts: if it does, add ${flags}`,
+      table.warningOn?.(sole.name, soleKey.name),
     );
   }
   const flags = tableFlag + (key === undefined ? '--key-column COLUMN ' : '');
@@ -233,8 +236,16 @@ const MAX_LISTED = 30;
 /** The number of nested lists that a refusal offers. A file often has one in every row. */
 const MAX_LISTS = 10;
 
-/** Returns a BadFile with this message, the columns with their first values, and any lists that could be the table. */
-function refusalWithChoices(message: string, columns: readonly Column[], table: Table): BadFile {
+/**
+ * Returns a BadFile with this message, the columns with their first values, the warning if there is one, and any lists
+ * that could be the table.
+ */
+function refusalWithChoices(
+  message: string,
+  columns: readonly Column[],
+  table: Table,
+  warning?: string,
+): BadFile {
   const lines = ownFirst(columns, table)
     .slice(0, MAX_LISTED)
     .toSorted((a, b) => a.index - b.index)
@@ -242,7 +253,13 @@ function refusalWithChoices(message: string, columns: readonly Column[], table: 
       ({ name, index, cells }) => `  ${index + 1}${name === '' ? '' : ` ${shown(name)}`}: ${someOf(cells)}`,
     );
   const rest = columns.length > MAX_LISTED ? [`  and ${columns.length - MAX_LISTED} more`] : [];
-  const listing = ['The columns, with their first values:', ...lines, ...rest, ...(table.topLevel?.() ?? [])];
+  const listing = [
+    'The columns, with their first values:',
+    ...lines,
+    ...rest,
+    ...(warning === undefined ? [] : [warning]),
+    ...(table.topLevel?.() ?? []),
+  ];
   const lists = firstRows(table.nestedLists?.() ?? []);
   const [list, another] = lists;
   if (list === undefined) return new BadFile(message, undefined, listing);

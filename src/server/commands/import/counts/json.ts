@@ -219,7 +219,7 @@ export function jsonTable(text: string, options: JsonOptions): Table {
   const isSole = chosen && !second && members.length > Math.max(1, beside.length);
   const sole = isSole && topLevel.length === 0 ? tableAt(first) : undefined;
   if (sole !== undefined) return { ...sole, missingFlag: `--table ${asArgument(path)}` };
-  const orElse = chosen === undefined || (isBranch(file) && file.isList) ? ', or leave out --table' : '';
+  const orElse = isBranch(file) && file.isList ? ', or leave out --table' : '';
   const flag = isSole && topLevel.length > 0 ? asArgument(path) : 'PATH, with one of the paths above';
   throw new BadFile(
     `${question}: add --table ${flag}${topLevel.length > 0 ? `, or ${FOR_TOP_LEVEL}` : orElse}`,
@@ -298,7 +298,9 @@ function countColumnsOf(top: Part, hasFlag: boolean, options: JsonOptions): stri
   }
   const columns = columnsOf(rows);
   const [key, ...fields] = columns;
-  const byName = fields.toSorted((a, b) => Number(isCountName(b.name)) - Number(isCountName(a.name)));
+  // One element of a list is not offered, because import does not warn about an element that a flag names.
+  const offered = fields.filter(({ name }) => !isListColumn(name));
+  const byName = offered.toSorted((a, b) => Number(isCountName(b.name)) - Number(isCountName(a.name)));
   return byName.flatMap((column) => {
     const { name, index, cells, isNumeric } = column;
     const [isOwn, isShared] = [rows.nestedColumns?.has(index) === false, cells.length > 1];
@@ -308,12 +310,9 @@ function countColumnsOf(top: Part, hasFlag: boolean, options: JsonOptions): stri
     const argument = argumentFor(column, columns);
     const needsTable = !hasRows(object, { countColumn: argument === asArgument(name) ? name : argument });
     // Objects that need `--table` to be read as rows may be sections of the file, so they have to share the field.
-    if (needsTable && !(hasFlag && isShared && !isListColumn(name))) return [];
+    if (needsTable && !(hasFlag && isShared)) return [];
     const otherKeys = fields.filter((each) => each !== column && isKeyName(each.name));
-    const usable = otherKeys.filter(
-      (each) => !isListColumn(each.name) && each.cells.length === sample.length,
-    );
-    return [key, ...usable].map((keyColumn) => {
+    return [key, ...otherKeys.filter((each) => offered.includes(each))].flatMap((keyColumn) => {
       const flags = [
         ...(needsTable ? [`--table ${TOP_LEVEL}`] : []),
         ...(otherKeys.length > 0 ? [`--key-column ${argumentFor(keyColumn, columns)}`] : []),
@@ -322,7 +321,7 @@ function countColumnsOf(top: Part, hasFlag: boolean, options: JsonOptions): stri
       const pairs = sample
         .map(({ cells: row }) => [row[keyColumn.index], row[index]])
         .flatMap((pair) => (pair.includes(undefined) ? [] : pair.join(' ')));
-      return `${flags.join(' ')} (${someOf(pairs)})`;
+      return pairs.length === 0 ? [] : `${flags.join(' ')} (${someOf(pairs)})`;
     });
   });
 }

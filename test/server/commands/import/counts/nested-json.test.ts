@@ -229,6 +229,14 @@ describe('a list inside a row', () => {
     },
   );
 
+  test('gets its warning together with the suggestion to name one of its elements', () => {
+    const rows = Array.from({ length: 200 }, (_, at) => ({ path: `/${at}`, title: 'a', days: [{ n: 15 }] }));
+    const refusal = refusalOf([...rows, { path: '/tea', days: [{ n: 20 }, { n: 9000 }] }]);
+    expect(refusal).toContain('add --count-column days.1.n');
+    expect(refusal).toContain('only one element of the list "days"');
+    expect(refusalOf(rows)).not.toContain('warning');
+  });
+
   test('gets a warning for each of two parallel lists whose element no flag names', () => {
     const file = [
       { paths: ['/a', '/b'], views: [5, 7] },
@@ -374,11 +382,8 @@ describe('a question about the parts of a file', () => {
     expect(countsIn(file, { table, keyColumn, countColumn })).toEqual(counts);
   });
 
-  test.each([
-    [{ ...figures, before: figures }],
-    [{ tea: { title: 'Tea', views: 5 }, fog: { title: 'Fog', views: 7 } }],
-  ])('offers to leave out a --table that matches nothing in %j', (file) => {
-    expect(refusalOf(file, { table: 'top' })).toMatch(/leave out --table$/);
+  test('does not advise leaving out a mistyped --table, which could import another part', () => {
+    expect(refusalOf({ counts: figures, referrers: pages }, { table: 'count' })).not.toContain('leave out');
   });
 
   test('says that the figures are only read without the --count-column that was given', () => {
@@ -397,9 +402,22 @@ describe('a question about the parts of a file', () => {
     expect(refusalOf({ tea: row, fog: row })).not.toContain('--count-column replies');
   });
 
-  test('does not offer a field as the key if a row lacks it', () => {
-    const refusal = refusalOf({ tea: { slug: 't', views: 5 }, fog: { views: 7 }, site: 'a' });
-    expect(refusal.match(/--key-column \S+/g)).toEqual(['--key-column key']);
+  test('does not offer one element of a list inside the rows as their counts', () => {
+    const file = { blog: { '/': 5, daily: [10, 20] }, shop: { '/': 7, daily: [30, 40] } };
+    expect(refusalOf(file)).not.toContain('--count-column daily');
+  });
+
+  test('offers a field as the key if it names any row that has a count', () => {
+    const file = {
+      meta: { name: 'a' },
+      a: { slug: 'tea', views: 5 },
+      b: { slug: 'fog', views: 7 },
+      site: 'a',
+    };
+    expect(refusalOf(file).match(/--key-column \S+/g)).toEqual(['--key-column key', '--key-column slug']);
+    const options = { table: '.', keyColumn: 'slug', countColumn: 'views' };
+    expect(refusalOf(file, options)).toContain('--skip-empty');
+    expect(countsIn(file, { ...options, skipEmpty: true })).toEqual({ tea: 5, fog: 7 });
   });
 
   test('does not read the only object beside the figures as a row', () => {
