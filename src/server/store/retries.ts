@@ -27,7 +27,8 @@
  * has records of that client, their number decides. If it has none, the numbers of the shared owner and of removed tokens do.
  *
  * On etcd, `retryOf` runs on every server while the log is applied, so its outcomes are part of the log format.
- * `withFirstId` runs only on the server that receives the request, because it depends on that server's tokens.
+ * `withFirstId` runs only on the server that receives the request, because it depends on that server's tokens. It runs
+ * when the request arrives, and again when the request goes into an entry of the log.
  */
 import { hash } from 'node:crypto';
 import { ApiError } from './api-error.ts';

@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { Tokens } from '../../../src/server/http/tokens.ts';
 import { ApiError } from '../../../src/server/store/api-error.ts';
-import { MAX_REQUESTS } from '../../../src/server/store/etcd/entry.ts';
 import type { Txn } from '../../../src/server/store/etcd/etcd.ts';
 import { SHARED_OWNER } from '../../../src/server/store/key-owners.ts';
 import { idempotencyFor } from '../../../src/server/store/retries.ts';
@@ -211,20 +210,23 @@ describe('on etcd', () => {
     },
   );
 
-  test('a retry with a new token counts once at a server that was restarted without the old token, and cannot reach etcd', async () => {
-    const site = new EtcdSite();
-    const [server, other] = [await site.open(), await site.open()];
-    const callers = new Callers();
-    server.fate = () => 'no request';
-    void callers.send(server.store, 'main', 'unrelated', 10);
-    await site.clock.run(callers.send(other.store, 'shop'));
-    callers.remove('shop', -Infinity);
-    await site.pass(1000);
-    const retry = callers.send(server.store, 'new');
-    await site.pass(1000);
-    server.fate = () => 'whole';
-    expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 11]);
-  });
+  test.each(['new', 'main'] as const)(
+    'a retry with the token %s counts once at a server that was restarted without the old token, and cannot reach etcd',
+    async (token) => {
+      const site = new EtcdSite();
+      const [server, other] = [await site.open(), await site.open()];
+      const callers = new Callers();
+      server.fate = () => 'no request';
+      void callers.send(server.store, 'main', 'unrelated', 10);
+      await site.clock.run(callers.send(other.store, 'shop'));
+      callers.remove('shop', -Infinity);
+      await site.pass(200);
+      const retry = callers.send(server.store, token);
+      await site.pass(1000);
+      server.fate = () => 'whole';
+      expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 11]);
+    },
+  );
 
   test.each([
     ['is still waiting for', 1200],
@@ -284,41 +286,66 @@ describe('on etcd', () => {
     expect([await site.clock.run(retry), await server.client.value('a')]).toEqual([1, 1]);
   });
 
-  test('a request with the main token waits for no read, which would give a retry at another server time to overtake it', async () => {
+  test.each(['main', 'shop'] as const)(
+    'a request with the token %s is sent to a slow etcd without delay, so that a retry at another server does not overtake it',
+    async (token) => {
+      const site = new EtcdSite();
+      site.slowMs = 900;
+      const [server, other] = [await site.open(), await site.open()];
+      const callers = new Callers();
+      server.fate = () => 'slow answer';
+      await site.pass(3500);
+      const first = callers.send(server.store, token);
+      await site.pass(1100);
+      callers.remove('shop', site.clock.nowMs());
+      const retry = callers.send(other.store, 'new');
+      expect(await site.clock.run(Promise.all([first, retry]))).toEqual([1, 1]);
+    },
+  );
+
+  test('a request with a restricted token is counted although etcd is slow and the idempotency window is short', async () => {
     const site = new EtcdSite();
     site.slowMs = 900;
-    const [server, other] = [await site.open(), await site.open()];
+    const server = await site.open({ limits: { ...LIMITS, windowMs: 4000 } });
     const callers = new Callers();
     server.fate = () => 'slow answer';
-    await site.pass(3500);
-    const first = callers.send(server.store, 'main');
-    await site.pass(1100);
-    const retry = callers.send(other.store, 'shop');
-    expect(await site.clock.run(Promise.all([first, retry]))).toEqual([1, 1]);
+    await site.pass(3000);
+    const requests = [];
+    for (let n = 0; n < 10; n++) {
+      requests.push(callers.send(server.store, 'shop', `k${n}`));
+      await site.pass(100);
+    }
+    expect(await site.clock.run(Promise.all(requests))).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
   });
 
-  test('a retry whose read fails has an unknown outcome while its first attempt can still count', async () => {
+  test('a request with a restricted token that waits for etcd is still committed when the server stops', async () => {
     const site = new EtcdSite();
     const server = await site.open();
-    const callers = new Callers();
     server.fate = () => 'no request';
-    await site.pass(1500);
-    const first = callers.send(server.store, 'shop');
     await site.pass(3000);
-    // Only the read of the first attempt succeeds, and the retry arrives during that read.
-    const retry = new Promise((resolve) => {
-      server.fate = () => {
-        server.fate = () => 'no request';
-        resolve(callers.send(server.store, 'shop'));
-        return 'slow answer';
-      };
-    });
-    await expect(site.clock.run(retry)).rejects.toMatchObject({ code: 'unknown_outcome' });
+    const waiting = new Callers().send(server.store, 'shop');
+    const closed = server.store.close();
     server.fate = () => 'whole';
-    expect(await site.clock.run(first)).toBe(1);
+    expect(await site.clock.run(Promise.all([waiting, closed]))).toEqual([1, undefined]);
   });
 
-  test('a token that is added while a request waits for a read is not taken for a removed token', async () => {
+  test('a retry after a token was removed counts once, although an earlier retry is still waiting for etcd', async () => {
+    const site = new EtcdSite();
+    const [server, other] = [await site.open(), await site.open()];
+    const callers = new Callers();
+    server.fate = () => 'no request';
+    await site.clock.run(callers.send(other.store, 'shop'));
+    await site.pass(3000);
+    void callers.send(server.store, 'main').catch(() => {});
+    await site.pass(5000);
+    callers.remove('shop', site.clock.nowMs());
+    const retry = callers.send(server.store, 'main');
+    await site.pass(6000);
+    server.fate = () => 'whole';
+    expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 1]);
+  });
+
+  test('a token that is added while a request waits for etcd is not taken for a removed token', async () => {
     const site = new EtcdSite();
     const [server, other] = [await site.open(), await site.open()];
     const listOf = (...names: string[]) => ({
@@ -353,6 +380,7 @@ describe('on etcd', () => {
     server.fate = () => 'no request';
     await site.clock.run(callers.send(other.store, 'shop'));
     await site.pass(5000);
+    callers.remove('other', site.clock.nowMs());
     const retry = callers.send(server.store, 'shop');
     await site.pass(5000);
     await other.client.add('b');
@@ -371,21 +399,7 @@ describe('on etcd', () => {
     expect(await site.clock.run(callers.send(server.store, 'new'))).toBe(1);
   });
 
-  test('requests that wait for a read count toward the limit of waiting writes, until they are answered', async () => {
-    const site = new EtcdSite();
-    const server = await site.open();
-    server.fate = () => 'no request';
-    await site.pass(2000);
-    const send = (key: string) => new Callers().send(server.store, 'shop', key);
-    for (let n = 1; n < MAX_REQUESTS; n++) server.store.increment([{ key: 'a', amount: 1 }]).catch(() => {});
-    send('last').catch(() => {});
-    expect(server.store.statistics.waiting).toBe(MAX_REQUESTS);
-    await expect(site.clock.run(send('too many'))).rejects.toMatchObject({ code: 'too_many_requests' });
-    await site.pass(11_000);
-    expect(server.store.statistics.waiting).toBe(0);
-  });
-
-  test('while etcd is healthy, a request needs a second transaction only during the idempotency window after a token was removed', async () => {
+  test('a request needs a second etcd transaction only during the idempotency window after a token was removed', async () => {
     const site = new EtcdSite();
     const server = await site.open({ limits: { ...LIMITS, windowMs: 5000 } });
     const callers = new Callers();

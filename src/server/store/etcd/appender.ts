@@ -25,7 +25,7 @@ import { type Random, uniqueIntegers } from '../../../common/runtime/random.ts';
 import { TimeoutQueue } from '../../../common/runtime/timeout-queue.ts';
 import { ApiError } from '../api-error.ts';
 import { encodeEntry, encodeRequest, type EntryHead, MAX_REQUESTS, type Request } from './entry.ts';
-import { tooManyRequests, unavailable, unknownOutcome } from './errors.ts';
+import { unavailable, unknownOutcome } from './errors.ts';
 import { type Follower, MAX_LANES } from './follower.ts';
 import { type Outcome, TIME_SLACK_MS } from './log-state.ts';
 import { Task } from './reads.ts';
@@ -56,19 +56,32 @@ const MIN_KEYED_WAIT_MS = 1000;
 /** The result of a write that succeeded. */
 export type Answer = Exclude<Outcome, ApiError>;
 
+export interface WriteOptions {
+  /** The original arrival time of a request that has already waited elsewhere in this server. */
+  readonly arrivedMs?: number;
+  /** Returns the request as it should be sent now, if that depends on what the server learns while the request waits. */
+  readonly revise?: () => Request;
+}
+
 class Write extends Task<Answer> {
-  readonly request: Request;
+  readonly #request: Request;
+  readonly #revise: WriteOptions['revise'];
   /** The deadline for sending this write to etcd. It is Infinity for a write without an idempotency key. */
   readonly sendByMs: number;
 
-  constructor(request: Request, sendByMs: number) {
+  constructor(request: Request, sendByMs: number, revise: WriteOptions['revise']) {
     super();
-    this.request = request;
+    this.#request = request;
     this.sendByMs = sendByMs;
+    this.#revise = revise;
+  }
+
+  get request(): Request {
+    return this.#revise?.() ?? this.#request;
   }
 
   get isFromClient(): boolean {
-    return this.request.type === 'increment' || this.request.type === 'merge';
+    return this.#request.type === 'increment' || this.#request.type === 'merge';
   }
 }
 
@@ -135,13 +148,14 @@ export class Appender {
     return Math.max(this.#log.state.nowMs, Math.floor(this.#options.clock.nowMs() + this.#aheadMs));
   }
 
-  /**
-   * Queues a request for the log, and resolves with its result. Rejects with an ApiError. If the request has already
-   * waited elsewhere in this server, pass its original arrival time as `arrivedMs`.
-   */
-  add(request: Request, arrivedMs?: number): Promise<Answer> {
-    if (this.#unanswered.size >= MAX_REQUESTS) return Promise.reject(tooManyRequests());
-    const write = new Write(request, this.#sendByMs(request, arrivedMs));
+  /** Queues a request for the log, and resolves with its result. Rejects with an ApiError. */
+  add(request: Request, { arrivedMs, revise }: WriteOptions = {}): Promise<Answer> {
+    if (this.#unanswered.size >= MAX_REQUESTS) {
+      return Promise.reject(
+        new ApiError('too_many_requests', 'too many requests are waiting for etcd; try again later'),
+      );
+    }
+    const write = new Write(request, this.#sendByMs(request, arrivedMs), revise);
     write.ticket = this.#unanswered.add(write);
     this.arrivals = write.ticket + 1;
     return write.done;

@@ -73,9 +73,6 @@ export const whyUnserved = (error: EtcdError | undefined): string =>
 
 export const unavailable = (message: string): ApiError => new ApiError('unavailable', message);
 
-export const tooManyRequests = (): ApiError =>
-  new ApiError('too_many_requests', 'too many requests are waiting for etcd; try again later');
-
 export const unknownOutcome = (why: string): ApiError =>
   new ApiError(
     'unknown_outcome',

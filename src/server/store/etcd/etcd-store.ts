@@ -15,7 +15,6 @@ import { within } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
-import { keyIn } from '../key-owners.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
 import { type OwnerView, withFirstId } from '../retries.ts';
@@ -34,9 +33,10 @@ import type {
   StoreLimits,
   ValidOwners,
 } from '../store.ts';
+import type { WriteOptions } from './appender.ts';
 import { type Connection, Endpoints, type EndpointsOptions } from './endpoints.ts';
-import { type EntryHead, type IncrementRequest, MAX_REQUESTS } from './entry.ts';
-import { asApiError, tooManyRequests, unavailable, unknownOutcome } from './errors.ts';
+import type { EntryHead, IncrementRequest } from './entry.ts';
+import { asApiError, unavailable } from './errors.ts';
 import { EtcdHealth, HEALTH_TIMEOUT_MS } from './etcd-health.ts';
 import { UPGRADING } from './fence.ts';
 import { Keyspace } from './keys.ts';
@@ -104,18 +104,18 @@ export class EtcdStore implements Store {
   readonly #largest: Store['largest'];
   /** The increments that wait for the log and can be retried with another token, by the ids of their future records. */
   readonly #unanswered = new Map<string, Idempotency>();
-  /**
-   * A view of the idempotency records in the log, plus the records that this server's waiting increments will create.
-   */
-  readonly #owners: OwnerView = {
-    fingerprintOf: (id) =>
-      (this.#log.state.records.get(id, this.#log.timeMs) ?? this.#unanswered.get(id))?.fingerprint,
+  /** A view of the idempotency records in the log. */
+  readonly #logged: OwnerView = {
+    fingerprintOf: (id) => this.#log.state.records.get(id, this.#log.timeMs)?.fingerprint,
     removedOwners: (valid) => this.#log.state.records.removedOwners(valid, this.#log.timeMs),
     hasClientOf: (id) => this.#log.state.records.hasClientOf(id),
     isDone: (id) => this.#log.state.records.isDone(id),
   };
-  /** The number of increments that wait for a read of the log before they are appended. */
-  #waitingForRead = 0;
+  /** The same view, plus the records that this server's waiting increments will create. */
+  readonly #owners: OwnerView = {
+    ...this.#logged,
+    fingerprintOf: (id) => this.#logged.fingerprintOf(id) ?? this.#unanswered.get(id)?.fingerprint,
+  };
   #onServed: () => void = () => {};
   #onFailure: (error: unknown) => void = () => {};
 
@@ -175,8 +175,7 @@ export class EtcdStore implements Store {
 
   get statistics(): EtcdStatistics {
     const { isHeld, name, leaseLeftMs, claimsLost } = this.#slots;
-    const { answersRecovered } = this.#log.statistics;
-    const waiting = this.#log.statistics.waiting + this.#waitingForRead;
+    const { answersRecovered, waiting } = this.#log.statistics;
     return { slot: isHeld ? name : undefined, leaseLeftMs, claimsLost, answersRecovered, waiting };
   }
 
@@ -185,26 +184,27 @@ export class EtcdStore implements Store {
     const request = { type: 'increment', increments: withHashes(increments) } as const;
     if (idempotency?.validOwners === undefined) return this.#append({ ...request, idempotency });
     const arrivedMs = this.#options.clock.nowMs();
-    if (this.#mayLackFirstAttempt(idempotency, idempotency.validOwners)) {
-      // The log only recognizes a retry under the id of its first attempt, so read the log before choosing the id.
-      if (this.statistics.waiting >= MAX_REQUESTS) throw tooManyRequests();
-      this.#waitingForRead++;
+    if (this.#wasTokenRemoved(idempotency.validOwners)) {
+      // The log only recognizes a retry under the id of its first attempt. Another server may have appended that attempt a
+      // moment ago, with the removed token, so this server reads the log before it chooses the id.
       try {
         await this.#log.catchUp();
       } catch (error) {
         const retry = { ...request, idempotency: withFirstId(this.#owners, idempotency) };
-        const mayCount = this.#unanswered.has(retry.idempotency.id);
-        const failure = mayCount ? unknownOutcome('an earlier attempt is still waiting for etcd') : error;
-        return this.#log.state.answerTo(retry) ?? Promise.reject(failure);
-      } finally {
-        this.#waitingForRead--;
+        return this.#log.state.answerTo(retry) ?? Promise.reject(error);
       }
     }
     const first = withFirstId(this.#owners, idempotency);
     this.#unanswered.set(first.id, first);
     this.#log.state.records.expect(first.id, this.#log.timeMs);
+    // A server that cannot reach etcd does not know the latest records. It reads them before it appends its next entry,
+    // so look for the first attempt again at that point.
+    const revise = (): IncrementRequest => {
+      const found = withFirstId(this.#logged, idempotency);
+      return { ...request, idempotency: found.id === idempotency.id ? first : found };
+    };
     try {
-      return await this.#append({ ...request, idempotency: first }, arrivedMs);
+      return await this.#append({ ...request, idempotency: first }, { arrivedMs, revise });
     } finally {
       if (this.#unanswered.get(first.id) === first) this.#unanswered.delete(first.id);
     }
@@ -265,7 +265,7 @@ export class EtcdStore implements Store {
     };
   }
 
-  /** Commits the writes that wait to be appended, and frees the slot. Do not use the store afterwards. */
+  /** Commits the waiting writes and frees the slot. Do not use the store afterwards. */
   async close(): Promise<void> {
     this.#preparation.stop();
     await this.#log.close();
@@ -298,18 +298,6 @@ export class EtcdStore implements Store {
     return isKnown ? obstacle : new ApiError('starting', 'the server is starting');
   }
 
-  /**
-   * Whether the log may have a first attempt with another token that this server has not read yet. That is the case after a
-   * token was removed and, for a request with a restricted token, while this server lags. A request with the main token does
-   * not wait at a server that lags, because a retry at another server could then overtake it.
-   */
-  #mayLackFirstAttempt(idempotency: Idempotency, valid: ValidOwners): boolean {
-    const isRestricted = keyIn(idempotency.id) !== idempotency.id;
-    if (!this.#wasTokenRemoved(valid) && !(isRestricted && this.#log.isLagging)) return false;
-    // An attempt that waits to be appended can time out during the read and still count, so its id must be taken now.
-    return !this.#unanswered.has(withFirstId(this.#owners, idempotency).id);
-  }
-
   /** Whether a token was removed so recently that requests which came with it can still be retried. */
   #wasTokenRemoved(valid: ValidOwners): boolean {
     const sinceMs = this.#options.clock.nowMs() - valid.lastRemovalMs;
@@ -317,9 +305,9 @@ export class EtcdStore implements Store {
     return sinceMs < this.memory.windowMs || this.#owners.removedOwners(valid).length > 0;
   }
 
-  #append(request: IncrementRequest, arrivedMs?: number): Promise<Counted> {
+  #append(request: IncrementRequest, options?: WriteOptions): Promise<Counted> {
     const refusal = this.#refusal;
-    if (refusal === undefined) return this.#log.append(request, arrivedMs);
+    if (refusal === undefined) return this.#log.append(request, options);
     // The error would tell the client that the request did not count, so a retry of a request that did count gets its
     // original result instead.
     return this.#present().then(() => this.#log.state.answerTo(request) ?? Promise.reject(refusal));
