@@ -76,6 +76,8 @@ jobs:
           node-version: 24
           cache: npm
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server etcd-client haproxy prometheus strace
+      # The tests of syncing would be skipped if strace were not allowed to trace.
+      - run: strace -o /dev/null true
       - run: npm ci && npm run test:${{ matrix.suite }}
 
   # The job above uses Ubuntu's etcd. This one repeats the etcd tests against the official releases.

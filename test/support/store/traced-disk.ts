@@ -7,7 +7,8 @@
 import { spawnSync } from 'node:child_process';
 import { basename, dirname } from 'node:path';
 
-export const hasStrace = spawnSync('strace', ['-D', '-o', '/dev/null', 'true']).status === 0;
+// With `-D`, the command would succeed even if strace is not allowed to trace.
+export const hasStrace = spawnSync('strace', ['-o', '/dev/null', 'true']).status === 0;
 export const straceSuffix = hasStrace ? '' : ' (skipped: needs strace, and the permission to use it)';
 
 const WRITES = 'write,writev,pwrite64,pwritev';
