@@ -4,6 +4,36 @@
  * The causes are grouped by the page of the manual that explains them, in a section `### id`. An id that appears on
  * both pages has one remedy for counters (diagnoses.md) and another for the other challenges (course.md).
  */
+
+/** The remedies for a broadcast that misses a limit of 3d or 3e. These causes explain no wrong result. */
+export const LIMIT_REMEDIES = {
+  'too-many-hops':
+    'Shorten the longest path: ignore the suggested topology, and build a flat tree from node_ids. If one hub ' +
+    'has all other nodes as its neighbours, no path is longer than two hops. Keep the retries, so that values ' +
+    'survive partitions.',
+  'waits-at-nodes':
+    'Send values sooner: shorten the interval between batches, and send all waiting values to all neighbours ' +
+    'at once, without sleeping or waiting for a reply in between.',
+  'early-retries': 'Wait longer than one round trip before you resend a value, for example 500 ms.',
+  'sends-back': 'When you forward a value, skip the node that it came from.',
+  'sends-no-news':
+    'Have nodes confirm what they receive. Send each neighbour only the values that it has not confirmed, and ' +
+    'send nothing if there are none.',
+  'too-many-links':
+    'Forward values along a tree, so that each value reaches each node once. If the first node sends a value ' +
+    'directly to all others, they do not need to forward it.',
+  'single-values':
+    'Collect the values for each neighbour, and send them in one message at regular intervals. Each hop then ' +
+    'adds up to one interval to the latency.',
+  'small-batches':
+    'Send batches less often, or to fewer neighbours: a tree of 25 nodes has only 24 links. Each hop adds up ' +
+    'to one interval to the latency.',
+  'misses-limit':
+    'This design meets all limits: make the first of node_ids a hub, and connect every other node only to the ' +
+    'hub. Every 100 ms, send each neighbour its new values in one message, and resend them after 500 ms ' +
+    'unless it confirms them.',
+} as const;
+
 export const REMEDIES = {
   'docs/diagnoses.md': {
     'nothing-arrives':
@@ -163,31 +193,7 @@ export const REMEDIES = {
     'not-passed-on':
       'Forward each new value to all neighbours except the one that sent it, whether it came from a client or ' +
       'from another node.',
-    'too-many-hops':
-      'Shorten the longest path: ignore the suggested topology, and build a flat tree from node_ids. If one hub ' +
-      'has all other nodes as its neighbours, no path is longer than two hops. Keep the retries, so that values ' +
-      'survive partitions.',
-    'waits-at-nodes':
-      'Send values sooner: shorten the interval between batches, and send all waiting values to all neighbours ' +
-      'at once, without sleeping or waiting for a reply in between.',
-    'early-retries': 'Wait longer than one round trip before you resend a value, for example 500 ms.',
-    'sends-back': 'When you forward a value, skip the node that it came from.',
-    'sends-no-news':
-      'Have nodes confirm what they receive. Send each neighbour only the values that it has not confirmed, and ' +
-      'send nothing if there are none.',
-    'too-many-links':
-      'Forward values along a tree, so that each value reaches each node once. If the first node sends a value ' +
-      'directly to all others, they do not need to forward it.',
-    'single-values':
-      'Collect the values for each neighbour, and send them in one message at regular intervals. Each hop then ' +
-      'adds up to one interval to the latency.',
-    'small-batches':
-      'Send batches less often, or to fewer neighbours: a tree of 25 nodes has only 24 links. Each hop adds up ' +
-      'to one interval to the latency.',
-    'misses-limit':
-      'This design meets all limits: make the first of node_ids a hub, and connect every other node only to the ' +
-      'hub. Every 100 ms, send each neighbour its new values in one message, and resend them after 500 ms ' +
-      'unless it confirms them.',
+    ...LIMIT_REMEDIES,
     // Logs
     'needs-exact-offset':
       'Return the messages from the first offset at or above the requested one. Clients start at 0 and continue ' +

@@ -7,6 +7,7 @@ import type { Message } from '../../common/message.ts';
 import type { MessageCounts } from '../../common/sim/network.ts';
 import { type Cause, causesFrom } from '../causes/causes.ts';
 import { ADVICE_BY_ANOMALY } from '../causes/general-advice.ts';
+import { LIMIT_REMEDIES } from '../causes/remedies.ts';
 import { errorOnStderr } from '../causes/stderr.ts';
 import type { RunOptions } from '../run/options.ts';
 import type { Run } from '../run/run.ts';
@@ -156,13 +157,15 @@ export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescr
 }
 
 /**
- * Whether a broadcast has lost values, and has also got advice because it misses a limit of 3d or 3e. The loss has to be
- * presented first, because faster messages can hide it without fixing it.
+ * Whether a broadcast has lost values, and the causes beside its smallest failing run only concern the limits of 3d or 3e.
+ * The loss has to be presented first, because faster messages can hide it without fixing it.
  */
-export const isLossBesideLimits = ({ anomalies, figures, diagnoses }: Results): boolean =>
-  anomalies?.['lost'] !== undefined &&
-  diagnoses.length > 0 &&
-  Object.values(Object(figures['meets'])).includes(false);
+export function isLossBesideLimits({ anomalies, diagnoses, smallest }: Results): boolean {
+  const others = diagnoses.filter(({ id }) => id !== smallest?.diagnosis);
+  return (
+    anomalies?.['lost'] !== undefined && others.length > 0 && others.every(({ id }) => id in LIMIT_REMEDIES)
+  );
+}
 
 /** Returns the advice that precedes the causes of such a run, unless the smallest failing run explains the loss. */
 export const adviceOnLoss = (results: Results): string | undefined =>

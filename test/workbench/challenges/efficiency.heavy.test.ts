@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { nodeNames } from '../../../src/common/sim/network.ts';
+import { because, causesFrom } from '../../../src/workbench/causes/causes.ts';
 import { standingOf } from '../../../src/workbench/challenges/broadcast/advice.ts';
 import { neighboursIn } from '../../../src/workbench/challenges/broadcast/topology.ts';
 import { type CheckedRun, checkRun, paceNotes } from '../../../src/workbench/challenges/results.ts';
@@ -256,4 +257,10 @@ test('a run that loses values and misses a limit gets the advice on the loss fir
     /The smallest run[^]*waits-at-nodes/,
   );
   expect(formatResults(await runOf({ batchMs: 600 }), reach)).not.toContain('lost values');
+
+  // A cause that can explain the loss takes the place of the general advice.
+  for (const id of ['line-not-a-message', 'error-on-stderr'] as const) {
+    const diagnoses = [...causesFrom([because(id, '')], challenge.page), ...results.diagnoses];
+    expect(formatResults({ ...run, results: { ...results, diagnoses } }, reach)).not.toContain('lost values');
+  }
 });
