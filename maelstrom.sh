@@ -254,8 +254,10 @@ fi
 may_fall_back=
 [ $# -gt 0 ] || [ -n "${ENGINE:-}${MAELSTROM:-}${MAELSTROM_JAR:-}" ] || may_fall_back=yes
 fall_back() {
-  launcher=
   why=$why_not
+  # The checks cannot see the tools that a launcher on the PATH finds elsewhere, as in a container.
+  [ "$launcher" = "$DOWNLOADED" ] || why="$why; set ENGINE=maelstrom to run $launcher anyway"
+  launcher=
 }
 needs_download() {
   [ "$launcher" = "$DOWNLOADED" ] && [ ! -x "$DOWNLOADED" ]

@@ -504,6 +504,14 @@ describe('on a machine with Java', () => {
     },
   );
 
+  test.each(SOURCES)(
+    'says how to keep Maelstrom from %s only if it may bring the missing tool itself',
+    (source) => {
+      const reason = reasonIn(machine(source, { gnuplot: undefined })());
+      expect(reason?.includes('ENGINE=maelstrom')).toBe(source === 'the PATH');
+    },
+  );
+
   test.each(['MAELSTROM', 'MAELSTROM_JAR'])(
     'only names a missing tool if the user has set %s',
     (variable) => {
