@@ -109,10 +109,11 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   const soleKey = sole && keyBeside(sole);
   if (sole !== undefined && soleKey !== undefined && !hasRepeats(soleKey)) {
     const flags = `${tableFlag}--count-column ${argumentFor(sole, all)}`;
+    const named = isSameName(soleKey.name, keyColumn ?? '') ? [soleKey.name] : [];
     // Import does not warn about an element of a list once the suggested flag names it, so it has to warn now.
     throw refusal(
       `only column ${labelOf(sole.name, sole.index)} could have the counts: if it does, add ${flags}`,
-      table.warningOn?.(sole.name, soleKey.name),
+      table.warningOn?.(sole.name, soleKey.name, named),
     );
   }
   const flags = tableFlag + (key === undefined ? '--key-column COLUMN ' : '');

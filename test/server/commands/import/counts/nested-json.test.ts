@@ -237,6 +237,16 @@ describe('a list inside a row', () => {
     expect(refusalOf(rows)).not.toContain('warning');
   });
 
+  test('gets no warning together with that suggestion if --key-column names the element', () => {
+    const file = [
+      { pages: [{ path: '/a', title: 'A', n: 15 }, { path: '/b' }] },
+      { pages: [{ path: '/c', title: 'C', n: 20 }] },
+    ];
+    const refusal = refusalOf(file, { keyColumn: 'pages.1.path' });
+    expect(refusal).toContain('add --count-column pages.1.n');
+    expect(refusal).not.toContain('warning');
+  });
+
   test('gets a warning for each of two parallel lists whose element no flag names', () => {
     const file = [
       { paths: ['/a', '/b'], views: [5, 7] },
