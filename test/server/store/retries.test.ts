@@ -345,6 +345,18 @@ describe('on etcd', () => {
     expect([await site.clock.run(retry), await other.client.value('a')]).toEqual([1, 1]);
   });
 
+  test("a token's own record decides, even if the server only reads it after the request has taken the id of a waiting one", async () => {
+    const site = new EtcdSite();
+    const [server, other] = [await site.open(), await site.open()];
+    const callers = new Callers();
+    server.fate = () => 'no request';
+    await site.clock.run(callers.send(other.store, 'shop'));
+    await site.pass(2000);
+    const requests = [callers.send(server.store, 'main'), callers.send(server.store, 'shop')];
+    server.fate = () => 'whole';
+    expect(await site.clock.run(Promise.all(requests))).toEqual([2, 1]);
+  });
+
   test('a token that is added while a request waits for etcd is not taken for a removed token', async () => {
     const site = new EtcdSite();
     const [server, other] = [await site.open(), await site.open()];

@@ -201,7 +201,8 @@ export class EtcdStore implements Store {
     // so look for the first attempt again at that point.
     const revise = (): IncrementRequest => {
       const found = withFirstId(this.#logged, idempotency);
-      return { ...request, idempotency: found.id === idempotency.id ? first : found };
+      const isNew = found.id === idempotency.id && this.#logged.fingerprintOf(found.id) === undefined;
+      return { ...request, idempotency: isNew ? first : found };
     };
     try {
       return await this.#append({ ...request, idempotency: first }, { arrivedMs, revise });
