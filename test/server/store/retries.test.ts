@@ -153,9 +153,16 @@ describe('on etcd', () => {
     return count;
   }
 
+  /** Opens two servers that write to different lanes, so that no collision makes one read the entries of the other. */
+  async function inOwnLanes(site: EtcdSite): Promise<[SiteServer, SiteServer]> {
+    const servers: [SiteServer, SiteServer] = [await site.open(), await site.open()];
+    for (const { client } of servers) await client.add('b');
+    return servers;
+  }
+
   test('a retry with a new token, after the old token was removed, is recognized by a server that has not read the first attempt yet', async () => {
     const site = new EtcdSite();
-    const [one, other] = [await site.open(), await site.open()];
+    const [one, other] = await inOwnLanes(site);
     const callers = new Callers();
     await site.clock.run(callers.send(one.store, 'shop'));
     callers.remove('shop', site.clock.nowMs());
@@ -172,13 +179,17 @@ describe('on etcd', () => {
     expect(await site.clock.run(callers.send(other.store, 'new'))).toBe(2);
   });
 
-  test.each([0, 9000])(
-    'a retry with a new token counts once while an attempt with the removed token waits for etcd (sent %i ms after the first)',
-    async (laterMs) => {
+  test.each([
+    [0, 'appends'],
+    [9000, 'appends'],
+    [9000, 'transactions'],
+  ])(
+    'a retry with a new token counts once while an attempt with the removed token waits for etcd (sent %i ms after the first, while all %s fail)',
+    async (laterMs, failing) => {
       const site = new EtcdSite();
       const server = await site.open();
       const callers = new Callers();
-      server.fate = (txn) => (appends(txn) ? 'no request' : 'whole');
+      server.fate = (txn) => (failing === 'transactions' || appends(txn) ? 'no request' : 'whole');
       void callers.send(server.store, 'shop').catch(() => {});
       await site.pass(laterMs);
       const waiting = callers.send(server.store, 'shop');
@@ -195,7 +206,7 @@ describe('on etcd', () => {
     'a retry with a restricted token counts once if %s server has counted it for the main token, and etcd is unreachable',
     async (which) => {
       const site = new EtcdSite();
-      const [server, other] = [await site.open(), await site.open()];
+      const [server, other] = await inOwnLanes(site);
       const callers = new Callers();
       server.fate =
         which === 'another' ? () => 'no request' : fromNextAppend('no answer', () => 'no request');
@@ -214,7 +225,7 @@ describe('on etcd', () => {
     'a retry with the token %s counts once at a server that was restarted without the old token, and cannot reach etcd',
     async (token) => {
       const site = new EtcdSite();
-      const [server, other] = [await site.open(), await site.open()];
+      const [server, other] = await inOwnLanes(site);
       const callers = new Callers();
       server.fate = () => 'no request';
       void callers.send(server.store, 'main', 'unrelated', 10);
@@ -228,29 +239,29 @@ describe('on etcd', () => {
     },
   );
 
-  test.each([
-    ['is still waiting for', 1200],
-    ['has just got', 1520],
-  ])(
-    'a retry with a restricted token counts once if the server %s a response from before the first attempt',
-    async (_, laterMs) => {
-      const site = new EtcdSite();
-      site.slowMs = 1500;
-      const [server, other] = [await site.open({ timeoutMs: 2000 }), await site.open()];
-      const callers = new Callers();
-      server.fate = () => 'slow answer';
-      void server.store.read('a');
-      await site.pass(10);
-      server.fate = () => 'whole';
-      await site.clock.run(callers.send(other.store, 'main'));
-      await site.pass(laterMs);
-      expect(await site.clock.run(callers.send(server.store, 'shop'))).toBe(1);
-    },
-  );
+  test('a retry with a restricted token counts once if its entry collides with that of the first attempt', async () => {
+    const site = new EtcdSite();
+    const [server, other] = [await site.open(), await site.open()];
+    const callers = new Callers();
+    await site.clock.run(callers.send(other.store, 'main'));
+    expect(await site.clock.run(callers.send(server.store, 'shop'))).toBe(1);
+  });
+
+  test('a late copy of a numbered request is refused if the main token has marked it as done during an outage of this server', async () => {
+    const site = new EtcdSite();
+    const [server, other] = await inOwnLanes(site);
+    const callers = new Callers();
+    server.fate = () => 'no request';
+    await site.clock.run(callers.send(other.store, 'main', 'c;n=2;done=1'));
+    await site.pass(200);
+    const late = callers.send(server.store, 'shop', 'c;n=1;done=0');
+    server.fate = () => 'whole';
+    await expect(site.clock.run(late)).rejects.toMatchObject({ code: 'idempotency_key_reused' });
+  });
 
   test('a retry with a restricted token counts once if the server is in the middle of catching up', async () => {
     const site = new EtcdSite();
-    const [server, other] = [await site.open(), await site.open()];
+    const [server, other] = await inOwnLanes(site);
     const callers = new Callers();
     server.fate = () => 'no request';
     for (let n = 0; n < 300; n++) await other.client.add('b');
