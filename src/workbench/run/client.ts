@@ -28,11 +28,21 @@ export interface Field<Value = unknown> {
 export interface ExpectedReply {
   /** The field of the reply that carries the result. Undefined if the reply is only an acknowledgement. */
   readonly returns?: Field | undefined;
-  /**
-   * Whether the request is read-only. If such a request gets no valid reply, its outcome is `fail` instead of `info`.
-   */
+  /** Whether the request is read-only. After a timeout or any error, its outcome is then `fail` instead of `info`. */
   readonly isRead?: boolean | undefined;
+  /**
+   * Whether Maelstrom records every failure of the request as `info`, as it does for a counter. The workbench still
+   * records `fail` if it knows that the request had no effect, because the strict check uses that knowledge.
+   */
+  readonly crashesOnFailure?: boolean | undefined;
 }
+
+/**
+ * Whether Jepsen regards a client as crashed after a request, and gives it a new process number. That happens exactly
+ * if Maelstrom records the outcome `info`.
+ */
+export const isCrash = ({ outcome }: Completion, { crashesOnFailure = false }: ExpectedReply = {}): boolean =>
+  outcome === 'info' || (outcome === 'fail' && crashesOnFailure);
 
 export class Client {
   readonly name: string;
@@ -86,7 +96,8 @@ export class Client {
   }
 }
 
-function completionOf(reply: Body, type: string, { returns, isRead }: ExpectedReply): Completion {
+function completionOf(reply: Body, type: string, expected: ExpectedReply): Completion {
+  const { returns, isRead, crashesOnFailure } = expected;
   if (reply['type'] === 'error') {
     const outcome = isRead || isDefinite(reply['code']) ? 'fail' : 'info';
     return { outcome, error: JSON.stringify(reply), failure: { kind: 'error', reply } };
@@ -95,7 +106,8 @@ function completionOf(reply: Body, type: string, { returns, isRead }: ExpectedRe
   const flaw = flawOf(reply, type, returns, value);
   if (flaw === undefined) return { outcome: 'ok', value };
   const error = `replied with ${toJson(reply)}; ${flaw}`;
-  return { outcome: isRead ? 'fail' : 'info', error, failure: { kind: 'malformed' } };
+  // A malformed reply crashes every client of Maelstrom, so only a read whose `fail` is a crash can have that outcome.
+  return { outcome: isRead && crashesOnFailure ? 'fail' : 'info', error, failure: { kind: 'malformed' } };
 }
 
 /** The limit for the absolute value of an integer in a reply. Maelstrom parses integers as signed 64-bit numbers. */

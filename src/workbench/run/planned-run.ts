@@ -19,7 +19,7 @@ import {
   type OnWait,
   type Timers,
 } from '../hosts/host.ts';
-import { Client } from './client.ts';
+import { Client, isCrash } from './client.ts';
 import { Load } from './load.ts';
 import { Nodes } from './nodes.ts';
 import { isFaultFree, isLong, type Plan, type Step } from './plan.ts';
@@ -158,7 +158,7 @@ class PlannedRun {
   readonly #stores: ReturnType<typeof services>;
   /**
    * The clients that have no request in progress. As in Maelstrom, a node's client is reused, so its message ids keep
-   * increasing. Another client is only created for a concurrent request or after a timeout.
+   * increasing. Another client is only created for a concurrent request, or after a timeout that ends a client.
    */
   #idle: { readonly node: string; readonly client: Client; readonly process: number }[] = [];
   #processes = 0;
@@ -441,10 +441,15 @@ class PlannedRun {
     const invoked = this.#recorder.begin(invocation);
     const request = cluster.requests[f];
     const completion = await client.ask(node, { ...fields, type: request?.type ?? f }, request);
-    if (completion.failure?.kind === 'timeout') {
-      client.close();
+    const hasCrashed = isCrash(completion, request);
+    const hasTimedOut = completion.failure?.kind === 'timeout';
+    if (hasTimedOut) {
+      this.#nodes.gaveUp(client.name);
       this.#isOver = isFaultFree(this.#plan);
-    } else this.#idle.push({ node, client, process });
+    }
+    // A client only leaves after a timeout, because no late reply is due after any other crash.
+    if (hasTimedOut && hasCrashed && !cluster.keepsClients) client.close();
+    else this.#idle.push({ node, client, process: hasCrashed ? this.#processes++ : process });
     // A node may pass on "key does not exist" from a stale state. An error is never a wrong answer, so a node that
     // stayed in that state could not show that it returns stale values too.
     if (completion.failure?.kind === 'error') this.#stores['seq-kv'].catchUp(node);

@@ -109,8 +109,8 @@ export interface Moment {
 /** A request that a client has sent, without its result. */
 export interface Invocation {
   /**
-   * The number of the logical client, which Jepsen calls a process. After a request that did not succeed, the client
-   * continues under a new number.
+   * The number of the logical client, which Jepsen calls a process. After a crash (see `isCrash`), the client continues
+   * under a new number.
    */
   readonly process: number;
   readonly node: string;

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Network } from '../../common/sim/network.ts';
-import { Client } from './client.ts';
+import { Client, isCrash } from './client.ts';
 import type { Completion, Fields, Invocation, Moment, Operation, Recorder } from './trace.ts';
 import type { Session, When, Workload } from './workload.ts';
 
@@ -32,6 +32,7 @@ export class Worker implements Session {
   readonly #node: string;
   #process: number;
   #client: Client;
+  #hasCrashed = false;
 
   constructor(process: number, ports: WorkerPorts) {
     const node = ports.nodeIds[process % ports.nodeIds.length];
@@ -44,11 +45,11 @@ export class Worker implements Session {
   }
 
   readonly crash = (): void => {
-    this.isWell = false;
+    this.#hasCrashed = true;
   };
 
   readonly ask = async (f: string, fields: Fields, when?: When): Promise<Completion> => {
-    if (!this.isWell) this.#replace();
+    if (this.#hasCrashed) this.#replace();
     const { workload, recorder, onOperation } = this.#ports;
     const process = this.#process;
     const node = this.#node;
@@ -62,6 +63,7 @@ export class Worker implements Session {
     if (this.open === undefined) return never();
     this.open = undefined;
     this.isWell = completion.outcome === 'ok';
+    this.#hasCrashed = isCrash(completion, request);
     onOperation(recorder.end(invocation, invoked, completion), client.name);
     return completion;
   };
@@ -84,7 +86,7 @@ export class Worker implements Session {
 
   /**
    * Gives this worker a new process number and, unless the workload keeps its clients, a new client. As in Maelstrom,
-   * this happens at the next request after a failure, so the old client can receive a late reply until then.
+   * this happens at the next request after a crash, so the old client can receive a late reply until then.
    */
   #replace(): void {
     const { concurrency, workload, network, clock } = this.#ports;

@@ -16,7 +16,7 @@ export interface Workload {
   /** Returns the setup request, such as `topology`, that every node receives before the first operation. */
   readonly setUp?: (nodeIds: readonly string[], options: WorkloadOptions) => OutgoingBody;
   readonly generator: (options: RunOptions, random: Random, clock: Clock) => Script;
-  /** Whether a client stays on the network after a request that did not succeed. If so, a late reply does no harm. */
+  /** Whether a client stays on the network after it has crashed (see `isCrash`). If so, a late reply does no harm. */
   readonly keepsClients?: boolean;
   /** The name of the request that every node receives as its final read, at the end of a planned run. */
   readonly last: string;
@@ -117,7 +117,7 @@ export interface Script {
  * a time, always to the same node.
  */
 export interface Session {
-  /** Whether the last request succeeded. If not, the next request is sent under a new process number. */
+  /** Whether the last request succeeded. */
   readonly isWell: boolean;
   /** Simulates a crash of the client, so that the next request is sent under a new process number. */
   readonly crash: () => void;

@@ -40,11 +40,13 @@ export const counter = challenge({
         return more.length === 0 && /^\d{1,4}$/.test(amount) ? { delta: Number(amount) } : undefined;
       },
       words: ({ delta }) => (delta === 0 ? ['0'] : []),
+      crashesOnFailure: true,
     },
     read: {
       fields: (words) => (words.length === 0 ? {} : undefined),
       returns: wholeNumber('value'),
       isRead: true,
+      crashesOnFailure: true,
     },
   },
   generator,

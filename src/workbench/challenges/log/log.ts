@@ -114,6 +114,7 @@ const base = {
         valueOf: objectOf(isOffset),
         text: 'an object with a whole number for each key',
       },
+      isRead: true,
     },
   },
   describeRequest,
