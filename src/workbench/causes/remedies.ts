@@ -197,7 +197,8 @@ export const REMEDIES = {
     // Logs
     'needs-exact-offset':
       'Return the messages from the first offset at or above the requested one. Clients start at 0 and continue ' +
-      'at their last offset plus 1, even if no message has that offset.',
+      'at their last offset plus 1, even if no message has that offset. If the poll already does that, check ' +
+      'whether it leaves out the newest message, as it does with < in place of <=.',
     'drops-message':
       'Check how the poll handler decodes what the store returns. A list that was written as JSON comes back as ' +
       'a generic list, and in Go its numbers come back as float64.',
@@ -213,6 +214,9 @@ export const REMEDIES = {
     'refused-but-stored':
       'Reply with a definite error, such as 11 or 22, only if the request has had no effect and never will. ' +
       'Otherwise, retry, or reply with error 13 (crash), which leaves the outcome open.',
+    'refuses-commit':
+      'Do not answer commit_offsets with a definite error, such as 22 or 30. If the cas is rejected, read the ' +
+      'key again and retry. If the stored offset is already high enough, reply with commit_offsets_ok.',
     'swaps-pair': 'Return each message as [offset, message], with the offset first.',
     'skips-gap':
       'Assign the offset and store the message in one step: replace the key’s whole list with cas, or let one ' +
@@ -227,8 +231,8 @@ export const REMEDIES = {
       'the key again and retry.',
     'stale-read': 'Use lin-kv for data that the nodes share, because seq-kv can return stale values.',
     'forgets-commit':
-      'Store the committed offset of each key where all nodes can read it. Return it in the offsets field, as a ' +
-      'number under its key.',
+      'Keep the committed offset of each key in lin-kv, or at one node that owns the key, because seq-kv can ' +
+      'return an old offset. Return it in the offsets field, as a number under its key.',
     // Transactions
     'changes-transaction':
       'Reply with the operations of the request, in the same order, and only replace the null of each read with ' +

@@ -428,8 +428,9 @@ class PlannedRun {
   }
 
   async #ask(node: string, f: string, fields: Fields, final: boolean): Promise<Operation | undefined> {
-    if (this.#isOver) return undefined;
     const { cluster, timeoutMs } = this.#options;
+    const request = cluster.requests[f];
+    if (this.#isOver || request?.isLeftOut?.(fields)) return undefined;
     const { client, process } = this.#idle.findLast((each) => each.node === node) ?? {
       client: new Client(this.#network, this.#clock, timeoutMs),
       process: this.#processes++,
@@ -439,7 +440,6 @@ class PlannedRun {
     this.#network.beginRequest();
     const invocation = { process, node, f, fields, final };
     const invoked = this.#recorder.begin(invocation);
-    const request = cluster.requests[f];
     const completion = await client.ask(node, { ...fields, type: request?.type ?? f }, request);
     const hasCrashed = isCrash(completion, request);
     const hasTimedOut = completion.failure?.kind === 'timeout';

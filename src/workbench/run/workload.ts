@@ -92,6 +92,8 @@ export interface RequestKind extends ExpectedReply {
     before: readonly Operation[],
     node: string,
   ) => Fields | undefined;
+  /** Whether a plan leaves out a step with these fields, because Maelstrom's clients never send such a request. */
+  readonly isLeftOut?: (fields: Fields) => boolean;
   /**
    * The inverse of `fields`: returns the arguments with which a plan would write a generated request. If this is
    * undefined, the request has no arguments. A key is written as a letter and a number, such as `k7` or `w7`.

@@ -142,10 +142,13 @@ export function whyRaced(trace: Trace, key: string): Finding | undefined {
   );
 }
 
+/** Returns a remark such as ` (code 30)` for a request that got an error, and '' for any other request. */
+export const codeOf = ({ failure }: Operation): string =>
+  failure?.kind === 'error' ? ` (code ${shown(failure.reply['code'])})` : '';
+
 /** Returns the finding for a send that failed with a definite error, although a poll later returned its message. */
 export function whyRefused(send: Operation): Finding {
-  const code = send.failure?.kind === 'error' ? ` (code ${shown(send.failure.reply['code'])})` : '';
-  const evidence = `${send.node} answered the send with a definite error${code}, which means that it had no effect, but ${nameOf(send)} was stored.`;
+  const evidence = `${send.node} answered the send with a definite error${codeOf(send)}, which means that it had no effect, but ${nameOf(send)} was stored.`;
   return { id: 'refused-but-stored', evidence };
 }
 

@@ -27,7 +27,8 @@ import {
   whyTwice,
   whyTwiceFromReplies,
 } from './causes.ts';
-import { entriesOf, type LogEntry, fromOf, keyOf, keysIn } from './entries.ts';
+import { anomaliesOfRefusedCommits } from './discarded-polls.ts';
+import { entriesOf, type LogEntry, forgetUnassigned, fromOf, keyOf, keysIn } from './entries.ts';
 
 /**
  * Everything that the replies of a run reveal about the log of one key. Where a message is the key of a map, it is
@@ -79,6 +80,7 @@ export function* anomaliesInLog(trace: Trace): Iterable<Violation> {
   yield* neverPolled(trace, logs);
   yield* refusedButPolled(trace, logs);
   yield* sendsOutOfOrder(trace);
+  yield* anomaliesOfRefusedCommits(trace);
 }
 
 /**
@@ -282,13 +284,11 @@ function* refusedButPolled({ operations }: Trace, logs: Logs): Iterable<Violatio
 function* sendsOutOfOrder({ operations }: Trace): Iterable<Violation> {
   const lastSends = new Map<number, Map<string, Operation>>();
   for (const operation of operations) {
-    const { f, node, process, outcome, value, fields } = operation;
+    const { f, node, process, outcome, value } = operation;
     if (outcome !== 'ok') continue;
     const own = lastSends.get(process) ?? new Map<string, Operation>();
     lastSends.set(process, own);
-    // A `list` assigns the client a new set of keys. As in Jepsen, its earlier sends to other keys are then forgotten.
-    if (f === 'list')
-      for (const key of own.keys()) if (![fields['keys']].flat().includes(key)) own.delete(key);
+    if (f === 'list') forgetUnassigned(own, operation);
     if (f !== 'send') continue;
     const before = own.get(keyOf(operation));
     own.set(keyOf(operation), operation);

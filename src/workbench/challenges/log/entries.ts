@@ -20,3 +20,12 @@ export const fromOf = ({ fields: { offsets } }: Operation, key: string): number 
 /** Returns the keys in the reply to a poll. */
 export const keysIn = ({ value }: Operation): readonly string[] =>
   isObject(value) ? Object.keys(value) : [];
+
+/**
+ * A `list` assigns its client a new set of keys. As in Jepsen, what a checker knows about that client and any other
+ * key is then forgotten.
+ */
+export function forgetUnassigned(byKey: Map<string, unknown>, list: Operation): void {
+  const assigned = new Set([list.fields['keys']].flat());
+  for (const key of byKey.keys()) if (!assigned.has(key)) byKey.delete(key);
+}

@@ -11,6 +11,7 @@ import { type Challenge, challenge, type Review, succeeded, type WholeRun } from
 import { keyDefaults } from '../keys.ts';
 import { messageTable } from '../message-table.ts';
 import { anomaliesInLog, overlookedInLog } from './checker.ts';
+import { anomaliesOfRefusedCommits } from './discarded-polls.ts';
 import { entriesOf, fromOf, keysIn } from './entries.ts';
 import { consumers } from './generator.ts';
 
@@ -101,6 +102,7 @@ const base = {
           .filter(([, last]) => last >= 0);
         return polled && { offsets: Object.fromEntries(polled) };
       },
+      isLeftOut: (fields) => offsetWords(fields).length === 0,
     },
     list: {
       type: 'list_committed_offsets',
@@ -179,10 +181,12 @@ const KINDS_SHOWN = 8;
 function review(run: WholeRun): Review {
   const { operations, events } = run.trace;
   const claim = `${counted(succeeded(operations, 'send').length, 'message')}, each polled at its offset`;
+  // A small run rarely reproduces a refused commit, so the whole run names that cause itself.
+  const advice = [...anomaliesOfRefusedCommits(run.trace)].flatMap((each) => each.whyFromReplies?.() ?? []);
   const exchanges = messagesOf(events).exchanges.filter(
     ({ request }) => !isClient(request.src) && !isClient(request.dest),
   );
-  if (exchanges.length === 0) return { claim };
+  if (exchanges.length === 0) return { claim, advice };
   const counts = new Map<string, number>();
   for (const { request, replies } of exchanges) {
     const kind = `${cut(shown(request.body['type']), 30)} ${isService(request.dest) ? `at ${request.dest}` : 'between nodes'}`;
@@ -202,6 +206,7 @@ function review(run: WholeRun): Review {
   const note = `${grouped(refused)} of ${counted(swaps.length, 'swap')} were refused: ${Math.round((100 * refused) / swaps.length)} %.`;
   return {
     claim,
+    advice,
     figures: { messages: Object.fromEntries(kinds), swaps: swaps.length, refusedSwaps: refused },
     headline: { 'refused swaps': `${refused} of ${swaps.length}` },
     tables: [{ ...table, notes: [...(swaps.length === 0 ? [] : [note]), ...table.notes] }],
