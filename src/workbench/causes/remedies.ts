@@ -259,6 +259,11 @@ export const STARTUP_REMEDY =
   'a missing module or a wrong first line (#!). If it waits for input, the error is in how it reads or ' +
   'answers the first message, init.';
 
+/** Precedes the remedy for such a node if it has arguments, because it may well start in the user's terminal. */
+export const RELATIVE_NAMES_REMEDY =
+  'Nodes start in a temporary folder, so relative names in the command must be made absolute. If the command ' +
+  'names a module or a class, pass the path of its script instead, or add its folder with PYTHONPATH or -cp.';
+
 /** The remedy of `swap-given-up` for a node that keeps sending the same cas. */
 export const REPEATED_CAS_REMEDY =
   'After error 22 (precondition-failed), read the key again, and build a new cas from the value that you ' +

@@ -24,6 +24,7 @@ import {
   render,
 } from './explain-output.ts';
 import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
+import { isScriptFor } from './node-arguments.ts';
 import { type Command, commandWith, howToBuild, StartError, withCommandApart } from './program.ts';
 import { checkFlag, helpFlag, printHelp } from './run-options.ts';
 import * as flag from '../../common/cli/flags.ts';
@@ -79,7 +80,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
   const [bin, ...others] = [given.bin ?? [], positionals].flat();
   if (bin === undefined) throw new UsageError('no program given; for example, run: explain ./my-node');
   const [second = ''] = [...others, ...(args.includes('--') ? [] : forNode)];
-  if (isFile(bin) && isProgram(second))
+  if (isFile(bin) && isProgram(second) && !isScriptFor(bin, second))
     throw new UsageError('explain takes one program or one folder; put arguments for the program after --');
   const asked = values['workload'] === undefined ? undefined : [challengeOf(maelstromOptions(0, values))];
   if (asked === undefined) {
@@ -149,7 +150,7 @@ function programsIn(path: string, args: readonly string[]): readonly (Command & 
   if (!isDirectory(path)) {
     const command = commandWith(path, args);
     // For a command such as `python3 x.py`, include the arguments, because "python3" does not identify the program.
-    const isInterpreted = !isFile(path) && command.nodeArguments.length > 0;
+    const isInterpreted = command.nodeArguments.some((word, at) => !isFile(path) || word !== args[at]);
     return [{ ...command, name: isInterpreted ? [path, ...args].join(' ') : command.bin }];
   }
   const build = howToBuild(path);

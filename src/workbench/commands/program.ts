@@ -1,12 +1,13 @@
 /** Finds the program under test, or explains why it cannot be started. */
 import { readdirSync } from 'node:fs';
-import { delimiter, extname, join, resolve } from 'node:path';
+import { delimiter, extname, join } from 'node:path';
 import { splitNodeArguments } from '../../common/cli/arguments.ts';
 import type { Flags } from '../../common/cli/settings.ts';
-import { hasShebang, isDirectory, isFile, isProgram } from '../hosts/files.ts';
+import { isDirectory, isFile, isProgram, shebangOf } from '../hosts/files.ts';
 import { StartError } from '../hosts/host.ts';
 import { refuseWindows } from '../hosts/process-host.ts';
 import { commandLine } from '../run/words.ts';
+import { absoluteArguments } from './node-arguments.ts';
 
 export { StartError };
 
@@ -45,7 +46,7 @@ function howToRun(file: string): string {
   if (file.endsWith('.go'))
     return `is source code: run ${commandLine(['go', 'build', '-o', 'my-node', file])}, and then test ./my-node`;
   if (SOURCE.test(file)) return 'is source code: compile it, and then test the executable';
-  if (runner === undefined || hasShebang(file))
+  if (runner === undefined || shebangOf(file) !== undefined)
     return `is not executable: run ${commandLine(['chmod', '+x', file])}`;
   return `is not executable: pass the command that runs it instead, such as ${runner} ${commandLine([file])}`;
 }
@@ -71,21 +72,10 @@ export interface Command {
  * in `more`. Throws a StartError if the program cannot be started.
  */
 export function commandWith(text: string, more: readonly string[]): Command {
-  const isCommand =
-    !isFile(text) && /\s/.test(text.trim()) && search(text.trim().split(/\s/)[0] ?? '') !== undefined;
-  const [name = '', ...words] = isCommand ? text.trim().split(/\s+/) : [text];
-  const args = [...words, ...more];
-  return { bin: programFrom(name), nodeArguments: isFile(name) ? args : args.map(absoluteIfPath) };
-}
-
-/**
- * Makes an argument absolute if it is the path of an existing file or directory. Nodes run in another working
- * directory, where an interpreter would not find its script by a relative path.
- */
-function absoluteIfPath(word: string, at: number): string {
-  // A word without a dot or a slash only counts as a path if it is the first argument, as in `python3 node`.
-  const isPath = /[./]/.test(word) ? isFile(word) || isDirectory(word) : at === 0 && isFile(word);
-  return isPath ? resolve(word) : word;
+  const [first = '', ...rest] = text.trim().split(/\s+/);
+  const isCommand = !isFile(text) && rest.length > 0 && (isProgram(first) || search(first) !== undefined);
+  const [name, words] = isCommand ? [first, rest] : [text, []];
+  return { bin: programFrom(name), nodeArguments: absoluteArguments(name, [...words, ...more]) };
 }
 
 /**

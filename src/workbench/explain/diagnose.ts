@@ -103,7 +103,10 @@ function withCause(found: Counterexample, context: Context): Diagnosed {
 }
 
 /** Returns the causes that the trace shows, with the most likely one first. */
-function candidatesFor(found: Counterexample, { wasForwardedForever = false }: Context): Finding[] {
+function candidatesFor(
+  found: Counterexample,
+  { wasForwardedForever = false, hasArguments }: Context,
+): Finding[] {
   const { trace, challenge, operation } = found;
   // In a long run, many operations overlap, so a message between servers cannot be attributed to one of them. Causes
   // that depend on tracing such messages would be guesses.
@@ -139,7 +142,7 @@ function candidatesFor(found: Counterexample, { wasForwardedForever = false }: C
     ...violations,
     ...(isTraceable ? causeOfSilence(trace, operation) : []),
     ...whyEndless(trace),
-    ...plainCause(trace, operation),
+    ...plainCause(trace, operation, hasArguments),
   ];
 }
 

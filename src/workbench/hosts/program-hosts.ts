@@ -66,6 +66,7 @@ export function programHosts(
     hostsOn: isVisible ? inLockstep : inRealTime,
     inRealTime,
     startMs: () => startMs,
+    hasArguments: args.length > 0,
   };
 }
 

@@ -1,0 +1,58 @@
+/**
+ * Makes the relative names in a node's arguments absolute. Nodes start in a temporary folder, where an interpreter
+ * would not find its script by a relative path.
+ */
+import { basename, delimiter, resolve } from 'node:path';
+import { isDirectory, isFile, shebangOf } from '../hosts/files.ts';
+
+/** Returns the arguments with which to start the program that the user has called `name`. */
+export function absoluteArguments(name: string, args: readonly string[]): string[] {
+  // A program that is given by its path is usually the node itself, and its arguments need not be names of files.
+  const needsPath = isFile(name) ? isScript : isPath;
+  return args.map(
+    (word, at) =>
+      (basename(name) === 'java' ? absoluteClassPath(word, args[at - 1]) : undefined) ??
+      (needsPath(word, at) ? resolve(word) : word),
+  );
+}
+
+/** A word without a dot or a slash only counts as a path if it is the first argument, as in `python3 node`. */
+const isPath = (word: string, at: number): boolean =>
+  /[./]/.test(word) ? isFile(word) || isDirectory(word) : at === 0 && isFile(word);
+
+/** Matches the extensions of the scripts and archives that an interpreter or a virtual machine runs. */
+const SCRIPT =
+  /\.(?:[cm]?[jt]s|py[cz]?|rb|php|pl|lua|sh|bash|exs?|clj[cs]?|bb|rkt|scm|lisp|jl|tcl|dart|groovy|java|kts|scala|hs|ml|fsx|jar|zip|phar|dll|wasm)$/;
+
+const isScript = (word: string): boolean =>
+  isFile(word) && (SCRIPT.test(word) || shebangOf(word) !== undefined);
+
+/** Returns the name of a program without its folder and its version, such as `python` for `/usr/bin/python3.12`. */
+const stemOf = (program: string): string => basename(program).replace(/[\d.]+$/, '');
+
+/** Whether `file` is a script, and either has no `#!` line or has one that names `program`. */
+export const isScriptFor = (program: string, file: string): boolean =>
+  isScript(file) && (shebangOf(file)?.split(/\s+/).map(stemOf).includes(stemOf(program)) ?? true);
+
+const CLASS_PATH_FLAGS = new Set(['-cp', '-classpath', '--class-path']);
+const CLASS_PATH_PREFIX = '--class-path=';
+
+/**
+ * If `word` is Java's class path, returns it with absolute entries, and otherwise returns undefined. `before` is the
+ * argument before it.
+ */
+function absoluteClassPath(word: string, before = ''): string | undefined {
+  const prefix = word.startsWith(CLASS_PATH_PREFIX) ? CLASS_PATH_PREFIX : '';
+  if (prefix === '' && !CLASS_PATH_FLAGS.has(before)) return undefined;
+  const entries = word.slice(prefix.length).split(delimiter);
+  return prefix + entries.map((entry) => (holdsClasses(entry) ? resolve(entry) : entry)).join(delimiter);
+}
+
+/**
+ * Whether an entry of the class path exists. `lib/*` stands for the archives in `lib`, and an empty entry for the
+ * current folder. Other entries stay as they are, because the node itself may have a flag `-cp`.
+ */
+function holdsClasses(entry: string): boolean {
+  const path = resolve(entry.replace(/\*$/, ''));
+  return isFile(path) || isDirectory(path);
+}

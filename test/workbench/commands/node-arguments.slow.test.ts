@@ -1,0 +1,113 @@
+/** Nodes start in a temporary folder, so relative names in their command become absolute wherever a rule covers them. */
+import { spawnSync } from 'node:child_process';
+import { chmodSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { parseJson } from '../../../src/common/runtime/json.ts';
+import { environmentOfNodes, WorkbenchDirectory } from '../../support/process/workbench-process.ts';
+
+const workbench = new WorkbenchDirectory();
+const here = realpathSync(workbench.path);
+
+function write(name: string, text = '', mode = 0o644): void {
+  mkdirSync(dirname(join(here, name)), { recursive: true });
+  writeFileSync(join(here, name), text);
+  chmodSync(join(here, name), mode);
+}
+
+/** An interpreter that saves its arguments, one per line, and then fails. */
+const RECORDER = `#!/bin/sh\nprintf '%s\\n' "$@" > '${here}/arguments'\nexit 1\n`;
+for (const name of ['env/python3.12', 'jdk/java', 'my-node']) write(name, RECORDER, 0o755);
+for (const name of [
+  'node.py',
+  'src/main.ts',
+  'node.pl',
+  'node.jar',
+  'lib/a.jar',
+  'out/Node.class',
+  'config.json',
+  'fast',
+])
+  write(name);
+write('script', '#!/usr/bin/env python3\n');
+write('executable.py', '#!/usr/bin/env python3\n', 0o755);
+
+const explain = (...command: string[]) => workbench.run(['explain', '--plan', 'echo n0', ...command]);
+const received = (): string[] => readFileSync(join(here, 'arguments'), 'utf8').trimEnd().split('\n');
+
+// In the expected arguments, ~ stands for the current folder.
+test.each<[command: string[], expected: string]>([
+  [['env/python3.12', 'node.py'], '~/node.py'],
+  [
+    ['env/python3.12', '-u', './node.py', 'fast', 'config.json', 'out', 'missing.py'],
+    '-u ~/node.py fast config.json out missing.py',
+  ],
+  [['env/python3.12', 'script'], '~/script'],
+  [['env/python3.12', 'executable.py'], '~/executable.py'],
+  [['--bin', 'env/python3.12 node.py'], '~/node.py'],
+  [['./my-node', 'run', 'src/main.ts', 'node.pl'], 'run ~/src/main.ts ~/node.pl'],
+  [['./my-node', 'fast', '-cp', 'out'], 'fast -cp out'],
+  [['jdk/java', '-jar', 'node.jar'], '-jar ~/node.jar'],
+  [['jdk/java', '-cp', 'out', 'Node', 'out'], '-cp ~/out Node out'],
+  [['jdk/java', '-classpath', 'lib/*:./out:.:*:/usr:', 'Node'], '-classpath ~/lib/*:~/out:~:~/*:/usr:~ Node'],
+  [['jdk/java', '--', '--class-path', 'lib/a.jar:out', 'Node'], '--class-path ~/lib/a.jar:~/out Node'],
+  [['jdk/java', '--', '--class-path=out', 'Node'], '--class-path=~/out Node'],
+  [['jdk/java', '-jar', 'node.jar', '-cp', '5'], '-jar ~/node.jar -cp 5'],
+])('the command %j starts the program with the arguments %s', async (command, expected) => {
+  write('arguments');
+  await explain(...command);
+  expect(received()).toEqual(expected.split(' ').map((word) => word.replaceAll('~', () => here)));
+});
+
+test('the printed command starts the program with the same arguments, also from another folder', async () => {
+  const { stdout } = await explain(join(here, 'jdk/java'), '-cp', 'lib/*:out', 'Node');
+  const first = received();
+  write('arguments');
+  const [, again = ''] = /^Again: (.*)$/m.exec(stdout) ?? [];
+  const env = { ...environmentOfNodes(), PATH: `${resolve('bin')}:${process.env['PATH']}` };
+  spawnSync('sh', ['-c', again], { cwd: join(here, 'src'), env });
+  expect(received()).toEqual(first);
+});
+
+test('a correct node passes if its interpreter is given by a relative path, and is named with its script', async () => {
+  symlinkSync(process.execPath, join(here, 'env/node'));
+  write('counter.cjs', `import(${JSON.stringify(resolve('dist/g-counter.cjs'))});`);
+  const { status, stdout } = await workbench.run([
+    'explain',
+    '--json',
+    '--plan',
+    'add n0',
+    'env/node',
+    'counter.cjs',
+  ]);
+  expect({ status, results: parseJson(stdout) }).toMatchObject({
+    status: 0,
+    results: [{ program: 'env/node counter.cjs' }],
+  });
+});
+
+test('two programs are refused if the first is not the interpreter of the second', async () => {
+  const { status, stderr } = await explain('./my-node', 'executable.py');
+  expect([status, stderr]).toEqual([2, expect.stringContaining('explain takes one program')]);
+});
+
+describe('if a node exits before it answers init, the advice', () => {
+  const FOLDER =
+    /Try: Nodes start in a temporary folder, so relative names in the command must be made absolute/;
+  const adviceOf = async (args: string[]): Promise<string> =>
+    (await workbench.run(args)).stdout.replaceAll(/\s+/g, ' ');
+
+  test.each([
+    ['explain', 'env/python3.12', '-m', 'node'],
+    ['explain', 'sh', '-c', 'exit 0'],
+    ['test', '--challenge', '1', 'jdk/java', 'Node'],
+  ])('names the temporary folder for a node with arguments: %s %s %s', async (...args) => {
+    expect(await adviceOf(args)).toMatch(FOLDER);
+  });
+
+  test('does not name that folder for a node without arguments', async () => {
+    const advice = await adviceOf(['explain', './my-node']);
+    expect(advice).toContain('Try: Run the program by itself');
+    expect(advice).not.toContain('temporary folder');
+  });
+});
