@@ -1,9 +1,20 @@
-/** Tests that the log is split into small segments, and that recovery refuses segments that do not belong together. */
+/**
+ * Tests that the log is split into small segments, that deleting old segments never makes a retry count twice, and that
+ * recovery refuses segments that do not belong together.
+ */
 import { beforeAll, describe, expect, test } from 'vitest';
+import { pause } from '../../../../src/common/runtime/clock.ts';
+import { below, streams } from '../../../../src/common/sim/random.ts';
+import type { Increment } from '../../../../src/server/store/store.ts';
 import { copyOf } from './directory-7c94479.ts';
 import { look } from '../../../support/store/data-directory.ts';
-import { SimDiskStore, WINDOW_MS } from '../../../support/store/sim-disk-store.ts';
-import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import {
+  EPOCH_MS,
+  SimDiskStore,
+  type SimDiskStoreOptions,
+  WINDOW_MS,
+} from '../../../support/store/sim-disk-store.ts';
+import { type Choose, DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 
 const [FIRST, SECOND, THIRD] = ['counters-000001.log', 'counters-000002.log', 'counters-000003.log'];
 /** With this setting, a segment is full at 2,000 bytes. */
@@ -56,6 +67,17 @@ test('a truncation keeps the idempotency records that have not expired, even if 
   const next = await SimDiskStore.begin(sim.files.crash(nothing), { limits });
   await next.run(Promise.all(ids.map((id) => next.add('likes', 1, id))));
   expect(next.value('likes')).toBe(1001);
+});
+
+test('a truncation keeps all visitors, even if they need several log records', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles());
+  const visits = Array.from({ length: 9000 }, (_, at) => ({ key: 'likes', amount: 1, once: `${at}` }));
+  await sim.run(sim.addAll(visits));
+  await sim.run(sim.store.close());
+  expect(sim.files.names()).not.toContain(FIRST);
+  const next = await SimDiskStore.begin(sim.files.crash(nothing));
+  await next.run(next.addAll([...visits, { key: 'likes', amount: 1, once: 'new' }]));
+  expect(next.value('likes')).toBe(9001);
 });
 
 test('the size of the log stays proportional to its unexpired idempotency records under a steady stream of batches', async () => {
@@ -189,4 +211,148 @@ test('a server that is repeatedly killed while it truncates the log makes progre
   const last = await SimDiskStore.begin(files.crash(nothing), { minLogBytes, limits });
   expect(last.store.statistics.idempotencyRecords).toBe(20_000);
   expect(await last.run(last.add('likes', 1, 'id-0'))).toBe(1);
+});
+
+describe('a truncation of several segments', () => {
+  /** A request that a client may repeat, and the response that it got at first. */
+  interface Acknowledged {
+    readonly increments: readonly Increment[];
+    readonly id: string | undefined;
+    readonly response: unknown;
+  }
+
+  const KEYS = ['likes', 'views', 'visits'];
+  const wallClockMs = (): number => EPOCH_MS + WINDOW_MS;
+  const acknowledged: Acknowledged[] = [];
+  let start = new MemoryFiles();
+  let values: readonly number[] = [];
+  let oldSegments: readonly string[] = [];
+
+  const segmentsOf = (files: MemoryFiles): string[] => files.names().filter((name) => name.endsWith('.log'));
+
+  // The old segments have one idempotency record, several, none, and more than fit into one log record of 64 KiB. The
+  // first segment begins with a record that expires just before the truncation.
+  beforeAll(async () => {
+    start.before = async (operation) => {
+      if (operation.startsWith('create counters.json.tmp')) throw new DiskError('ENOSPC');
+    };
+    const sim = await SimDiskStore.begin(start, { minLogBytes });
+    const send = async (id: string | undefined, ...increments: Increment[]): Promise<void> => {
+      const response = await sim.run(sim.addAll(increments, id));
+      acknowledged.push({ increments, id, response });
+    };
+    const like = { key: 'likes', amount: 1 };
+    const fillSegment = async (): Promise<void> => {
+      const { length } = segmentsOf(start);
+      while (segmentsOf(start).length === length) await sim.run(sim.add('views'));
+    };
+    await sim.run(sim.add('likes', 1, 'expires'));
+    await sim.pass(WINDOW_MS - 100);
+    for (const id of ['first', 'middle', 'last']) await send(id, like);
+    await send(undefined, { key: 'visits', amount: 1, once: 'ann' });
+    await fillSegment();
+    await fillSegment();
+    await Promise.all(Array.from({ length: 9 }, (_, at) => send(`${at}`.padEnd(10_000, 'x'), like)));
+    await send('batch', like, { key: 'views', amount: 2 }, like);
+    await send(undefined, { key: 'visits', amount: 1, once: 'bob' });
+    await fillSegment();
+    await send('newest', like);
+    sim.end();
+    start = start.clone();
+    values = KEYS.map((key) => sim.value(key));
+    oldSegments = segmentsOf(start);
+  });
+
+  /** Repeats every request. None may count again, and one with an idempotency key must get its first response. */
+  async function expectNoRetryToCount(sim: SimDiskStore, when: string): Promise<void> {
+    const retries = acknowledged.map(({ increments, id }) => sim.addAll(increments, id));
+    const responses = await sim.run(Promise.all(retries));
+    expect(
+      KEYS.map((key) => sim.value(key)),
+      `after ${when}`,
+    ).toEqual(values);
+    const hasKey = (_: unknown, index: number): boolean => acknowledged[index]?.id !== undefined;
+    expect(responses.filter(hasKey), `after ${when}`).toEqual(
+      acknowledged.filter(hasKey).map(({ response }) => response),
+    );
+  }
+
+  /** Restarts twice: on these files, and after the restarted server has truncated the log itself. */
+  async function expectRestartsToBeExact(files: MemoryFiles, when: string): Promise<void> {
+    const sim = await SimDiskStore.begin(files, { minLogBytes, wallClockMs });
+    await expectNoRetryToCount(sim, when);
+    await sim.run(sim.add('other'));
+    await sim.run(sim.store.close());
+    const next = await SimDiskStore.begin(files.crash(nothing), { wallClockMs });
+    await expectNoRetryToCount(next, `${when}, and a second truncation`);
+    next.end();
+  }
+
+  /** With small segments, the copied records fill new segments. With the default size, they all go into one. */
+  describe.each<[string, SimDiskStoreOptions, (sim: SimDiskStore) => Promise<void>]>([
+    ['because the log has grown too large', { minLogBytes }, (sim) => sim.pass(3000)],
+    ['because the store closes', {}, (sim) => sim.run(sim.store.close())],
+  ])('%s', (_, options, finish) => {
+    /** Runs the truncation on a disk with random delays. `before` is called just before each file operation. */
+    async function truncate(before: (files: MemoryFiles, operation: string) => void): Promise<SimDiskStore> {
+      const files = start.clone();
+      // A log that is too large is truncated as soon as the store opens, so hold the snapshot until the hook is in place.
+      const release = files.hold('create counters.json.tmp');
+      const sim = await SimDiskStore.begin(files, { ...options, wallClockMs });
+      await sim.pass(200);
+      const random = streams(1)('delays');
+      files.before = async (operation) => {
+        await pause(sim.clock, 1 + below(random, 5));
+        before(files, operation);
+      };
+      release();
+      await sim.run(sim.add('other'));
+      await finish(sim);
+      return sim;
+    }
+
+    test('lets no retry count twice after a crash at any file operation', async () => {
+      const random = streams(1)('crashes');
+      const someBlocks: Choose = (bound) => below(random, bound);
+      const crashes: [when: string, left: MemoryFiles][] = [];
+      const crash = (files: MemoryFiles, when: string): void =>
+        void crashes.push(
+          [`a kill ${when}`, files.clone()],
+          [`a power loss that keeps no unsynced change ${when}`, files.crash(nothing)],
+          [`a power loss that keeps some unsynced changes ${when}`, files.crash(someBlocks)],
+        );
+      const sim = await truncate((files, operation) => crash(files, `before "${operation}"`));
+      crash(sim.files, 'at the end');
+      expect(oldSegments.length).toBeGreaterThan(4);
+      for (const name of oldSegments)
+        expect(crashes.map(([when]) => when)).toContain(`a kill before "remove ${name}"`);
+      for (const [when, left] of crashes) await expectRestartsToBeExact(left, when);
+    });
+
+    test('lets no retry count twice after a restart if any one file operation has failed', async () => {
+      let operations = 0;
+      await truncate(() => operations++);
+      for (let nth = 1; nth <= operations; nth++) {
+        let [count, failed] = [0, ''];
+        const kills: MemoryFiles[] = [];
+        const sim = await truncate((files, operation) => {
+          // The failure must not make the store believe that it has copied a record, so kill it after each later deletion.
+          if (count >= nth && files.operations.at(-1)?.startsWith('remove counters-'))
+            kills.push(files.clone());
+          if (++count !== nth) return;
+          failed = operation;
+          throw new DiskError('EIO');
+        });
+        // A store that is still open repairs the log in this time, and repeats the truncation.
+        await sim.pass(10_000);
+        await sim.run(sim.store.close());
+        await expectRestartsToBeExact(sim.files.crash(nothing), `a failure of "${failed}"`);
+        for (const left of kills) {
+          const next = await SimDiskStore.begin(left, { wallClockMs });
+          await expectNoRetryToCount(next, `a failure of "${failed}", and a kill`);
+          next.end();
+        }
+      }
+    });
+  });
 });
