@@ -1,6 +1,6 @@
 /**
- * Tests what becomes of a pending entry when the server has to load its state again. These cases need exact sequences of
- * snapshots and restores, so the tests feed the appender themselves, and keep the log in a `LogState`.
+ * Tests what becomes of a pending entry when the server gives up on its writes, or has to load its state again. These
+ * cases need exact sequences of events, so the tests feed the appender themselves, and keep the log in a `LogState`.
  */
 import assert from 'node:assert';
 import { describe, expect, test } from 'vitest';
@@ -15,6 +15,7 @@ import {
   limitsFrom,
   type Request,
 } from '../../../../src/server/store/etcd/entry.ts';
+import { unavailable } from '../../../../src/server/store/etcd/errors.ts';
 import { LogState } from '../../../../src/server/store/etcd/log-state.ts';
 import { orCode } from '../store-client.ts';
 
@@ -79,11 +80,11 @@ describe('an entry without a response', () => {
       const { appender, follow, load, inDoubt } = begin();
       const before = [foreign(), foreign(), foreign()];
       follow(...before);
-      const { outcomes, entry } = inDoubt(LIKE);
+      const { outcomes, entry } = inDoubt(LIKE, LIKE, LIKE);
       load(...before.slice(0, 3 - gap));
       follow(...before.slice(3 - gap), entry);
       expect(appender.nextAttempt()).toBeUndefined();
-      expect(await outcomes).toMatchObject([{ values: [1] }]);
+      expect(await outcomes).toMatchObject([{ values: [1] }, { values: [2] }, { values: [3] }]);
     },
   );
 
@@ -91,10 +92,10 @@ describe('an entry without a response', () => {
     'is not sent again if a snapshot contains it, and %i later writers',
     async (writers) => {
       const { appender, load, inDoubt } = begin();
-      const { outcomes, entry } = inDoubt(LIKE);
+      const { outcomes, entry } = inDoubt(LIKE, LIKE, LIKE);
       load(entry, ...Array.from({ length: writers }, (_, n) => foreign(`writer${n}`)));
       expect(appender.nextAttempt()).toBeUndefined();
-      expect(await outcomes).toEqual(['unknown_outcome']);
+      expect(await outcomes).toEqual(['unknown_outcome', 'unknown_outcome', 'unknown_outcome']);
     },
   );
 
@@ -129,6 +130,112 @@ describe('an entry without a response', () => {
     expect(await outcomes).toEqual(['unknown_outcome']);
   });
 });
+
+describe.each([
+  [1, 'is on its way'],
+  [1, 'got no response'],
+  [2, 'got no response'],
+  [5, 'is on its way'],
+  [5, 'got no response'],
+])('if an entry with %i writes %s, and two more writes are queued,', (length, status) => {
+  const sent = <T>(outcome: (index: number) => T): T[] =>
+    Array.from({ length }, (_, index) => outcome(index));
+  const UNKNOWN = sent(() => 'unknown_outcome');
+  const COUNTED = sent((index) => ({ values: [2 + index] }));
+  const NOT_COUNTED = ['unavailable', 'unavailable'];
+
+  /** The writes arrive 100 ms apart, so that they time out one by one. An earlier entry has already counted 1. */
+  async function withPending() {
+    const server = begin();
+    const { appender, attempt, follow, inDoubt, pass } = server;
+    follow(inDoubt(LIKE).entry);
+    const writes: Promise<unknown>[] = [];
+    const add = async (count: number): Promise<void> => {
+      for (let n = 0; n < count; n++) {
+        writes.push(orCode(appender.add(LIKE)));
+        await pass(100);
+      }
+    };
+    await add(length);
+    const entry = attempt();
+    if (status === 'got no response') appender.onNoAnswer();
+    await add(2);
+    return { ...server, entry, outcomes: Promise.all(writes) };
+  }
+
+  test('a timeout gives unknown_outcome to every write in the entry, and unavailable to the others', async () => {
+    const { outcomes, pass } = await withPending();
+    await pass(10_000);
+    expect(await outcomes).toEqual([...UNKNOWN, ...NOT_COUNTED]);
+  });
+
+  test('stopping gives unknown_outcome to every write in the entry, and unavailable to the others', async () => {
+    const { appender, outcomes } = await withPending();
+    appender.stop(unavailable('the server is stopping'));
+    expect(await outcomes).toEqual([...UNKNOWN, ...NOT_COUNTED]);
+  });
+
+  test('a refusal fails only the queued writes, and every write in the entry gets its result from the log', async () => {
+    const { appender, entry, follow, outcomes } = await withPending();
+    expect(appender.refuse(() => true, unavailable('etcd refuses'))).toBe(2);
+    follow(entry);
+    expect(await outcomes).toMatchObject([...COUNTED, ...NOT_COUNTED]);
+  });
+
+  test('the other writes in the entry still get their own results after the first has timed out', async () => {
+    const { appender, entry, follow, outcomes, pass } = await withPending();
+    await pass(10_050 - 100 * (length + 2));
+    appender.refuse(() => true, unavailable('etcd refuses'));
+    follow(entry);
+    expect(await outcomes).toMatchObject(['unknown_outcome', ...COUNTED.slice(1), ...NOT_COUNTED]);
+  });
+
+  test('a timeout gives unavailable to all writes once another entry has taken the key', async () => {
+    const { follow, outcomes, pass } = await withPending();
+    follow(foreign());
+    await pass(10_000);
+    expect(await outcomes).toEqual([...sent(() => 'unavailable'), ...NOT_COUNTED]);
+  });
+});
+
+describe.each([
+  ['first', 0],
+  ['middle', 1],
+  ['last', 2],
+])(
+  'if the %s write of an entry is left out of a retry because its idempotency key is too old,',
+  (_, place) => {
+    async function withRetry() {
+      const server = begin();
+      server.follow(foreign('other', 0, { type: 'limits', limits: limitsFrom({ windowMs: 20_000 }) }));
+      const { outcomes, entry } = server.inDoubt(
+        ...[0, 1, 2].map((index) => (index === place ? KEYED : LIKE)),
+      );
+      await server.pass(5100);
+      return { ...server, outcomes, entry, retry: server.attempt() };
+    }
+
+    test('a timeout gives unknown_outcome to that write too, because the first attempt can still count', async () => {
+      const { outcomes, pass } = await withRetry();
+      await pass(5000);
+      expect(await outcomes).toEqual(['unknown_outcome', 'unknown_outcome', 'unknown_outcome']);
+    });
+
+    test('every write gets its own result if the first attempt reaches the log', async () => {
+      const { entry, follow, outcomes } = await withRetry();
+      follow(entry);
+      expect(await outcomes).toMatchObject([{ values: [1] }, { values: [2] }, { values: [3] }]);
+    });
+
+    test('that write gets unavailable, and the others get their own results, if the retry reaches the log', async () => {
+      const { appender, follow, outcomes, retry } = await withRetry();
+      follow(retry);
+      expect(appender.nextAttempt()).toBeUndefined();
+      const counted: unknown[] = [{ values: [1] }, { values: [2] }];
+      expect(await outcomes).toMatchObject(counted.toSpliced(place, 0, 'unavailable'));
+    });
+  },
+);
 
 test('the end of an upgrade is not written after a reload, because the restored log may lack the copied totals', async () => {
   const { appender, load, inDoubt } = begin();

@@ -63,6 +63,20 @@ describe('an increment gets unknown_outcome while etcd refuses to read the log',
   });
 });
 
+test.each(['refused', 'no request'] as const)(
+  'all increments of an entry get unknown_outcome if its response is lost, and later transactions have the fate "%s"',
+  async (fate) => {
+    const { site, server } = await begin();
+    server.fate = fromNextAppend('no answer', () => fate);
+    const sent = [1, 2, 4].map((amount) => like(server, amount));
+    await site.pass(10);
+    const outcomes = await site.clock.run(Promise.all([...sent, like(server, 8)]));
+    expect(outcomes).toEqual(['unknown_outcome', 'unknown_outcome', 'unknown_outcome', 'unavailable']);
+    server.fate = () => 'whole';
+    expect(await server.client.value('likes')).toBe(7);
+  },
+);
+
 test('an increment succeeds if etcd rejects its second attempt, and the first then arrives', async () => {
   const { site, server } = await begin();
   const attempts: Txn[] = [];
