@@ -16,7 +16,7 @@ import { listFrom, numberFrom, objectFrom, textFrom } from '../support/json.ts';
  * - `no request`: it never reaches the server.
  * - `no connection`: the connection is refused, with the error that Node.js reports for that.
  * - `silence`: the server carries it out, and never responds.
- * - a `Refusal`: the server does not carry it out, and sends this response.
+ * - a `Refusal`: the client gets this response. The server does not carry the request out, unless `isCounted` is set.
  */
 export type Fate = 'whole' | 'no answer' | 'no request' | 'no connection' | 'silence' | Refusal;
 
@@ -29,6 +29,8 @@ export interface Refusal {
   readonly body?: string;
   /** The header `Retry-After`, in seconds or as a date. The virtual clock starts on 1 January 1970. */
   readonly retryAfterS?: number | string;
+  /** Whether the server carries the request out all the same, as when a proxy replaces the server's response. */
+  readonly isCounted?: boolean;
 }
 
 /** The record of one increment request. */
@@ -71,8 +73,8 @@ export class FakeServer {
   readonly asked: Asked[] = [];
   /** The fate of every health check. A test can set it to make the server look unhealthy or unreachable. */
   health: Fate = 'whole';
-  /** The fates of the next increment requests. Once the list is empty, requests succeed. */
-  readonly fates: Fate[] = [];
+  /** The fates of the next increment requests. Once the list is empty, requests succeed. Servers can share one list. */
+  fates: Fate[] = [];
   /** Returns the server that gets the next request to this address. Tests replace it to simulate a load balancer. */
   reached: () => FakeServer = () => this;
   readonly #clock: VirtualClock;
@@ -94,7 +96,7 @@ export class FakeServer {
     await this.#pass(1);
     if (fate === 'no request') throw new TypeError('the request was lost');
     if (fate === 'no connection') throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } });
-    if (typeof fate === 'object') return refused(fate);
+    if (typeof fate === 'object' && fate.isCounted !== true) return refused(fate);
     const { name } = this.#settings;
     const [, named = name] =
       /;at=(.{12});/.exec(new Headers(init.headers).get('idempotency-key') ?? '') ?? [];
@@ -103,7 +105,7 @@ export class FakeServer {
     const text = path === '/health' ? this.#healthText() : this.#increment(path, init);
     if (fate === 'no answer') throw new TypeError('the connection broke');
     if (fate === 'silence') await aborted(init.signal);
-    return response(200, text);
+    return typeof fate === 'object' ? refused(fate) : response(200, text);
   }
 
   #fateOf(path: string, init: RequestInit): Fate {

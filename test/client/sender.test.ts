@@ -379,12 +379,21 @@ test.each([
   },
 );
 
-test('keeps retrying after a 401 if an earlier attempt, whose response was lost, may have been counted', async () => {
-  const { clock, server, add } = begin();
-  server.fates.push('no answer', { status: 401, code: 'unauthorized' });
-  expect(await clock.run(add('a'))).toBe(1);
-  expect(server.value('a')).toBe(1);
-});
+// sender.heavy.test.ts tries every refusal, with more kinds of batches and servers.
+test.each([
+  { status: 400, code: 'bad_request' },
+  { status: 401, code: 'unauthorized' },
+  { status: 403, code: 'forbidden' },
+  { status: 413, code: 'body_too_large' },
+])(
+  'keeps retrying the whole batch after the refusal %j if an earlier attempt, whose response was lost, may have been counted',
+  async (refusal) => {
+    const { clock, server, add } = begin();
+    server.fates.push('no answer', refusal);
+    expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual([1, 1]);
+    expect([server.value('a'), server.value('b')]).toEqual([1, 1]);
+  },
+);
 
 test('splits a batch that is rejected for an overflow, so that only the increment of the overflowing counter fails', async () => {
   const { clock, server, add } = begin();

@@ -163,7 +163,7 @@ export const areas = [
   },
   {
     sources: ['sender', 'batch', 'endpoint'].map((name) => `src/client/${name}.ts`),
-    tests: ['sender', 'pool'].map((name) => `test/client/${name}.test.ts`),
+    tests: ['sender', 'pool', 'sender.heavy'].map((name) => `test/client/${name}.test.ts`),
   },
   {
     sources: [
@@ -201,7 +201,7 @@ export const areas = [
 
 /** Matches the names of tests that take seconds each, because they use large amounts of data or repeat a scenario. */
 export const LONG_TESTS =
-  /small Merkle leaves|6,000 counters|2,000 counters that both|for a while during the start|however many replica ids|too large for one log record|does not respond, and succeed once|gets no reply fails with the indefinite|30000 reads|every subcommand|after any bit in|final snapshot of 100,000|fewer than half of the increments|9,001 counters|stays proportional|each run ends with: a |\(seed [23]\)/;
+  /small Merkle leaves|6,000 counters|2,000 counters that both|for a while during the start|however many replica ids|too large for one log record|does not respond, and succeed once|gets no reply fails with the indefinite|30000 reads|every subcommand|after any bit in|final snapshot of 100,000|fewer than half of the increments|9,001 counters|stays proportional|100,000 queued increments|each run ends with: a |\(seed [23]\)/;
 
 /**
  * Whether `path` is the file `entry`, or is in the folder `entry`.
