@@ -252,7 +252,17 @@ function verdict(status: number, code: string): 'refused' | 'busy' | 'open' {
   if (status === 200) return 'open';
   const isForNow = status >= 500 ? status !== 501 && status !== 505 : status === 408 || status === 429;
   if (!isForNow) return 'refused';
-  // An error without a code can come from a proxy, which does not know the outcome.
-  if (code === '' ? status !== 429 : code === 'unknown_outcome' || code === 'internal') return 'open';
-  return 'busy';
+  // Any other error can come from a proxy, which does not know the outcome. Some proxies have error codes of their own.
+  const isOwn = status === 503 ? NOT_SERVING.has(code) : status === 408 && code === 'timeout';
+  return isOwn || status === 429 ? 'busy' : 'open';
 }
+
+/** The errors with status 503 by which a server says that it has not carried out a request. */
+const NOT_SERVING: ReadonlySet<string> = new Set([
+  'no_space',
+  'read_only',
+  'removed',
+  'starting',
+  'too_many_watchers',
+  'unavailable',
+]);

@@ -397,8 +397,8 @@ export class Sender {
     if (answer.is === 'open' || answer.is === 'done') batch.isOpen = true;
     if (answer.error?.code === 'other_server') return false;
     // A rejection is not final if an earlier attempt may have been counted, because a server can reject a request
-    // before it looks up the idempotency key. Only a 409 is sent after that lookup.
-    if (answer.is !== 'refused' || (batch.isOpen && answer.status !== CONFLICT)) return false;
+    // before it looks up the idempotency key. Only its own conflicts come after that lookup.
+    if (answer.is !== 'refused' || (batch.isOpen && !CONFLICTS.has(answer.error.code))) return false;
     // This is how a server that does not support `once` rejects it.
     const isOlder = batch.isOnce && answer.error.message.includes('unknown member');
     const halves = SPLIT.has(answer.status) && !isOlder ? batch.halves() : [];
@@ -454,15 +454,15 @@ const cannotCountOnce = (): CounterError =>
   new CounterError('not_supported', 'the server does not support the option once; upgrade the server');
 
 /**
- * A server answers 409 only after it has looked up the idempotency key, so this status proves that no earlier attempt
- * counted.
+ * A server sends these errors only after it has looked up the idempotency key, so they prove that no earlier attempt
+ * counted. Their status, 409, proves nothing, because a gateway can answer a retry with a 409 of its own.
  */
-const CONFLICT = 409;
+const CONFLICTS: ReadonlySet<string> = new Set(['overflow', 'too_many_counters', 'too_many_nodes']);
 /**
  * The statuses after which a rejected batch is split and sent again, because a single counter or the batch's size may
  * be the cause.
  */
-const SPLIT: ReadonlySet<number> = new Set([400, 403, CONFLICT, 413]);
+const SPLIT: ReadonlySet<number> = new Set([400, 403, 409, 413]);
 
 /** Extracts each counter's new value from the response to a batch. A missing value becomes NaN. */
 function valuesFrom(json: unknown): readonly number[] {

@@ -45,6 +45,12 @@ const INCONCLUSIVE: readonly (readonly Fate[])[] = [
   [{ status: 200, body: '{"results":[]}', isCounted: true }],
   [{ status: 408, isCounted: true }],
   [{ status: 504, isCounted: true }],
+  // Some gateways send errors in the same format as the server, with codes of their own.
+  [{ status: 500, code: 'InternalServerError', isCounted: true }],
+  [{ status: 502, code: 'unavailable', isCounted: true }],
+  [{ status: 503, code: 'ServiceUnavailable', isCounted: true }],
+  [{ status: 504, code: 'timeout', isCounted: true }],
+  [{ status: 408, code: 'RequestTimeout', isCounted: true }],
   [{ status: 500, code: 'internal', isCounted: true }],
   [{ status: 503, code: 'unknown_outcome', isCounted: true }],
   [{ status: 503, code: 'starting' }, 'no answer'],
@@ -54,16 +60,19 @@ const INCONCLUSIVE: readonly (readonly Fate[])[] = [
 ];
 
 const SERVER_ERRORS = Object.entries(errors).map(([code, [status]]): Refusal => ({ status, code }));
+/** The conflicts that an increment can cause. The server's other errors with status 409 concern its peers. */
+const CONFLICTS = SERVER_ERRORS.filter(({ status, code = '' }) => status === 409 && !code.includes('peer'));
 /** A server only sends these errors after it has looked up the idempotency key and has found no earlier attempt. */
-const isAfterLookup = ({ status, code }: Refusal): boolean => status === 409 || code === 'removed';
+const isAfterLookup = (error: Refusal): boolean => CONFLICTS.includes(error) || error.code === 'removed';
 
 /** The failures that say nothing about an earlier attempt. Those without a code come from a proxy. */
 const BEFORE_LOOKUP: readonly Fate[] = [
   ...SERVER_ERRORS.filter((error) => !isAfterLookup(error)),
   { status: 400, code: 'invalid_body', message: 'an increment has an unknown member "once"' },
-  ...[0, 200, 204, 307, 400, 401, 403, 404, 408, 413, 421, 429, 500, 501, 502, 503, 504, 505].map(
+  ...[0, 200, 204, 307, 400, 401, 403, 404, 408, 409, 413, 421, 429, 500, 501, 502, 503, 504, 505].map(
     (status) => ({ status }),
   ),
+  { status: 409, code: 'Conflict' },
   'no connection',
   'no request',
 ];
@@ -144,8 +153,21 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
       });
     });
 
+    test('rejects with the error of the server if all attempts get a temporary refusal', async () => {
+      const temporary = SERVER_ERRORS.filter(
+        ({ status, code }) =>
+          [408, 429, 503].includes(status) && code !== 'unknown_outcome' && code !== 'removed',
+      );
+      for (const refusal of temporary) {
+        expect(await run(...repeated(refusal, ALWAYS))).toMatchObject({
+          outcomes: calls.map(() => refusal.code),
+          totals: calls.map(() => 0),
+        });
+      }
+    });
+
     test('rejects with the error of the server if a 409 shows that a lost attempt has not counted', async () => {
-      for (const refusal of SERVER_ERRORS.filter(({ status }) => status === 409)) {
+      for (const refusal of CONFLICTS) {
         expect(await run('no request', ...repeated(refusal, ALWAYS))).toMatchObject({
           outcomes: calls.map(() => refusal.code),
           totals: calls.map(() => 0),
