@@ -215,8 +215,8 @@ export const REMEDIES = {
       'Reply with a definite error, such as 11 or 22, only if the request has had no effect and never will. ' +
       'Otherwise, retry, or reply with error 13 (crash), which leaves the outcome open.',
     'refuses-commit':
-      'Do not answer commit_offsets with a definite error, such as 22 or 30. If the cas is rejected, read the ' +
-      'key again and retry. If the stored offset is already high enough, reply with commit_offsets_ok.',
+      'Answer commit_offsets with commit_offsets_ok, and not with a definite error such as 10, 22 or 30. If a ' +
+      'cas is rejected, read the key again and retry, or succeed if the stored offset is already high enough.',
     'swaps-pair': 'Return each message as [offset, message], with the offset first.',
     'skips-gap':
       'Assign the offset and store the message in one step: replace the key’s whole list with cas, or let one ' +
@@ -253,16 +253,26 @@ export const REMEDIES = {
   },
 } as const;
 
-/** The remedy of `crashes` for a node that exits before it has written any message. */
-export const STARTUP_REMEDY =
-  'Run the program by itself in a terminal. If it fails there too, fix that first: look for a syntax error, ' +
-  'a missing module or a wrong first line (#!). If it waits for input, the error is in how it reads or ' +
-  'answers the first message, init.';
+const RELATIVE_NAMES =
+  'Nodes start in a temporary folder, so relative names in the command must be made absolute. For a module or ' +
+  'a class, name its folder, as in PYTHONPATH="$PWD" or -cp "$PWD".';
 
-/** Precedes the remedy for such a node if it has arguments, because it may well start in the user's terminal. */
-export const RELATIVE_NAMES_REMEDY =
-  'Nodes start in a temporary folder, so relative names in the command must be made absolute. If the command ' +
-  'names a module or a class, pass the path of its script instead, or add its folder with PYTHONPATH or -cp.';
+/**
+ * Returns the remedy for a node that exits before it has written any message. A program with arguments may start in the
+ * user's terminal and still fail as a node, because an argument is a relative name.
+ */
+export function startupRemedy(id: 'crashes' | 'leaves', hasArguments: boolean): string {
+  if (id === 'leaves')
+    return `${REMEDIES['docs/diagnoses.md'].leaves}${hasArguments ? ` ${RELATIVE_NAMES}` : ''}`;
+  const otherwise = hasArguments
+    ? `If it waits for input, check its arguments. ${RELATIVE_NAMES} Otherwise`
+    : 'If it waits for input';
+  return (
+    'Run the program by itself in a terminal. If it fails there too, fix that first: look for a syntax error, ' +
+    `a missing module or a wrong first line (#!). ${otherwise}, the error is in how it reads or ` +
+    'answers the first message, init.'
+  );
+}
 
 /** The remedy of `swap-given-up` for a node that keeps sending the same cas. */
 export const REPEATED_CAS_REMEDY =

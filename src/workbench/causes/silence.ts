@@ -11,7 +11,7 @@ import { deliveriesIn, type Event, type Operation, type Trace } from '../run/tra
 import { counted, shown, shownInFull, shownUpTo } from '../run/words.ts';
 import { type StoreCall, callsOf, hasSameKey } from '../facts/calls.ts';
 import { because, type Finding, keyName, losesWrites } from './causes.ts';
-import { RELATIVE_NAMES_REMEDY, REMEDIES, REPEATED_CAS_REMEDY, STARTUP_REMEDY } from './remedies.ts';
+import { REPEATED_CAS_REMEDY, startupRemedy } from './remedies.ts';
 import { exitReason, quoted } from './stderr.ts';
 import { isWithin, peerMessagesFrom, sentBy } from '../facts/peer-messages.ts';
 
@@ -106,8 +106,7 @@ export function plainCause(trace: Trace, failed: Operation | undefined, hasArgum
     const stderr = reason === undefined ? '' : `, and its stderr says ${reason}`;
     // The trace cannot show whether the node got as far as reading init, so no message is blamed.
     const finding = because(id, `${node} exited before it wrote any message${stderr}.`);
-    const remedy = id === 'crashes' ? STARTUP_REMEDY : REMEDIES['docs/diagnoses.md'].leaves;
-    return [{ ...finding, remedy: hasArguments ? `${RELATIVE_NAMES_REMEDY} ${remedy}` : remedy }];
+    return [{ ...finding, remedy: startupRemedy(id, hasArguments) }];
   }
   // A trace records only the first `MAX_MESSAGES` messages, so in a longer run the last message is unknown.
   const received = deliveriesIn(events).length < MAX_MESSAGES ? messagesTo(events, node) : [];

@@ -44,7 +44,7 @@ export async function compareCommand(args: string[], stop: AbortSignal): Promise
   const { seed = newSeed(), check, availability } = new Settings(values).valuesOf(compareFlags);
   const options = checkableOptions(seed, values);
   const meaningless = meaninglessFrom(values, options);
-  const candidates = positionals.map(commandFrom);
+  const candidates = positionals.map((text) => commandFrom(text));
   noteMeaningless(meaningless);
   const results: Results[] = [];
   for (const candidate of candidates) {

@@ -25,7 +25,7 @@ import {
 } from './explain-output.ts';
 import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
 import { isScriptFor } from './node-arguments.ts';
-import { type Command, commandWith, howToBuild, StartError, withCommandApart } from './program.ts';
+import { type Command, commandFrom, howToBuild, StartError, withCommandApart } from './program.ts';
 import { checkFlag, helpFlag, printHelp } from './run-options.ts';
 import * as flag from '../../common/cli/flags.ts';
 
@@ -148,9 +148,12 @@ function stageWith(plan: string, demanded: readonly Challenge[] | undefined): Ch
  */
 function programsIn(path: string, args: readonly string[]): readonly (Command & { readonly name: string })[] {
   if (!isDirectory(path)) {
-    const command = commandWith(path, args);
+    const command = commandFrom(path, args);
     // For a command such as `python3 x.py`, include the arguments, because "python3" does not identify the program.
-    const isInterpreted = command.nodeArguments.some((word, at) => !isFile(path) || word !== args[at]);
+    // A program that is given by its path counts as an interpreter if one of its arguments was made absolute.
+    const isInterpreted = isFile(path)
+      ? command.nodeArguments.some((word, at) => word !== args[at])
+      : command.nodeArguments.length > 0;
     return [{ ...command, name: isInterpreted ? [path, ...args].join(' ') : command.bin }];
   }
   const build = howToBuild(path);

@@ -69,13 +69,19 @@ export interface Command {
 
 /**
  * Parses `text`, which is either the path of a program or a command such as `python3 x.py`, and appends the arguments
- * in `more`. Throws a StartError if the program cannot be started.
+ * in `more`. The program's path may contain spaces, so the longest prefix that names an existing file is taken as the
+ * program. Throws a StartError if the program cannot be started.
  */
-export function commandWith(text: string, more: readonly string[]): Command {
-  const [first = '', ...rest] = text.trim().split(/\s+/);
-  const isCommand = !isFile(text) && rest.length > 0 && (isProgram(first) || search(first) !== undefined);
-  const [name, words] = isCommand ? [first, rest] : [text, []];
-  return { bin: programFrom(name), nodeArguments: absoluteArguments(name, [...words, ...more]) };
+export function commandFrom(text: string, more: readonly string[] = []): Command {
+  const line = isFile(text) ? text : text.trim();
+  const ends = [...line.matchAll(/\s|$/g)].map(({ index }) => index);
+  const [first = 0] = ends;
+  const end =
+    ends.findLast((each) => isFile(line.slice(0, each))) ??
+    (search(line.slice(0, first)) === undefined ? line.length : first);
+  const name = line.slice(0, end);
+  const args = [...line.slice(end).split(/\s+/).filter(Boolean), ...more];
+  return { bin: programFrom(name), nodeArguments: absoluteArguments(name, args) };
 }
 
 /**
@@ -105,20 +111,6 @@ export function withCommandApart(args: readonly string[], groups: readonly Flags
     hasProgram ||= !word.startsWith('-');
   }
   return [...own, ...(moved.length + forNode.length === 0 ? [] : ['--', ...moved, ...forNode])];
-}
-
-/**
- * Splits a command line into the program and its arguments. The program's path may contain spaces, so the longest
- * prefix that names an existing file is taken as the program. Throws a StartError if the program cannot be started.
- */
-export function commandFrom(command: string): Command {
-  const text = command.trim();
-  const ends = [...text.matchAll(/\s|$/g)].map(({ index }) => index);
-  const [first = 0] = ends;
-  const end =
-    ends.findLast((each) => isFile(text.slice(0, each))) ??
-    (search(text.slice(0, first)) === undefined ? text.length : first);
-  return commandWith(text.slice(0, end), text.slice(end).split(/\s+/).filter(Boolean));
 }
 
 /** Matches the extensions of source files that must be compiled before they can run. */

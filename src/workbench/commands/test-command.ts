@@ -16,7 +16,7 @@ import {
   withCourseFlags,
 } from './maelstrom-flags.ts';
 import { type ProcessRunOptions, runProcesses } from './process-run.ts';
-import { commandWith, StartError, withCommandApart } from './program.ts';
+import { commandFrom, StartError, withCommandApart } from './program.ts';
 import { checkFlag, describeOptions, flagsHelp, helpFlag, seedFlag } from './run-options.ts';
 import { formatResults } from './run-output.ts';
 import { reach } from './started-as.ts';
@@ -114,7 +114,7 @@ export function testPlan(args: string[]): TestPlan | undefined {
     runs: Array.from({ length: count }, (_, run) => ({ ...options, seed: seed + run })),
     meaningless: meaninglessFrom(values, options),
     ...checked,
-    ...commandWith(program, nodeArguments),
+    ...commandFrom(program, nodeArguments),
   };
 }
 

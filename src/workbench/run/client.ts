@@ -106,7 +106,7 @@ function completionOf(reply: Body, type: string, expected: ExpectedReply): Compl
   const flaw = flawOf(reply, type, returns, value);
   if (flaw === undefined) return { outcome: 'ok', value };
   const error = `replied with ${toJson(reply)}; ${flaw}`;
-  // A malformed reply crashes every client of Maelstrom, so only a read whose `fail` is a crash can have that outcome.
+  // Maelstrom records a malformed reply as `info`. A counter's read stays `fail`, like all its other failures.
   return { outcome: isRead && crashesOnFailure ? 'fail' : 'info', error, failure: { kind: 'malformed' } };
 }
 

@@ -52,10 +52,13 @@ test.each<[what: string, steps: readonly Step[][], found: readonly string[]]>([
   ['an older message that only a discarded poll returns', [sent(2), consume(0, REFUSED, FINAL), consume(1, {}, FINAL)], ['lost-write']],
   ['a discarded message that another client polls', [sent(1), consume(0, REFUSED, FINAL), consume(0, {}, { ...FINAL, ...OTHER })], []],
   ['a discarded message before the final polls have begun', [sent(1), consume(0, REFUSED)], []],
-  ['a final commit with an unknown outcome', [sent(1), consume(0, UNKNOWN, FINAL)], []],
 ])('for %s, the checker reports the same anomalies as Jepsen', (_, steps, found) => {
   const violations = [...anomaliesInLog(traceOf(steps.flat()))];
   expect(violations.map((each) => [each.anomaly, causeOf(each)?.id])).toEqual(found.map((anomaly) => [anomaly, 'refuses-commit']));
+});
+
+test('unlike in Maelstrom, the messages of a final poll count as seen if the outcome of its commit is unknown', () => {
+  expect([...anomaliesInLog(traceOf([...sent(1), ...consume(0, UNKNOWN, FINAL)]))]).toEqual([]);
 });
 
 /** A correct log, except that it answers every `nth` commit with `reply`. */

@@ -17,7 +17,7 @@ function write(name: string, text = '', mode = 0o644): void {
 
 /** An interpreter that saves its arguments, one per line, and then fails. */
 const RECORDER = `#!/bin/sh\nprintf '%s\\n' "$@" > '${here}/arguments'\nexit 1\n`;
-for (const name of ['env/python3.12', 'jdk/java', 'my-node']) write(name, RECORDER, 0o755);
+for (const name of ['env/python3.12', 'my env/python', 'jdk/java', 'my-node']) write(name, RECORDER, 0o755);
 for (const name of [
   'node.py',
   'src/main.ts',
@@ -45,6 +45,7 @@ test.each<[command: string[], expected: string]>([
   [['env/python3.12', 'script'], '~/script'],
   [['env/python3.12', 'executable.py'], '~/executable.py'],
   [['--bin', 'env/python3.12 node.py'], '~/node.py'],
+  [['--bin', 'my env/python node.py'], '~/node.py'],
   [['./my-node', 'run', 'src/main.ts', 'node.pl'], 'run ~/src/main.ts ~/node.pl'],
   [['./my-node', 'fast', '-cp', 'out'], 'fast -cp out'],
   [['jdk/java', '-jar', 'node.jar'], '-jar ~/node.jar'],
@@ -92,8 +93,7 @@ test('two programs are refused if the first is not the interpreter of the second
 });
 
 describe('if a node exits before it answers init, the advice', () => {
-  const FOLDER =
-    /Try: Nodes start in a temporary folder, so relative names in the command must be made absolute/;
+  const FOLDER = /Nodes start in a temporary folder, so relative names in the command must be made absolute/;
   const adviceOf = async (args: string[]): Promise<string> =>
     (await workbench.run(args)).stdout.replaceAll(/\s+/g, ' ');
 

@@ -6,7 +6,8 @@
  * never sees its messages, and the client does not ask for them again.
  *
  * If the outcome of the commit is unknown, Jepsen replaces the client with one that starts from the beginning, so no
- * client skips anything.
+ * client skips anything. Maelstrom does not see such a poll either, but here its messages count as seen, because a busy
+ * machine can make the large commit after a final poll time out.
  */
 import type { Finding } from '../../causes/causes.ts';
 import { listIn } from '../../facts/messages.ts';
