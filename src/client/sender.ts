@@ -398,7 +398,7 @@ export class Sender {
     if (answer.error?.code === 'other_server') return false;
     // A rejection is not final if an earlier attempt may have been counted, because a server can reject a request
     // before it looks up the idempotency key. Only its own conflicts come after that lookup.
-    if (answer.is !== 'refused' || (batch.isOpen && !CONFLICTS.has(answer.error.code))) return false;
+    if (answer.is !== 'refused' || (batch.isOpen && !isOwnConflict(answer))) return false;
     // This is how a server that does not support `once` rejects it.
     const isOlder = batch.isOnce && answer.error.message.includes('unknown member');
     const halves = SPLIT.has(answer.status) && !isOlder ? batch.halves() : [];
@@ -455,9 +455,11 @@ const cannotCountOnce = (): CounterError =>
 
 /**
  * A server sends these errors only after it has looked up the idempotency key, so they prove that no earlier attempt
- * counted. Their status, 409, proves nothing, because a gateway can answer a retry with a 409 of its own.
+ * counted. The status 409 alone proves nothing, because a gateway can answer a retry with a 409 of its own.
  */
 const CONFLICTS: ReadonlySet<string> = new Set(['overflow', 'too_many_counters', 'too_many_nodes']);
+const isOwnConflict = ({ status, error }: Answer): boolean =>
+  status === 409 && CONFLICTS.has(error?.code ?? '');
 /**
  * The statuses after which a rejected batch is split and sent again, because a single counter or the batch's size may
  * be the cause.

@@ -44,6 +44,7 @@ const INCONCLUSIVE: readonly (readonly Fate[])[] = [
   [{ status: 200, isCounted: true }],
   [{ status: 200, body: '{"results":[]}', isCounted: true }],
   [{ status: 408, isCounted: true }],
+  [{ status: 503, isCounted: true }],
   [{ status: 504, isCounted: true }],
   // Some gateways send errors in the same format as the server, with codes of their own.
   [{ status: 500, code: 'InternalServerError', isCounted: true }],
@@ -73,6 +74,7 @@ const BEFORE_LOOKUP: readonly Fate[] = [
     (status) => ({ status }),
   ),
   { status: 409, code: 'Conflict' },
+  { status: 413, code: 'overflow' },
   'no connection',
   'no request',
 ];
@@ -146,6 +148,12 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
         expect(await run(...fates), `after ${JSON.stringify(fates)}`).toEqual(resolved);
     });
 
+    test('keeps its idempotency key if a temporary refusal is followed by a response from another server', async () => {
+      expect(await run({ status: 503, code: 'starting' }, { status: 421, code: 'other_server' })).toEqual(
+        resolved,
+      );
+    });
+
     test('is queued again and counts once if a removed server shows that a lost attempt has not counted', async () => {
       expect(await run('no request', ...repeated({ status: 503, code: 'removed' }, ALWAYS))).toMatchObject({
         outcomes: totals,
@@ -158,9 +166,10 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
         ({ status, code }) =>
           [408, 429, 503].includes(status) && code !== 'unknown_outcome' && code !== 'removed',
       );
-      for (const refusal of temporary) {
+      const limited: readonly Refusal[] = [{ status: 429 }, { status: 429, code: 'RateLimited' }];
+      for (const refusal of [...temporary, ...limited]) {
         expect(await run(...repeated(refusal, ALWAYS))).toMatchObject({
-          outcomes: calls.map(() => refusal.code),
+          outcomes: calls.map(() => refusal.code ?? 'http_429'),
           totals: calls.map(() => 0),
         });
       }
@@ -179,7 +188,11 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
   // Once the client has seen two servers behind one address, its idempotency keys name neither. The second server knows
   // nothing of an attempt at the first, so none of its responses proves anything, not even a 409 or `removed`.
   test('for a load balancer with several servers rejects with unknown after an inconclusive attempt, and is never sent again', async () => {
-    const firstAttempts = INCONCLUSIVE.flatMap((fates) => (fates.length === 1 ? fates : []));
+    const firstAttempts: readonly Fate[] = [
+      ...INCONCLUSIVE.flatMap((fates) => (fates.length === 1 ? fates : [])),
+      // A proxy has tried a second server by itself, and passes that server's body on with a status of its own.
+      { status: 502, code: 'removed', isCounted: true },
+    ];
     const nextAttempts: readonly Fate[] = [
       'whole',
       'no connection',
