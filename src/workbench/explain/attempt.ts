@@ -123,12 +123,17 @@ function settleTimeFor(first: Counterexample, reruns: readonly policy.Rerun[], n
 
 /**
  * Chooses which of two failed runs the user sees. A run in lockstep gives the same story every time, so it is preferred
- * if it shows the same thing. It does not if the nodes needed more time to settle, or if they only talk to each other
- * in real time, as nodes that check the time of day do.
+ * if it shows the same thing. It does not if the nodes needed more time to settle, if they only talk to each other
+ * in real time, as nodes that check the time of day do, or if only the longer run has lasted until a late reply.
  */
 function clearerOf(first: Counterexample, last: Counterexample): Counterexample {
   const summaryOf = (found: Counterexample): string =>
-    [anomalyOf(found), policy.isTimeout(found), found.trace.events.some(isPeerMessage)].join();
+    [
+      anomalyOf(found),
+      policy.isTimeout(found),
+      found.trace.events.some(isPeerMessage),
+      found.trace.protocolProblems.some(({ kind }) => kind === 'late'),
+    ].join();
   const isLockstep = !first.trace.isRealTime && !isLong(first.trace.plan);
   const neededTime = policy.maySettle(first) || policy.maySettle(last);
   return isLockstep && !neededTime && summaryOf(first) === summaryOf(last) ? first : last;

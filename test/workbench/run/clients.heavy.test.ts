@@ -6,6 +6,7 @@ import { pause } from '../../../src/common/runtime/clock.ts';
 import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
 import { runPlan } from '../../../src/workbench/run/planned-run.ts';
+import { foundIn } from '../challenges/first-counterexample.ts';
 import { broadcast, echo, hosted, ids, log, type Node, transactions, wholeRun } from '../challenges/nodes.ts';
 
 const counter: Node = () => (body) =>
@@ -130,5 +131,17 @@ test.each<[failure: string, processes: number]>([
   async (failure, processes) => {
     const { operations } = await planned('5a', 'send n0, send n0', failingOnce('5a', 'send', failure, []));
     expect(new Set(operations.map(({ process }) => process)).size).toBe(processes);
+  },
+);
+
+test.each<[stage: Stage, type: string, plan: string]>([
+  ['2', 'generate', 'generate n0'],
+  ['3a', 'read', 'read n0'],
+  ['5a', 'list_committed_offsets', 'list n0'],
+  ['6a', 'txn', 'txn w1 n0'],
+])(
+  'in challenge %s, explain names a late reply to %s as the cause, although its client stays',
+  async (stage, type, plan) => {
+    expect((await foundIn(stage, plan, lateOnce(stage, type))).cause?.id).toBe('answers-late');
   },
 );
