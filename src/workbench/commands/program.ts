@@ -77,7 +77,7 @@ export function commandFrom(text: string, more: readonly string[] = []): Command
   const ends = [...line.matchAll(/\s|$/g)].map(({ index }) => index);
   const [first = 0] = ends;
   const end =
-    ends.findLast((each) => isFile(line.slice(0, each))) ??
+    (isDirectory(line) ? line.length : ends.findLast((each) => isFile(line.slice(0, each)))) ??
     (search(line.slice(0, first)) === undefined ? line.length : first);
   const name = line.slice(0, end);
   const args = [...line.slice(end).split(/\s+/).filter(Boolean), ...more];

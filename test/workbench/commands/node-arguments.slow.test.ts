@@ -87,6 +87,12 @@ test('a correct node passes if its interpreter is given by a relative path, and 
   });
 });
 
+test('a folder whose name has a blank is not taken for a program and its argument', async () => {
+  write('my-node 2/notes');
+  const { stderr } = await workbench.run(['test', '--challenge', '1', '--bin', 'my-node 2']);
+  expect(stderr).toContain('my-node 2 is a directory');
+});
+
 test('two programs are refused if the first is not the interpreter of the second', async () => {
   const { status, stderr } = await explain('./my-node', 'executable.py');
   expect([status, stderr]).toEqual([2, expect.stringContaining('explain takes one program')]);
