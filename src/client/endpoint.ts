@@ -252,7 +252,8 @@ function verdict(status: number, code: string): 'refused' | 'busy' | 'open' {
   if (status === 200) return 'open';
   const isForNow = status >= 500 ? status !== 501 && status !== 505 : status === 408 || status === 429;
   if (!isForNow) return 'refused';
-  // Any other error can come from a proxy, which does not know the outcome. Some proxies have error codes of their own.
+  // Only a 429, or the server's own refusal, shows that the request was not carried out. Any other error can come from a
+  // proxy, which does not know the outcome. Some proxies send error codes too, so the mere presence of a code is no proof.
   const isOwn = status === 503 ? NOT_SERVING.has(code) : status === 408 && code === 'timeout';
   return isOwn || status === 429 ? 'busy' : 'open';
 }

@@ -397,7 +397,7 @@ export class Sender {
     if (answer.is === 'open' || answer.is === 'done') batch.isOpen = true;
     if (answer.error?.code === 'other_server') return false;
     // A rejection is not final if an earlier attempt may have been counted, because a server can reject a request
-    // before it looks up the idempotency key. Only its own conflicts come after that lookup.
+    // before it looks up the idempotency key. Only the errors in `CONFLICTS` come after that lookup.
     if (answer.is !== 'refused' || (batch.isOpen && !isOwnConflict(answer))) return false;
     // This is how a server that does not support `once` rejects it.
     const isOlder = batch.isOnce && answer.error.message.includes('unknown member');

@@ -447,7 +447,8 @@ class PlannedRun {
       this.#nodes.gaveUp(client.name);
       this.#isOver = isFaultFree(this.#plan);
     }
-    // A client only leaves after a timeout, because no late reply is due after any other crash.
+    // Jepsen replaces a crashed client, which only matters if a late reply can still arrive. So after an error or a
+    // malformed reply, the client is reused under a new process number.
     if (hasTimedOut && hasCrashed && !cluster.keepsClients) client.close();
     else this.#idle.push({ node, client, process: hasCrashed ? this.#processes++ : process });
     // A node may pass on "key does not exist" from a stale state. An error is never a wrong answer, so a node that

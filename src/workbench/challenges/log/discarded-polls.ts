@@ -56,7 +56,8 @@ function* skips(
     if (operation.outcome !== 'ok') continue;
     if (operation.f === 'list') forgetUnassigned(reads, operation);
     const next = own[index + 1];
-    // The outcome of a poll is only known when its commit has ended. A load is checked while commits are in progress.
+    // Jepsen does not see a poll whose commit has an unknown outcome. A poll without a next operation is skipped too,
+    // because a load is checked while it runs, and the commit may still be in progress.
     if (operation.f !== 'poll' || next === undefined || (next.f === 'commit' && next.outcome === 'info'))
       continue;
     const refusal = discarded.get(operation);

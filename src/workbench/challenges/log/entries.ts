@@ -22,8 +22,8 @@ export const keysIn = ({ value }: Operation): readonly string[] =>
   isObject(value) ? Object.keys(value) : [];
 
 /**
- * A `list` assigns its client a new set of keys. As in Jepsen, what a checker knows about that client and any other
- * key is then forgotten.
+ * Deletes the entries of `byKey` whose keys are not in the request `list`. A `list` assigns its client a new set of
+ * keys, and Jepsen's checker then forgets what that client has done with all other keys.
  */
 export function forgetUnassigned(byKey: Map<string, unknown>, list: Operation): void {
   const assigned = new Set([list.fields['keys']].flat());
