@@ -23,9 +23,17 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * five are 0.2.0, 0.3.0, 0.4.0, 0.5.0 and 1.0.0.
+ * six are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0 and 1.1.0.
  */
-export const ORACLES = ['ee53c80', 'a7cf8b44', '4d7a9ba5', '2be8cdb2', '3ceaac3f', 'd006fa76'] as const;
+export const ORACLES = [
+  'ee53c80',
+  'a7cf8b44',
+  '4d7a9ba5',
+  '2be8cdb2',
+  '3ceaac3f',
+  'd006fa76',
+  'ec1fba0e',
+] as const;
 
 export type Oracle = (typeof ORACLES)[number];
 
