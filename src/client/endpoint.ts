@@ -249,7 +249,8 @@ export function answerFrom({ status, headers }: HttpResponse, text: string, plat
  * `code` is the error code in the body, or an empty string if the body has none.
  */
 function verdict(status: number, code: string): 'refused' | 'busy' | 'open' {
-  if (status === 200) return 'open';
+  // With these two codes, the server says that it does not know the outcome, whichever status a proxy has passed on.
+  if (status === 200 || code === 'unknown_outcome' || code === 'internal') return 'open';
   const isForNow = status >= 500 ? status !== 501 && status !== 505 : status === 408 || status === 429;
   if (!isForNow) return 'refused';
   // Only a 429, or the server's own refusal, shows that the request was not carried out. Any other error can come from a

@@ -54,6 +54,10 @@ const INCONCLUSIVE: readonly (readonly Fate[])[] = [
   [{ status: 408, code: 'RequestTimeout', isCounted: true }],
   [{ status: 500, code: 'internal', isCounted: true }],
   [{ status: 503, code: 'unknown_outcome', isCounted: true }],
+  // A proxy has changed the status of the server's response, and has kept its body.
+  [{ status: 429, code: 'unknown_outcome', isCounted: true }],
+  [{ status: 429, code: 'internal', isCounted: true }],
+  [{ status: 400, code: 'unknown_outcome', isCounted: true }],
   [{ status: 503, code: 'starting' }, 'no answer'],
   ['no answer', { status: 503, code: 'starting' }],
   ['no answer', { status: 421, code: 'other_server' }],
