@@ -44,7 +44,8 @@ export async function compareCommand(args: string[], stop: AbortSignal): Promise
   const { seed = newSeed(), check, availability } = new Settings(values).valuesOf(compareFlags);
   const options = checkableOptions(seed, values);
   const meaningless = meaninglessFrom(values, options);
-  const candidates = positionals.map((text) => commandFrom(text));
+  // One string is the only way to give each of the two programs its own arguments.
+  const candidates = positionals.map((text) => commandFrom(text, [], () => true));
   noteMeaningless(meaningless);
   const results: Results[] = [];
   for (const candidate of candidates) {

@@ -7,7 +7,9 @@ import { isDirectory, isFile, shebangOf } from '../hosts/files.ts';
 
 /** Returns the arguments with which to start the program that the user has called `name`. */
 export function absoluteArguments(name: string, args: readonly string[]): string[] {
-  // A program that is given by its path is usually the node itself, and its arguments need not be names of files.
+  // Unless it is an interpreter, a program that is given by its path is the node itself or a wrapper. Its arguments
+  // need not be names of files, and a wrapper may look for a script in its own folder.
+  if (isFile(name) && !isInterpreter(name)) return [...args];
   const needsPath = isFile(name) ? isScript : isPath;
   return args.map(
     (word, at) =>
@@ -15,6 +17,40 @@ export function absoluteArguments(name: string, args: readonly string[]): string
       (needsPath(word, at) ? resolve(word) : word),
   );
 }
+
+/** The names of interpreters and virtual machines, and of the tools that start them. */
+const INTERPRETERS: ReadonlySet<string> = new Set([
+  'node',
+  'nodejs',
+  'deno',
+  'bun',
+  'tsx',
+  'ts-node',
+  'npx',
+  'java',
+  'kotlin',
+  'scala',
+  'groovy',
+  'clojure',
+  'bb',
+  'sh',
+  'bash',
+  'zsh',
+  'env',
+  'uv',
+  'dotnet',
+  'elixir',
+  'racket',
+  'julia',
+  'dart',
+  'runghc',
+  'ocaml',
+]);
+/** The names of these interpreters often end in a version. `node2`, by contrast, is more likely to be a solution. */
+const VERSIONED: ReadonlySet<string> = new Set(['python', 'pypy', 'ruby', 'php', 'perl', 'lua']);
+
+export const isInterpreter = (program: string): boolean =>
+  INTERPRETERS.has(basename(program)) || VERSIONED.has(stemOf(program));
 
 /** A word without a dot or a slash only counts as a path if it is the first argument, as in `python3 node`. */
 const isPath = (word: string, at: number): boolean =>
@@ -30,9 +66,15 @@ const isScript = (word: string): boolean =>
 /** Returns the name of a program without its folder and its version, such as `python` for `/usr/bin/python3.12`. */
 const stemOf = (program: string): string => basename(program).replace(/[\d.]+$/, '');
 
-/** Whether `file` is a script, and either has no `#!` line or has one that names `program`. */
+/**
+ * Whether `program` is an interpreter, and `file` is a script that has no `#!` line or has one that names `program`. A
+ * program with a `#!` line of its own does not count, because it may be a solution that is called `node`.
+ */
 export const isScriptFor = (program: string, file: string): boolean =>
-  isScript(file) && (shebangOf(file)?.split(/\s+/).map(stemOf).includes(stemOf(program)) ?? true);
+  isInterpreter(program) &&
+  shebangOf(program) === undefined &&
+  isScript(file) &&
+  (shebangOf(file)?.split(/\s+/).map(stemOf).includes(stemOf(program)) ?? true);
 
 const CLASS_PATH_FLAGS = new Set(['-cp', '-classpath', '--class-path']);
 const CLASS_PATH_PREFIX = '--class-path=';

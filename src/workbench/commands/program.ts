@@ -7,7 +7,7 @@ import { isDirectory, isFile, isProgram, shebangOf } from '../hosts/files.ts';
 import { StartError } from '../hosts/host.ts';
 import { refuseWindows } from '../hosts/process-host.ts';
 import { commandLine } from '../run/words.ts';
-import { absoluteArguments } from './node-arguments.ts';
+import { absoluteArguments, isInterpreter } from './node-arguments.ts';
 
 export { StartError };
 
@@ -69,18 +69,27 @@ export interface Command {
 
 /**
  * Parses `text`, which is either the path of a program or a command such as `python3 x.py`, and appends the arguments
- * in `more`. The program's path may contain spaces, so the longest prefix that names an existing file is taken as the
- * program. Throws a StartError if the program cannot be started.
+ * in `more`. Throws a StartError if the program cannot be started.
+ *
+ * A path may contain spaces, so the program is the longest prefix that names a file for which `takesArguments` holds,
+ * or else a first word that is on the PATH. By default, only an interpreter takes arguments here, so that the mistyped
+ * path `./solution 2/node` does not start `./solution`.
  */
-export function commandFrom(text: string, more: readonly string[] = []): Command {
+export function commandFrom(
+  text: string,
+  more: readonly string[],
+  takesArguments: (file: string) => boolean = isInterpreter,
+): Command {
   const line = isFile(text) ? text : text.trim();
-  const ends = [...line.matchAll(/\s|$/g)].map(({ index }) => index);
-  const [first = 0] = ends;
-  const end =
-    (isDirectory(line) ? line.length : ends.findLast((each) => isFile(line.slice(0, each)))) ??
-    (search(line.slice(0, first)) === undefined ? line.length : first);
-  const name = line.slice(0, end);
-  const args = [...line.slice(end).split(/\s+/).filter(Boolean), ...more];
+  const prefixes =
+    isFile(line) || isDirectory(line)
+      ? []
+      : [...line.matchAll(/\s/g)].map(({ index }) => line.slice(0, index));
+  const [first = line] = prefixes;
+  const name =
+    prefixes.findLast((each) => isFile(each) && takesArguments(each)) ??
+    (search(first) === undefined ? line : first);
+  const args = [...line.slice(name.length).split(/\s+/).filter(Boolean), ...more];
   return { bin: programFrom(name), nodeArguments: absoluteArguments(name, args) };
 }
 
