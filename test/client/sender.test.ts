@@ -369,6 +369,7 @@ test.each([
   [{ status: 404 }, 'http_404'],
   [{ status: 0 }, 'http_0'],
   [{ status: 501, code: 'not_supported' }, 'not_supported'],
+  [{ status: 505 }, 'http_505'],
 ] satisfies [Fate, string][])(
   'rejects all calls of a batch with the error code, and does not retry, after the permanent error %j',
   async (fate, code) => {
@@ -498,7 +499,7 @@ test('retries a batch at the same server even after a temporary refusal, because
 
 test('retries a batch at another server, and counts it once, if the servers share a store', async () => {
   const store = new FakeStore();
-  const { clock, server, other, add } = begin({
+  const { clock, pool, server, other, add } = begin({
     servers: [
       { scope: 'store', store },
       { scope: 'store', store },
@@ -513,6 +514,8 @@ test('retries a batch at another server, and counts it once, if the servers shar
   expect(await clock.run(open)).toBe(2);
   expect(other.asked.some(({ keys }) => keys.includes('a'))).toBe(true);
   expect(store.values.get('a')).toBe(2);
+  // Closing waits for these numbers to reach 0, and a server that keeps four batches gets no more.
+  expect(pool.endpoints.map(({ batches }) => batches)).toEqual([0, 0]);
 });
 
 test.each<[what: string, scopes: ('server' | 'store')[]]>([
@@ -617,6 +620,24 @@ test('rejects the queued calls if the health check returns 404, and checks the s
   server.health = { status: 404 };
   expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual(['http_404', 'http_404']);
   server.health = 'whole';
+  expect(await clock.run(add('a'))).toBe(1);
+});
+
+test('keeps the queued calls if one health check returns 404 and the other server is only unreachable', async () => {
+  const { clock, server, other, add } = begin({ servers: [{}, {}] });
+  server.health = { status: 404 };
+  other.health = 'no request';
+  clock.after(1000, () => (other.health = 'whole'));
+  expect(await clock.run(add('a'))).toBe(1);
+});
+
+test('keeps retrying a batch after a lost response, even if a health check of its server fails in between', async () => {
+  const { clock, server, add } = begin();
+  await clock.run(add('warm-up'));
+  server.fates.push(...Array.from({ length: 6 }, (): Fate => 'no answer'));
+  server.health = 'no request';
+  // The client only checks the health of a server when it has a new increment to send.
+  clock.after(10, () => void add('b'));
   expect(await clock.run(add('a'))).toBe(1);
 });
 
@@ -870,6 +891,17 @@ test('sends calls immediately while the page is being left, and batches calls ag
   expect(await clock.run(Promise.all(calls))).toEqual([1, 1, 1, 1]);
   const sent = server.asked.slice(1).map(({ keys, atMs }) => `${keys.join()} ${atMs === leftMs}`);
   expect(sent).toEqual(['b true', 'c true', 'd,e false']);
+});
+
+test('sends a call that is made while the page is being left, even if the last request to the server has failed', async () => {
+  const { clock, server, platform, pass, add } = begin();
+  server.health = 'no request';
+  void add('a');
+  await pass(10);
+  platform.pageHide();
+  const leftMs = clock.nowMs();
+  expect(await clock.run(add('b', 1, { timeoutMs: 1000 }))).toBe(1);
+  expect(server.asked.find(({ keys }) => keys.includes('b'))?.atMs).toBe(leftMs);
 });
 
 function withAbort(): { signal: AbortSignal; abort: () => void } {
