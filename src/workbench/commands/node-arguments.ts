@@ -2,7 +2,8 @@
  * Makes the relative names in a node's arguments absolute. Nodes start in a temporary folder, where an interpreter
  * would not find its script by a relative path.
  */
-import { basename, delimiter, resolve } from 'node:path';
+import { realpathSync } from 'node:fs';
+import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { isDirectory, isFile, shebangOf } from '../hosts/files.ts';
 
 /** Returns the arguments with which to start the program that the user has called `name`. */
@@ -10,7 +11,8 @@ export function absoluteArguments(name: string, args: readonly string[]): string
   // Unless it is an interpreter, a program that is given by its path is the node itself or a wrapper. Its arguments
   // need not be names of files, and a wrapper may look for a script in its own folder.
   if (isFile(name) && !isInterpreter(name)) return [...args];
-  const needsPath = isFile(name) ? isScript : isPath;
+  const needsPath = (word: string, at: number): boolean =>
+    isPath(word, at) && (!isFile(name) || isScript(word));
   return args.map(
     (word, at) =>
       (basename(name) === 'java' ? absoluteClassPath(word, args[at - 1]) : undefined) ??
@@ -20,7 +22,6 @@ export function absoluteArguments(name: string, args: readonly string[]): string
 
 /** The names of interpreters and virtual machines, and of the tools that start them. */
 const INTERPRETERS: ReadonlySet<string> = new Set([
-  'node',
   'nodejs',
   'deno',
   'bun',
@@ -46,11 +47,17 @@ const INTERPRETERS: ReadonlySet<string> = new Set([
   'runghc',
   'ocaml',
 ]);
-/** The names of these interpreters often end in a version. `node2`, by contrast, is more likely to be a solution. */
+/** The interpreters whose names often end in a version. */
 const VERSIONED: ReadonlySet<string> = new Set(['python', 'pypy', 'ruby', 'php', 'perl', 'lua']);
 
-export const isInterpreter = (program: string): boolean =>
-  INTERPRETERS.has(basename(program)) || VERSIONED.has(stemOf(program));
+/** Whether the existing file `program` is an interpreter. */
+export function isInterpreter(program: string): boolean {
+  const name = basename(program);
+  // Many solutions are called `node`, so that name alone does not identify Node.js.
+  if (name === 'node')
+    return isFile(join(dirname(program), 'npm')) || realpathSync(program) === process.execPath;
+  return INTERPRETERS.has(name) || VERSIONED.has(stemOf(program));
+}
 
 /** A word without a dot or a slash only counts as a path if it is the first argument, as in `python3 node`. */
 const isPath = (word: string, at: number): boolean =>
@@ -66,13 +73,9 @@ const isScript = (word: string): boolean =>
 /** Returns the name of a program without its folder and its version, such as `python` for `/usr/bin/python3.12`. */
 const stemOf = (program: string): string => basename(program).replace(/[\d.]+$/, '');
 
-/**
- * Whether `program` is an interpreter, and `file` is a script that has no `#!` line or has one that names `program`. A
- * program with a `#!` line of its own does not count, because it may be a solution that is called `node`.
- */
+/** Whether `program` is an interpreter, and `file` is a script that has no `#!` line or has one that names `program`. */
 export const isScriptFor = (program: string, file: string): boolean =>
   isInterpreter(program) &&
-  shebangOf(program) === undefined &&
   isScript(file) &&
   (shebangOf(file)?.split(/\s+/).map(stemOf).includes(stemOf(program)) ?? true);
 

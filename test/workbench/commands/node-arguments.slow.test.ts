@@ -17,7 +17,17 @@ function write(name: string, text = '', mode = 0o644): void {
 
 /** An interpreter that saves its arguments, one per line, and then fails. */
 const RECORDER = `#!/bin/sh\nprintf '%s\\n' "$@" > '${here}/arguments'\nexit 1\n`;
-for (const name of ['env/python3.12', 'my env/python', 'env/deno', 'jdk/java', 'my-node', 'node1', 'js/node'])
+for (const name of [
+  'env/python3.12',
+  'my env/python',
+  'env/deno',
+  'jdk/java',
+  'my-node',
+  'node1',
+  'js/node',
+  'nvm/node',
+  'nvm/npm',
+])
   write(name, RECORDER, 0o755);
 for (const name of [
   'node.py',
@@ -34,11 +44,6 @@ write('script', '#!/usr/bin/env python3\n');
 write('executable.py', '#!/usr/bin/env python3\n', 0o755);
 write('node2', '#!/usr/bin/env node\n', 0o755);
 write('plain.js', '', 0o755);
-// Unlike the recorders, these programs have no #! line.
-for (const name of ['go/node', 'go/node1', 'go/python3']) {
-  mkdirSync(dirname(join(here, name)), { recursive: true });
-  symlinkSync(process.execPath, join(here, name));
-}
 
 const explain = (...command: string[]) => workbench.run(['explain', '--plan', 'echo n0', ...command]);
 const received = (): string[] => readFileSync(join(here, 'arguments'), 'utf8').trimEnd().split('\n');
@@ -51,13 +56,17 @@ test.each<[command: string[], expected: string]>([
     '-u ~/node.py fast config.json out missing.py',
   ],
   [['env/python3.12', 'script'], '~/script'],
-  [['env/python3.12', '--', 'executable.py'], '~/executable.py'],
+  [['env/python3.12', 'executable.py'], '~/executable.py'],
   [['--bin', 'env/python3.12 node.py'], '~/node.py'],
   [['--bin', 'my env/python node.py'], '~/node.py'],
   [['env/deno', 'run', 'src/main.ts', 'node.pl'], 'run ~/src/main.ts ~/node.pl'],
   // A wrapper may look for its script in its own folder, and a subcommand may have the same name as a script.
   [['./my-node', 'node.py', 'script'], 'node.py script'],
+  [['env/python3.12', 'node.py', 'script'], '~/node.py script'],
+  // Only the last of these is Node.js, and the others are solutions.
   [['./node1', 'node.py'], 'node.py'],
+  [['js/node', 'node.py'], 'node.py'],
+  [['nvm/node', 'node.py'], '~/node.py'],
   [['./my-node', 'fast', '-cp', 'out'], 'fast -cp out'],
   [['jdk/java', '-jar', 'node.jar'], '-jar ~/node.jar'],
   [['jdk/java', '-cp', 'out', 'Node', 'out'], '-cp ~/out Node out'],
@@ -99,10 +108,11 @@ test('a correct node passes if its interpreter is given by a relative path, and 
 });
 
 test.each([
-  ['js/node 2', 'is a directory'],
+  ['nvm/node 2', 'is a directory'],
+  ['js/node 3/mistyped', 'is not found'],
   ['./my-node 3/mistyped', 'is not found'],
 ])('the path %j, which %s, is not taken for a program and its argument', async (path, problem) => {
-  write('js/node 2/notes');
+  write('nvm/node 2/notes');
   const { stderr } = await workbench.run(['test', '--challenge', '1', '--bin', path]);
   expect(stderr).toContain(`${path} ${problem}`);
 });
@@ -117,8 +127,7 @@ test.each([
   ['./my-node', 'executable.py'],
   ['./node1', './node2'],
   ['js/node', './node2'],
-  ['go/node', 'executable.py'],
-  ['go/node1', './node2'],
+  ['env/python3.12', './node2'],
   ['./my-node', 'plain.js'],
 ])(
   'the two programs %s and %s are refused, because the first is not the interpreter of the second',
@@ -127,11 +136,6 @@ test.each([
     expect([status, stderr]).toEqual([2, expect.stringContaining('explain takes one program')]);
   },
 );
-
-test('an interpreter that is followed by an executable script is taken for one command', async () => {
-  const { stdout } = await explain('--json', 'go/python3', 'executable.py');
-  expect(parseJson(stdout)).toMatchObject([{ program: 'go/python3 executable.py' }]);
-});
 
 describe('if a node exits before it answers init, the advice', () => {
   const FOLDER = /Nodes start in a temporary folder, so relative names in the command must be made absolute/;
