@@ -3,16 +3,20 @@
  * would not find its script by a relative path.
  */
 import { realpathSync } from 'node:fs';
-import { basename, delimiter, dirname, join, resolve } from 'node:path';
+import { basename, delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
 import { isDirectory, isFile, shebangOf } from '../hosts/files.ts';
 
-/** Returns the arguments with which to start the program that the user has called `name`. */
+/**
+ * Returns the arguments with which to start the program that the user has called `name`. For an interpreter that is
+ * given by its path, a script after an absolute path stays as it is, because the command may look for the script
+ * there, as `/usr/bin/ruby -C /stage2 main.rb` does.
+ */
 export function absoluteArguments(name: string, args: readonly string[]): string[] {
   // Unless it is an interpreter, a program that is given by its path is the node itself or a wrapper. Its arguments
   // need not be names of files, and a wrapper may look for a script in its own folder.
   if (isFile(name) && !isInterpreter(name)) return [...args];
   const needsPath = (word: string, at: number): boolean =>
-    isPath(word, at) && (!isFile(name) || isScript(word));
+    isPath(word, at) && (!isFile(name) || (isScript(word) && !args.slice(0, at).some(isAbsolute)));
   return args.map(
     (word, at) =>
       (basename(name) === 'java' ? absoluteClassPath(word, args[at - 1]) : undefined) ??
@@ -55,7 +59,7 @@ export function isInterpreter(program: string): boolean {
   const name = basename(program);
   // Many solutions are called `node`, so that name alone does not identify Node.js.
   if (name === 'node')
-    return isFile(join(dirname(program), 'npm')) || realpathSync(program) === process.execPath;
+    return isFile(join(dirname(program), 'npm')) || realpathSync.native(program) === process.execPath;
   return INTERPRETERS.has(name) || VERSIONED.has(stemOf(program));
 }
 

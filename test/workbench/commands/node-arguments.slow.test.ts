@@ -44,6 +44,7 @@ write('script', '#!/usr/bin/env python3\n');
 write('executable.py', '#!/usr/bin/env python3\n', 0o755);
 write('node2', '#!/usr/bin/env node\n', 0o755);
 write('plain.js', '', 0o755);
+write('compiled', '', 0o755);
 
 const explain = (...command: string[]) => workbench.run(['explain', '--plan', 'echo n0', ...command]);
 const received = (): string[] => readFileSync(join(here, 'arguments'), 'utf8').trimEnd().split('\n');
@@ -63,10 +64,13 @@ test.each<[command: string[], expected: string]>([
   // A wrapper may look for its script in its own folder, and a subcommand may have the same name as a script.
   [['./my-node', 'node.py', 'script'], 'node.py script'],
   [['env/python3.12', 'node.py', 'script'], '~/node.py script'],
+  [['env/python3.12', 'node.py', '-cp', 'out'], '~/node.py -cp out'],
+  // The absolute path can be a folder that the command changes to, and which has a script of the same name.
+  [['env/deno', 'node.pl', '-C', '/stage2', 'node.py'], '~/node.pl -C /stage2 node.py'],
   // Only the last of these is Node.js, and the others are solutions.
   [['./node1', 'node.py'], 'node.py'],
   [['js/node', 'node.py'], 'node.py'],
-  [['nvm/node', 'node.py'], '~/node.py'],
+  [['nvm/node', 'plain.js'], '~/plain.js'],
   [['./my-node', 'fast', '-cp', 'out'], 'fast -cp out'],
   [['jdk/java', '-jar', 'node.jar'], '-jar ~/node.jar'],
   [['jdk/java', '-cp', 'out', 'Node', 'out'], '-cp ~/out Node out'],
@@ -78,6 +82,14 @@ test.each<[command: string[], expected: string]>([
   write('arguments');
   await explain(...command);
   expect(received()).toEqual(expected.split(' ').map((word) => word.replaceAll('~', () => here)));
+});
+
+test('a program on the PATH also gets absolute paths of files and folders that are not scripts', () => {
+  write('arguments');
+  const env = { ...environmentOfNodes(), PATH: `${join(here, 'env')}:${process.env['PATH']}` };
+  const args = ['explain', '--plan', 'echo n0', 'deno', here, 'config.json', './out', 'out'];
+  spawnSync(resolve('bin/g-counter-workbench'), args, { cwd: here, env });
+  expect(received()).toEqual([here, join(here, 'config.json'), join(here, 'out'), 'out']);
 });
 
 test('the printed command starts the program with the same arguments, also from another folder', async () => {
@@ -129,6 +141,7 @@ test.each([
   ['js/node', './node2'],
   ['env/python3.12', './node2'],
   ['./my-node', 'plain.js'],
+  ['env/python3.12', './compiled'],
 ])(
   'the two programs %s and %s are refused, because the first is not the interpreter of the second',
   async (...programs) => {
