@@ -3,26 +3,29 @@
  * would not find its script by a relative path.
  */
 import { realpathSync } from 'node:fs';
-import { basename, delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
+import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { isDirectory, isFile, shebangOf } from '../hosts/files.ts';
 
 /**
  * Returns the arguments with which to start the program that the user has called `name`. For an interpreter that is
- * given by its path, a script after an absolute path stays as it is, because the command may look for the script
- * there, as `/usr/bin/ruby -C /stage2 main.rb` does.
+ * given by its path, a script stays as it is if an earlier argument has an absolute path, because the command may look
+ * for the script there, as `/usr/bin/ruby -C /stage2 main.rb` does.
  */
 export function absoluteArguments(name: string, args: readonly string[]): string[] {
   // Unless it is an interpreter, a program that is given by its path is the node itself or a wrapper. Its arguments
   // need not be names of files, and a wrapper may look for a script in its own folder.
   if (isFile(name) && !isInterpreter(name)) return [...args];
   const needsPath = (word: string, at: number): boolean =>
-    isPath(word, at) && (!isFile(name) || (isScript(word) && !args.slice(0, at).some(isAbsolute)));
+    isPath(word, at) && (!isFile(name) || (isScript(word) && !args.slice(0, at).some(hasAbsolutePath)));
   return args.map(
     (word, at) =>
       (basename(name) === 'java' ? absoluteClassPath(word, args[at - 1]) : undefined) ??
       (needsPath(word, at) ? resolve(word) : word),
   );
 }
+
+/** Whether an argument is an absolute path, or an option with such a path, as in `-C/stage2` or `--chdir=/stage2`. */
+const hasAbsolutePath = (word: string): boolean => /^(?:-\w|--[\w-]+=)?\//.test(word);
 
 /** The names of interpreters and virtual machines, and of the tools that start them. */
 const INTERPRETERS: ReadonlySet<string> = new Set([

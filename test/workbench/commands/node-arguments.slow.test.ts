@@ -67,6 +67,8 @@ test.each<[command: string[], expected: string]>([
   [['env/python3.12', 'node.py', '-cp', 'out'], '~/node.py -cp out'],
   // The absolute path can be a folder that the command changes to, and which has a script of the same name.
   [['env/deno', 'node.pl', '-C', '/stage2', 'node.py'], '~/node.pl -C /stage2 node.py'],
+  [['env/deno', '-C/stage2', 'node.py'], '-C/stage2 node.py'],
+  [['env/deno', '--', '--chdir=/stage2', 'node.py'], '--chdir=/stage2 node.py'],
   // Only the last of these is Node.js, and the others are solutions.
   [['./node1', 'node.py'], 'node.py'],
   [['js/node', 'node.py'], 'node.py'],
