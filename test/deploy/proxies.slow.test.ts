@@ -1,83 +1,54 @@
 /** Runs real reverse proxies that terminate TLS in front of a server, with the configuration files from deploy/. */
-import { spawnSync } from 'node:child_process';
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { eventually, until } from '../support/eventually.ts';
+import { type ProxyName, hasProxy, proxyTitle, startProxy } from '../support/http/reverse-proxy.ts';
 import { freePort } from '../support/process/servers.ts';
-import { Program, temporaryDirectory } from '../support/process/program.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { tlsFixture } from '../support/process/tls.ts';
 
 const HOST = 'count.example.org';
 const TOKEN = 'the-token-of-the-server';
 
-/**
- * For each proxy, a function that writes its configuration into `directory` and returns its arguments. The proxy
- * listens on `port`, and forwards requests to the port `server`.
- */
-const proxies: Record<string, (directory: string, port: number, server: number) => readonly string[]> = {
-  nginx(directory, port, server) {
-    const site = readFileSync('deploy/nginx.conf', 'utf8')
+/** For each proxy, a function that returns its site from deploy/, which listens on `port` and forwards to `server`. */
+const sites: Record<ProxyName, (port: number, server: number) => string> = {
+  nginx: (port, server) =>
+    readFileSync('deploy/nginx.conf', 'utf8')
       .replace('listen 443', `listen 127.0.0.1:${port}`)
       .replace('127.0.0.1:8080', `127.0.0.1:${server}`)
       .replace(`/etc/ssl/${HOST}.pem`, `"${resolve(tlsFixture('first.pem'))}"`)
-      .replace(`/etc/ssl/${HOST}.key`, `"${resolve(tlsFixture('first.key'))}"`);
-    const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-      (name) => `${name}_temp_path ${directory}/${name};`,
-    );
-    const file = join(directory, 'nginx.conf');
-    writeFileSync(
-      file,
-      `daemon off; pid ${directory}/pid; error_log stderr; events {}
-       http { access_log off; ${temporary.join(' ')}\n${site} }`,
-    );
-    return ['-c', file, '-p', directory, '-e', 'stderr'];
-  },
-  caddy(directory, port, server) {
-    const site = readFileSync('deploy/Caddyfile', 'utf8')
+      .replace(`/etc/ssl/${HOST}.key`, `"${resolve(tlsFixture('first.key'))}"`),
+  caddy: (port, server) =>
+    readFileSync('deploy/Caddyfile', 'utf8')
       .replace(`\n${HOST} {`, `\nhttps://${HOST}:${port} {\n\ttls internal\n\tbind 127.0.0.1`)
-      .replace('127.0.0.1:8080', `127.0.0.1:${server}`);
-    const file = join(directory, 'Caddyfile');
-    writeFileSync(file, `{\nadmin off\nskip_install_trust\nauto_https disable_redirects\n}\n${site}`);
-    return ['run', '--adapter', 'caddyfile', '--config', file];
-  },
+      .replace('127.0.0.1:8080', `127.0.0.1:${server}`),
 };
 
-const has = (program: string): boolean => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0;
-
-const skipped = (program: string): string => (has(program) ? '' : ', which is not installed: skipped');
-
 /** A running reverse proxy. */
-class ProxyProcess extends Program {
+class ProxyProcess {
   readonly #agent = new Agent({ keepAlive: true });
   readonly #port: number;
 
   /** Starts a proxy, and resolves when it forwards requests to the server. */
-  static async start(name: string, server: ServerProcess): Promise<ProxyProcess> {
-    const proxy = new ProxyProcess(name, await freePort(), server.port);
+  static async start(name: ProxyName, server: ServerProcess): Promise<ProxyProcess> {
+    const port = await freePort();
+    const program = startProxy(name, sites[name](port, server.port));
+    const proxy = new ProxyProcess(port);
     await eventually(async () => {
       const { statusCode, socket } = await proxy.ask('GET', '/health').catch((error: unknown) => {
-        throw new Error(proxy.stderr, { cause: error });
+        throw new Error(program.stderr, { cause: error });
       });
       socket.unref();
-      if (statusCode !== 200) throw new Error(`it answers ${statusCode}: ${proxy.stderr}`);
+      if (statusCode !== 200) throw new Error(`it answers ${statusCode}: ${program.stderr}`);
     });
     return proxy;
   }
 
-  private constructor(name: string, port: number, serverPort: number) {
-    const directory = temporaryDirectory();
-    // If root starts nginx, the workers run as another user, who needs access to the directory.
-    chmodSync(directory, 0o755);
-    const env = { PATH: process.env['PATH'], HOME: directory, XDG_DATA_HOME: directory };
-    super(name, proxies[name]?.(directory, port, serverPort) ?? [], {
-      env,
-      isGroup: true,
-    });
+  private constructor(port: number) {
     this.#port = port;
   }
 
@@ -112,52 +83,55 @@ class ProxyProcess extends Program {
 
 const json = { 'content-type': 'application/json' };
 
-describe.each(['nginx', 'caddy'])('with the configuration from deploy/, the reverse proxy', (name) => {
-  describe.skipIf(!has(name))(`${name}${skipped(name)}`, () => {
-    let server: ServerProcess;
-    let proxy: ProxyProcess;
-    beforeAll(async () => {
-      server = await startServer({ args: ['--allow-host', HOST], env: { TOKEN } });
-      proxy = await ProxyProcess.start(name, server);
-    });
+describe.each<ProxyName>(['nginx', 'caddy'])(
+  'with the configuration from deploy/, the reverse proxy',
+  (name) => {
+    describe.skipIf(!hasProxy(name))(proxyTitle(name), () => {
+      let server: ServerProcess;
+      let proxy: ProxyProcess;
+      beforeAll(async () => {
+        server = await startServer({ args: ['--allow-host', HOST], env: { TOKEN } });
+        proxy = await ProxyProcess.start(name, server);
+      });
 
-    test('forwards an increment, and returns the body and the headers of the response', async () => {
-      const response = await proxy.ask('POST', '/counter/incr/likes', json, '{"amount":2}');
-      expect(await text(response)).toContain('"new_value":2}');
-      expect(response.headers['idempotency-scope']).toBe('server');
-    });
+      test('forwards an increment, and returns the body and the headers of the response', async () => {
+        const response = await proxy.ask('POST', '/counter/incr/likes', json, '{"amount":2}');
+        expect(await text(response)).toContain('"new_value":2}');
+        expect(response.headers['idempotency-scope']).toBe('server');
+      });
 
-    test('lets the server accept increments from its own HTTPS origin, and refuse those from a foreign origin', async () => {
-      const origin = { origin: `https://${HOST}` };
-      expect(await proxy.read('POST', '/counter/incr/page', origin)).toMatchObject({ status: 200 });
-      const foreign = await proxy.read('POST', '/counter/incr/page', { origin: 'https://other.example' });
-      expect(foreign.body).toContain('"foreign_origin"');
-    });
+      test('lets the server accept increments from its own HTTPS origin, and refuse those from a foreign origin', async () => {
+        const origin = { origin: `https://${HOST}` };
+        expect(await proxy.read('POST', '/counter/incr/page', origin)).toMatchObject({ status: 200 });
+        const foreign = await proxy.read('POST', '/counter/incr/page', { origin: 'https://other.example' });
+        expect(foreign.body).toContain('"foreign_origin"');
+      });
 
-    test('forwards a body of 64 KiB, and returns the error body_too_large from the server for one byte more', async () => {
-      const body = JSON.stringify({ increments: [{ key: 'large' }] });
-      const full = `${body.slice(0, -1)}${' '.repeat(65_536 - body.length)}}`;
-      expect(await proxy.read('POST', '/counters/incr', json, full)).toMatchObject({ status: 200 });
-      expect((await proxy.read('POST', '/counters/incr', json, ` ${full}`)).body).toContain(
-        '"body_too_large"',
-      );
-    });
+      test('forwards a body of 64 KiB, and returns the error body_too_large from the server for one byte more', async () => {
+        const body = JSON.stringify({ increments: [{ key: 'large' }] });
+        const full = `${body.slice(0, -1)}${' '.repeat(65_536 - body.length)}}`;
+        expect(await proxy.read('POST', '/counters/incr', json, full)).toMatchObject({ status: 200 });
+        expect((await proxy.read('POST', '/counters/incr', json, ` ${full}`)).body).toContain(
+          '"body_too_large"',
+        );
+      });
 
-    test('forwards each event of /counters/watch at once, without buffering', async () => {
-      const response = await proxy.ask('GET', '/counters/watch?prefix=watched');
-      let events = '';
-      response.setEncoding('utf8').on('data', (more: string) => (events += more));
-      await until(() => events.includes('event: reset'));
-      for (const value of [1, 2, 3]) {
-        await server.increment('watched', 1, { authorization: `Bearer ${TOKEN}` });
-        await eventually(() => expect(events).toContain(`"value":${value},`));
-      }
-      response.destroy();
+      test('forwards each event of /counters/watch at once, without buffering', async () => {
+        const response = await proxy.ask('GET', '/counters/watch?prefix=watched');
+        let events = '';
+        response.setEncoding('utf8').on('data', (more: string) => (events += more));
+        await until(() => events.includes('event: reset'));
+        for (const value of [1, 2, 3]) {
+          await server.increment('watched', 1, { authorization: `Bearer ${TOKEN}` });
+          await eventually(() => expect(events).toContain(`"value":${value},`));
+        }
+        response.destroy();
+      });
     });
-  });
-});
+  },
+);
 
-describe.skipIf(!has('nginx'))(`nginx${skipped('nginx')}`, () => {
+describe.skipIf(!hasProxy('nginx'))(proxyTitle('nginx'), () => {
   test('rate-limits increments but not reads, and an increment that got 429 counts once when it is retried', async () => {
     const server = await startServer({ args: ['--allow-host', HOST], env: { TOKEN } });
     const proxy = await ProxyProcess.start('nginx', server);
