@@ -21,7 +21,8 @@ export type Answer = {
   /**
    * The ways in which a request can fail:
    *
-   * - `refused`: the server did not carry it out, and would reject a retry too.
+   * - `refused`: the server did not carry it out, and would reject a retry too. For a batch, sender.ts makes an
+   *   exception of a proxy's 404 or 405.
    * - `busy`: the server did not carry it out, but a retry may succeed.
    * - `unsent`: no connection was made.
    * - `open`: the outcome is unknown, so the server may have carried it out.
@@ -131,11 +132,13 @@ export class Endpoint {
     // servers can have different windows. If the window is unknown, the deadline is in the past and there are no
     // retries.
     batch.untilMs = Math.min(batch.untilMs, this.#platform.nowMs() + (this.windowMs ?? 0) - timeoutMs);
-    const type = body === '' ? undefined : { 'content-type': 'application/json' };
     const request = {
       method: 'POST',
-      headers: { ...type, ...(id === undefined ? undefined : { 'idempotency-key': id }) },
-      body: body || null,
+      headers: {
+        'content-type': 'application/json',
+        ...(id === undefined ? undefined : { 'idempotency-key': id }),
+      },
+      body,
       keepalive,
     };
     const answer = await this.ask(path, request, timeoutMs);

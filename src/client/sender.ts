@@ -20,7 +20,8 @@
  * 4. A server forgets keys after its idempotency window. Retries stop before then, and the calls reject with `unknown`.
  *
  * **Rejections.** A server applies a batch atomically, so one invalid increment makes it reject the whole batch. The
- * batch is then split in halves, which are sent separately, until only the invalid calls fail.
+ * batch is then split in halves, which are sent separately, until only the invalid calls fail. A proxy's 404 or 405 is
+ * not a rejection, because it can replace the response to a batch that has counted. The calls reject with `unknown`.
  *
  * **Timeouts.** A call that times out or is aborted while it is still queued is withdrawn, and never counts. If it has
  * been sent, it rejects with `unknown`, and its batch is still retried.
@@ -399,6 +400,12 @@ export class Sender {
     // A rejection is not final if an earlier attempt may have been counted, because a server can reject a request
     // before it looks up the idempotency key. Only the errors in `CONFLICTS` come after that lookup.
     if (answer.is !== 'refused' || (batch.isOpen && !isOwnConflict(answer))) return false;
+    if (mayBeErrorPage(answer)) {
+      // There is no retry, because a proxy that blocks POST would make the calls wait for the whole idempotency window.
+      const text = `a proxy answered with status ${answer.status}, so the increment may have been counted; check the proxy's routes and error pages`;
+      this.#settleAll(batch, new CounterError('unknown', text, { cause: answer.error }));
+      return true;
+    }
     // This is how a server that does not support `once` rejects it.
     const isOlder = batch.isOnce && answer.error.message.includes('unknown member');
     const halves = SPLIT.has(answer.status) && !isOlder ? batch.halves() : [];
@@ -460,6 +467,12 @@ const cannotCountOnce = (): CounterError =>
 const CONFLICTS: ReadonlySet<string> = new Set(['overflow', 'too_many_counters', 'too_many_nodes']);
 const isOwnConflict = ({ status, error }: Answer): boolean =>
   status === 409 && CONFLICTS.has(error?.code ?? '');
+/**
+ * Whether a response is a 404 or 405 without the server's own error code. Such a response can hide a 502 for a request
+ * that has counted: nginx sends 404 if its error page is missing, and 405 if it cannot serve that page for a POST.
+ */
+const mayBeErrorPage = ({ status, error }: Answer): boolean =>
+  (status === 404 && error?.code !== 'not_found') || (status === 405 && error?.code !== 'method_not_allowed');
 /**
  * The statuses after which a rejected batch is split and sent again, because a single counter or the batch's size may
  * be the cause.

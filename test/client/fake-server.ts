@@ -158,7 +158,7 @@ export class FakeServer {
       visitors.add(visitor);
       return { key, node_id: 'node-1', new_value: this.value(key) };
     });
-    const text = JSON.stringify(init.body ? { results } : results[0]);
+    const text = JSON.stringify(path === '/counters/incr' ? { results } : results[0]);
     if (id !== '') answers.set(id, { atMs, text });
     return text;
   }
@@ -224,9 +224,10 @@ interface IncrementRequest {
 function requestFrom(path: string, { headers, body }: RequestInit): IncrementRequest {
   const id = new Headers(headers).get('idempotency-key') ?? '';
   const [, one] = /^\/counter\/incr\/([^?]+)$/.exec(path) ?? [];
-  if (one !== undefined)
-    return { id, increments: [{ key: decodeURIComponent(one), amount: 1, once: undefined }] };
-  const increments = listFrom(objectFrom(parseJson(textFrom(body)))['increments']).map((each) => {
+  const json = objectFrom(parseJson(textFrom(body)));
+  const listed =
+    one === undefined ? listFrom(json['increments']) : [{ ...json, key: decodeURIComponent(one) }];
+  const increments = listed.map((each) => {
     const { key, amount, once } = objectFrom(each);
     return { key: textFrom(key), amount: numberFrom(amount), once };
   });

@@ -2,14 +2,18 @@
  * Tests clients against servers of other releases. Every increment must count once, unless the client reports that its
  * outcome is unknown.
  */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { type Counter, CounterClient } from '../../src/client/client.ts';
 import { until } from '../support/eventually.ts';
 import { counterFrom, listFrom, objectFrom } from '../support/json.ts';
-import { atEnd } from '../support/process/program.ts';
+import { atEnd, temporaryDirectory } from '../support/process/program.ts';
 import { type Asked, type Fate, Proxy } from '../support/http/proxy.ts';
 import {
   type ClientRelease,
+  ORACLES,
+  type Oracle,
   RELEASES,
   type Release,
   clientOf,
@@ -18,6 +22,7 @@ import {
   releasesSuffix,
 } from '../support/process/releases.ts';
 import { type ServerProcess, type Settings, jsonOf, startServer } from '../support/process/server-process.ts';
+import { scaledReleases } from '../support/suite.ts';
 
 type ClientVersion = ClientRelease | 'today';
 type Version = Release | 'today';
@@ -38,12 +43,16 @@ const KEYS = [
   '🎲'.repeat(64),
 ];
 
-const settingsOf = (version: Version): Settings =>
+const settingsOf = (version: Version | Oracle): Settings =>
   version === 'today' ? {} : { launcher: launcherOf(version) };
 
-function open(version: ClientVersion, proxies: readonly Proxy[]): CounterClient {
+function open(
+  version: ClientVersion,
+  proxies: readonly Proxy[],
+  options: { token?: string } = {},
+): CounterClient {
   const Client = version === 'today' ? CounterClient : clientOf(version);
-  const client = new Client({ endpoints: proxies.map(({ address }) => `http://${address}`) });
+  const client = new Client({ ...options, endpoints: proxies.map(({ address }) => `http://${address}`) });
   atEnd(() => client.close());
   return client;
 }
@@ -124,6 +133,35 @@ describe.skipIf(!hasReleases)(`clients and servers of different releases${releas
       const unknown = await expectExact(open(mine, proxies), targets);
       // The first release does not report its idempotency window, so the client never retries there.
       expect(unknown > 0).toBe(versions.includes('7c94479'));
+    },
+  );
+
+  test.each(scaledReleases(ORACLES))(
+    'the current client counts exactly on a server of release %s, although messages are lost and duplicated',
+    async (release) => {
+      const server = await startServer(settingsOf(release));
+      const proxy = await Proxy.open(server.port, losses());
+      expect(await expectExact(open('today', [proxy]), [server])).toBe(0);
+    },
+  );
+
+  // The releases before d001218 cannot restrict a token to one key or to an amount.
+  test.each(['d001218', ...scaledReleases(ORACLES), 'today'] as const)(
+    'the current client counts exactly on a server of version %s with a token that only permits adding 1 to one key',
+    async (version) => {
+      const tokens = join(temporaryDirectory(), 'tokens');
+      writeFileSync(tokens, 'public-token increment-key:1 views\n');
+      const env = { TOKEN: 'the-token-of-the-server' };
+      const server = await startServer({ ...settingsOf(version), args: ['--tokens-file', tokens], env });
+      let fate = losses();
+      const proxy = await Proxy.open(server.port, (asked) => fate(asked));
+      const client = open('today', [proxy], { token: 'public-token' });
+      for (let value = 1; value <= 10; value++) expect(await client.increment('views')).toBe(value);
+      // d001218 does not report the token's limit, so the client sums these calls and splits them after the refusal.
+      // It cannot do that after a lost request.
+      fate = () => 'whole';
+      await Promise.all(Array.from({ length: 10 }, () => client.increment('views')));
+      expect(await valuesOf([server])).toEqual(new Map([['views', 20]]));
     },
   );
 

@@ -74,7 +74,7 @@ const isAfterLookup = (error: Refusal): boolean => CONFLICTS.includes(error) || 
 const BEFORE_LOOKUP: readonly Fate[] = [
   ...SERVER_ERRORS.filter((error) => !isAfterLookup(error)),
   { status: 400, code: 'invalid_body', message: 'an increment has an unknown member "once"' },
-  ...[0, 200, 204, 307, 400, 401, 403, 404, 408, 409, 413, 421, 429, 500, 501, 502, 503, 504, 505].map(
+  ...[0, 200, 204, 307, 400, 401, 403, 404, 405, 408, 409, 413, 421, 429, 500, 501, 502, 503, 504, 505].map(
     (status) => ({ status }),
   ),
   { status: 409, code: 'Conflict' },
@@ -150,6 +150,18 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
       ];
       for (const fates of INCONCLUSIVE.flatMap((first) => refusals.map((refusal) => [...first, refusal])))
         expect(await run(...fates), `after ${JSON.stringify(fates)}`).toEqual(resolved);
+    });
+
+    test('rejects with unknown and counts once if a proxy replaces the response with 404 or 405', async () => {
+      const earlier: readonly (readonly Fate[])[] = [
+        [],
+        [{ status: 503, code: 'starting' }],
+        [{ status: 429 }],
+      ];
+      for (const fates of earlier) {
+        for (const status of [404, 405])
+          expect(await run(...fates, { status, isCounted: true })).toEqual(unknown);
+      }
     });
 
     test('keeps its idempotency key if a temporary refusal is followed by a response from another server', async () => {

@@ -21,6 +21,27 @@ test('sends increments without delay if no request is in flight, and batches the
   expect(server.value('a')).toBe(11);
 });
 
+test.each([
+  { path: '/counter/incr/a', key: 'a', amount: 1, isPage: false },
+  { path: '/counters/incr', key: 'a', amount: 2, isPage: false },
+  { path: '/counters/incr', key: 'a/b', amount: 1, isPage: false },
+  { path: '/counters/incr', key: 'a', amount: 1, isPage: true },
+])(
+  'sends every increment with a JSON body, because proxies repeat requests without a body: %j',
+  async ({ path, key, amount, isPage }) => {
+    const { clock, platform, server, add } = begin({ isPage });
+    const request = vi.spyOn(platform, 'request');
+    expect(await clock.run(add(key, amount))).toBe(amount);
+    expect(request.mock.lastCall).toMatchObject([
+      server.url + path,
+      {
+        headers: { 'content-type': 'application/json' },
+        body: expect.stringContaining(`"amount":${amount}`),
+      },
+    ]);
+  },
+);
+
 describe('an increment with the option idempotencyKey', () => {
   test('counts once if it is repeated with the same key, and does not affect concurrent increments', async () => {
     const { clock, sender, server, add } = begin({ servers: [{ isNumbered: true }] });
@@ -366,7 +387,10 @@ test.each([30, 'Thu, 01 Jan 1970 00:00:40 GMT'])(
 
 test.each([
   [{ status: 401, code: 'unauthorized' }, 'unauthorized'],
-  [{ status: 404 }, 'http_404'],
+  [{ status: 401 }, 'http_401'],
+  [{ status: 404, code: 'not_found' }, 'not_found'],
+  [{ status: 405, code: 'method_not_allowed' }, 'method_not_allowed'],
+  [{ status: 410 }, 'http_410'],
   [{ status: 0 }, 'http_0'],
   [{ status: 501, code: 'not_supported' }, 'not_supported'],
   [{ status: 505 }, 'http_505'],
@@ -377,6 +401,27 @@ test.each([
     server.fates.push(fate);
     expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual([code, code]);
     expect(server.asked).toHaveLength(1);
+  },
+);
+
+test.each([
+  [{ status: 404 }, 'http_404'],
+  [{ status: 405 }, 'http_405'],
+  // Some gateways send errors in the same format as the server, with codes of their own.
+  [{ status: 404, code: 'NotFound' }, 'NotFound'],
+  [{ status: 405, code: 'MethodNotAllowed' }, 'MethodNotAllowed'],
+])(
+  'rejects all calls of a batch with unknown at once, and does not retry, if a proxy has replaced the response with %j',
+  async (refusal, code) => {
+    const { clock, server, sender, add } = begin();
+    await clock.run(add('warm-up'));
+    server.fates.push({ ...refusal, isCounted: true });
+    const calls = ['a', 'b'].map((key) => sender.increment(key, 1, {}).catch((error: unknown) => error));
+    const error = { code: 'unknown', message: expect.stringContaining(`${refusal.status}`), cause: { code } };
+    expect(await clock.run(Promise.all(calls))).toMatchObject([error, error]);
+    // Each request takes one millisecond.
+    expect(server.asked.slice(1)).toMatchObject([{ atMs: clock.nowMs() - 1 }]);
+    expect(await clock.run(add('a'))).toBe(2);
   },
 );
 
