@@ -217,6 +217,10 @@ export const REMEDIES = {
     'refuses-commit':
       'Answer commit_offsets with commit_offsets_ok, and not with a definite error such as 10, 22 or 30. If a ' +
       'cas is rejected, read the key again and retry, or succeed if the stored offset is already high enough.',
+    'polls-time-out':
+      'Look for a poll that waits forever, such as for a lock or for a reply that never comes. Otherwise, make ' +
+      'polls faster, for example by returning only a limited number of messages. The client then polls again ' +
+      'for the rest.',
     'swaps-pair': 'Return each message as [offset, message], with the offset first.',
     'skips-gap':
       'Assign the offset and store the message in one step: replace the key’s whole list with cas, or let one ' +
@@ -253,26 +257,16 @@ export const REMEDIES = {
   },
 } as const;
 
-const RELATIVE_NAMES =
-  'Nodes start in a temporary folder, so relative names in the command must be made absolute. For a module or ' +
-  'a class, name its folder, as in PYTHONPATH="$PWD" or -cp "$PWD".';
-
 /**
- * Returns the remedy for a node that exits before it has written any message. A program with arguments may start in the
- * user's terminal and still fail as a node, because an argument is a relative name.
+ * The remedy of `crashes` and `leaves` for a node that exits before it has written any message. A program can start in
+ * the user's terminal and still fail as a node, because the command or a wrapper script needs the current folder.
  */
-export function startupRemedy(id: 'crashes' | 'leaves', hasArguments: boolean): string {
-  if (id === 'leaves')
-    return `${REMEDIES['docs/diagnoses.md'].leaves}${hasArguments ? ` ${RELATIVE_NAMES}` : ''}`;
-  const otherwise = hasArguments
-    ? `If it waits for input, check its arguments. ${RELATIVE_NAMES} Otherwise`
-    : 'If it waits for input';
-  return (
-    'Run the program by itself in a terminal. If it fails there too, fix that first: look for a syntax error, ' +
-    `a missing module or a wrong first line (#!). ${otherwise}, the error is in how it reads or ` +
-    'answers the first message, init.'
-  );
-}
+export const STARTUP_REMEDY =
+  'Run the program by itself in a terminal. If it fails there too, fix that first: look for a syntax error, a ' +
+  'missing module or a wrong first line (#!). Nodes start in a temporary folder, so if the command needs the ' +
+  'project’s folder, as go run and npm start do, build the program first, or start it with a script that ' +
+  'changes to that folder. Otherwise, check how the program reads and answers the first message, init, and ' +
+  'that it keeps reading stdin until stdin is closed.';
 
 /** The remedy of `swap-given-up` for a node that keeps sending the same cas. */
 export const REPEATED_CAS_REMEDY =

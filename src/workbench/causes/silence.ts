@@ -11,7 +11,7 @@ import { deliveriesIn, type Event, type Operation, type Trace } from '../run/tra
 import { counted, shown, shownInFull, shownUpTo } from '../run/words.ts';
 import { type StoreCall, callsOf, hasSameKey } from '../facts/calls.ts';
 import { because, type Finding, keyName, losesWrites } from './causes.ts';
-import { REPEATED_CAS_REMEDY, startupRemedy } from './remedies.ts';
+import { REPEATED_CAS_REMEDY, STARTUP_REMEDY } from './remedies.ts';
 import { exitReason, quoted } from './stderr.ts';
 import { isWithin, peerMessagesFrom, sentBy } from '../facts/peer-messages.ts';
 
@@ -90,9 +90,9 @@ function noLock(trace: Trace): Finding | undefined {
 
 /**
  * Reports only that a node exited, or that its reply was malformed. Both can be symptoms of a more specific mistake, so
- * callers try all other causes first. `hasArguments` says whether the program was started with arguments.
+ * callers try all other causes first.
  */
-export function plainCause(trace: Trace, failed: Operation | undefined, hasArguments = false): Finding[] {
+export function plainCause(trace: Trace, failed: Operation | undefined): Finding[] {
   const { events, stopped } = trace;
   const race = noLock(trace);
   if (race !== undefined) return [race];
@@ -106,7 +106,7 @@ export function plainCause(trace: Trace, failed: Operation | undefined, hasArgum
     const stderr = reason === undefined ? '' : `, and its stderr says ${reason}`;
     // The trace cannot show whether the node got as far as reading init, so no message is blamed.
     const finding = because(id, `${node} exited before it wrote any message${stderr}.`);
-    return [{ ...finding, remedy: startupRemedy(id, hasArguments) }];
+    return [{ ...finding, remedy: STARTUP_REMEDY }];
   }
   // A trace records only the first `MAX_MESSAGES` messages, so in a longer run the last message is unknown.
   const received = deliveriesIn(events).length < MAX_MESSAGES ? messagesTo(events, node) : [];

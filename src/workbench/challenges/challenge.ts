@@ -130,6 +130,11 @@ export interface Challenge extends Exercise {
    * run in roughly linear time.
    */
   readonly check: (trace: Trace, level: Level) => Iterable<Violation>;
+  /**
+   * Looks for the cause of a final request that got no answer. `explain` reports such a request in place of the
+   * violations that follow from it, so their causes would otherwise not be named.
+   */
+  readonly whyFinalUnanswered?: (trace: Trace) => Finding[];
   /** Computes the statistics, tables and advice for a run of `test`. */
   readonly review: (run: WholeRun) => Review;
   /** Looks for inefficiencies in a run of `test`, such as unnecessary messages. */

@@ -60,7 +60,7 @@ export async function diagnose(found: Counterexample, context: Context): Promise
  * Causes that only say that a node failed to send something. If the node also wrote an error to stderr, that error is
  * reported as the cause instead, because it has probably ended the thread that does the sending.
  */
-const OMISSIONS = new Set<CauseId>(['tells-nobody', 'no-timer', 'not-passed-on']);
+const OMISSIONS = new Set<CauseId>(['tells-nobody', 'no-timer', 'not-passed-on', 'polls-time-out']);
 
 /** Causes that no error on stderr can explain, because an error makes a node send less and not more. */
 const EXCESSES = new Set<CauseId>(['passed-on', 'never-stops']);
@@ -103,10 +103,7 @@ function withCause(found: Counterexample, context: Context): Diagnosed {
 }
 
 /** Returns the causes that the trace shows, with the most likely one first. */
-function candidatesFor(
-  found: Counterexample,
-  { wasForwardedForever = false, hasArguments }: Context,
-): Finding[] {
+function candidatesFor(found: Counterexample, { wasForwardedForever = false }: Context): Finding[] {
   const { trace, challenge, operation } = found;
   // In a long run, many operations overlap, so a message between servers cannot be attributed to one of them. Causes
   // that depend on tracing such messages would be guesses.
@@ -142,7 +139,8 @@ function candidatesFor(
     ...violations,
     ...(isTraceable ? causeOfSilence(trace, operation) : []),
     ...whyEndless(trace),
-    ...plainCause(trace, operation, hasArguments),
+    ...plainCause(trace, operation),
+    ...((operation?.final ? challenge.whyFinalUnanswered?.(trace) : undefined) ?? []),
   ];
 }
 

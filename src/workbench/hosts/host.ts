@@ -144,8 +144,6 @@ export interface Hosts {
    * counting time spent waiting for a CPU core. It is Infinity until a process has sent a message.
    */
   readonly startMs?: () => number;
-  /** Whether the program is started with arguments. */
-  readonly hasArguments?: boolean;
 }
 
 /** Creates an in-memory node, given its clock, its source of randomness and its function for sending messages. */

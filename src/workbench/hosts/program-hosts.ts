@@ -62,12 +62,7 @@ export function programHosts(
   // With a single thread, Go runs its goroutines in the same order each time.
   const inLockstep: HostsOn = (clock, { onWait, budgetMs, priority } = {}) =>
     new Lockstep(clock, queue.forRun(start({ GOMAXPROCS: '1' }), priority), onWait, budgetMs);
-  return {
-    hostsOn: isVisible ? inLockstep : inRealTime,
-    inRealTime,
-    startMs: () => startMs,
-    hasArguments: args.length > 0,
-  };
+  return { hostsOn: isVisible ? inLockstep : inRealTime, inRealTime, startMs: () => startMs };
 }
 
 /** The CPU time that a program is assumed to need for its start, until one of its processes has finished starting. */

@@ -1,11 +1,21 @@
 /** An incorrect log gets a cause only if the trace has evidence for that cause. */
 import { expect, test } from 'vitest';
 import { anomaliesInLog, overlookedInLog } from '../../../src/workbench/challenges/log/checker.ts';
+import type { Operation } from '../../../src/workbench/run/trace.ts';
 import { causeOf, FINAL, poll, send, type Step, traceOf } from './histories.ts';
 import { log, type Node } from './nodes.ts';
 import { foundIn } from './first-counterexample.ts';
 
 const N1 = { node: 'n1' };
+const TIMEOUT = { outcome: 'info', failure: { kind: 'timeout' } } as const;
+const ERROR = { outcome: 'info', failure: { kind: 'error', reply: { type: 'error', code: 13 } } } as const;
+/** A final poll of one key that fails. */
+const failedPoll = (how: Partial<Operation>, key = '1'): Step => [
+  'poll',
+  { offsets: { [key]: 0 } },
+  undefined,
+  { ...FINAL, ...how },
+];
 
 // prettier-ignore
 test.each<[what: string, steps: readonly Step[], anomaly: string, id: string | undefined]>([
@@ -25,6 +35,13 @@ test.each<[what: string, steps: readonly Step[], anomaly: string, id: string | u
   ['an empty poll from below the first offset', [send(7, 1000), poll(0, [], FINAL)], 'unseen', 'needs-exact-offset'],
   ['an empty poll from an unused offset', [send(7, 0), send(8, 10), poll(0, [[0, 7]], FINAL), poll(1, [], FINAL)], 'unseen', 'needs-exact-offset'],
   ['an empty poll from the exact offset of a message', [send(7, 0), poll(0, [], FINAL)], 'unseen', undefined],
+  ['final polls that all time out', [poll(0, []), send(7, 0), failedPoll(TIMEOUT), failedPoll(TIMEOUT)], 'unseen', 'polls-time-out'],
+  ['a final poll that times out, and an answered one of another key', [send(7, 0), failedPoll(TIMEOUT), ['poll', { offsets: { 2: 0 } }, {}, FINAL]], 'unseen', 'polls-time-out'],
+  ['a final poll that times out, and an answered one of the same key', [send(7, 0), poll(0, [], FINAL), failedPoll(TIMEOUT)], 'unseen', undefined],
+  ['a final poll that times out, and one that gets an error', [poll(0, []), send(7, 0), failedPoll(ERROR), failedPoll(TIMEOUT)], 'unseen', undefined],
+  ['a final poll of another key that times out', [poll(0, []), send(7, 0), failedPoll(TIMEOUT, '2')], 'unseen', undefined],
+  ['a lost message, and final polls that time out', [send(7, 0), send(8, 1), poll(0, [[1, 8]]), failedPoll(TIMEOUT)], 'lost-write', undefined],
+  ['swapped pairs, and final polls that time out', [send(1, 5), poll(0, [[1, 5]]), failedPoll(TIMEOUT)], 'unseen', 'swaps-pair'],
   ['a refused send that is polled', [send(1, undefined, { outcome: 'fail' }), poll(0, [[0, 1]])], 'G1a', 'refused-but-stored'],
 ])('a log with %s gets the expected anomaly, and a cause only if there is evidence', (_, steps, anomaly, id) => {
   const [first] = anomaliesInLog(traceOf(steps));

@@ -4,6 +4,9 @@ import { chmodSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFil
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
+import { allMistakes, programsIn } from '../../support/docs/diagnosis-programs.ts';
+import { textOf } from '../../support/docs/documents.ts';
+import { blocksOf } from '../../support/docs/markdown.ts';
 import { environmentOfNodes, WorkbenchDirectory } from '../../support/process/workbench-process.ts';
 
 const workbench = new WorkbenchDirectory();
@@ -152,22 +155,29 @@ test.each([
   },
 );
 
-describe('if a node exits before it answers init, the advice', () => {
-  const FOLDER = /Nodes start in a temporary folder, so relative names in the command must be made absolute/;
+describe('if a node exits before it answers init', () => {
+  const ADVICE =
+    /Nodes start in a temporary folder, .* build the program first, or start it with a script that changes to that folder/;
   const adviceOf = async (args: string[]): Promise<string> =>
     (await workbench.run(args)).stdout.replaceAll(/\s+/g, ' ');
 
   test.each([
-    ['explain', 'env/python3.12', '-m', 'node'],
-    ['explain', 'sh', '-c', 'exit 0'],
-    ['test', '--challenge', '1', 'jdk/java', 'Node'],
-  ])('names the temporary folder for a node with arguments: %s %s %s', async (...args) => {
-    expect(await adviceOf(args)).toMatch(FOLDER);
+    [['explain', 'env/python3.12', '-m', 'node']],
+    [['explain', 'sh', '-c', 'exit 0']],
+    [['explain', './my-node']],
+    [['test', '--challenge', '1', 'jdk/java', 'Node']],
+    [['test', '--challenge', '1', './my-node']],
+  ])('the advice names the temporary folder, with or without arguments: %j', async (args) => {
+    expect(await adviceOf(args)).toMatch(ADVICE);
   });
 
-  test('does not name that folder for a node without arguments', async () => {
-    const advice = await adviceOf(['explain', './my-node']);
-    expect(advice).toContain('Try: Run the program by itself');
-    expect(advice).not.toContain('temporary folder');
+  test('because npm start needs its project, the script from the manual makes it pass challenge 1', async () => {
+    const script = blocksOf(textOf('docs/workbench.md')).find(({ lines }) => lines[0] === '#!/bin/sh');
+    write('my project/run-node', `${script?.lines.join('\n')}\n`, 0o755);
+    write('my project/echo.mjs', programsIn(allMistakes).get('echo.mjs'));
+    write('my project/package.json', JSON.stringify({ scripts: { start: 'node echo.mjs' } }));
+    expect(await adviceOf(['explain', '--plan', 'echo n0', 'npm', 'start'])).toMatch(ADVICE);
+    const { status, stdout } = await workbench.run(['explain', '--challenge', '1', 'my project/run-node']);
+    expect([status, stdout]).toEqual([0, expect.stringContaining('solves challenge 1')]);
   });
 });

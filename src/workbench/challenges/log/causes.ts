@@ -3,11 +3,12 @@ import type { Message } from '../../../common/message.ts';
 import { type StoreCall, callsOf, hasNumber, hasSameKey } from '../../facts/calls.ts';
 import { type Finding, keyName } from '../../causes/causes.ts';
 import { contentOf, isPeerMessage, isWithin, peerMessagesTo } from '../../facts/peer-messages.ts';
+import { CLIENT_TIMEOUT_MS } from '../../run/client.ts';
 import { isEqual } from '../../run/services.ts';
 import type { Operation, Trace } from '../../run/trace.ts';
 import { shown, shownInFull } from '../../run/words.ts';
 import { succeeded } from '../challenge.ts';
-import { entriesOf, fromOf, keyOf } from './entries.ts';
+import { asksFor, entriesOf, fromOf, keyOf } from './entries.ts';
 
 const nameOf = (send: Operation): string => `message ${shown(send.fields['msg'])} of key ${keyOf(send)}`;
 
@@ -76,6 +77,15 @@ export function whyStuckAtHole(trace: Trace, send: Operation): Finding | undefin
   if (from >= Number(send.value) || sendsTo(trace, key).some(({ value }) => value === from)) return undefined;
   const evidence = `${poll.node} was polled from offset ${from}, where there is no message. It returned nothing, although there is a message at offset ${shown(send.value)}.`;
   return { id: 'needs-exact-offset', evidence, operations: [poll] };
+}
+
+/** Finds that every final poll of `key` timed out. The run then cannot show whether the node has stored a message. */
+export function whyPollsTimedOut({ operations }: Trace, key: string): Finding | undefined {
+  const polls = operations.filter((each) => each.f === 'poll' && each.final && asksFor(each, key));
+  const last = polls.at(-1);
+  if (last === undefined || polls.some(({ failure }) => failure?.kind !== 'timeout')) return undefined;
+  const evidence = `No final poll of key ${shown(key)} was answered within ${CLIENT_TIMEOUT_MS / 1000} s, so no client saw the last messages of that key, even if they were stored.`;
+  return { id: 'polls-time-out', evidence, operations: [last] };
 }
 
 /**

@@ -5,6 +5,7 @@
  * there is a message at that offset.
  */
 import { isObject } from '../../../common/runtime/json.ts';
+import type { Finding } from '../../causes/causes.ts';
 import { whyRefusalIgnored } from '../../causes/missing.ts';
 import { listIn } from '../../facts/messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
@@ -18,6 +19,7 @@ import {
   whyArrivalOrder,
   whyAsText,
   whyDropped,
+  whyPollsTimedOut,
   whyRaced,
   whyRefused,
   whySkipped,
@@ -236,20 +238,34 @@ function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
     const { fields, value } = send;
     const log = logs.get(keyOf(send));
     if (log === undefined || log.polled.has(fields['msg'])) continue;
+    const isUnseen = Number(value) > log.highestPolled;
     yield {
       operation: last,
       others: [send],
-      anomaly: Number(value) <= log.highestPolled ? 'lost-write' : 'unseen',
+      anomaly: isUnseen ? 'unseen' : 'lost-write',
       problem: `no poll returned message ${shown(fields['msg'])} of key ${keyOf(send)}, which has offset ${shown(value)}`,
       key: keyOf(send),
-      whyFromReplies: () => whySwapped(trace, keyOf(send)),
+      whyFromReplies: () =>
+        whySwapped(trace, keyOf(send)) ?? (isUnseen ? whyPollsTimedOut(trace, keyOf(send)) : undefined),
       why: () =>
         whySwapped(trace, keyOf(send)) ??
         whyDropped(trace, send) ??
         whyRaced(trace, keyOf(send)) ??
-        whyStuckAtHole(trace, send),
+        whyStuckAtHole(trace, send) ??
+        whyRefusalIgnored(trace, send),
     };
   }
+}
+
+/** Returns the cause `polls-time-out` if it explains an unseen message of the run, and an empty array otherwise. */
+export function timedOutFinalPolls(trace: Trace): Finding[] {
+  if (!trace.operations.some(({ final, failure }) => final && failure?.kind === 'timeout')) return [];
+  // The messages of a key have the same cause, and a long run can have thousands of them.
+  const unseen = [...anomaliesInLog(trace)].filter(({ anomaly }) => anomaly === 'unseen');
+  return [...new Map(unseen.map((each) => [each.key, each])).values()]
+    .flatMap((each) => each.whyFromReplies?.() ?? [])
+    .filter(({ id }) => id === 'polls-time-out')
+    .slice(0, 1);
 }
 
 /** Yields a violation for each message that a poll returned although its send had failed with a definite error. */

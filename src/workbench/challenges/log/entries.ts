@@ -17,6 +17,10 @@ export const entriesOf = ({ value }: Operation, key: string): readonly LogEntry[
 export const fromOf = ({ fields: { offsets } }: Operation, key: string): number =>
   isObject(offsets) ? Number(offsets[key] ?? 0) : 0;
 
+/** Whether the request of a poll has an offset for `key`. */
+export const asksFor = ({ fields: { offsets } }: Operation, key: string): boolean =>
+  isObject(offsets) && Object.hasOwn(offsets, key);
+
 /** Returns the keys in the reply to a poll. */
 export const keysIn = ({ value }: Operation): readonly string[] =>
   isObject(value) ? Object.keys(value) : [];

@@ -10,7 +10,7 @@ import { counted, cut, grouped, listed, shown } from '../../run/words.ts';
 import { type Challenge, challenge, type Review, succeeded, type WholeRun } from '../challenge.ts';
 import { keyDefaults } from '../keys.ts';
 import { messageTable } from '../message-table.ts';
-import { anomaliesInLog, overlookedInLog } from './checker.ts';
+import { anomaliesInLog, overlookedInLog, timedOutFinalPolls } from './checker.ts';
 import { anomaliesOfRefusedCommits } from './discarded-polls.ts';
 import { entriesOf, fromOf, keysIn } from './entries.ts';
 import { consumers } from './generator.ts';
@@ -132,6 +132,7 @@ const base = {
   dense: { keyCount: 2, assignShare: 1 / 8 },
   generator: consumers,
   check: (trace, level) => (level === 'strict' ? overlookedInLog(trace) : anomaliesInLog(trace)),
+  whyFinalUnanswered: timedOutFinalPolls,
   review,
 } satisfies Partial<Challenge>;
 
@@ -181,8 +182,11 @@ const KINDS_SHOWN = 8;
 function review(run: WholeRun): Review {
   const { operations, events } = run.trace;
   const claim = `${counted(succeeded(operations, 'send').length, 'message')}, each polled at its offset`;
-  // A small run rarely reproduces a refused commit, so the whole run names that cause itself.
-  const advice = [...anomaliesOfRefusedCommits(run.trace)].flatMap((each) => each.whyFromReplies?.() ?? []);
+  // A small run rarely reproduces a refused commit or a slow poll, so the whole run names these causes itself.
+  const advice = [
+    ...[...anomaliesOfRefusedCommits(run.trace)].flatMap((each) => each.whyFromReplies?.() ?? []),
+    ...timedOutFinalPolls(run.trace),
+  ];
   const exchanges = messagesOf(events).exchanges.filter(
     ({ request }) => !isClient(request.src) && !isClient(request.dest),
   );
