@@ -23,8 +23,9 @@ metadata:
   labels: { app: g-counter }
 spec:
   selector: { app: g-counter }
-  # Idempotency keys are not replicated, so a retry should reach the same server as the original request. The g-counter
-  # client library's own retries are safe even without session affinity. See docs/server.md#when-counts-are-exact.
+  # These servers do not share idempotency keys, so a request that a browser or a proxy repeats can count twice if it
+  # reaches another pod. Session affinity makes that much rarer, but an ingress that routes straight to the pods bypasses
+  # it. For exact counts, see docs/client.md#several-disks-behind-one-address.
   sessionAffinity: ClientIP
   ports: [{ name: http, port: 80, targetPort: http }]
 ---
