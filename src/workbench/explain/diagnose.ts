@@ -8,7 +8,7 @@ import { whyEndless } from '../causes/endless.ts';
 import { ADVICE_BY_ANOMALY, ADVICE_BY_FAILURE } from '../causes/general-advice.ts';
 import { whyRefusalIgnored } from '../causes/missing.ts';
 import { protocolCauses } from '../causes/protocol.ts';
-import type { CauseId } from '../causes/remedies.ts';
+import { type CauseId, REMEDIES } from '../causes/remedies.ts';
 import { causeOfSilence, plainCause, waitsForOthers } from '../causes/silence.ts';
 import { errorOnStderr } from '../causes/stderr.ts';
 import { callsOf } from '../facts/calls.ts';
@@ -90,8 +90,9 @@ function withCause(found: Counterexample, context: Context): Diagnosed {
   };
   if (cause === undefined || error === undefined) return diagnosed;
   // The error on stderr may be unrelated, so the advice for the problem itself is given as well.
-  if (likeliest === undefined) {
-    const remedy = `${cause.remedy} If that error is expected: ${generalAdviceFor(found)}`;
+  if (likeliest === undefined || likeliest.id === 'polls-time-out') {
+    const advice = likeliest ? REMEDIES['docs/course.md']['polls-time-out'] : generalAdviceFor(found);
+    const remedy = `${cause.remedy} If that error is expected: ${advice}`;
     return { ...diagnosed, cause: { ...cause, remedy } };
   }
   const evidence = `${likeliest.evidence} ${error.evidence}`;

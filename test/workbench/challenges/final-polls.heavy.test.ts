@@ -1,8 +1,9 @@
 /** If the final polls of a log time out, the advice is about those polls, and not about how `send` stores messages. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { pause } from '../../../src/common/runtime/clock.ts';
-import { foundIn } from './first-counterexample.ts';
-import { log, type Node, wholeRun } from './nodes.ts';
+import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { foundIn, foundOn } from './first-counterexample.ts';
+import { hosted, log, type Node, type Ports, wholeRun } from './nodes.ts';
 
 /**
  * A correct log, except that after 50 sends its final polls take `delayMs`, or forever. It recognizes them by the pause
@@ -41,11 +42,62 @@ test('explain names the cause polls-time-out if the final polls of a load get no
   expect((await foundIn('5a', 'load 2000', slowLog(Infinity))).cause?.id).toBe('polls-time-out');
 });
 
-test('explain prefers the cause never-answers if the node has sent nothing during the final poll', async () => {
+test('a whole run does not blame the polls of a node whose output is ignored after a stray message', async () => {
   const node: Node = (ports) => {
     const handle = log()(ports);
-    let polls = 0;
-    return (body, src) => (body['type'] === 'poll' && ++polls > 1 ? undefined : handle(body, src));
+    let sends = 0;
+    return (body, src) => {
+      if (body['type'] === 'send' && ++sends === 50) ports.tell('nobody', { type: 'debug' });
+      return handle(body, src);
+    };
   };
-  expect((await foundIn('5a', 'poll n0, send k1 n0', node)).cause?.id).toBe('never-answers');
+  const { results } = await wholeRun('5a', node, { 'time-limit': '1' });
+  expect([Object.keys(results.anomalies ?? {}), results.diagnoses]).toEqual([['unseen'], []]);
+});
+
+describe('if a node only answers its first poll, explain names', () => {
+  /** Returns such a node, which calls `onSend` before it acknowledges a send. */
+  const hanging =
+    (onSend?: (ports: Ports) => Promise<void>): Node =>
+    (ports) => {
+      let polls = 0;
+      return async ({ type }) => {
+        if (type === 'poll') return ++polls > 1 ? undefined : { type: 'poll_ok', msgs: {} };
+        await onSend?.(ports);
+        return { type: 'send_ok', offset: 0 };
+      };
+    };
+  /** After a fault, a request may time out, so the problem of this plan is the unseen message. */
+  const WITH_FAULT = 'partition n1, poll n0, poll n1, send k1 n0';
+
+  test('polls-time-out as the cause of an unseen message', async () => {
+    expect(await foundIn('5b', WITH_FAULT, hanging())).toMatchObject({
+      anomaly: 'unseen',
+      cause: { id: 'polls-time-out' },
+    });
+  });
+
+  test('never-answers instead, if the plan has no fault', async () => {
+    expect((await foundIn('5a', 'poll n0, send k1 n0', hanging())).cause?.id).toBe('never-answers');
+  });
+
+  test('swap-given-up instead, if the send has ignored a rejected cas', async () => {
+    const node = hanging(async ({ ask }) => {
+      await ask('lin-kv', { type: 'write', key: 'log', value: 1 });
+      await ask('lin-kv', { type: 'cas', key: 'log', from: 0, to: 2 });
+    });
+    expect((await foundIn('5b', WITH_FAULT, node)).cause?.id).toBe('swap-given-up');
+  });
+
+  test('an error on stderr instead, but also gives the advice on polls', async () => {
+    const hostsOn: HostsOn = (clock) => {
+      const hosting = hosted(hanging())(clock);
+      const lastError = (): string => 'Error: the timer failed';
+      return { ...hosting, startHost: (...args) => ({ ...hosting.startHost(...args), lastError }) };
+    };
+    expect((await foundOn('5b', WITH_FAULT, hostsOn)).cause).toMatchObject({
+      id: 'error-on-stderr',
+      remedy: expect.stringContaining('If that error is expected: Look for a poll that waits forever'),
+    });
+  });
 });

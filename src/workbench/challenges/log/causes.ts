@@ -80,10 +80,15 @@ export function whyStuckAtHole(trace: Trace, send: Operation): Finding | undefin
 }
 
 /** Finds that every final poll of `key` timed out. The run then cannot show whether the node has stored a message. */
-export function whyPollsTimedOut({ operations }: Trace, key: string): Finding | undefined {
+export function whyPollsTimedOut({ operations, protocolProblems }: Trace, key: string): Finding | undefined {
   const polls = operations.filter((each) => each.f === 'poll' && each.final && asksFor(each, key));
   const last = polls.at(-1);
   if (last === undefined || polls.some(({ failure }) => failure?.kind !== 'timeout')) return undefined;
+  // After a violation of the protocol, a node's output is ignored, so even its fastest polls time out. A late reply is
+  // an exception, because slow polls are what usually causes it.
+  const isIgnored = ({ node }: Operation): boolean =>
+    protocolProblems.some((each) => each.node === node && each.silenced && each.kind !== 'late');
+  if (polls.every(isIgnored)) return undefined;
   const evidence = `No final poll of key ${shown(key)} was answered within ${CLIENT_TIMEOUT_MS / 1000} s, so no client saw the last messages of that key, even if they were stored.`;
   return { id: 'polls-time-out', evidence, operations: [last] };
 }
