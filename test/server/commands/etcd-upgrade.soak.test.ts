@@ -78,7 +78,15 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
   );
 
   test.each(
-    scaledReleases(['a7cf8b44', '4d7a9ba5', '2be8cdb2', '3ceaac3f', 'd006fa76', 'ec1fba0e'] as const),
+    scaledReleases([
+      'a7cf8b44',
+      '4d7a9ba5',
+      '2be8cdb2',
+      '3ceaac3f',
+      'd006fa76',
+      'ec1fba0e',
+      'e547be2c',
+    ] as const),
   )(
     'from release %s and rolling back, one server at a time under load, counts each acknowledged increment once',
     async (earlier) => {

@@ -14,7 +14,14 @@ const CLIENTS = scaled(16, 4);
 const MORE = scaled(200, 40);
 
 /** The format on disk has not changed since 0.3.0, so the servers can also go back to these releases. */
-const RECENT = scaledReleases(['4d7a9ba5', '2be8cdb2', '3ceaac3f', 'd006fa76', 'ec1fba0e'] as const);
+const RECENT = scaledReleases([
+  '4d7a9ba5',
+  '2be8cdb2',
+  '3ceaac3f',
+  'd006fa76',
+  'ec1fba0e',
+  'e547be2c',
+] as const);
 
 test
   .runIf(hasReleases)
