@@ -7,7 +7,7 @@ import { CounterClient } from '../../src/client/client.ts';
 import { nodeFetch } from '../../src/client/node.ts';
 import { eventually } from '../support/eventually.ts';
 import { listen } from '../support/http/proxy.ts';
-import { type ProxyName, hasProxy, proxyTitle, startProxy } from '../support/http/reverse-proxy.ts';
+import { type ProxyName, hasProxy, proxySuffix, startProxy } from '../support/http/reverse-proxy.ts';
 import { atEnd, temporaryDirectory } from '../support/process/program.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { freePort } from '../support/process/servers.ts';
@@ -58,7 +58,7 @@ function clientOf(url: string, options = {}): CounterClient {
   return client;
 }
 
-describe.skipIf(!hasProxy('caddy'))(`behind ${proxyTitle('caddy')}`, () => {
+describe.skipIf(!hasProxy('caddy'))(`behind Caddy${proxySuffix('caddy')}`, () => {
   // If a reused connection breaks, Caddy repeats a POST without a body on a new connection, without telling the client.
   test.each([
     ['fetch', {}],
@@ -84,7 +84,7 @@ describe.skipIf(!hasProxy('caddy'))(`behind ${proxyTitle('caddy')}`, () => {
   );
 });
 
-describe.skipIf(!hasProxy('nginx'))(`behind ${proxyTitle('nginx')}`, () => {
+describe.skipIf(!hasProxy('nginx'))(`behind nginx${proxySuffix('nginx')}`, () => {
   /** Starts nginx with further directives for its server, and with a root directory that only has `down.html`. */
   function nginxUrl(target: string, directives: string): Promise<string> {
     const root = temporaryDirectory();

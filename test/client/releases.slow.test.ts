@@ -159,7 +159,7 @@ describe.skipIf(!hasReleases)(`clients and servers of different releases${releas
       for (let value = 1; value <= 10; value++) expect(await client.increment('views')).toBe(value);
       // d001218 does not report the token's limit, so the client sums these calls and splits them after the refusal.
       // It cannot do that after a lost request.
-      fate = () => 'whole';
+      if (version === 'd001218') fate = () => 'whole';
       await Promise.all(Array.from({ length: 10 }, () => client.increment('views')));
       expect(await valuesOf([server])).toEqual(new Map([['views', 20]]));
     },

@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { eventually, until } from '../support/eventually.ts';
-import { type ProxyName, hasProxy, proxyTitle, startProxy } from '../support/http/reverse-proxy.ts';
+import { type ProxyName, hasProxy, proxySuffix, startProxy } from '../support/http/reverse-proxy.ts';
 import { freePort } from '../support/process/servers.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { tlsFixture } from '../support/process/tls.ts';
@@ -86,7 +86,7 @@ const json = { 'content-type': 'application/json' };
 describe.each<ProxyName>(['nginx', 'caddy'])(
   'with the configuration from deploy/, the reverse proxy',
   (name) => {
-    describe.skipIf(!hasProxy(name))(proxyTitle(name), () => {
+    describe.skipIf(!hasProxy(name))(`${name}${proxySuffix(name)}`, () => {
       let server: ServerProcess;
       let proxy: ProxyProcess;
       beforeAll(async () => {
@@ -131,7 +131,7 @@ describe.each<ProxyName>(['nginx', 'caddy'])(
   },
 );
 
-describe.skipIf(!hasProxy('nginx'))(proxyTitle('nginx'), () => {
+describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
   test('rate-limits increments but not reads, and an increment that got 429 counts once when it is retried', async () => {
     const server = await startServer({ args: ['--allow-host', HOST], env: { TOKEN } });
     const proxy = await ProxyProcess.start('nginx', server);

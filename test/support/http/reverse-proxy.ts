@@ -30,9 +30,9 @@ const CONFIGURE: Record<ProxyName, (directory: string, site: string) => readonly
 export const hasProxy = (name: ProxyName): boolean =>
   spawnSync('sh', ['-c', `command -v ${name}`]).status === 0;
 
-/** Returns the proxy's name for the name of a test. If the test is skipped, the text says why. */
-export const proxyTitle = (name: ProxyName): string =>
-  hasProxy(name) ? name : `${name}, which is not installed: skipped`;
+/** Returns a suffix for the name of a test that needs a proxy. If the test is skipped, the suffix says why. */
+export const proxySuffix = (name: ProxyName): string =>
+  hasProxy(name) ? '' : ', which is not installed: skipped';
 
 /**
  * Starts a proxy, without waiting until it listens. For nginx, `site` is the content of the `http` block, and relative
