@@ -48,6 +48,19 @@ test.each<[what: string, steps: readonly Step[], anomaly: string, id: string | u
   expect([first?.anomaly, causeOf(first)?.id]).toEqual([anomaly, id]);
 });
 
+test.each<[what: string, late: Step, id: string | undefined]>([
+  ['a poll', ['poll', { offsets: { 1: 0 } }, undefined, TIMEOUT], 'polls-time-out'],
+  ['a send', send(6, undefined, TIMEOUT), undefined],
+])(
+  'if a node is ignored after a late reply to %s, its final polls are only blamed if a poll was slow',
+  (_, late, id) => {
+    const trace = traceOf([poll(0, []), send(7, 0), late, failedPoll(TIMEOUT)]);
+    const problem = { node: 'n0', timeMs: 55, kind: 'late', text: 'replied late', silenced: true } as const;
+    const [first] = anomaliesInLog({ ...trace, protocolProblems: [problem] });
+    expect([first?.anomaly, causeOf(first)?.id]).toEqual(['unseen', id]);
+  },
+);
+
 test('if a later send fills an offset that a poll skipped, the evidence says that the offset was still unused', () => {
   const [first] = anomaliesInLog(
     traceOf([

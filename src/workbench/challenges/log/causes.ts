@@ -5,7 +5,7 @@ import { type Finding, keyName } from '../../causes/causes.ts';
 import { contentOf, isPeerMessage, isWithin, peerMessagesTo } from '../../facts/peer-messages.ts';
 import { CLIENT_TIMEOUT_MS } from '../../run/client.ts';
 import { isEqual } from '../../run/services.ts';
-import type { Operation, Trace } from '../../run/trace.ts';
+import type { Operation, ProtocolProblem, Trace } from '../../run/trace.ts';
 import { shown, shownInFull } from '../../run/words.ts';
 import { succeeded } from '../challenge.ts';
 import { asksFor, entriesOf, fromOf, keyOf } from './entries.ts';
@@ -79,15 +79,23 @@ export function whyStuckAtHole(trace: Trace, send: Operation): Finding | undefin
   return { id: 'needs-exact-offset', evidence, operations: [poll] };
 }
 
+const hasTimedOut = ({ failure }: Operation): boolean => failure?.kind === 'timeout';
+
 /** Finds that every final poll of `key` timed out. The run then cannot show whether the node has stored a message. */
 export function whyPollsTimedOut({ operations, protocolProblems }: Trace, key: string): Finding | undefined {
   const polls = operations.filter((each) => each.f === 'poll' && each.final && asksFor(each, key));
   const last = polls.at(-1);
-  if (last === undefined || polls.some(({ failure }) => failure?.kind !== 'timeout')) return undefined;
-  // After a violation of the protocol, a node's output is ignored, so even its fastest polls time out. A late reply is
-  // an exception, because slow polls are what usually causes it.
+  if (last === undefined || !polls.every(hasTimedOut)) return undefined;
+  // After a violation of the protocol, a node's output is ignored, so even its fastest polls time out. The polls are
+  // then only to blame if the violation was a late reply, and a poll had timed out before it.
+  const followsSlowPoll = ({ node, kind, timeMs }: ProtocolProblem): boolean =>
+    kind === 'late' &&
+    operations.some(
+      (each) =>
+        each.f === 'poll' && each.node === node && hasTimedOut(each) && each.completed.timeMs <= timeMs,
+    );
   const isIgnored = ({ node }: Operation): boolean =>
-    protocolProblems.some((each) => each.node === node && each.silenced && each.kind !== 'late');
+    protocolProblems.some((each) => each.node === node && each.silenced && !followsSlowPoll(each));
   if (polls.every(isIgnored)) return undefined;
   const evidence = `No final poll of key ${shown(key)} was answered within ${CLIENT_TIMEOUT_MS / 1000} s, so no client saw the last messages of that key, even if they were stored.`;
   return { id: 'polls-time-out', evidence, operations: [last] };
