@@ -22,7 +22,7 @@ test('sends increments without delay if no request is in flight, and batches the
 });
 
 test.each([
-  { path: '/counter/incr/a', key: 'a', amount: 1, isPage: false },
+  { path: '/counter/incr/likes', key: 'likes', amount: 1, isPage: false },
   { path: '/counters/incr', key: 'a', amount: 2, isPage: false },
   { path: '/counters/incr', key: 'a/b', amount: 1, isPage: false },
   { path: '/counters/incr', key: 'a', amount: 1, isPage: true },
@@ -79,6 +79,7 @@ describe('an increment with the option idempotencyKey', () => {
   test.each([
     { idempotencyKey: '' },
     { idempotencyKey: 'größe' },
+    { idempotencyKey: 'order-17 ' },
     { idempotencyKey: 'a\nb' },
     { idempotency_key: 'order-17' },
     { 'Idempotency-Key': 'order-17' },
@@ -413,14 +414,16 @@ test.each([
 ])(
   'rejects all calls of a batch with unknown at once, and does not retry, if a proxy has replaced the response with %j',
   async (refusal, code) => {
-    const { clock, server, sender, add } = begin();
+    const { clock, server, sender, add, pass } = begin();
     await clock.run(add('warm-up'));
     server.fates.push({ ...refusal, isCounted: true });
     const calls = ['a', 'b'].map((key) => sender.increment(key, 1, {}).catch((error: unknown) => error));
     const error = { code: 'unknown', message: expect.stringContaining(`${refusal.status}`), cause: { code } };
     expect(await clock.run(Promise.all(calls))).toMatchObject([error, error]);
+    const rejectedMs = clock.nowMs();
+    await pass(10_000);
     // Each request takes one millisecond.
-    expect(server.asked.slice(1)).toMatchObject([{ atMs: clock.nowMs() - 1 }]);
+    expect(server.asked.slice(1)).toMatchObject([{ atMs: rejectedMs - 1 }]);
     expect(await clock.run(add('a'))).toBe(2);
   },
 );
