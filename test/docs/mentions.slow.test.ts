@@ -101,6 +101,7 @@ const foreignFlags = [
   '--quota-backend-bytes',
   '--read-only',
   '--security-opt',
+  '--silent',
   '--snapshot-count',
   '--tag',
   '--volume',
