@@ -21,8 +21,8 @@ export type Answer = {
   /**
    * The ways in which a request can fail:
    *
-   * - `refused`: the server did not carry it out, and would reject a retry too. For a batch, sender.ts makes an
-   *   exception of a proxy's 404 or 405.
+   * - `refused`: the server did not carry it out, and would reject a retry too. A proxy's 404 or 405 is also
+   *   classified as `refused`, but sender.ts treats the outcome of such a batch as unknown.
    * - `busy`: the server did not carry it out, but a retry may succeed.
    * - `unsent`: no connection was made.
    * - `open`: the outcome is unknown, so the server may have carried it out.

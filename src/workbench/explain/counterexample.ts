@@ -6,7 +6,7 @@ import { isBetweenNodes } from '../hosts/addresses.ts';
 import { CLIENT_TIMEOUT_MS } from '../run/client.ts';
 import { isBurst, isFaultFree, isLong, type Plan, sharedNode } from '../run/plan.ts';
 import type { PlanTrace } from '../run/planned-run.ts';
-import type { Operation } from '../run/trace.ts';
+import { hasTimedOut, type Operation } from '../run/trace.ts';
 import { counted, grouped } from '../run/words.ts';
 import { endOf } from './story.ts';
 
@@ -149,8 +149,6 @@ function unanswered(trace: PlanTrace, { isAvailable }: Challenge): Operation | u
     loops.some((first) => first.node === node && first.at > invoked.index && first.at < completed.index);
   return timedOut.find((each) => stopsAnsweringAt(each, trace) || isStuck(each));
 }
-
-const hasTimedOut = ({ failure }: Operation): boolean => failure?.kind === 'timeout';
 
 /**
  * Whether a node has stopped answering for good after an operation timed out: a later request timed out too, and no later

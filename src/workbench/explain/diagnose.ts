@@ -90,6 +90,7 @@ function withCause(found: Counterexample, context: Context): Diagnosed {
   };
   if (cause === undefined || error === undefined) return diagnosed;
   // The error on stderr may be unrelated, so the advice for the problem itself is given as well.
+  // `polls-time-out` is only chosen if no other cause fits, so its remedy takes the place of the general advice.
   if (likeliest === undefined || likeliest.id === 'polls-time-out') {
     const advice = likeliest ? REMEDIES['docs/course.md']['polls-time-out'] : generalAdviceFor(found);
     const remedy = `${cause.remedy} If that error is expected: ${advice}`;

@@ -129,6 +129,8 @@ export interface Operation extends Invocation, Completion {
   readonly completed: Moment;
 }
 
+export const hasTimedOut = ({ failure }: Operation): boolean => failure?.kind === 'timeout';
+
 /** A violation of Maelstrom's protocol by a node. */
 export interface ProtocolProblem {
   readonly node: string;

@@ -13,6 +13,7 @@ import {
   hasReleases,
   launcherOf,
   type Oracle,
+  oraclesSince,
   releasesSuffix,
 } from '../../support/process/releases.ts';
 import { ServerProcess } from '../../support/process/server-process.ts';
@@ -77,17 +78,7 @@ describe.skipIf(!hasEtcd || !hasReleases)(`upgrading servers on etcd${etcdSuffix
     },
   );
 
-  test.each(
-    scaledReleases([
-      'a7cf8b44',
-      '4d7a9ba5',
-      '2be8cdb2',
-      '3ceaac3f',
-      'd006fa76',
-      'ec1fba0e',
-      'e547be2c',
-    ] as const),
-  )(
+  test.each(scaledReleases(oraclesSince('a7cf8b44')))(
     'from release %s and rolling back, one server at a time under load, counts each acknowledged increment once',
     async (earlier) => {
       const prefix = `rolling-${earlier}`;

@@ -38,6 +38,9 @@ export const ORACLES = [
 
 export type Oracle = (typeof ORACLES)[number];
 
+/** Returns the oracle `first` and all later ones. */
+export const oraclesSince = (first: Oracle): readonly Oracle[] => ORACLES.slice(ORACLES.indexOf(first));
+
 const BUILT = 'dist/test/releases';
 
 export const hasReleases = [...RELEASES, ...ETCD_RELEASES, ...ORACLES].every(

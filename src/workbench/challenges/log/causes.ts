@@ -5,7 +5,7 @@ import { type Finding, keyName } from '../../causes/causes.ts';
 import { contentOf, isPeerMessage, isWithin, peerMessagesTo } from '../../facts/peer-messages.ts';
 import { CLIENT_TIMEOUT_MS } from '../../run/client.ts';
 import { isEqual } from '../../run/services.ts';
-import type { Operation, ProtocolProblem, Trace } from '../../run/trace.ts';
+import { hasTimedOut, type Operation, type ProtocolProblem, type Trace } from '../../run/trace.ts';
 import { shown, shownInFull } from '../../run/words.ts';
 import { succeeded } from '../challenge.ts';
 import { asksFor, entriesOf, fromOf, keyOf } from './entries.ts';
@@ -78,8 +78,6 @@ export function whyStuckAtHole(trace: Trace, send: Operation): Finding | undefin
   const evidence = `${poll.node} was polled from offset ${from}, where there is no message. It returned nothing, although there is a message at offset ${shown(send.value)}.`;
   return { id: 'needs-exact-offset', evidence, operations: [poll] };
 }
-
-const hasTimedOut = ({ failure }: Operation): boolean => failure?.kind === 'timeout';
 
 /** Finds that every final poll of `key` timed out. The run then cannot show whether the node has stored a message. */
 export function whyPollsTimedOut({ operations, protocolProblems }: Trace, key: string): Finding | undefined {

@@ -10,7 +10,7 @@ import { whyRefusalIgnored } from '../../causes/missing.ts';
 import { listIn } from '../../facts/messages.ts';
 import { toJson } from '../../hosts/node-lines.ts';
 import { isEqual, mapKey } from '../../run/services.ts';
-import type { Operation, Trace } from '../../run/trace.ts';
+import { hasTimedOut, type Operation, type Trace } from '../../run/trace.ts';
 import { shown, shownInFull } from '../../run/words.ts';
 import { besides, succeeded, type Violation } from '../challenge.ts';
 import {
@@ -259,7 +259,7 @@ function* neverPolled(trace: Trace, logs: Logs): Iterable<Violation> {
 
 /** Returns the cause `polls-time-out` if it explains an unseen message of the run, and an empty array otherwise. */
 export function timedOutFinalPolls(trace: Trace): Finding[] {
-  if (!trace.operations.some(({ final, failure }) => final && failure?.kind === 'timeout')) return [];
+  if (!trace.operations.some((each) => each.final && hasTimedOut(each))) return [];
   // The messages of a key have the same cause, and a long run can have thousands of them.
   const unseen = [...anomaliesInLog(trace)].filter(({ anomaly }) => anomaly === 'unseen');
   return [...new Map(unseen.map((each) => [each.key, each])).values()]

@@ -4,7 +4,7 @@ import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-clu
 import { eventually } from '../../../support/eventually.ts';
 import { Load } from '../../../support/http/load.ts';
 import { temporaryDirectory } from '../../../support/process/program.ts';
-import { hasReleases, launcherOf, releasesSuffix } from '../../../support/process/releases.ts';
+import { hasReleases, launcherOf, oraclesSince, releasesSuffix } from '../../../support/process/releases.ts';
 import { type ServerProcess, startServer } from '../../../support/process/server-process.ts';
 import { freePort } from '../../../support/process/servers.ts';
 import { scaled, scaledReleases } from '../../../support/suite.ts';
@@ -14,14 +14,7 @@ const CLIENTS = scaled(16, 4);
 const MORE = scaled(200, 40);
 
 /** The format on disk has not changed since 0.3.0, so the servers can also go back to these releases. */
-const RECENT = scaledReleases([
-  '4d7a9ba5',
-  '2be8cdb2',
-  '3ceaac3f',
-  'd006fa76',
-  'ec1fba0e',
-  'e547be2c',
-] as const);
+const RECENT = scaledReleases(oraclesSince('4d7a9ba5'));
 
 test
   .runIf(hasReleases)
