@@ -218,9 +218,9 @@ export const REMEDIES = {
       'Answer commit_offsets with commit_offsets_ok, and not with a definite error such as 10, 22 or 30. If a ' +
       'cas is rejected, read the key again and retry, or succeed if the stored offset is already high enough.',
     'polls-time-out':
-      'Look for a poll that waits forever, such as for a lock or for a reply that never comes. Otherwise, make ' +
-      'polls faster, for example by returning only a limited number of messages. The client then polls again ' +
-      'for the rest.',
+      'Look for a poll that waits forever, such as for a lock or for a reply that never comes, or for an ' +
+      'earlier request that blocks the whole node. Otherwise, make polls faster, for example by returning only ' +
+      'a limited number of messages. The client then polls again for the rest.',
     'swaps-pair': 'Return each message as [offset, message], with the offset first.',
     'skips-gap':
       'Assign the offset and store the message in one step: replace the key’s whole list with cas, or let one ' +
@@ -265,8 +265,8 @@ export const STARTUP_REMEDY =
   'Run the program by itself in a terminal. If it fails there too, fix that first: look for a syntax error, a ' +
   'missing module or a wrong first line (#!). Nodes start in a temporary folder, so if the command needs the ' +
   'project’s folder, as go run and npm start do, build the program first, or start it with a script that ' +
-  'changes to that folder. Otherwise, check how the program reads and answers the first message, init, and ' +
-  'that it keeps reading stdin until stdin is closed.';
+  'changes to that folder. Otherwise, check how the program reads and answers the first message, init. ' +
+  REMEDIES['docs/diagnoses.md'].leaves;
 
 /** The remedy of `swap-given-up` for a node that keeps sending the same cas. */
 export const REPEATED_CAS_REMEDY =

@@ -171,6 +171,12 @@ describe('if a node exits before it answers init', () => {
     expect(await adviceOf(args)).toMatch(ADVICE);
   });
 
+  test('the advice also covers a main function that returns too early', async () => {
+    expect(await adviceOf(['explain', 'sh', '-c', 'exit 0'])).toContain(
+      'do not let the main function return',
+    );
+  });
+
   test('because npm start needs its project, the script from the manual makes it pass challenge 1', async () => {
     const script = blocksOf(textOf('docs/workbench.md')).find(({ lines }) => lines[0] === '#!/bin/sh');
     write('my project/run-node', `${script?.lines.join('\n')}\n`, 0o755);
