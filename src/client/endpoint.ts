@@ -9,26 +9,7 @@ import type { Batch } from './batch.ts';
 import { CounterError } from './counter-error.ts';
 import { membersOf } from './json.ts';
 import { FRESH, type HttpResponse, type Platform } from './platform.ts';
-
-/** The result of one HTTP request. The member `is` says whether the server carried the request out. */
-export type Answer = {
-  /** The HTTP status, or 0 if there was no response. */
-  readonly status: number;
-  readonly json: unknown;
-  readonly retryAfterMs: number;
-} & (
-  | { readonly is: 'done'; readonly error?: undefined }
-  /**
-   * The ways in which a request can fail:
-   *
-   * - `refused`: the server did not carry it out, and would reject a retry too. A proxy's 404 or 405 is also
-   *   classified as `refused`, but sender.ts treats the outcome of such a batch as unknown.
-   * - `busy`: the server did not carry it out, but a retry may succeed.
-   * - `unsent`: no connection was made.
-   * - `open`: the outcome is unknown, so the server may have carried it out.
-   */
-  | { readonly is: 'refused' | 'busy' | 'unsent' | 'open'; readonly error: CounterError }
-);
+import { type Answer, failureOf, hadNoConnection } from './verdict.ts';
 
 type Request = Pick<RequestInit, 'method' | 'body' | 'keepalive' | 'signal'> & {
   readonly headers?: Readonly<Record<string, string>>;
@@ -125,23 +106,27 @@ export class Endpoint {
 
   /** Sends a batch once. Never rejects. */
   async send(batch: Batch, keepalive: boolean): Promise<Answer> {
-    const { path, body } = batch;
-    const id = batch.idAt(this.name);
+    const { path, body, idempotency } = batch;
+    const { key } = idempotency;
     const timeoutMs = this.#batchTimeoutMs;
     // Retries must end before the server forgets the first attempt. Keep the earliest deadline of all attempts, because
     // servers can have different windows. If the window is unknown, the deadline is in the past and there are no
     // retries.
-    batch.untilMs = Math.min(batch.untilMs, this.#platform.nowMs() + (this.windowMs ?? 0) - timeoutMs);
+    idempotency.untilMs = Math.min(
+      idempotency.untilMs,
+      this.#platform.nowMs() + (this.windowMs ?? 0) - timeoutMs,
+    );
     const request = {
       method: 'POST',
       headers: {
         'content-type': 'application/json',
-        ...(id === undefined ? undefined : { 'idempotency-key': id }),
+        ...(key === undefined ? undefined : { 'idempotency-key': key }),
       },
       body,
       keepalive,
     };
     const answer = await this.ask(path, request, timeoutMs);
+    if (answer.error?.code === 'other_server') this.name = '';
     this.#recordOutcome(answer, answer.is === 'done' || answer.is === 'refused');
     return answer;
   }
@@ -215,20 +200,6 @@ export class Endpoint {
   }
 }
 
-/**
- * Whether `fetch` failed before it made a connection, so the server cannot have seen the request. Only Node.js reports
- * this.
- */
-const hadNoConnection = (error: unknown): boolean =>
-  NO_CONNECTION.has(membersOf(membersOf(error)['cause'])['code']);
-
-const NO_CONNECTION: ReadonlySet<unknown> = new Set([
-  'ECONNREFUSED',
-  'ENOTFOUND',
-  'EAI_AGAIN',
-  'UND_ERR_CONNECT_TIMEOUT',
-]);
-
 /** Classifies a response as success or a kind of failure. Only status 200 with a JSON body counts as success. */
 export function answerFrom({ status, headers }: HttpResponse, text: string, platform: Platform): Answer {
   let json: unknown;
@@ -244,30 +215,5 @@ export function answerFrom({ status, headers }: HttpResponse, text: string, plat
     hasCode ? code : `http_${status}`,
     typeof message === 'string' ? message : 'the response is not from a g-counter server; check the endpoint',
   );
-  return { is: verdict(status, hasCode ? code : ''), status, json, error, retryAfterMs };
+  return { is: failureOf(status, hasCode ? code : ''), status, json, error, retryAfterMs };
 }
-
-/**
- * Classifies a failed response as a permanent refusal, a temporary refusal (`busy`), or an unknown outcome (`open`).
- * `code` is the error code in the body, or an empty string if the body has none.
- */
-function verdict(status: number, code: string): 'refused' | 'busy' | 'open' {
-  // With these two codes, the server says that it does not know the outcome, whichever status a proxy has passed on.
-  if (status === 200 || code === 'unknown_outcome' || code === 'internal') return 'open';
-  const isForNow = status >= 500 ? status !== 501 && status !== 505 : status === 408 || status === 429;
-  if (!isForNow) return 'refused';
-  // Only a 429, or the server's own refusal, shows that the request was not carried out. Any other error can come from a
-  // proxy, which does not know the outcome. Some proxies send error codes too, so the mere presence of a code is no proof.
-  const isOwn = status === 503 ? NOT_SERVING.has(code) : status === 408 && code === 'timeout';
-  return isOwn || status === 429 ? 'busy' : 'open';
-}
-
-/** The errors with status 503 by which a server says that it has not carried out a request. */
-const NOT_SERVING: ReadonlySet<string> = new Set([
-  'no_space',
-  'read_only',
-  'removed',
-  'starting',
-  'too_many_watchers',
-  'unavailable',
-]);

@@ -7,21 +7,13 @@
  * turn of the event loop, or a few milliseconds later if other batches are in flight, so that concurrent calls share a
  * request.
  *
- * **Retries.** Every batch has an idempotency key, and a server counts each key once. `#deliver` sends the same batch
- * with the same key until a response shows whether it was counted. The hard part is to decide where and for how long a
- * retry is safe:
+ * **Retries.** Every batch has an idempotency key, and a server counts each key once. `#deliver` sends the batch, asks
+ * verdict.ts what the answer proves, and carries out that verdict. A retry is safe only at a server that knows the key:
  *
  * 1. A server with its own disk only knows the keys that it has seen itself. If server A counts a batch and its
- *    response is lost, a retry at server B would count the batch again. So a batch that may have reached a server is
- *    retried only there, even after a temporary refusal, because a delayed copy of the request could still be counted.
+ *    response is lost, a retry at server B would count the batch again. So the batch is retried only at server A.
  * 2. Servers on etcd share their keys, so a batch may be retried at any of them.
- * 3. A batch that has certainly not been counted goes back into the queue, and may go to any server under a new key.
- *    That is the case if no connection was made, or if the server has been removed from its cluster.
- * 4. A server forgets keys after its idempotency window. Retries stop before then, and the calls reject with `unknown`.
- *
- * **Rejections.** A server applies a batch atomically, so one invalid increment makes it reject the whole batch. The
- * batch is then split in halves, which are sent separately, until only the invalid calls fail. A proxy's 404 or 405 is
- * not a rejection, because it can replace the response to a batch that has counted. The calls reject with `unknown`.
+ * 3. A server forgets keys after its idempotency window. Retries stop before then, and the calls reject.
  *
  * **Timeouts.** A call that times out or is aborted while it is still queued is withdrawn, and never counts. If it has
  * been sent, it rejects with `unknown`, and its batch is still retried.
@@ -37,15 +29,16 @@ import {
   addTo,
   callersKeyOf,
   entryOf,
+  idempotencyFor,
   idempotencyKeyFrom,
   keyFrom,
   removeFrom,
   withinLimit,
 } from './batch.ts';
 import { CounterError } from './counter-error.ts';
-import { type Answer, type Endpoint, retryDelayMs } from './endpoint.ts';
-import { listFrom, membersOf } from './json.ts';
+import { type Endpoint, retryDelayMs } from './endpoint.ts';
 import type { Limits, Pool } from './pool.ts';
+import { type Answer, Attempts, type Verdict } from './verdict.ts';
 
 /**
  * How long new calls are collected into the next batch while other batches are in flight. It is also the minimum time
@@ -54,11 +47,6 @@ import type { Limits, Pool } from './pool.ts';
 const LINGER_MS = 3;
 /** The maximum number of batches in flight to one server. Further calls stay in the queue, where they are summed. */
 const MAX_BATCHES = 4;
-/**
- * How many retries of a batch may reach the wrong server behind a load balancer before the client gives up on the
- * batch.
- */
-const MAX_MISSES = 8;
 /**
  * The longest body that is sent with `keepalive`, which makes the browser deliver it even after the page is left.
  * Browsers allow 64 KiB of such bodies at a time, which is enough for MAX_BATCHES of them at three bytes per character.
@@ -273,7 +261,7 @@ export class Sender {
       if (endpoint.batches >= MAX_BATCHES && !isLast) return;
       const entries = this.#nextEntries(most, endpoint.maxSum);
       if (entries.length === 0) continue;
-      void this.#deliver(this.#batchOf(entries), endpoint);
+      void this.#deliver(this.#batchOf(entries, endpoint.name), endpoint);
     }
   }
 
@@ -328,90 +316,49 @@ export class Sender {
     });
   }
 
-  #batchOf(entries: readonly Entry[]): Batch {
+  #batchOf(entries: readonly Entry[], server?: string): Batch {
     const number = ++this.#batches;
     const [oldest = number] = this.#inFlight;
-    return new Batch(entries, this.#clientId, number, oldest - 1, this.#pool.platform.hasPreflights);
+    const idempotency = idempotencyFor(entries, this.#clientId, number, oldest - 1, server);
+    return new Batch(entries, idempotency, this.#pool.platform.hasPreflights);
   }
 
   async #deliver(batch: Batch, first: Endpoint): Promise<void> {
+    const { idempotency } = batch;
     let endpoint = first;
-    this.#inFlight.add(batch.number);
+    this.#inFlight.add(idempotency.number);
     this.#sentMs = this.#pool.platform.nowMs();
     endpoint.batches++;
+    const attempts = new Attempts(batch);
     for (;;) {
       const answer = await endpoint.send(batch, batch.body.length <= MAX_KEEPALIVE_CHARS);
-      if (this.#settleIfKnown(batch, answer)) break;
-      if (this.#canSendElsewhere(batch, answer, endpoint)) {
-        this.#groups.push(batch.unsent());
+      const verdict = attempts.verdictOn(answer);
+      if (verdict.kind !== 'retry' || !(await this.#mayRepeat(batch, answer))) {
+        this.#carryOut(verdict, batch);
         break;
       }
-      if (batch.isLost || batch.misses > MAX_MISSES || !(await this.#mayRepeat(batch, answer))) {
-        const { error: cause } = answer;
-        const text = 'the increment may have been counted, and cannot be retried safely';
-        const isKnown = cause !== undefined && !batch.isOpen;
-        this.#settleAll(batch, isKnown ? cause : new CounterError('unknown', text, { cause }));
-        break;
-      }
-      const { inTurn } = this.#pool;
-      const other = inTurn.find((each) => each !== endpoint && each.isShared && each.isReady);
-      if (!endpoint.isShared || other === undefined) continue;
-      endpoint.batches--;
-      endpoint = other;
-      endpoint.batches++;
+      endpoint = this.#moveIfShared(endpoint);
     }
-    this.#inFlight.delete(batch.number);
+    this.#inFlight.delete(idempotency.number);
     endpoint.batches--;
     this.#endIfIdle();
     this.#pumpSoon(0);
   }
 
-  /**
-   * Whether the answer proves that the batch has not been counted and never will be, so that its calls can be queued
-   * again for any server. Also records in the batch and the endpoint which server the attempt has reached.
-   */
-  #canSendElsewhere(batch: Batch, { is, error }: Answer, endpoint: Endpoint): boolean {
-    if (is === 'unsent') return !batch.isOpen;
-    if (error?.code === 'other_server') {
-      endpoint.name = '';
-      batch.misses++;
-      return !batch.hasArrived;
-    }
-    batch.hasArrived = true;
-    // A removed server checks for an earlier attempt of the batch before it answers `removed`, and never counts
-    // anything again.
-    return error?.code === 'removed' && !batch.isLost;
+  /** Settles the calls of a batch that will not be retried, or queues them again. */
+  #carryOut(verdict: Verdict, batch: Batch): void {
+    if (verdict.kind === 'counted') this.#settleAll(batch, undefined, verdict.values);
+    else if (verdict.kind === 'requeue') this.#groups.push(...verdict.groups);
+    else this.#settleAll(batch, verdict.error);
   }
 
-  /**
-   * Finishes a batch if the answer shows whether it was counted: settles its calls, or queues them again in two halves
-   * after a rejection. Returns false if the batch still needs a retry.
-   */
-  #settleIfKnown(batch: Batch, answer: Answer): boolean {
-    if (answer.is === 'done') {
-      const values = valuesFrom(answer.json);
-      if (values.length === batch.entries.length && values.every(Number.isSafeInteger)) {
-        this.#settleAll(batch, undefined, values);
-        return true;
-      }
-    }
-    if (answer.is === 'open' || answer.is === 'done') batch.isOpen = true;
-    if (answer.error?.code === 'other_server') return false;
-    // A rejection is not final if an earlier attempt may have been counted, because a server can reject a request
-    // before it looks up the idempotency key. Only the errors in `CONFLICTS` come after that lookup.
-    if (answer.is !== 'refused' || (batch.isOpen && !isOwnConflict(answer))) return false;
-    if (mayBeErrorPage(answer)) {
-      // There is no retry, because a proxy that blocks POST would make the calls wait for the whole idempotency window.
-      const text = `a proxy answered with status ${answer.status}, so the increment may have been counted; check the proxy's routes and error pages`;
-      this.#settleAll(batch, new CounterError('unknown', text, { cause: answer.error }));
-      return true;
-    }
-    // This is how a server that does not support `once` rejects it.
-    const isOlder = batch.isOnce && answer.error.message.includes('unknown member');
-    const halves = SPLIT.has(answer.status) && !isOlder ? batch.halves() : [];
-    this.#groups.push(...halves);
-    if (halves.length === 0) this.#settleAll(batch, isOlder ? cannotCountOnce() : answer.error);
-    return true;
+  /** Moves a batch to another healthy server that knows its idempotency key, if there is one. Returns its server. */
+  #moveIfShared(endpoint: Endpoint): Endpoint {
+    const other = this.#pool.inTurn.find((each) => each !== endpoint && each.isShared && each.isReady);
+    if (!endpoint.isShared || other === undefined) return endpoint;
+    endpoint.batches--;
+    other.batches++;
+    return other;
   }
 
   /**
@@ -420,7 +367,7 @@ export class Sender {
    */
   async #mayRepeat(batch: Batch, { retryAfterMs }: Answer): Promise<boolean> {
     const { platform } = this.#pool;
-    const leftMs = (): number => Math.max(0, batch.untilMs - platform.nowMs());
+    const leftMs = (): number => Math.max(0, batch.idempotency.untilMs - platform.nowMs());
     const waitMs = Math.max(retryAfterMs, retryDelayMs(platform, ++batch.failures));
     await this.#pool.sleep(Math.min(waitMs, leftMs()), this.#finished.signal);
     return leftMs() > 0 && !this.#finished.signal.aborted;
@@ -455,32 +402,4 @@ export class Sender {
     this.#finished.abort();
     for (const resolve of this.#onIdle.splice(0)) resolve();
   }
-}
-
-const cannotCountOnce = (): CounterError =>
-  new CounterError('not_supported', 'the server does not support the option once; upgrade the server');
-
-/**
- * A server sends these errors only after it has looked up the idempotency key, so they prove that no earlier attempt
- * counted. The status 409 alone proves nothing, because a gateway can answer a retry with a 409 of its own.
- */
-const CONFLICTS: ReadonlySet<string> = new Set(['overflow', 'too_many_counters', 'too_many_nodes']);
-const isOwnConflict = ({ status, error }: Answer): boolean =>
-  status === 409 && CONFLICTS.has(error?.code ?? '');
-/**
- * Whether a response is a 404 or 405 without the server's own error code. Such a response can hide a 502 for a request
- * that has counted: nginx sends 404 if its error page is missing, and 405 if it cannot serve that page for a POST.
- */
-const mayBeErrorPage = ({ status, error }: Answer): boolean =>
-  (status === 404 && error?.code !== 'not_found') || (status === 405 && error?.code !== 'method_not_allowed');
-/**
- * The statuses after which a rejected batch is split and sent again, because a single counter or the batch's size may
- * be the cause.
- */
-const SPLIT: ReadonlySet<number> = new Set([400, 403, 409, 413]);
-
-/** Extracts each counter's new value from the response to a batch. A missing value becomes NaN. */
-function valuesFrom(json: unknown): readonly number[] {
-  const { results = [json] } = membersOf(json);
-  return listFrom(results).map((result) => Number(membersOf(result)['new_value']));
 }

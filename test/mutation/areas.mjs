@@ -162,7 +162,7 @@ export const areas = [
     ],
   },
   {
-    sources: ['sender', 'batch', 'endpoint'].map((name) => `src/client/${name}.ts`),
+    sources: ['sender', 'batch', 'endpoint', 'verdict'].map((name) => `src/client/${name}.ts`),
     tests: ['sender', 'pool', 'sender.heavy'].map((name) => `test/client/${name}.test.ts`),
   },
   {
