@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * seven are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, 1.1.0 and 1.1.1.
+ * eight are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, 1.1.0, 1.1.1 and 1.1.2.
  */
 export const ORACLES = [
   'ee53c80',
@@ -34,6 +34,7 @@ export const ORACLES = [
   'd006fa76',
   'ec1fba0e',
   'e547be2c',
+  '52124a04',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
