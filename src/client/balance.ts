@@ -27,7 +27,7 @@ export class Balance {
 
   /**
    * Adds to the value, and resolves with the new value. Rejects with a CounterError, or with the reason of an aborted
-   * signal. After the error code `unknown`, the increment may have been counted.
+   * signal. After `unknown` or a proxy's error, the increment may have been counted.
    */
   async increment(amount = 1, options: IncrementOptions = {}): Promise<number> {
     // Read the other counter first. If that read came second and failed, the call would reject although the increment
@@ -38,7 +38,7 @@ export class Balance {
 
   /**
    * Subtracts from the value, which can fall below 0, and resolves with the new value. Rejects with a CounterError, or
-   * with the reason of an aborted signal. After the error code `unknown`, the decrement may have been counted.
+   * with the reason of an aborted signal. After `unknown` or a proxy's error, the decrement may have been counted.
    */
   async decrement(amount = 1, options: IncrementOptions = {}): Promise<number> {
     const counted = await this.#client.read(this.#key, options);

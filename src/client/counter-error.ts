@@ -1,8 +1,8 @@
 /**
  * The error that the client rejects with.
  *
- * `code` is for programs, and `message` for people. Unless the code is `unknown`, the increment has not been counted
- * and never will be.
+ * `code` is for programs, and `message` for people. An increment may have counted once if the code is `unknown`, or if
+ * the error comes from a proxy, as `http_403` does. Otherwise, it has not counted; docs/client.md#errors has the details.
  */
 
 export class CounterError extends Error {

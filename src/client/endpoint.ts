@@ -22,6 +22,8 @@ type Request = Pick<RequestInit, 'method' | 'body' | 'keepalive' | 'signal'> & {
 const TIMEOUT_MS = 15_000;
 const BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 5000;
+/** The longest delay that `Retry-After` can cause, so that one wrong header cannot disable the client. */
+const MAX_RETRY_AFTER_MS = 300_000;
 
 /**
  * Returns the backoff after `failures` consecutive failures, counted from 1. It doubles each time, with up to half
@@ -109,13 +111,12 @@ export class Endpoint {
     const { path, body, idempotency } = batch;
     const { key } = idempotency;
     const timeoutMs = this.#batchTimeoutMs;
-    // Retries must end before the server forgets the first attempt. Keep the earliest deadline of all attempts, because
-    // servers can have different windows. If the window is unknown, the deadline is in the past and there are no
-    // retries.
-    idempotency.untilMs = Math.min(
-      idempotency.untilMs,
-      this.#platform.nowMs() + (this.windowMs ?? 0) - timeoutMs,
-    );
+    // Retries and parts must end before the server forgets the first attempt. Keep the earliest deadline of all attempts,
+    // because servers can have different windows. If the window is unknown, there are no retries, and the parts of a
+    // refused batch get only as much time as a single request.
+    const leftMs = this.windowMs ? this.windowMs - timeoutMs : timeoutMs;
+    idempotency.untilMs = Math.min(idempotency.untilMs, this.#platform.nowMs() + leftMs);
+    if (!this.windowMs) idempotency.isWindowKnown = false;
     const request = {
       method: 'POST',
       headers: {
@@ -207,7 +208,8 @@ export function answerFrom({ status, headers }: HttpResponse, text: string, plat
     json = JSON.parse(text);
   } catch {}
   const retryAfter = headers.get('retry-after');
-  const retryAfterMs = retryAfter ? 1000 * Number(retryAfter) || platform.untilMs(retryAfter) || 0 : 0;
+  const requestedMs = retryAfter ? 1000 * Number(retryAfter) || platform.untilMs(retryAfter) || 0 : 0;
+  const retryAfterMs = Math.min(requestedMs, MAX_RETRY_AFTER_MS);
   if (status === 200 && json !== undefined) return { is: 'done', status, json, retryAfterMs };
   const { code, message } = membersOf(membersOf(json)['error']);
   const hasCode = typeof code === 'string';

@@ -15,10 +15,15 @@
  * 2. Servers on etcd share their keys, so a batch may be retried at any of them.
  * 3. A server forgets keys after its idempotency window. Retries stop before then, and the calls reject.
  *
+ * **Parts.** The parts of a refused batch share its idempotency key, so the same three rules apply to them. They are
+ * sent one after another, larger parts first. If one increment is invalid, one of the first two parts therefore counts,
+ * and the remaining calls return to the queue.
+ *
  * **Timeouts.** A call that times out or is aborted while it is still queued is withdrawn, and never counts. If it has
  * been sent, it rejects with `unknown`, and its batch is still retried.
  *
  * **Leaving a page.** Timers stop when a visitor leaves a page, so everything in the queue is then sent at once.
+ * Parts that wait for their turn are not in the queue, and are only sent if the page is restored.
  */
 import { onAbort } from './abort.ts';
 import {
@@ -38,7 +43,7 @@ import {
 import { CounterError } from './counter-error.ts';
 import { type Endpoint, retryDelayMs } from './endpoint.ts';
 import type { Limits, Pool } from './pool.ts';
-import { type Answer, Attempts, type Verdict } from './verdict.ts';
+import { type Answer, Attempts, type Verdict, unknownOutcome } from './verdict.ts';
 
 /**
  * How long new calls are collected into the next batch while other batches are in flight. It is also the minimum time
@@ -323,21 +328,30 @@ export class Sender {
     return new Batch(entries, idempotency, this.#pool.platform.hasPreflights);
   }
 
-  async #deliver(batch: Batch, first: Endpoint): Promise<void> {
-    const { idempotency } = batch;
+  /** Sends all requests that have the idempotency key of a batch: the batch, its parts, and their retries. */
+  async #deliver(whole: Batch, first: Endpoint): Promise<void> {
+    const { idempotency } = whole;
     let endpoint = first;
     this.#inFlight.add(idempotency.number);
     this.#sentMs = this.#pool.platform.nowMs();
     endpoint.batches++;
-    const attempts = new Attempts(batch);
-    for (;;) {
+    const parts: Attempts[] = [];
+    let attempts: Attempts | undefined = new Attempts(whole);
+    while (attempts !== undefined) {
+      const { batch } = attempts;
       const answer = await endpoint.send(batch, batch.body.length <= MAX_KEEPALIVE_CHARS);
       const verdict = attempts.verdictOn(answer);
-      if (verdict.kind !== 'retry' || !(await this.#mayRepeat(batch, answer))) {
-        this.#carryOut(verdict, batch);
-        break;
+      if (verdict.kind === 'retry' && (await this.#mayRepeat(batch, answer))) {
+        endpoint = this.#moveIfShared(endpoint);
+        continue;
       }
-      endpoint = this.#moveIfShared(endpoint);
+      this.#carryOut(verdict, batch, parts);
+      if (verdict.kind === 'rejectAll' || !this.#maySend(batch)) {
+        for (const part of parts.splice(0)) this.#settleAll(part.batch, unknownOutcome(answer.error));
+      }
+      attempts = parts.shift();
+      // The calls of a part that was queued again need not wait for the other parts.
+      if (attempts !== undefined) this.#pumpSoon(0);
     }
     this.#inFlight.delete(idempotency.number);
     endpoint.batches--;
@@ -345,10 +359,13 @@ export class Sender {
     this.#pumpSoon(0);
   }
 
-  /** Settles the calls of a batch that will not be retried, or queues them again. */
-  #carryOut(verdict: Verdict, batch: Batch): void {
-    if (verdict.kind === 'counted') this.#settleAll(batch, undefined, verdict.values);
-    else if (verdict.kind === 'requeue') this.#groups.push(...verdict.groups);
+  /** Settles, queues or splits the calls of a batch that will not be retried. `parts` wait to be sent with its key. */
+  #carryOut(verdict: Verdict, batch: Batch, parts: Attempts[]): void {
+    if (verdict.kind === 'counted') {
+      if (verdict.freesParts) for (const part of parts.splice(0)) this.#groups.push(part.batch.unsent());
+      this.#settleAll(batch, undefined, verdict.values);
+    } else if (verdict.kind === 'requeue') this.#groups.push(...verdict.groups);
+    else if (verdict.kind === 'split') parts.push(...verdict.parts);
     else this.#settleAll(batch, verdict.error);
   }
 
@@ -361,16 +378,19 @@ export class Sender {
     return other;
   }
 
-  /**
-   * Waits for the backoff before a retry. Resolves with whether the retry is still allowed: the server must still
-   * remember the batch's idempotency key, and the client must not have finished closing.
-   */
+  /** Waits for the backoff before a retry. Resolves with whether the retry is still allowed. */
   async #mayRepeat(batch: Batch, { retryAfterMs }: Answer): Promise<boolean> {
     const { platform } = this.#pool;
-    const leftMs = (): number => Math.max(0, batch.idempotency.untilMs - platform.nowMs());
+    const { untilMs, isWindowKnown } = batch.idempotency;
+    const leftMs = isWindowKnown ? Math.max(0, untilMs - platform.nowMs()) : 0;
     const waitMs = Math.max(retryAfterMs, retryDelayMs(platform, ++batch.failures));
-    await this.#pool.sleep(Math.min(waitMs, leftMs()), this.#finished.signal);
-    return leftMs() > 0 && !this.#finished.signal.aborted;
+    await this.#pool.sleep(Math.min(waitMs, leftMs), this.#finished.signal);
+    return isWindowKnown && this.#maySend(batch);
+  }
+
+  /** Whether the server still remembers the idempotency key of a batch, and the client has not finished closing. */
+  #maySend({ idempotency }: Batch): boolean {
+    return this.#pool.platform.nowMs() < idempotency.untilMs && !this.#finished.signal.aborted;
   }
 
   /** Settles the remaining calls of a batch with the values of their counters, or with an error. */

@@ -1,20 +1,43 @@
 /**
- * Decides what an answer proves about a batch.
+ * Decides what an answer proves about a batch. The rule is:
  *
- * A batch is retried with the same idempotency key until an answer shows whether it has counted. That also holds after
- * a temporary refusal, because a delayed copy of the request could still count. A batch that has certainly not counted
- * is queued again, and may go to any server under a new key. That is the case if no connection was made, if the batch
- * has only reached a server that may not count it, or if its server has been removed from the cluster.
+ *   Calls that may have reached a server keep their idempotency key until the server itself shows what that key has
+ *   counted. A status alone shows nothing, because a proxy can put any status in place of the server's response.
  *
- * A server applies a batch atomically, so one invalid increment makes it refuse the whole batch. The batch is then
- * split in halves, which are sent separately, until only the invalid calls fail. A proxy's 404 or 405 is not a refusal,
- * because it can replace the response to a batch that has counted. The calls reject with `unknown`.
+ * **Retries.** After a lost response or a temporary refusal, the same request is sent again. Once an attempt is in
+ * doubt, a permanent refusal is retried too, because a server checks tokens and counter keys before it looks up the
+ * idempotency key.
+ *
+ * **Parts.** A server applies a batch atomically, and a firewall refuses a whole request, so one bad increment fails
+ * all others. A refused batch is therefore split in halves, called its *parts*, until only the bad calls fail. But the
+ * batch may have counted: nginx, for example, sends 403 in place of a 502 if it may not serve its error page. So the
+ * parts are sent one after another with the key of the batch, under which the server counts at most one request. If
+ * the server answers `idempotency_key_reused`, an earlier request has counted, and the unsettled calls reject with
+ * `unknown`.
+ *
+ * Two parts can be identical requests, such as the halves of four calls that add 1 to the same counter. The server may
+ * then answer the second part as a retry of the first. The sum is still exact, because the parts are interchangeable.
+ *
+ * **New keys.** Calls are queued again, and may go to any server under a new key, only in these cases:
+ *
+ * 1. The server has counted another part under the key, so it has not counted these calls and never will.
+ * 2. The server has refused the whole batch with one of its `CONFLICTS`, or has answered `removed`. It sends both only
+ *    after it has looked up the key. A conflict for a part is not enough, because another part that a proxy has
+ *    answered can still be on its way to the server.
+ * 3. No connection was made, and any earlier request with the key has got a temporary refusal from the server itself.
+ * 4. The first attempt has got `other_server`. For a part, this is no proof, because the batch may have counted at the
+ *    right server. But without this case, one invalid key would fail its whole batch behind a load balancer. The manual
+ *    says that several disks behind one address do not count exactly.
+ *
+ * **Errors.** A refusal that cannot be split is passed on, so a call with a proxy's error such as `http_403` may have
+ * counted once. Every 404 and 405 becomes `unknown`: all servers have the routes for increments, so these statuses
+ * come from a proxy, or from an error page that a proxy has requested from the server.
  */
 import type { Batch, Entry } from './batch.ts';
 import { CounterError } from './counter-error.ts';
 import { listFrom, membersOf } from './json.ts';
 
-/** The result of one HTTP request. The member `is` says whether the server carried the request out. */
+/** The result of one HTTP request. The member `is` classifies it without regard to earlier attempts. */
 export type Answer = {
   /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
@@ -25,9 +48,8 @@ export type Answer = {
   /**
    * The ways in which a request can fail:
    *
-   * - `refused`: the server did not carry it out, and would reject a retry too. A proxy's 404 or 405 is also
-   *   classified as `refused`, but `Attempts` treats the outcome of such a batch as unknown.
-   * - `busy`: the server did not carry it out, but a retry may succeed.
+   * - `refused`: the server or a proxy has refused it, and would refuse a retry too.
+   * - `busy`: the server or a proxy has refused it, but a retry may succeed.
    * - `unsent`: no connection was made.
    * - `open`: the outcome is unknown, so the server may have carried it out.
    */
@@ -36,10 +58,14 @@ export type Answer = {
 
 /** What happens to the calls of a batch after an answer. */
 export type Verdict =
-  /** The calls resolve with the values of their counters. */
-  | { readonly kind: 'counted'; readonly values: readonly number[] }
+  /** The calls resolve with the values of their counters. `freesParts` says whether the other parts get new keys. */
+  | { readonly kind: 'counted'; readonly values: readonly number[]; readonly freesParts: boolean }
   /** The calls have not counted. Each group becomes a new batch with a new idempotency key. */
   | { readonly kind: 'requeue'; readonly groups: readonly Entry[][] }
+  /** The calls are sent again in these parts, with the same idempotency key. */
+  | { readonly kind: 'split'; readonly parts: readonly Attempts[] }
+  /** The calls reject with the error, and so do the calls of all other parts. */
+  | { readonly kind: 'rejectAll'; readonly error: CounterError }
   /** The calls reject with the error. */
   | { readonly kind: 'reject'; readonly error: CounterError }
   /** The same request is sent again. If it is too late for that, the calls reject with the error. */
@@ -50,43 +76,56 @@ export type Verdict =
  * batch.
  */
 const MAX_MISSES = 8;
-/** Remembers what the attempts to send one batch have shown. */
+/** Remembers what the attempts to send one batch, or one part of a batch, have shown. */
 export class Attempts {
   readonly batch: Batch;
+  readonly #isPart: boolean;
   /** Whether the outcome is in doubt: an attempt may have been counted, but its response was lost or inconclusive. */
   #isOpen = false;
   /** Whether an attempt may have reached a server that is allowed to count the batch. */
   #hasArrived = false;
+  /** Whether an earlier refusal may have come from a proxy, in place of the response to a request that has counted. */
+  #mayBeHidden: boolean;
   /** The number of attempts that reached the wrong server behind the address and failed with `other_server`. */
   #misses = 0;
 
-  constructor(batch: Batch) {
+  /** For a part, `whole` has the attempts of the request that was split. */
+  constructor(batch: Batch, whole?: Attempts) {
     this.batch = batch;
+    this.#isPart = this.#mayBeHidden = whole !== undefined;
+    if (whole !== undefined) this.#isOpen = this.#hasArrived = whole.#isOpen;
   }
 
   /** Records the answer to the latest attempt, and returns what follows from all answers so far. */
   verdictOn(answer: Answer): Verdict {
     const { batch } = this;
-    const { is, error } = answer;
+    const { is, status, error } = answer;
     if (is === 'done') {
       const values = valuesFrom(answer.json);
       if (values.length === batch.entries.length && values.every(Number.isSafeInteger)) {
-        return { kind: 'counted', values };
+        // Without a key, the server also accepts a part of a batch that has counted, because it knows the visitors.
+        return { kind: 'counted', values, freesParts: batch.idempotency.key !== undefined };
       }
     }
     if (is === 'open' || is === 'done') this.#isOpen = true;
-    if (is === 'unsent') return this.#isOpen ? this.#retry(answer) : this.#requeue();
+    if (isProxyRateLimit(answer)) this.#mayBeHidden = true;
+    if (is === 'unsent') return this.#isOpen || this.#mayBeHidden ? this.#retry(answer) : this.#requeue();
+    if (this.#isPart && error?.code === 'idempotency_key_reused')
+      return { kind: 'rejectAll', error: unknownOutcome(error) };
+    if ((status === 404 || status === 405) && !this.#isOpen) {
+      // There is no retry, because a proxy that blocks POST would make the calls wait for the whole idempotency window.
+      const text = `a proxy answered with status ${status}, so the increment may have been counted; check the proxy's routes and error pages`;
+      return { kind: 'reject', error: new CounterError('unknown', text, { cause: error }) };
+    }
     if (error?.code === 'other_server') {
       this.#misses++;
       return this.#hasArrived ? this.#retry(answer) : this.#requeue();
     }
     this.#hasArrived = true;
-    // A refusal is not final if an earlier attempt may have been counted, because a server can refuse a request
-    // before it looks up the idempotency key. Only the errors in `CONFLICTS` come after that lookup.
-    if (is === 'refused' && (!this.#isOpen || isOwnConflict(answer)))
-      return this.#afterRefusal(answer, error);
-    // A removed server checks for an earlier attempt of the batch before it answers `removed`, and never counts
-    // anything again.
+    if (isOwnConflict(answer)) this.#isOpen = false;
+    // A part is split even if it is in doubt, because retrying a part with an invalid key would hold up the other parts.
+    const isFinal = !this.#isOpen || (this.#isPart && SPLIT.has(status));
+    if (is === 'refused' && isFinal) return this.#afterRefusal(answer, error);
     return error?.code === 'removed' && !this.#isLost ? this.#requeue() : this.#retry(answer);
   }
 
@@ -102,29 +141,29 @@ export class Attempts {
     return { kind: 'requeue', groups: [this.batch.unsent()] };
   }
 
-  #retry({ error }: Answer): Verdict {
+  #retry(answer: Answer): Verdict {
+    const { error } = answer;
+    // The error of a proxy can be passed on, but any other code would promise that the calls have not counted.
+    const isUnknown = this.#isOpen || (this.#mayBeHidden && !isProxyRateLimit(answer));
     return {
       kind: this.#isLost || this.#misses > MAX_MISSES ? 'reject' : 'retry',
-      error: error !== undefined && !this.#isOpen ? error : unknownOutcome(error),
+      error: error === undefined || isUnknown ? unknownOutcome(error) : error,
     };
   }
 
   #afterRefusal(answer: Answer, error: CounterError): Verdict {
     const { batch } = this;
-    if (mayBeErrorPage(answer)) {
-      // There is no retry, because a proxy that blocks POST would make the calls wait for the whole idempotency window.
-      const text = `a proxy answered with status ${answer.status}, so the increment may have been counted; check the proxy's routes and error pages`;
-      return { kind: 'reject', error: new CounterError('unknown', text, { cause: error }) };
-    }
     // This is how a server that does not support `once` rejects it.
-    if (batch.isOnce && error.message.includes('unknown member'))
+    if (batch.isOnce && !this.#isOpen && error.message.includes('unknown member'))
       return { kind: 'reject', error: cannotCountOnce() };
     const groups = SPLIT.has(answer.status) ? batch.halves() : [];
-    return groups.length > 0 ? { kind: 'requeue', groups } : { kind: 'reject', error };
+    if (groups.length === 0) return { kind: 'reject', error: this.#isOpen ? unknownOutcome(error) : error };
+    if (isOwnConflict(answer) && !this.#isPart) return { kind: 'requeue', groups };
+    return { kind: 'split', parts: groups.map((entries) => new Attempts(batch.partWith(entries), this)) };
   }
 }
 
-const unknownOutcome = (cause: unknown): CounterError =>
+export const unknownOutcome = (cause: unknown): CounterError =>
   new CounterError('unknown', 'the increment may have been counted, and cannot be retried safely', { cause });
 
 const cannotCountOnce = (): CounterError =>
@@ -137,12 +176,9 @@ const cannotCountOnce = (): CounterError =>
 const CONFLICTS: ReadonlySet<string> = new Set(['overflow', 'too_many_counters', 'too_many_nodes']);
 const isOwnConflict = ({ status, error }: Answer): boolean =>
   status === 409 && CONFLICTS.has(error?.code ?? '');
-/**
- * Whether a response is a 404 or 405 without the server's own error code. Such a response can hide a 502 for a request
- * that has counted: nginx sends 404 if its error page is missing, and 405 if it cannot serve that page for a POST.
- */
-const mayBeErrorPage = ({ status, error }: Answer): boolean =>
-  (status === 404 && error?.code !== 'not_found') || (status === 405 && error?.code !== 'method_not_allowed');
+/** Whether the answer is a 429 without one of the server's own codes for that status. */
+const isProxyRateLimit = ({ status, error }: Answer): boolean =>
+  status === 429 && error?.code !== 'too_many_requests' && error?.code !== 'too_many_idempotency_keys';
 /**
  * The statuses after which a rejected batch is split and sent again, because a single counter or the batch's size may
  * be the cause.
@@ -178,8 +214,8 @@ export function failureOf(status: number, code: string): 'refused' | 'busy' | 'o
   if (status === 200 || code === 'unknown_outcome' || code === 'internal') return 'open';
   const isForNow = status >= 500 ? status !== 501 && status !== 505 : status === 408 || status === 429;
   if (!isForNow) return 'refused';
-  // Only a 429, or the server's own refusal, shows that the request was not carried out. Any other error can come from a
-  // proxy, which does not know the outcome. Some proxies send error codes too, so the mere presence of a code is no proof.
+  // Only a 429, or the server's own error, is a refusal. Any other error can come from a proxy that does not know the
+  // outcome. Some proxies send error codes too, so the mere presence of a code is no proof.
   const isOwn = status === 503 ? NOT_SERVING.has(code) : status === 408 && code === 'timeout';
   return isOwn || status === 429 ? 'busy' : 'open';
 }

@@ -1,6 +1,6 @@
 /**
- * Fake servers for tests of the client in virtual time. Like real servers, they count each idempotency key once. A test
- * chooses the fate of each request.
+ * Fake servers for tests of the client in virtual time. Like real servers, they count each idempotency key once, and
+ * refuse a different request with a key that has counted. A test chooses the fate of each request.
  */
 import type { HttpResponse, Platform } from '../../src/client/platform.ts';
 import { parseJson } from '../../src/common/runtime/json.ts';
@@ -59,11 +59,14 @@ export interface FakeSettings {
   readonly store?: FakeStore;
 }
 
-/** Holds the counters, the visitors, and the response to each idempotency key. */
+/** Holds the counters, the visitors, and the request and response of each idempotency key. */
 export class FakeStore {
   readonly values = new Map<string, number>();
   readonly visitors = new Set<string>();
-  readonly answers = new Map<string, { readonly atMs: number; readonly text: string }>();
+  readonly answers = new Map<
+    string,
+    { readonly atMs: number; readonly request: string; readonly text: string }
+  >();
 }
 
 export class FakeServer {
@@ -101,11 +104,10 @@ export class FakeServer {
     const [, named = name] =
       /;at=(.{12});/.exec(new Headers(init.headers).get('idempotency-key') ?? '') ?? [];
     if (named !== name) return refused({ status: 421, code: 'other_server' });
-    if (path !== '/health' && this.#isTooMuch(path, init)) return refused({ status: 403, code: 'forbidden' });
-    const text = path === '/health' ? this.#healthText() : this.#increment(path, init);
+    const answer = path === '/health' ? response(200, this.#healthText()) : this.#increment(path, init);
     if (fate === 'no answer') throw new TypeError('the connection broke');
     if (fate === 'silence') await aborted(init.signal);
-    return typeof fate === 'object' ? refused(fate) : response(200, text);
+    return typeof fate === 'object' ? refused(fate) : answer;
   }
 
   #fateOf(path: string, init: RequestInit): Fate {
@@ -145,13 +147,21 @@ export class FakeServer {
     });
   }
 
-  #increment(path: string, init: RequestInit): string {
+  #increment(path: string, init: RequestInit): HttpResponse {
     const { id, increments } = requestFrom(path, init);
+    // A real server also checks keys and permissions before it looks up the idempotency key.
+    if (increments.some(({ key }) => key.includes('\n')))
+      return refused({ status: 400, code: 'invalid_key' });
+    if (this.#isTooMuch(path, init)) return refused({ status: 403, code: 'forbidden' });
+    const request = JSON.stringify([path, increments]);
     const { values, answers, visitors } = this.store;
     const atMs = this.#clock.nowMs();
     const earlier = answers.get(id);
-    const windowMs = 1000 * (this.#settings.windowS ?? 600);
-    if (earlier !== undefined && atMs - earlier.atMs < windowMs) return earlier.text;
+    const windowMs = 1000 * (this.#settings.windowS || 600);
+    if (earlier !== undefined && atMs - earlier.atMs < windowMs) {
+      if (earlier.request === request) return response(200, earlier.text);
+      return refused({ status: 422, code: 'idempotency_key_reused' });
+    }
     const results = increments.map(({ key, amount, once }) => {
       const visitor = JSON.stringify([key, once]);
       if (once === undefined || !visitors.has(visitor)) values.set(key, this.value(key) + amount);
@@ -159,8 +169,8 @@ export class FakeServer {
       return { key, node_id: 'node-1', new_value: this.value(key) };
     });
     const text = JSON.stringify(path === '/counters/incr' ? { results } : results[0]);
-    if (id !== '') answers.set(id, { atMs, text });
-    return text;
+    if (id !== '') answers.set(id, { atMs, request, text });
+    return response(200, text);
   }
 
   #pass(durationMs: number): Promise<void> {

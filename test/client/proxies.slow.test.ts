@@ -98,12 +98,14 @@ describe.skipIf(!hasProxy('nginx'))(`behind nginx${proxySuffix('nginx')}`, () =>
   }
 
   test.each([
-    [404, 'error_page 502 /missing.html; location = /missing.html { }'],
+    [404, 'http_404', 'error_page 502 /missing.html; location = /missing.html { }'],
     // A named location keeps the method POST, which nginx does not allow for a static file.
-    [405, 'error_page 502 @down; location @down { try_files /down.html =503; }'],
+    [405, 'http_405', 'error_page 502 @down; location @down { try_files /down.html =503; }'],
+    // Without a location of its own, the error page is fetched from the server.
+    [404, 'not_found', 'error_page 502 = /down.html;'],
   ])(
-    'an increment that has counted rejects with unknown if an error page turns its 502 into a %i',
-    async (status, directives) => {
+    'an increment that has counted rejects with unknown if an error page turns its 502 into a %i with the code %s',
+    async (_, code, directives) => {
       const server = await startServer();
       const balancer = await Balancer.open(server);
       const client = clientOf(await nginxUrl(balancer.address, directives));
@@ -111,11 +113,26 @@ describe.skipIf(!hasProxy('nginx'))(`behind nginx${proxySuffix('nginx')}`, () =>
       balancer.losesResponse = true;
       await expect(client.increment('likes')).rejects.toMatchObject({
         code: 'unknown',
-        cause: { code: `http_${status}` },
+        cause: { code },
       });
       expect((await server.read('likes')).value).toBe(1);
     },
   );
+
+  test('a batch counts once, and rejects with unknown, if a forbidden error page turns its 502 into a 403', async () => {
+    const server = await startServer();
+    const balancer = await Balancer.open(server);
+    const directives = 'error_page 502 /down.html; location = /down.html { deny all; }';
+    const client = clientOf(await nginxUrl(balancer.address, directives));
+    await client.increment('warm-up');
+    balancer.losesResponse = true;
+    const unknown = { reason: { code: 'unknown' } };
+    expect(await Promise.allSettled([client.increment('a'), client.increment('b')])).toMatchObject([
+      unknown,
+      unknown,
+    ]);
+    expect([(await server.read('a')).value, (await server.read('b')).value]).toEqual([1, 1]);
+  });
 
   test('an increment rejects with http_404 if the URL is wrong, because the health check fails before it is sent', async () => {
     const server = await startServer();

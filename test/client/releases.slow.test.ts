@@ -165,6 +165,37 @@ describe.skipIf(!hasReleases)(`clients and servers of different releases${releas
     },
   );
 
+  test.each([...VERSIONS, ...scaledReleases(ORACLES)])(
+    'an invalid key, a forbidden key or an overflow fails only its own calls on a server of version %s',
+    async (version) => {
+      const canRestrict = version !== '7c94479' && version !== '0d50b57';
+      const tokens = join(temporaryDirectory(), 'tokens');
+      writeFileSync(tokens, `public-token increment:${Number.MAX_SAFE_INTEGER} shop/\n`);
+      const access = { args: ['--tokens-file', tokens], env: { TOKEN: 'the-token-of-the-server' } };
+      const server = await startServer({ ...settingsOf(version), ...(canRestrict ? access : {}) });
+      const client = open('today', [await Proxy.open(server.port, () => 'whole')], { token: 'public-token' });
+      await client.increment('shop/full', Number.MAX_SAFE_INTEGER);
+      const codes = new Map([
+        ['shop/line\nbreak', 'invalid_key'],
+        ['shop/full', 'overflow'],
+      ]);
+      if (canRestrict) codes.set('secret', 'forbidden');
+      const valid = ['shop/a', 'shop/b', 'shop/c', 'shop/d'];
+      const all = [...codes.keys()];
+      let value = 0;
+      for (const refused of [...all.map((key) => [key, key]), all]) {
+        for (const position of [0, 2, 4]) {
+          const keys = valid.toSpliced(position, 0, ...refused);
+          const calls = keys.map((key) =>
+            client.increment(key).catch((error: unknown) => Object(error).code),
+          );
+          value++;
+          expect(await Promise.all(calls)).toEqual(keys.map((key) => codes.get(key) ?? value));
+        }
+      }
+    },
+  );
+
   test.each<ClientVersion>(['0d50b57', 'today'])(
     'the client of version %s counts exactly if successive requests reach servers of different releases',
     async (mine) => {

@@ -386,11 +386,49 @@ test.each([30, 'Thu, 01 Jan 1970 00:00:40 GMT'])(
   },
 );
 
+describe.each([301, 9_999_999_999, '1e999', 'Fri, 31 Dec 9999 23:59:59 GMT'])(
+  'the header Retry-After: %s',
+  (retryAfterS) => {
+    test.each(['an increment', 'a health check'])(
+      'delays the client by five minutes after %s',
+      async (request) => {
+        const { clock, server, add } = begin();
+        if (request === 'an increment') server.fates.push({ status: 429, retryAfterS });
+        else server.health = { status: 503, retryAfterS };
+        clock.after(10, () => (server.health = 'whole'));
+        expect([await clock.run(add('a')), await clock.run(add('a'))]).toEqual([1, 2]);
+        expect(Math.round(clock.nowMs() / 1000)).toBe(300);
+      },
+    );
+  },
+);
+
+test.each([{}, { code: 'RateLimited' }])(
+  'keeps the idempotency key if a proxy answers with 429 and then refuses connections, because the batch may have counted: %j',
+  async (body) => {
+    const { clock, server, other, add } = begin({ servers: [{ windowS: 10 }, {}] });
+    server.fates.push({ status: 429, ...body, isCounted: true });
+    server.fates.push(...Array.from({ length: 100 }, (): Fate => 'no connection'));
+    expect([await clock.run(add('a')), server.value('a'), other.value('a')]).toEqual(['unknown', 1, 0]);
+  },
+);
+
+test.each([
+  { status: 503, code: 'unavailable' },
+  { status: 429, code: 'too_many_requests' },
+  { status: 429, code: 'too_many_idempotency_keys' },
+])(
+  'sends a batch to the next server if its server answers with %j and then refuses connections',
+  async (refusal) => {
+    const { clock, server, other, add } = begin({ servers: [{}, {}] });
+    server.fates.push(refusal, 'no connection');
+    expect([await clock.run(add('a')), server.value('a'), other.value('a')]).toEqual([1, 0, 1]);
+  },
+);
+
 test.each([
   [{ status: 401, code: 'unauthorized' }, 'unauthorized'],
   [{ status: 401 }, 'http_401'],
-  [{ status: 404, code: 'not_found' }, 'not_found'],
-  [{ status: 405, code: 'method_not_allowed' }, 'method_not_allowed'],
   [{ status: 410 }, 'http_410'],
   [{ status: 0 }, 'http_0'],
   [{ status: 501, code: 'not_supported' }, 'not_supported'],
@@ -408,6 +446,9 @@ test.each([
 test.each([
   [{ status: 404 }, 'http_404'],
   [{ status: 405 }, 'http_405'],
+  // nginx can fetch its error page from the server, which does not have that path.
+  [{ status: 404, code: 'not_found' }, 'not_found'],
+  [{ status: 405, code: 'method_not_allowed' }, 'method_not_allowed'],
   // Some gateways send errors in the same format as the server, with codes of their own.
   [{ status: 404, code: 'NotFound' }, 'NotFound'],
   [{ status: 405, code: 'MethodNotAllowed' }, 'MethodNotAllowed'],

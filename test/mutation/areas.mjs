@@ -163,7 +163,7 @@ export const areas = [
   },
   {
     sources: ['sender', 'batch', 'endpoint', 'verdict'].map((name) => `src/client/${name}.ts`),
-    tests: ['sender', 'pool', 'sender.heavy'].map((name) => `test/client/${name}.test.ts`),
+    tests: ['sender', 'split', 'pool', 'sender.heavy'].map((name) => `test/client/${name}.test.ts`),
   },
   {
     sources: [

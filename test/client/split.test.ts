@@ -1,0 +1,227 @@
+/** Tests how `Sender` sends the parts of a refused batch, in virtual time. */
+import { describe, expect, test } from 'vitest';
+import { FakeStore, type Fate } from './fake-server.ts';
+import { begin } from './fake-setup.ts';
+
+const INVALID = 'line\nbreak';
+const REFUSED = { status: 403 };
+/** The server counts the request, but a proxy replaces its response. */
+const REPLACED = { status: 403, isCounted: true };
+const OTHER_SERVER = { status: 421, code: 'other_server' };
+const OVERFLOW = { status: 409, code: 'overflow' };
+const NAMED = [{ name: 'first-server' }, { name: 'other-server' }];
+const FOUR = ['a', 'b', 'c', 'd'];
+
+const always = (fate: Fate): Fate[] => Array.from({ length: 1000 }, () => fate);
+
+/** Creates a client whose requests have the given fates. The health check and each request take one millisecond. */
+function withFates(fates: readonly Fate[], options?: Parameters<typeof begin>[0]) {
+  const client = begin(options);
+  const { clock, sender, server, outcome } = client;
+  server.fates.push(...fates);
+  const start = (keys: readonly string[], own = {}) =>
+    Promise.all(keys.map((key) => outcome(sender.increment(key, 1, own))));
+  return {
+    ...client,
+    start,
+    send: (keys: readonly string[], own = {}) => clock.run(start(keys, own)),
+    values: (keys: readonly string[]) => keys.map((key) => server.value(key)),
+    /** Lists each request as the number in its idempotency key, followed by its counters. */
+    requests: () => server.asked.map(({ id, keys }) => `${/;n=(\d+)/.exec(id)?.[1]} ${keys.join('')}`),
+  };
+}
+
+describe('the parts of a refused batch', () => {
+  test.each([400, 403, 409, 413])(
+    'are sent one after another with the same key until one has counted, after the status %i',
+    async (status) => {
+      const { server, send, requests } = withFates([{ status }, { status }, 'whole', { status }]);
+      expect(await send(FOUR)).toEqual([`http_${status}`, 1, 1, 1]);
+      expect(requests()).toEqual(['1 abcd', '1 ab', '1 cd', '2 a', '3 b']);
+      expect(server.asked.map(({ atMs }) => atMs)).toEqual([1, 2, 3, 4, 4]);
+    },
+  );
+
+  test('do not wait until the many calls of an invalid key have been split', async () => {
+    const { send, start } = withFates([]);
+    void start(Array.from({ length: 500 }, () => INVALID));
+    expect(await send(['a'], { timeoutMs: 10 })).toEqual([1]);
+  });
+
+  test('reject with unknown, and no more are sent, once the server shows that their key has counted', async () => {
+    const { send, values, requests } = withFates([REPLACED]);
+    expect(await send(FOUR)).toEqual(FOUR.map(() => 'unknown'));
+    expect([values(FOUR), requests()]).toEqual([
+      [1, 1, 1, 1],
+      ['1 abcd', '1 ab'],
+    ]);
+  });
+
+  test.each([
+    [401, 'http_401'],
+    [404, 'unknown'],
+  ])('still count if another part gets the status %i', async (status, code) => {
+    expect(await withFates([REFUSED, { status }]).send(FOUR)).toEqual([code, code, 1, 1]);
+  });
+
+  test('count once if the response to a part is lost, even if its retry gets a 401', async () => {
+    expect(await withFates([REFUSED, 'no answer', { status: 401 }]).send(FOUR)).toEqual([1, 1, 1, 1]);
+  });
+
+  test('still count if the refusal of the part with an invalid key is lost', async () => {
+    const { send } = withFates(['whole', 'no answer']);
+    expect(await send([INVALID, 'b', 'c', 'd'])).toEqual(['invalid_key', 1, 1, 1]);
+  });
+
+  test('reject with unknown if they are refused after a lost response, because they may have counted', async () => {
+    const { send, values } = withFates([REFUSED, 'no answer', ...always({ status: 403, code: 'forbidden' })]);
+    expect(await send(FOUR)).toEqual(['unknown', 'unknown', 'forbidden', 'forbidden']);
+    expect(values(FOUR)).toEqual([1, 1, 0, 0]);
+  });
+
+  test('keep their key after an overflow, because a request that the proxy has refused can still be on its way', async () => {
+    const { send, requests } = withFates([REFUSED, REFUSED, OVERFLOW, 'whole', 'whole', OVERFLOW]);
+    expect(await send(FOUR)).toEqual([1, 1, 'overflow', 1]);
+    expect(requests().slice(0, 4)).toEqual(['1 abcd', '1 ab', '1 cd', '1 a']);
+  });
+
+  test.each<Fate>([
+    'no connection',
+    { status: 503, code: 'starting' },
+    { status: 429, code: 'too_many_requests' },
+  ])('stay at their server, and reject with unknown, if all further attempts end with %j', async (fate) => {
+    const { send, other } = withFates([REPLACED, ...always(fate)], { servers: NAMED });
+    expect([await send(['a', 'b']), other.asked]).toEqual([['unknown', 'unknown'], []]);
+  });
+
+  test('move to another server with their key if the servers share a store', async () => {
+    const shared = { scope: 'store', store: new FakeStore() } as const;
+    const { send, server, other } = withFates([REFUSED, ...always('no connection')], {
+      servers: [shared, shared],
+    });
+    expect(await send(['a', 'b'])).toEqual([1, 1]);
+    expect(other.asked[0]?.id).toBe(server.asked[0]?.id);
+  });
+
+  test('move to another server if their server has been removed from its cluster', async () => {
+    const { send, other } = withFates([REFUSED, ...always({ status: 503, code: 'removed' })], {
+      servers: NAMED,
+    });
+    expect([await send(['a', 'b']), other.value('a'), other.value('b')]).toEqual([[1, 1], 1, 1]);
+  });
+
+  test('count at another server behind a load balancer, so that only the invalid key fails', async () => {
+    const { send, server, other } = withFates([], { servers: NAMED });
+    server.reached = () => (server.asked.length === 0 ? server : other);
+    expect(await send([INVALID, 'b', 'c', 'd'])).toEqual(['invalid_key', 1, 1, 1]);
+  });
+
+  test('do not wait for a silent part once they have a new key', async () => {
+    const { send } = withFates([REFUSED, OTHER_SERVER, 'silence'], { servers: NAMED, timeoutMs: 1000 });
+    expect(await send(['a', 'b'])).toEqual([1, 'unknown']);
+  });
+
+  test('get no new key from another server behind a load balancer if their response was lost', async () => {
+    const { send, values } = withFates([REFUSED, 'no answer', REFUSED, OTHER_SERVER, OTHER_SERVER], {
+      servers: NAMED,
+    });
+    expect([await send(FOUR), values(FOUR)]).toEqual([
+      ['unknown', 'unknown', 1, 1],
+      [1, 1, 1, 1],
+    ]);
+  });
+
+  test.each([600, Number.NaN])(
+    'are not sent if the server may have forgotten the key while the machine was asleep (window: %d)',
+    async (windowS) => {
+      const { clock, platform, server, send, requests } = withFates([REPLACED], { servers: [{ windowS }] });
+      platform.nowMs = () => clock.nowMs() + (server.asked.length > 0 ? 600_000 : 0);
+      expect([await send(['a', 'b']), requests()]).toEqual([['unknown', 'unknown'], ['1 ab']]);
+    },
+  );
+
+  test('are sent to a server that does not report its idempotency window', async () => {
+    const { send } = withFates([], { servers: [{ windowS: Number.NaN }] });
+    expect(await send([INVALID, 'b'])).toEqual(['invalid_key', 1]);
+  });
+
+  test('are not reported as done by a later batch, which would make the server forget their key', async () => {
+    const { server, start, send, pass } = withFates([REPLACED, 'silence']);
+    void start(['a', 'b']);
+    await pass(10);
+    await send(['c']);
+    expect(server.asked.at(-1)?.id).toBe('client;n=2;done=0');
+  });
+});
+
+describe('during a split', () => {
+  test.each([{}, { name: 'first-server' }])(
+    'calls with the option once count once, and only the invalid one fails: %j',
+    async (settings) => {
+      const { send } = withFates([], { servers: [settings] });
+      expect(await send(['a', INVALID, 'b', 'a'], { once: 'ann' })).toEqual([1, 'invalid_key', 1, 1]);
+    },
+  );
+
+  test('calls with the option once and no idempotency key stay at their server after a part has succeeded', async () => {
+    const { send, other } = withFates([REPLACED, 'whole', 'no connection'], { servers: [{}, {}] });
+    expect([await send(['a', 'b'], { once: 'ann' }), other.asked]).toEqual([[1, 1], []]);
+  });
+
+  test('a call with its own idempotency key gets the error of the proxy, and counts once if the caller repeats it', async () => {
+    const { start, send, pass } = withFates([REFUSED, 'silence', REPLACED]);
+    void start(['a', 'b']);
+    await pass(10);
+    const own = { idempotencyKey: 'order-17' };
+    expect(await send(['c'], own)).toEqual(['http_403']);
+    expect(await send(['c'], own)).toEqual([1]);
+    expect(await send(['d'], own)).toEqual(['idempotency_key_reused']);
+  });
+
+  describe.each([REFUSED, REPLACED])('after %j', (refusal) => {
+    const outcomes = refusal === REFUSED ? [1, 1] : ['unknown', 'unknown'];
+
+    test('a waiting call that times out or is aborted rejects with unknown, and counts once', async () => {
+      const { clock, start, pass, values } = withFates([refusal, 'silence']);
+      const controller = new AbortController();
+      void start(['a']);
+      const calls = [start(['b'], { timeoutMs: 100 }), start(['c'], { signal: controller.signal })];
+      clock.after(50, () => controller.abort());
+      expect(await clock.run(Promise.all(calls))).toEqual([['unknown'], ['unknown']]);
+      await pass(60_000);
+      expect(values(['a', 'b', 'c'])).toEqual([1, 1, 1]);
+    });
+
+    test('closing waits for all parts', async () => {
+      const { clock, pool, sender, start, pass, values } = withFates([refusal, 'no request']);
+      const calls = start(['a', 'b']);
+      await pass(5);
+      pool.closing.abort();
+      await clock.run(sender.flush());
+      expect([values(['a', 'b']), await calls]).toEqual([[1, 1], outcomes]);
+    });
+
+    test('leaving the page retries the current part at once and gives no part a new key, and a restored page finishes the split', async () => {
+      const { clock, platform, server, start, pass, values, requests } = withFates([refusal, 'no request'], {
+        isPage: true,
+      });
+      const calls = start(['a', 'b']);
+      await pass(5);
+      platform.pageHide();
+      await pass(0.5);
+      expect(requests()).toEqual(['1 ab', '1 a', '1 a']);
+      expect(server.asked.every(({ isKeptAlive }) => isKeptAlive)).toBe(true);
+      expect([await clock.run(calls), values(['a', 'b'])]).toEqual([outcomes, [1, 1]]);
+    });
+  });
+
+  test('closing ends within the timeout of the client, and no part is sent afterwards', async () => {
+    const { clock, pool, sender, send, pass, requests } = withFates([REFUSED, 'silence'], { timeoutMs: 100 });
+    await send(['a', 'b']);
+    pool.closing.abort();
+    await clock.run(sender.flush());
+    expect(clock.nowMs()).toBe(200);
+    await pass(60_000);
+    expect(requests()).toEqual(['1 ab', '1 a']);
+  });
+});
