@@ -12,8 +12,7 @@
 # Without arguments and without these variables, it also uses the workbench if Maelstrom lacks a tool or does not start.
 # In the default run, Maelstrom checks only the final reads, and the workbench checks every read.
 #
-# A download comes from Maelstrom's releases on GitHub over HTTPS, and is not checked against a hash. To use a copy that
-# you have verified yourself, set MAELSTROM or MAELSTROM_JAR.
+# A download comes from Maelstrom's releases on GitHub, and is only unpacked if it has the SHA-256 hash below.
 #
 # For `test`, paths in the arguments are relative to this folder if the --bin file exists here, and otherwise to the
 # current directory. Commands that only the workbench has, such as explain, always use the current directory.
@@ -21,7 +20,10 @@ set -eu
 unset CDPATH
 
 RELEASE=v0.2.4
+# docs/how-it-works.md says where this hash comes from.
+SHA256=301ec71d6b12af0d765edb413f5cf5aa1046b5609bd4e31376a0b549548e5799
 URL=https://github.com/jepsen-io/maelstrom/releases/download/$RELEASE/maelstrom.tar.bz2
+MAX_RETRIES=3
 DOWNLOADED=.maelstrom/maelstrom/maelstrom
 FAILED=.maelstrom/download-failed
 KEPT=.maelstrom/node_modules
@@ -42,7 +44,8 @@ from_caller() {
 }
 
 # Succeeds if Maelstrom can be downloaded, and otherwise puts the reason into $why_not. After a failed download, the
-# script does not try again for a day.
+# script does not try again for a day. A short request finds out whether GitHub is reachable, so that a machine without a
+# network gets to the workbench quickly. ENGINE=maelstrom rules out the workbench, and skips both checks.
 can_download() {
   if [ "${ENGINE:-}" != maelstrom ] && [ -n "$(find "$FAILED" -mtime -1 2>/dev/null)" ]; then
     why_not='Maelstrom could not be downloaded today; set ENGINE=maelstrom to try again'
@@ -50,7 +53,7 @@ can_download() {
     why_not='Maelstrom needs Java, which is not installed'
   elif ! command -v curl >/dev/null; then
     why_not='downloading Maelstrom needs curl, which is not installed'
-  elif ! headers=$(curl -fsSIL --connect-timeout 5 --max-time 5 "$URL" 2>/dev/null); then
+  elif [ "${ENGINE:-}" != maelstrom ] && ! curl -fsSIL --connect-timeout 5 --max-time 5 "$URL" >/dev/null 2>&1; then
     why_not="Maelstrom could not be downloaded from $URL"
     { mkdir -p .maelstrom && touch "$FAILED"; } 2>/dev/null || :
   else
@@ -88,17 +91,27 @@ is_self_contained() {
   ! java -version >/dev/null 2>&1 && [ "$launcher" != "$DOWNLOADED" ] && starts "$launcher"
 }
 
-# Downloads and unpacks Maelstrom, or else puts the reason into $why_not and fails. The release is moved to its final path
-# only after it has started successfully, so a later run never finds an incomplete copy.
+# Downloads the archive, or else puts the reason into $why_not and fails. With ENGINE=maelstrom, a request that fails or
+# stalls is repeated. curl's own --retry would not repeat a request whose connection breaks.
+fetch_archive() {
+  retries=0
+  until curl -fL --progress-bar --connect-timeout 15 --speed-limit 1000 --speed-time 30 -o .maelstrom/release.part "$URL"; do
+    [ "${ENGINE:-}" = maelstrom ] && [ "$retries" -lt "$MAX_RETRIES" ] || because "the download failed ($URL)" || return
+    retries=$((retries + 1))
+    echo "maelstrom.sh: trying the download again ($retries of $MAX_RETRIES)" >&2
+    sleep "$retries"
+  done
+}
+
+# Downloads, verifies and unpacks Maelstrom, or else puts the reason into $why_not and fails. The release is moved to its
+# final path only after it has started successfully, so a later run never finds an incomplete copy.
 fetch_release() {
   mkdir -p .maelstrom/unpacked 2>/dev/null || because 'the folder .maelstrom cannot be written' || return
-  curl -fL --progress-bar --connect-timeout 5 --speed-limit 1000 --speed-time 30 -o .maelstrom/release.part "$URL" ||
-    because 'the download failed' || return
-  # Take the Content-Length of the last response, if it has one. The earlier responses are redirects.
-  length=$(printf '%s\n' "$headers" | tr -d '\r' |
-    awk '/^HTTP/ { said = "" } tolower($1) == "content-length:" { said = $2 } END { print said }')
-  [ -z "$length" ] || [ "$(wc -c <.maelstrom/release.part)" -eq "$length" ] ||
-    because "the download does not have the expected size of $length bytes" || return
+  fetch_archive || return
+  # The script needs Node.js anyway, whereas a Mac may lack sha256sum.
+  actual=$(node -p "require('crypto').createHash('sha256').update(require('fs').readFileSync('.maelstrom/release.part')).digest('hex')") ||
+    because "the download cannot be verified; $NEEDS" || return
+  [ "$actual" = "$SHA256" ] || because "the download has the SHA-256 hash $actual instead of $SHA256" || return
   output=$(tar -xjf .maelstrom/release.part -C .maelstrom/unpacked 2>&1) ||
     because "the download cannot be unpacked, which needs tar and bzip2: $(printf '%s\n' "$output" | head -n 1)" || return
   starts .maelstrom/unpacked/maelstrom/maelstrom || return
@@ -108,6 +121,7 @@ fetch_release() {
 
 # Like fetch_release, but leaves no temporary files, and records a failure so that the next run uses the workbench.
 download() {
+  command -v node >/dev/null || die 1 "$NEEDS"
   rm -rf .maelstrom/unpacked 2>/dev/null
   fetch_release || touch "$FAILED" 2>/dev/null
   rm -rf .maelstrom/unpacked .maelstrom/release.part 2>/dev/null
@@ -272,7 +286,8 @@ if [ -n "$launcher" ] && [ "${1:-test}" = test ] && ! is_self_contained; then
 fi
 [ -z "$launcher" ] || echo "engine: Maelstrom ($why)"
 if needs_download && ! download; then
-  [ -n "$may_fall_back" ] || die 1 "$why_not; set ENGINE=workbench to run without Maelstrom"
+  [ -n "$may_fall_back" ] ||
+    die 1 "$why_not; set MAELSTROM to the launcher script of your own copy, or ENGINE=workbench to run without Maelstrom"
   fall_back
 fi
 [ -n "$launcher" ] || printf '%s\n' "engine: the built-in workbench ($why)"

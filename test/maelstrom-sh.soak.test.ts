@@ -1,8 +1,9 @@
 /**
  * Tests maelstrom.sh: how it chooses its engine (Maelstrom or the built-in workbench), downloads Maelstrom, and builds
- * the checkout. Fake programs take the place of the engines, of curl and, in most tests, of npm.
+ * the checkout. Fake programs take the place of the engines and, in most tests, of curl and npm.
  */
-import { type SpawnSyncReturns, spawnSync } from 'node:child_process';
+import { type SpawnSyncReturns, execFile, spawnSync } from 'node:child_process';
+import { hash } from 'node:crypto';
 import {
   chmodSync,
   cpSync,
@@ -14,13 +15,14 @@ import {
   realpathSync,
   renameSync,
   rmSync,
-  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
+import { type ServerResponse, createServer } from 'node:http';
 import { dirname, join, resolve } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
+import { listen } from './support/http/proxy.ts';
 import { temporaryDirectory } from './support/process/program.ts';
 
 const directory = temporaryDirectory();
@@ -326,86 +328,22 @@ describe('in a checkout that is not ready to run', () => {
   });
 });
 
-describe('downloading Maelstrom', () => {
-  /**
-   * Runs maelstrom.sh in a fresh checkout, with a fake curl that delivers a release whose launcher is the shell code
-   * `launched`. `length` maps the real size of the archive to the Content-Length that curl reports, or to undefined for
-   * no such header.
-   */
-  function downloading(name: string, launched: string, length?: (bytes: number) => number | undefined) {
-    const path = project(`download ${name}`);
-    const folder = join(path, 'fake');
-    mkdirSync(join(folder, 'maelstrom'), { recursive: true });
-    const write = (file: string, lines: string): void => {
-      writeFileSync(join(folder, file), `#!/bin/sh\n${lines}\n`);
-      chmodSync(join(folder, file), 0o755);
-    };
-    write('maelstrom/maelstrom', launched);
-    const archive = join(folder, 'release.tar.bz2');
-    spawnSync('tar', ['-cjf', archive, '-C', folder, 'maelstrom']);
-    const { size } = statSync(archive);
-    const said = length === undefined ? size : length(size);
-    const header = said === undefined ? '' : `\\r\\nContent-Length: ${said}`;
-    write('java', ':');
-    write(
-      'curl',
-      `case "$*" in
-        *-fsSIL*) printf 'HTTP/1.1 302\\r\\ncontent-length: 7\\r\\n\\r\\nHTTP/2 200${header}\\r\\n\\r\\n' ;;
-        *) while [ "$1" != -o ]; do shift; done; cp '${archive}' "$2" ;;
-      esac`,
-    );
-    const run = () =>
-      spawnSync(join(path, 'maelstrom.sh'), ['x'], {
-        encoding: 'utf8',
-        env: { PATH: `${folder}:/usr/bin:/bin:${join(process.execPath, '..')}`, ENGINE: '' },
-      });
-    return { run, first: run(), isThere: existsSync(join(path, '.maelstrom/maelstrom/maelstrom')) };
-  }
+/** Changes a constant in the copy of the script that the checkout `path` has. */
+function setConstant(path: string, name: 'URL' | 'SHA256', value: string): void {
+  const file = join(path, 'maelstrom.sh');
+  const [text, line] = [readFileSync(file, 'utf8'), new RegExp(`^${name}=.*`, 'm')];
+  expect(text).toMatch(line);
+  writeFileSync(file, text.replace(line, `${name}=${value}`));
+}
 
-  const WORKS = '[ "$*" = "test --help" ] || { echo "ran $*"; exit 7; }';
-  const WRONG_SIZE = 'the download does not have the expected size of \\d+ bytes';
-
-  test('uses a working release right away, and reuses it in the next run', () => {
-    const { run, first, isThere } = downloading('good', WORKS);
-    expect([first.status, first.stdout, isThere]).toEqual([
-      7,
-      'engine: Maelstrom (release v0.2.4 is being downloaded)\nran x\n',
-      true,
-    ]);
-    expect(run().stdout).toBe('engine: Maelstrom (it has been downloaded before)\nran x\n');
-  });
-
-  test('works if the response has no Content-Length', () => {
-    expect(downloading('unsaid', WORKS, () => undefined).first.stdout).toContain('ran x\n');
-  });
-
-  test.each([
-    ['too short', WORKS, (bytes: number) => bytes + 1, WRONG_SIZE],
-    ['too long', WORKS, (bytes: number) => bytes - 1, WRONG_SIZE],
-    [
-      'broken',
-      'echo no main manifest >&2; exit 1',
-      undefined,
-      'Maelstrom does not start: no main manifest; it needs .*',
-    ],
-  ])(
-    'discards a release that is %s, and uses the workbench in the next run on the same day',
-    (name, launched, length, why) => {
-      const { run, first, isThere } = downloading(name, launched, length);
-      expect([first.status, isThere]).toEqual([1, false]);
-      expect(first.stderr).toMatch(
-        new RegExp(`^maelstrom.sh: ${why}; set ENGINE=workbench to run without Maelstrom\n$`),
-      );
-      expect(run().stdout).toMatch(
-        /^engine: the built-in workbench \(Maelstrom could not be downloaded today/,
-      );
-    },
-  );
-});
+const pathOf = (name: string): string =>
+  spawnSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).stdout.trim();
 
 describe('on a machine with Java', () => {
   /** Shell code for each mock program, or undefined if the machine lacks the program. */
   type Programs = Readonly<Record<string, string | undefined>>;
+
+  type Result = { status: unknown; stdout: string; stderr: string };
 
   const MAELSTROM = '[ "$*" = "test --help" ] || { echo "Maelstrom ran $1"; exit "${VERDICT:-0}"; }';
   const BROKEN = 'echo "Unable to access jarfile" >&2; exit 1';
@@ -428,25 +366,23 @@ describe('on a machine with Java', () => {
     const { launcher: code = MAELSTROM, download = `cp '${archive}' "$2"`, ...others } = programs;
     write(join(path, 'release/maelstrom/maelstrom'), code);
     spawnSync('tar', ['-cjf', archive, '-C', join(path, 'release'), 'maelstrom']);
+    setConstant(path, 'SHA256', hash('sha256', readFileSync(archive)));
     if (source === 'the PATH') write(join(folder, 'maelstrom'), code);
     if (source === 'an earlier download') write(join(path, '.maelstrom/maelstrom/maelstrom'), code);
     const curl = `[ "$1" = -fsSIL ] || { while [ "$1" != -o ]; do shift; done; ${download}; }`;
-    const mocks: Programs = { java: javaOf('11.0.22'), gnuplot: ':', git: ':', curl, ...others };
+    const mocks: Programs = { java: javaOf('11.0.22'), gnuplot: ':', git: ':', sleep: ':', curl, ...others };
     for (const [name, mock] of Object.entries(mocks)) if (mock !== undefined) write(join(folder, name), mock);
-    const basics = 'awk bzip2 chmod cp find grep head mkdir mv rm tail tar touch tr wc'.split(' ');
+    const basics = 'bzip2 chmod cp find grep head mkdir mv rm tail tar touch'.split(' ');
     for (const name of basics.filter((each) => !(each in mocks)))
-      symlinkSync(
-        spawnSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).stdout.trim(),
-        join(folder, name),
-      );
+      symlinkSync(pathOf(name), join(folder, name));
     symlinkSync(process.execPath, join(folder, 'node'));
     const run = (env: Record<string, string> = {}, ...args: string[]) =>
       spawnSync(join(path, 'maelstrom.sh'), args, { encoding: 'utf8', env: { PATH: folder, ...env } });
-    return Object.assign(run, { path });
+    return Object.assign(run, { path, folder, archive });
   }
 
   /** Checks that the workbench has run the challenge, and returns the reason that the script has printed. */
-  function reasonIn({ status, stdout, stderr }: SpawnSyncReturns<string>): string | undefined {
+  function reasonIn({ status, stdout, stderr }: Result): string | undefined {
     const [, reason, args] = /^engine: the built-in workbench \((.*)\)\n([^]*)/m.exec(stdout) ?? [];
     expect([status, stderr, args?.replaceAll(/[<>]/g, '').replaceAll('\n', ' ').trim()]).toEqual([
       7,
@@ -526,7 +462,7 @@ describe('on a machine with Java', () => {
 
   describe.each<[what: string, programs: Programs, reason: string]>([
     ['breaks off', { download: 'exit 18' }, 'the download failed'],
-    ['is not an archive', { download: 'echo "<html>" >"$2"' }, 'cannot be unpacked'],
+    ['is not an archive', { download: 'echo "<html>" >"$2"' }, 'SHA-256'],
     ['cannot be unpacked', { tar: undefined }, 'needs tar and bzip2'],
     ['cannot be stored', { mkdir: 'exit 1' }, 'cannot be written'],
     ['cannot be moved into place', { mv: 'exit 1' }, 'cannot be written'],
@@ -544,6 +480,142 @@ describe('on a machine with Java', () => {
       expect(stderr).toContain(reason);
     });
   });
+
+  const hasCurl = pathOf('curl') !== '';
+
+  describe.skipIf(!hasCurl)(
+    `and without sha256sum, downloading from a local server${hasCurl ? '' : ' (skipped: curl is not installed)'}`,
+    () => {
+      type Reply = (response: ServerResponse, archive: Buffer) => unknown;
+
+      const REQUIRED = { ENGINE: 'maelstrom' };
+      const whole: Reply = (response, archive) => response.end(archive);
+      const unavailable: Reply = (response) => response.writeHead(503).end();
+
+      /** Creates a machine with the real curl, and a server that sends the replies in order and then repeats the last. */
+      async function serving(replies: readonly Reply[], code = MAELSTROM) {
+        const { path, folder, archive } = machine('a new download', {
+          launcher: `touch launched; ${code}`,
+          tar: `touch unpacked; exec '${pathOf('tar')}' "$@"`,
+          // The last value of a flag counts, so curl gives up on a stalled request sooner.
+          curl: `exec '${pathOf('curl')}' "$@" --silent --no-show-error --speed-time 3`,
+        });
+        const bytes = readFileSync(archive);
+        const requests: unknown[] = [];
+        const server = createServer(({ method }, response) => {
+          (replies[requests.length] ?? replies.at(-1))?.(response, bytes);
+          requests.push(method);
+        });
+        setConstant(path, 'URL', `http://${await listen(server)}/maelstrom.tar.bz2`);
+        const run = (env = {}, ...args: string[]) =>
+          new Promise<Result>((done) => {
+            execFile(
+              join(path, 'maelstrom.sh'),
+              args,
+              { env: { PATH: folder, ...env } },
+              (error, stdout, stderr) => done({ status: error?.code ?? 0, stdout, stderr }),
+            );
+          });
+        /** Lists whether an archive was unpacked and launched, and the files that the script has kept. */
+        const traces = (): string[] => [
+          ...['unpacked', 'launched'].filter((name) => existsSync(join(path, name))),
+          ...readdirSync(join(path, '.maelstrom')),
+        ];
+        return { run, bytes, requests, traces };
+      }
+
+      test('uses the right archive at once, and reuses it in the next run', async () => {
+        const { run, traces } = await serving([whole]);
+        expect((await run()).stdout).toBe(
+          'engine: Maelstrom (release v0.2.4 is being downloaded)\nMaelstrom ran test\n',
+        );
+        expect(traces()).toEqual(['unpacked', 'launched', 'maelstrom']);
+        expect((await run()).stdout).toBe(
+          'engine: Maelstrom (it has been downloaded before)\nMaelstrom ran test\n',
+        );
+      });
+
+      describe.each<[string, (archive: Buffer) => Uint8Array]>([
+        // This byte is the block size of bzip2, so the archive could still be unpacked.
+        ['has one changed byte', (archive) => archive.with(3, '8'.charCodeAt(0))],
+        ['is truncated', (archive) => archive.subarray(0, -1)],
+        ['is too long', (archive) => Buffer.concat([archive, Buffer.of(0)])],
+      ])('neither unpacks, runs nor keeps an archive that %s', (_, change) => {
+        const changed: Reply = (response, archive) => response.end(change(archive));
+        const hashesOf = (bytes: Buffer): string =>
+          `${hash('sha256', change(bytes))} instead of ${hash('sha256', bytes)}`;
+
+        test('and the default run shows both hashes and uses the workbench', async () => {
+          const { run, bytes, traces } = await serving([changed]);
+          expect(reasonIn(await run())).toContain(hashesOf(bytes));
+          expect(traces()).toEqual(['download-failed']);
+          expect(reasonIn(await run())).toContain('could not be downloaded today');
+        });
+
+        test.each([
+          [REQUIRED, []],
+          [{}, ['test']],
+        ])('and a run with %j and the arguments %j fails', async (env, args) => {
+          const { run, bytes, traces } = await serving([changed]);
+          const { status, stderr } = await run(env, ...args);
+          expect([status, traces()]).toEqual([1, ['download-failed']]);
+          expect(stderr).toMatch(new RegExp(`^maelstrom.sh: .*${hashesOf(bytes)}; set MAELSTROM .*\n$`));
+        });
+      });
+
+      test('discards a release that does not start, and uses the workbench in the next run on the same day', async () => {
+        const { run, traces } = await serving([whole], BROKEN);
+        expect(await run({}, 'test')).toMatchObject({
+          status: 1,
+          stderr: expect.stringContaining('does not start: Unable to access jarfile'),
+        });
+        expect(traces()).toEqual(['unpacked', 'launched', 'download-failed']);
+        expect((await run({}, 'test')).stdout).toContain(
+          'workbench (Maelstrom could not be downloaded today',
+        );
+      });
+
+      test.each<[string, Reply]>([
+        ['gets a 503', unavailable],
+        ['stalls', () => {}],
+        ['loses its connection', (response) => response.destroy()],
+        [
+          'breaks off',
+          (response, archive) => response.write(archive.subarray(0, 50), () => response.destroy()),
+        ],
+      ])('with ENGINE=maelstrom, repeats a request that %s', async (_, failure) => {
+        const { run } = await serving([failure, whole]);
+        expect(await run(REQUIRED)).toMatchObject({
+          status: 0,
+          stdout: expect.stringContaining('Maelstrom ran test'),
+        });
+      });
+
+      test('with ENGINE=maelstrom, fails after four requests', async () => {
+        const { run, requests } = await serving([unavailable]);
+        expect(await run(REQUIRED)).toMatchObject({
+          status: 1,
+          stderr: expect.stringContaining('set MAELSTROM'),
+        });
+        expect(requests).toHaveLength(4);
+      });
+
+      test.each([
+        [['HEAD'], [unavailable]],
+        [
+          ['HEAD', 'GET'],
+          [whole, unavailable],
+        ],
+      ])(
+        'the default run repeats no failed request before it uses the workbench: %j',
+        async (methods, replies) => {
+          const { run, requests } = await serving(replies);
+          expect(reasonIn(await run())).toContain('download');
+          expect(requests).toEqual(methods);
+        },
+      );
+    },
+  );
 });
 
 test('every step of a GitHub workflow that runs the script sets ENGINE=maelstrom, so that it cannot fall back', () => {
