@@ -28,6 +28,7 @@ jobs:
           ENGINE: maelstrom
       - name: The usual solution is that of docs/how-it-works.md
         run: |
+          # shellcheck disable=SC2016 # The backticks are Markdown.
           sed -n '/^```python my-node$/,/^```$/p' docs/how-it-works.md | sed '1d;$d' > my-node
           chmod +x my-node
       - name: The usual solution fails, and ours does not

@@ -35,7 +35,8 @@ jobs:
           mkdir alone
           cp g-counter-*.tgz dist/g-counter-workbench.cjs alone
           cd alone
-          npx --yes ./g-counter-*.tgz explain ../bin/g-counter
+          # The path is absolute, because npx resolves a relative path against the project's root.
+          npx --yes --package "$PWD"/g-counter-*.tgz g-counter explain ../bin/g-counter
           node g-counter-workbench.cjs explain ../bin/g-counter
       - uses: actions/upload-artifact@v7
         with:
