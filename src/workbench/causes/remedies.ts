@@ -220,7 +220,8 @@ export const REMEDIES = {
     'polls-time-out':
       'Look for a poll that waits forever, such as for a lock or for a reply that never comes, or for an ' +
       'earlier request that blocks the whole node. Otherwise, make polls faster, for example by returning only ' +
-      'a limited number of messages. The client then polls again for the rest.',
+      'a limited number of messages. The client then polls again for the rest, but its final polls have only ' +
+      '10 s altogether, so you may also have to read the messages in parallel.',
     'swaps-pair': 'Return each message as [offset, message], with the offset first.',
     'skips-gap':
       'Assign the offset and store the message in one step: replace the key’s whole list with cas, or let one ' +

@@ -59,7 +59,7 @@ export function receiveLine(line: string, { onMessage, onIgnored, onGarbage }: H
   if (message === undefined) {
     const key = misplacedIn(json);
     const what = key === undefined ? 'line that is not a message' : `message with ${key} outside of body`;
-    onGarbage(`wrote a ${what}: ${line.slice(0, TEXT_LENGTH)}`);
+    onGarbage(line.trim() === '' ? 'wrote an empty line' : `wrote a ${what}: ${line.slice(0, TEXT_LENGTH)}`);
     return;
   }
   if (rest.trim() !== '')

@@ -29,7 +29,9 @@ test.each([6000, Infinity])(
   async (delayMs) => {
     const { results } = await wholeRun('5a', slowLog(delayMs), { 'time-limit': '1' });
     expect([results.valid, Object.keys(results.anomalies ?? {})]).toEqual([false, ['unseen']]);
-    expect(results.diagnoses).toMatchObject([{ id: 'polls-time-out', count: 1 }]);
+    expect(results.diagnoses).toMatchObject([
+      { id: 'polls-time-out', count: 1, remedy: expect.stringContaining('10 s altogether') },
+    ]);
   },
 );
 

@@ -41,7 +41,6 @@ test.each([
 
 test.each([
   ['no JSON', 'hello'],
-  ['nothing', ''],
   ['text before the message', `log: ${message}`],
   ['half a message', message.slice(0, -1)],
   ['a list of messages', `[${message}]`],
@@ -58,6 +57,10 @@ test.each([
   ['a body that is text', withBody('"hi"')],
 ])('a line with %s is reported as not a message', (_, line) => {
   expect(received(line)).toEqual({ said: `wrote a line that is not a message: ${line.slice(0, 500)}` });
+});
+
+test.each(['', '\r', ' \t'])('the line %j is reported as an empty line', (line) => {
+  expect(received(line)).toEqual({ said: 'wrote an empty line' });
 });
 
 test('a message whose src is null, as from a node before init, is accepted with an empty src', () => {
