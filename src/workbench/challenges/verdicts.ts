@@ -81,7 +81,9 @@ export function judge(
         stopped.kind === 'interrupted' ? (['unknown', CUT_SHORT] as const) : (['crashed', CRASHED] as const);
       return { name, valid, problems: [stopped.text], remarks: [], reason };
     }
-    const all = [...wrong, ...neverSucceeded(regular, kinds), ...unmet];
+    const optional = kinds.filter((f) => challenge.requests[f]?.mayAlwaysFail);
+    const required = kinds.filter((f) => !optional.includes(f));
+    const all = [...wrong, ...neverSucceeded(regular, required), ...unmet];
     const silenced = protocolProblems
       .filter((problem) => problem.silenced)
       .map(
@@ -89,7 +91,14 @@ export function judge(
           `the output of ${node} was ignored after ${seconds(timeMs)}, because it ${text}`,
       );
     const finals = unansweredFinals(regular, challenge.last);
-    const remarks = [...finals, ...silenced, ...silent, ...(review.remarks?.maelstrom ?? []), ...failures];
+    const remarks = [
+      ...finals,
+      ...silenced,
+      ...silent,
+      ...(review.remarks?.maelstrom ?? []),
+      ...neverSucceeded(regular, optional),
+      ...failures,
+    ];
     const named = Object.entries(anomalies ?? {}).map(([anomaly, count]) => `${anomaly} (${grouped(count)})`);
     const summary = named.join(', ') || `${all[0]}${all.length > 1 ? `, and ${all.length - 1} more` : ''}`;
     return verdict(name, all, remarks, review.claim ?? 'no problem was found', summary);

@@ -29,6 +29,8 @@ export type Counterexample = {
         readonly kind: 'warning';
         readonly level: 'protocol' | 'errors' | 'endless';
         readonly operation?: Operation;
+        /** Whether all requests of the operation's kind got errors. The causes are then the same as for `unanswered`. */
+        readonly neverSucceeds?: boolean;
       }
   );
 
@@ -53,7 +55,9 @@ export function counterexampleIn(
   // A crash fails the program even in a strict plan, because Maelstrom fails any run in which a node exits.
   const broken = { ...base, kind: 'stopped', level: level === 'strict' ? 'required' : level } as const;
   if (stopped !== undefined) return { ...broken, problem: stopped.text };
-  const operation = unanswered(trace, challenge) ?? onlyErrors(trace, challenge);
+  const operation =
+    unanswered(trace, challenge) ??
+    onlyErrors(trace, challenge).find(({ f }) => !challenge.requests[f]?.mayAlwaysFail);
   if (operation !== undefined)
     return { ...base, kind: 'unanswered', operation, problem: describeFailed(operation, plan) };
   const [violation] = challenge.check(trace, level);
@@ -120,13 +124,23 @@ function describeFailed(operation: Operation, plan: Plan): string {
 }
 
 /**
- * Returns the first operation of a kind that never succeeded, which Maelstrom treats as invalid. This only applies to
- * the plan `afterStart`, which first gives the nodes time to get ready.
+ * Returns the operations of each kind that never succeeded, which Maelstrom treats as invalid for most kinds. This only
+ * applies to the plan `afterStart`, which first gives the nodes time to get ready.
  */
-function onlyErrors({ plan, operations }: PlanTrace, { afterStart }: Challenge): Operation | undefined {
-  if (plan.text !== afterStart) return undefined;
+function onlyErrors({ plan, operations }: PlanTrace, { afterStart }: Challenge): Operation[] {
+  if (plan.text !== afterStart) return [];
   const succeeded = new Set(operations.filter(({ outcome }) => outcome === 'ok').map(({ f }) => f));
-  return operations.find(({ f }) => !succeeded.has(f));
+  return operations.filter(({ f }) => !succeeded.has(f));
+}
+
+/** Returns a warning if a kind of request only got errors in a run that passed, because Maelstrom tolerates that. */
+export function toleratedErrorsIn(trace: PlanTrace, challenge: Challenge): Counterexample[] {
+  const operation = onlyErrors(trace, challenge).find(
+    ({ f, failure }) => challenge.requests[f]?.mayAlwaysFail && failure?.kind === 'error',
+  );
+  if (operation === undefined) return [];
+  const problem = describeFailed(operation, trace.plan);
+  return [{ kind: 'warning', level: 'errors', challenge, trace, operation, problem, neverSucceeds: true }];
 }
 
 /**
@@ -166,7 +180,7 @@ function stopsAnsweringAt(
 /** Returns the warnings about a run that passed. */
 export function warningsIn(trace: PlanTrace, challenge: Challenge, check?: Check): Counterexample[] {
   const base = { kind: 'warning', challenge, trace } as const;
-  const warnings: Counterexample[] = [];
+  const warnings = toleratedErrorsIn(trace, challenge);
   if (hasBrokenProtocol(trace))
     warnings.push({ ...base, level: 'protocol', problem: 'a node broke the protocol' });
   // Timeouts only produce a warning under load. If a small plan had a timeout and passed nevertheless, its second run

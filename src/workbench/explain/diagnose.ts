@@ -122,7 +122,7 @@ function candidatesFor(found: Counterexample, { wasForwardedForever = false }: C
     if (own?.id === 'gives-up' && trace.isEndless) return whyEndless(trace);
     return [own ?? writes.flatMap((write) => whyRefusalIgnored(trace, write) ?? [])].flat();
   }
-  if (found.kind === 'warning')
+  if (found.kind === 'warning' && !found.neverSucceeds)
     return { protocol: protocolCauses, endless: whyEndless, errors: () => [] }[found.level](trace);
   if (trace.stopped === undefined && operation === undefined) return whyEndless(trace);
   // A second reply to init that did not silence its node has no consequences. It gets a warning of its own.

@@ -81,6 +81,8 @@ export interface RequestKind extends ExpectedReply {
   readonly type?: string;
   /** Whether Maelstrom counts this request as part of the previous operation, instead of as an operation of its own. */
   readonly isFollowUp?: boolean;
+  /** Whether Maelstrom accepts a run in which no request of this kind succeeds. */
+  readonly mayAlwaysFail?: boolean;
   /**
    * Builds the fields of the request's body for a step of a plan, or returns undefined if the arguments in `words` are
    * invalid. `nth` is the number of earlier requests of this kind in the plan, `before` holds the operations that have

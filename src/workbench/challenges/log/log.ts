@@ -106,6 +106,8 @@ const base = {
     },
     list: {
       type: 'list_committed_offsets',
+      // Maelstrom counts these requests as assignments, and its final assignments succeed without sending a request.
+      mayAlwaysFail: true,
       words: ({ keys }) => wordsFor([keys].flat()),
       fields(words) {
         const keys = words.length === 0 ? ['1'] : keysOf(words);
