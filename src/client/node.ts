@@ -1,8 +1,8 @@
 /**
  * The entry point `g-counter/node`, which offers a replacement for `fetch` that is based on `node:http`.
  *
- * It takes about a third of the time of Node's `fetch`. Tools that patch `fetch`, such as tracers, do not see its
- * requests.
+ * It has less overhead for each request than Node's `fetch`; docs/benchmarks.md#the-client has the figures. Tools that
+ * patch `fetch`, such as tracers, do not see its requests.
  */
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Agent as SecureAgent, request as secureRequest } from 'node:https';

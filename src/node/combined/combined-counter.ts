@@ -1,6 +1,6 @@
 /**
- * The counter for `--counter combined`, which keeps all totals under one key. Without faults, an operation costs at
- * most four messages, regardless of the number of nodes.
+ * The counter for `--counter combined`, which keeps all totals under one key. Without faults, an operation usually
+ * costs four messages or fewer, regardless of the number of nodes.
  *
  * The value under that key is called the *vector*. A *claim* is a node's new total that still has to be merged into the
  * vector. A node sends its claim to a *combiner*, one of the first nodes of the cluster. The combiner stores the claims
