@@ -4,27 +4,31 @@
  *   Calls that may have reached a server keep their idempotency key until the server itself shows what that key has
  *   counted. A status alone shows nothing, because a proxy can put any status in place of the server's response.
  *
- * **Retries.** After a lost response or a temporary refusal, the same request is sent again. Once an attempt is in
- * doubt, a permanent refusal is retried too, because a server checks tokens and counter keys before it looks up the
- * idempotency key.
+ * **Retries.** After a lost response or a temporary refusal, the same request is sent again. A request is *in doubt*
+ * once the response to an attempt was lost or inconclusive. A permanent refusal of a whole batch is then retried too,
+ * unless it is one of the `CONFLICTS`, because a server checks tokens and counter keys before it looks up the
+ * idempotency key. If several disks share an address, a request in doubt is only retried if its key names one of them,
+ * and only until more than `MAX_MISSES` attempts have reached the others.
  *
  * **Parts.** A server applies a batch atomically, and a firewall refuses a whole request, so one bad increment fails
- * all others. A refused batch is therefore split in halves, called its *parts*, until only the bad calls fail. But the
- * batch may have counted: nginx, for example, sends 403 in place of a 502 if it may not serve its error page. So the
- * parts are sent one after another with the key of the batch, under which the server counts at most one request. If
- * the server answers `idempotency_key_reused`, an earlier request has counted, and the unsettled calls reject with
- * `unknown`.
+ * all others. After 400, 403, 409 or 413, a batch is therefore split in halves, called its *parts*, until only the bad
+ * calls fail. But the batch may have counted: nginx, for example, sends 403 in place of a 502 if it may not serve its
+ * error page. So the parts are sent one after another with the key of the batch, under which the server counts at most
+ * one request. If the server answers `idempotency_key_reused`, an earlier request has counted, and the unsettled calls
+ * reject with `unknown`. A part is split even if it is in doubt, and its halves are then in doubt too.
  *
  * Two parts can be identical requests, such as the halves of four calls that add 1 to the same counter. The server may
  * then answer the second part as a retry of the first. The sum is still exact, because the parts are interchangeable.
  *
  * **New keys.** Calls are queued again, and may go to any server under a new key, only in these cases:
  *
- * 1. The server has counted another part under the key, so it has not counted these calls and never will.
+ * 1. The server has counted another part under the key, so that is all that the key will ever count. This does not
+ *    apply to a batch with `once` that has no key.
  * 2. The server has refused the whole batch with one of its `CONFLICTS`, or has answered `removed`. It sends both only
  *    after it has looked up the key. A conflict for a part is not enough, because another part that a proxy has
  *    answered can still be on its way to the server.
- * 3. No connection was made, and any earlier request with the key has got a temporary refusal from the server itself.
+ * 3. No connection was made, and every earlier request with the key, if there was one, has got a temporary refusal from
+ *    the server itself. A proxy's 429 is not such a refusal.
  * 4. The first attempt has got `other_server`. For a part, this is no proof, because the batch may have counted at the
  *    right server. But without this case, one invalid key would fail its whole batch behind a load balancer. The manual
  *    says that several disks behind one address do not count exactly.
@@ -156,7 +160,9 @@ export class Attempts {
     // This is how a server that does not support `once` rejects it.
     if (batch.isOnce && !this.#isOpen && error.message.includes('unknown member'))
       return { kind: 'reject', error: cannotCountOnce() };
-    const groups = SPLIT.has(answer.status) ? batch.halves() : [];
+    // All calls of one entry have the same counter key, and there can be thousands of them.
+    const areAllInvalid = error.code === 'invalid_key' && batch.entries.length === 1;
+    const groups = SPLIT.has(answer.status) && !areAllInvalid ? batch.halves() : [];
     if (groups.length === 0) return { kind: 'reject', error: this.#isOpen ? unknownOutcome(error) : error };
     if (isOwnConflict(answer) && !this.#isPart) return { kind: 'requeue', groups };
     return { kind: 'split', parts: groups.map((entries) => new Attempts(batch.partWith(entries), this)) };

@@ -42,9 +42,15 @@ describe('the parts of a refused batch', () => {
     },
   );
 
-  test('do not wait until the many calls of an invalid key have been split', async () => {
-    const { send, start } = withFates([]);
-    void start(Array.from({ length: 500 }, () => INVALID));
+  test('are not split further if all their calls have the same invalid key', async () => {
+    const { send, server } = withFates([]);
+    expect(await send([INVALID, INVALID, 'a'])).toEqual(['invalid_key', 'invalid_key', 1]);
+    expect(server.asked).toHaveLength(3);
+  });
+
+  test('do not wait until the many calls of a forbidden counter have been split', async () => {
+    const { send, sender, outcome } = withFates([], { servers: [{ maxAmount: 1, isSilentOnAmounts: true }] });
+    for (let n = 0; n < 500; n++) void outcome(sender.increment('large', 2, {}));
     expect(await send(['a'], { timeoutMs: 10 })).toEqual([1]);
   });
 
