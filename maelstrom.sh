@@ -45,7 +45,7 @@ from_caller() {
 
 # Succeeds if Maelstrom can be downloaded, and otherwise puts the reason into $why_not. After a failed download, the
 # script does not try again for a day. A short request finds out whether GitHub is reachable, so that a machine without a
-# network gets to the workbench quickly. ENGINE=maelstrom rules out the workbench, and skips both checks.
+# network gets to the workbench quickly. ENGINE=maelstrom skips that request, and ignores an earlier failure.
 can_download() {
   if [ "${ENGINE:-}" != maelstrom ] && [ -n "$(find "$FAILED" -mtime -1 2>/dev/null)" ]; then
     why_not='Maelstrom could not be downloaded today; set ENGINE=maelstrom to try again'

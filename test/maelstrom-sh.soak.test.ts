@@ -495,8 +495,9 @@ describe('on a machine with Java', () => {
       /** Creates a machine with the real curl, and a server that sends the replies in order and then repeats the last. */
       async function serving(replies: readonly Reply[], code = MAELSTROM) {
         const { path, folder, archive } = machine('a new download', {
-          launcher: `touch launched; ${code}`,
-          tar: `touch unpacked; exec '${pathOf('tar')}' "$@"`,
+          // The PATH is a single folder in the fake checkout.
+          launcher: `touch "$PATH/../launched"; ${code}`,
+          tar: `touch "$PATH/../unpacked"; exec '${pathOf('tar')}' "$@"`,
           // The last value of a flag counts, so curl gives up on a stalled request sooner.
           curl: `exec '${pathOf('curl')}' "$@" --silent --no-show-error --speed-time 3`,
         });

@@ -62,7 +62,7 @@ export class CounterClient {
    * not become known in time, or before the server forgot it. A proxy's error, such as `http_403`, can also hide an
    * increment that has counted once. After every other code it does not count; `unavailable` means that no server
    * accepted it in time. If a signal aborts it before it is sent, it does not count, and rejects with the signal's
-   * reason. docs/client.md#errors describes a rare exception.
+   * reason. docs/client.md#errors says exactly what each code proves.
    *
    *  @param key 1 to 256 bytes of UTF-8, without control characters
    *  @param amount a whole number from 1 to 2^53 − 1

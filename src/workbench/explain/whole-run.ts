@@ -20,10 +20,13 @@ export async function explainRun(
   hosts: Hosts & { readonly stop?: AbortSignal },
 ): Promise<CheckedRun> {
   const results = await withCauses(run, options);
-  // Also search if only the strict check found a wrong answer, because the program may have passed Maelstrom's check by
-  // luck. Do not search if it only missed a limit, because no small run can show that.
+  // Also search if only the strict check found a wrong answer, or a kind of request that never succeeds. The program may
+  // have passed Maelstrom's check by luck. Do not search if it only missed a limit, because no small run can show that.
+  const hasFailingKind = Object.values(results.stats).some(({ count, ok }) => count > 0 && ok === 0);
   const isWrong =
-    results.verdicts.maelstrom.valid !== true || run.problems.length + run.trace.protocolProblems.length > 0;
+    hasFailingKind ||
+    results.verdicts.maelstrom.valid !== true ||
+    run.problems.length + run.trace.protocolProblems.length > 0;
   return { ...run, results: isWrong ? await withSmallestRun(results, hosts, challengeOf(options)) : results };
 }
 

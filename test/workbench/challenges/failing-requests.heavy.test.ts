@@ -1,6 +1,7 @@
 /** A log fails Maelstrom's check if one kind of request never succeeds, unless that is `list_committed_offsets`. */
 import { describe, expect, test } from 'vitest';
 import { findCounterexamples } from '../../../src/workbench/explain/search.ts';
+import { explainRun } from '../../../src/workbench/explain/whole-run.ts';
 import { foundIn } from './first-counterexample.ts';
 import { hosted, lighter, log, type Node, refusing, wholeRun } from './nodes.ts';
 
@@ -32,6 +33,19 @@ describe('a log whose list_committed_offsets always fails', () => {
       expect(await foundIn('5a', challenge.afterStart, node)).toMatchObject(warning);
     },
   );
+
+  test.each([
+    [{ type: 'error', code: 13 }, { advice: expect.stringContaining('Find the code that sends this error') }],
+    [{ type: `${LIST}_ok`, offsets: null }, { diagnosis: 'reply-does-not-fit' }],
+  ])('gets the smallest run and its remedy after a whole run: %j', async (reply, smallest) => {
+    const node = refusing(LIST, reply);
+    const run = await wholeRun('5a', node, { 'time-limit': '1' });
+    const options = { ...run.results.options, faults: new Set(run.results.options.faults) };
+    expect((await explainRun(run, options, { hostsOn: hosted(node) })).results).toMatchObject({
+      passed: true,
+      smallest,
+    });
+  });
 
   test('gets the cause of that warning if it passes on the error of a store', async () => {
     const node: Node = (ports) => {
