@@ -664,6 +664,13 @@ test('behind a load balancer, rejects with unknown within 30 s if a response is 
   expect([server.value('a'), other.value('a')]).toEqual([2, 0]);
 });
 
+test('behind a load balancer, a batch counts at another server if its first attempt arrives there', async () => {
+  const { clock, server, other, add } = begin({ servers: NAMED });
+  await clock.run(add('warm-up'));
+  server.reached = () => other;
+  expect([await clock.run(add('a')), other.value('a')]).toEqual([1, 1]);
+});
+
 test('behind a round-robin load balancer, counts each increment once, and rejects with unknown after a lost response', async () => {
   const { clock, server, other, add } = begin({ servers: NAMED });
   let turn = 0;
