@@ -156,6 +156,10 @@ export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescr
   return { trace, problems, results, tables, spread };
 }
 
+/** Whether some kind of request was sent but never succeeded. If Maelstrom accepts such a run, that is not luck. */
+export const hasFailingKind = ({ stats }: Results): boolean =>
+  Object.values(stats).some(({ count, ok }) => count > 0 && ok === 0);
+
 /**
  * Whether a broadcast has lost values, and the causes beside its smallest failing run only concern the limits of 3d or 3e.
  * The loss has to be presented first, because faster messages can hide it without fixing it.

@@ -12,6 +12,7 @@ import {
   kindsIn,
   paceNotes,
   type Results,
+  hasFailingKind,
 } from '../challenges/results.ts';
 import { eventualNote, type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { commandToExplain, moreLines, type Reach, reached, smallestLines } from '../explain/smallest-run.ts';
@@ -33,7 +34,8 @@ export function formatResults(
   const isShown = ({ id }: Cause): boolean => id === smallest?.diagnosis;
   const others = causes.filter((cause) => !isShown(cause));
   const { details, verdicts } = verdictLines(results, problems);
-  const heading = valid === true ? LUCKY : 'The smallest run that shows what is wrong:';
+  const heading =
+    valid === true && !hasFailingKind(results) ? LUCKY : 'The smallest run that shows what is wrong:';
   const story = smallest ? ['', heading, '', ...smallestLines(smallest, causes.find(isShown), reach)] : [];
   const advice = causeLines(others, reach);
   return [

@@ -6,7 +6,7 @@ import { causesFrom } from '../causes/causes.ts';
 import { protocolCauses } from '../causes/protocol.ts';
 import { type Challenge, type Level, LEVELS, type Simulate, type Summary } from '../challenges/challenge.ts';
 import { challengeOf } from '../challenges/course.ts';
-import type { CheckedRun, Results } from '../challenges/results.ts';
+import { type CheckedRun, hasFailingKind, type Results } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
 import type { RunOptions } from '../run/options.ts';
 import { findCounterexamples } from './search.ts';
@@ -20,11 +20,10 @@ export async function explainRun(
   hosts: Hosts & { readonly stop?: AbortSignal },
 ): Promise<CheckedRun> {
   const results = await withCauses(run, options);
-  // Also search if only the strict check found a wrong answer, or a kind of request that never succeeds. The program may
-  // have passed Maelstrom's check by luck. Do not search if it only missed a limit, because no small run can show that.
-  const hasFailingKind = Object.values(results.stats).some(({ count, ok }) => count > 0 && ok === 0);
+  // Also search if only the strict check found a wrong answer, because the program may have passed Maelstrom's check by
+  // luck. Do not search if it only missed a limit, because no small run can show that.
   const isWrong =
-    hasFailingKind ||
+    hasFailingKind(results) ||
     results.verdicts.maelstrom.valid !== true ||
     run.problems.length + run.trace.protocolProblems.length > 0;
   return { ...run, results: isWrong ? await withSmallestRun(results, hosts, challengeOf(options)) : results };

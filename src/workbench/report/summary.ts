@@ -4,7 +4,7 @@
 import { formatRanges, type Ranges } from '../../common/sim/ranges.ts';
 import type { Cause } from '../causes/causes.ts';
 import { type Check, checks } from '../challenges/challenge.ts';
-import { adviceOnLoss, type FunctionStats, paceNotes } from '../challenges/results.ts';
+import { adviceOnLoss, type FunctionStats, hasFailingKind, paceNotes } from '../challenges/results.ts';
 import { eventualNote, type Verdict, wordFor } from '../challenges/verdicts.ts';
 import { counted, cut, duration, grouped } from '../run/words.ts';
 import { percent, sentence } from './format.ts';
@@ -21,7 +21,8 @@ const LUCKY =
 
 export function verdictsHtml(view: View): string {
   const { verdicts, smallest } = view.results;
-  const note = smallest && verdicts.maelstrom.valid === true ? LUCKY : eventualNote(verdicts, view.problems);
+  const isLucky = smallest && verdicts.maelstrom.valid === true && !hasFailingKind(view.results);
+  const note = isLucky ? LUCKY : eventualNote(verdicts, view.problems);
   const both = checks.map((check) => verdictHtml(check, view)).join('');
   return `<div class="verdicts">${both}</div>${note === undefined ? '' : `\n<p>${note}</p>`}`;
 }

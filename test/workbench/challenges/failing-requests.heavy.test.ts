@@ -1,5 +1,6 @@
 /** A log fails Maelstrom's check if one kind of request never succeeds, unless that is `list_committed_offsets`. */
 import { describe, expect, test } from 'vitest';
+import { formatResults } from '../../../src/workbench/commands/run-output.ts';
 import { findCounterexamples } from '../../../src/workbench/explain/search.ts';
 import { explainRun } from '../../../src/workbench/explain/whole-run.ts';
 import { foundIn } from './first-counterexample.ts';
@@ -40,11 +41,15 @@ describe('a log whose list_committed_offsets always fails', () => {
   ])('gets the smallest run and its remedy after a whole run: %j', async (reply, smallest) => {
     const node = refusing(LIST, reply);
     const run = await wholeRun('5a', node, { 'time-limit': '1' });
-    const options = { ...run.results.options, faults: new Set(run.results.options.faults) };
-    expect((await explainRun(run, options, { hostsOn: hosted(node) })).results).toMatchObject({
-      passed: true,
-      smallest,
-    });
+    const checked = await explainRun(
+      run,
+      { ...run.results.options, faults: new Set() },
+      { hostsOn: hosted(node) },
+    );
+    expect(checked.results).toMatchObject({ passed: true, smallest });
+    expect(formatResults(checked, { command: 'workbench', pageOf: () => undefined })).not.toContain(
+      'by luck',
+    );
   });
 
   test('gets the cause of that warning if it passes on the error of a store', async () => {
