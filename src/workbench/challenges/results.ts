@@ -156,7 +156,7 @@ export function checkRun(trace: Trace, run: RunMeasurements, described: RunDescr
   return { trace, problems, results, tables, spread };
 }
 
-/** Whether some kind of request was sent but never succeeded. If Maelstrom accepts such a run, that is not luck. */
+/** Whether some kind of request was sent but never succeeded. Maelstrom tolerates that for some kinds. */
 export const hasFailingKind = ({ stats }: Results): boolean =>
   Object.values(stats).some(({ count, ok }) => count > 0 && ok === 0);
 

@@ -47,7 +47,7 @@ export function formatResults(
     ...(details.length === 0 ? [] : ['', ...details]),
     ...lossLines(results),
     ...(isLossBesideLimits(results) ? [...story, ...advice] : [...advice, ...story]),
-    ...(smallest === null && valid !== true && others.length === 0
+    ...(smallest === null && (valid !== true || hasFailingKind(results)) && others.length === 0
       ? ['', NOT_FOUND, `  ${reached(commandToExplain(program, { challenge }), reach)}`]
       : []),
     ...(!smallest && valid === false && causes.length === 0

@@ -21,7 +21,8 @@ export async function explainRun(
 ): Promise<CheckedRun> {
   const results = await withCauses(run, options);
   // Also search if only the strict check found a wrong answer, because the program may have passed Maelstrom's check by
-  // luck. Do not search if it only missed a limit, because no small run can show that.
+  // luck, or if a kind of request always fails, because a small run shows why. Do not search if the program only missed
+  // a limit, because no small run can show that.
   const isWrong =
     hasFailingKind(results) ||
     results.verdicts.maelstrom.valid !== true ||

@@ -52,6 +52,14 @@ describe('a log whose list_committed_offsets always fails', () => {
     );
   });
 
+  test('gets the command for explain if the search after a whole run finds nothing in time', async () => {
+    const run = await wholeRun('5a', refusing(LIST, { type: 'error', code: 13 }), { 'time-limit': '1' });
+    const checked = { ...run, results: { ...run.results, smallest: null } };
+    expect(formatResults(checked, { command: 'workbench', pageOf: () => undefined })).toContain(
+      'workbench explain',
+    );
+  });
+
   test('gets the cause of that warning if it passes on the error of a store', async () => {
     const node: Node = (ports) => {
       const handle = log()(ports);
