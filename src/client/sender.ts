@@ -20,7 +20,9 @@
  * and the remaining calls return to the queue.
  *
  * **Timeouts.** A call that times out or is aborted while it is still queued is withdrawn, and never counts. If it has
- * been sent, it rejects with `unknown`, and its batch is still retried.
+ * been sent, it rejects with `unknown`, and its batch is still retried. But a waiting part is dropped once all its calls
+ * have rejected. Otherwise, a batch with thousands of refused calls would be split down to single calls that nobody
+ * waits for, and would hold up valid calls meanwhile. Both outcomes are allowed after `unknown`.
  *
  * **Leaving a page.** Timers stop when a visitor leaves a page, so everything in the queue is then sent at once.
  * Parts that wait for their turn are not in the queue, and are only sent if the page is restored.
@@ -36,6 +38,7 @@ import {
   entryOf,
   idempotencyFor,
   idempotencyKeyFrom,
+  isAwaited,
   keyFrom,
   removeFrom,
   withinLimit,
@@ -349,7 +352,8 @@ export class Sender {
       if (verdict.kind === 'rejectAll' || !this.#maySend(batch)) {
         for (const part of parts.splice(0)) this.#settleAll(part.batch, unknownOutcome(answer.error));
       }
-      attempts = parts.shift();
+      do attempts = parts.shift();
+      while (attempts !== undefined && !isAwaited(attempts.batch.entries));
       // The calls of a part that was queued again need not wait for the other parts.
       if (attempts !== undefined) this.#pumpSoon(0);
     }
@@ -362,11 +366,19 @@ export class Sender {
   /** Settles, queues or splits the calls of a batch that will not be retried. `parts` wait to be sent with its key. */
   #carryOut(verdict: Verdict, batch: Batch, parts: Attempts[]): void {
     if (verdict.kind === 'counted') {
-      if (verdict.freesParts) for (const part of parts.splice(0)) this.#groups.push(part.batch.unsent());
+      if (verdict.freesParts) this.#queueParts(parts.splice(0).map((part) => part.batch.unsent()));
       this.#settleAll(batch, undefined, verdict.values);
-    } else if (verdict.kind === 'requeue') this.#groups.push(...verdict.groups);
-    else if (verdict.kind === 'split') parts.push(...verdict.parts);
+    } else if (verdict.kind === 'requeue') {
+      // Several groups are the parts of a refused batch. A single group is a retry of the whole request.
+      if (verdict.groups.length > 1) this.#queueParts(verdict.groups);
+      else this.#groups.push(...verdict.groups);
+    } else if (verdict.kind === 'split') parts.push(...verdict.parts);
     else this.#settleAll(batch, verdict.error);
+  }
+
+  /** Queues parts that are known not to have counted, so that they get new idempotency keys. */
+  #queueParts(parts: readonly Entry[][]): void {
+    for (const part of parts) if (isAwaited(part)) this.#groups.push(part);
   }
 
   /** Moves a batch to another healthy server that knows its idempotency key, if there is one. Returns its server. */

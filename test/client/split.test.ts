@@ -160,6 +160,64 @@ describe('the parts of a refused batch', () => {
   });
 });
 
+describe('a waiting part whose calls have all been settled', () => {
+  test.each([REFUSED, OVERFLOW])('does not hold up valid calls after %j', async (refusal) => {
+    const { server, start, send, pass } = withFates([], { maxWaiting: 10_000 });
+    await send(['a']);
+    server.fates = Array.from({ length: 10_000 }, () => refusal);
+    const burst = Array.from({ length: 1000 }, () => 'refused');
+    for (let n = 0; n < 4; n++) {
+      await pass(5);
+      void start(burst, { timeoutMs: 0.5 });
+    }
+    await pass(5);
+    expect(server.asked).toHaveLength(5);
+    server.fates = [];
+    expect(await send(['a'], { timeoutMs: 10 })).toEqual([2]);
+  });
+
+  test.each<[string, Fate[], string[]]>([
+    [
+      'the other part is refused',
+      [REFUSED, 'no request', { status: 401 }],
+      ['1 abcd', '1 ab', '1 ab', '1 ab'],
+    ],
+    ['the other part counts', [REFUSED, 'no request'], ['1 abcd', '1 ab', '1 ab']],
+  ])('is not sent if %s', async (_, fates, expected) => {
+    const { clock, start, pass, requests, values } = withFates(fates);
+    const controller = new AbortController();
+    const calls = [
+      start(['a', 'b']),
+      start(['c'], { timeoutMs: 5 }),
+      start(['d'], { signal: controller.signal }),
+    ];
+    clock.after(5, () => controller.abort());
+    expect(await clock.run(Promise.all(calls))).toEqual([[1, 1], ['unknown'], ['unknown']]);
+    await pass(60_000);
+    expect([requests(), values(FOUR)]).toEqual([expected, [1, 1, 0, 0]]);
+  });
+
+  test('is skipped, and the parts after it are still sent', async () => {
+    const { start, send, requests } = withFates([REFUSED]);
+    void start(['a', 'b'], { timeoutMs: 1.5 });
+    expect([await send(['c', 'd']), requests()]).toEqual([
+      [1, 1],
+      ['1 abcd', '1 cd'],
+    ]);
+  });
+});
+
+test.each<[string, Fate[]]>([
+  ['a batch whose connection was refused', ['no connection']],
+  ['a batch whose request was lost', ['no request']],
+  ['a part whose request was lost', [REFUSED, 'no request']],
+])('%s is retried although all its calls have timed out', async (_, fates) => {
+  const { send, pass, values } = withFates(fates);
+  expect(await send(['a', 'b'], { timeoutMs: fates.length + 0.5 })).toEqual(['unknown', 'unknown']);
+  await pass(60_000);
+  expect(values(['a'])).toEqual([1]);
+});
+
 describe('during a split', () => {
   test.each([{}, { name: 'first-server' }])(
     'calls with the option once count once, and only the invalid one fails: %j',
@@ -193,7 +251,7 @@ describe('during a split', () => {
   describe.each([REFUSED, REPLACED])('after %j', (refusal) => {
     const outcomes = refusal === REFUSED ? [1, 1] : ['unknown', 'unknown'];
 
-    test('a waiting call that times out or is aborted rejects with unknown, and counts once', async () => {
+    test('a waiting call that times out or is aborted rejects with unknown, and only counts if its batch has', async () => {
       const { clock, start, pass, values } = withFates([refusal, 'silence']);
       const controller = new AbortController();
       void start(['a']);
@@ -201,7 +259,7 @@ describe('during a split', () => {
       clock.after(50, () => controller.abort());
       expect(await clock.run(Promise.all(calls))).toEqual([['unknown'], ['unknown']]);
       await pass(60_000);
-      expect(values(['a', 'b', 'c'])).toEqual([1, 1, 1]);
+      expect(values(['a', 'b', 'c'])).toEqual(refusal === REFUSED ? [1, 0, 0] : [1, 1, 1]);
     });
 
     test('closing waits for all parts', async () => {
