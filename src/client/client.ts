@@ -8,10 +8,10 @@ import { Balance } from './balance.ts';
 import { keyFrom, PLAIN_KEY } from './batch.ts';
 import type { CallOptions, IncrementOptions } from './call-options.ts';
 import { CounterError } from './counter-error.ts';
-import { type Counter, counterFrom } from './json.ts';
+import type { Counter } from './json.ts';
 import { type HttpResponse, systemPlatform } from './platform.ts';
 import { Pool } from './pool.ts';
-import { pages, readJson, readValues } from './reader.ts';
+import { pages, readValue, readValues } from './reader.ts';
 import { Sender } from './sender.ts';
 import { watchCounters } from './watch.ts';
 
@@ -20,8 +20,9 @@ export { type Balance, type CallOptions, type Counter, type IncrementOptions, Co
 export interface ClientOptions {
   /**
    * The URL of a server, such as `http://127.0.0.1:8080`, or a list of servers that form a cluster or share one etcd.
-   * The client uses the first healthy server. In a browser, a URL may be relative to the page. If servers keep their
-   * counters on disk, list each server instead of a load balancer in front of them.
+   * Increments go to whichever server passes its health check first, and stay there until that server fails. In a
+   * browser, a URL may be relative to the page. If servers keep their counters on disk, list each server instead of a
+   * load balancer in front of them.
    */
   readonly endpoints: string | readonly string[];
   /** Sent to the servers as `Authorization: Bearer TOKEN`. */
@@ -29,8 +30,8 @@ export interface ClientOptions {
   /** The maximum number of unfinished increments, 100,000 by default. Further calls reject with `too_many_waiting`. */
   readonly maxWaiting?: number;
   /**
-   * The timeout in milliseconds for `increment`, `read`, each page of `list`, the first event of `watch`, and
-   * `close`. By default, increments wait until a server accepts them.
+   * The timeout in milliseconds for `increment`, `read`, each request of `readMany` and of a balance, each page of
+   * `list`, the first event of `watch`, and `close`. By default, increments wait until a server accepts them.
    */
   readonly timeoutMs?: number;
   /** Replaces the global `fetch`, for example by `nodeFetch` of `g-counter/node`. */
@@ -101,7 +102,7 @@ export class CounterClient {
     }
     // An older server does not have `/counters/values`, so read the counters one at a time.
     const values = new Map<string, number>();
-    for (const key of new Set(keys)) values.set(key, await this.#readAlone(key, options));
+    for (const key of new Set(keys)) values.set(key, await this.#readAlone(keyFrom(key), options));
     return values;
   }
 
@@ -112,8 +113,7 @@ export class CounterClient {
       for await (const first of pages(this.#pool, key, options)) return first.key === key ? first.value : 0;
       return 0;
     }
-    const path = `/counter/${encodeURIComponent(key)}`;
-    return counterFrom(await readJson(this.#pool, path, options)).value;
+    return readValue(this.#pool, key, options);
   }
 
   /**

@@ -201,6 +201,8 @@ export class Endpoint {
   }
 }
 
+export const NOT_FROM_A_SERVER = 'the response is not from a g-counter server; check the endpoint';
+
 /** Classifies a response as success or a kind of failure. Only status 200 with a JSON body counts as success. */
 export function answerFrom({ status, headers }: HttpResponse, text: string, platform: Platform): Answer {
   let json: unknown;
@@ -208,14 +210,23 @@ export function answerFrom({ status, headers }: HttpResponse, text: string, plat
     json = JSON.parse(text);
   } catch {}
   const retryAfter = headers.get('retry-after');
-  const requestedMs = retryAfter ? 1000 * Number(retryAfter) || platform.untilMs(retryAfter) || 0 : 0;
-  const retryAfterMs = Math.min(requestedMs, MAX_RETRY_AFTER_MS);
+  const requestedMs = retryAfter
+    ? 1000 * Number(retryAfter) || platform.untilMs(withZone(retryAfter)) || 0
+    : 0;
+  const retryAfterMs = Math.max(0, Math.min(requestedMs, MAX_RETRY_AFTER_MS));
   if (status === 200 && json !== undefined) return { is: 'done', status, json, retryAfterMs };
   const { code, message } = membersOf(membersOf(json)['error']);
   const hasCode = typeof code === 'string';
   const error = new CounterError(
     hasCode ? code : `http_${status}`,
-    typeof message === 'string' ? message : 'the response is not from a g-counter server; check the endpoint',
+    typeof message === 'string' ? message : NOT_FROM_A_SERVER,
   );
   return { is: failureOf(status, hasCode ? code : ''), status, json, error, retryAfterMs };
 }
+
+/** Matches a date whose time of day is not followed by a time zone, such as `Sun Nov  6 08:49:37 1994`. */
+const NO_ZONE = /[ T]\d+:[\d:.]+( [AP]M| \d{4})?$/;
+
+/** Marks a date without a time zone as UTC, as HTTP defines it. `Date.parse` would read such a date as local time. */
+const withZone = (date: string): string =>
+  NO_ZONE.test(date) ? date + (/\dT\d/.test(date) ? 'Z' : ' GMT') : date;

@@ -19,10 +19,16 @@ export const membersOf = (json: unknown): Readonly<Record<string, unknown>> => O
 
 export const listFrom = (json: unknown): readonly unknown[] => (Array.isArray(json) ? json : []);
 
-/** Extracts the key and the value of a counter from a response. Throws a TypeError if either is missing. */
-export function counterFrom(json: unknown): Counter {
+/** Extracts the key and the value of a counter from a response. Returns undefined if either is missing. */
+export function counterFrom(json: unknown): Counter | undefined {
   const { key, value } = membersOf(json);
-  if (typeof key !== 'string' || typeof value !== 'number')
-    throw new TypeError('the response does not contain a counter');
-  return { key, value };
+  return typeof key === 'string' && typeof value === 'number' ? { key, value } : undefined;
+}
+
+/** Extracts the list `counters` from a response. Returns undefined if it is missing, or contains anything else. */
+export function countersFrom(json: unknown): readonly Counter[] | undefined {
+  const { counters } = membersOf(json);
+  if (!Array.isArray(counters)) return undefined;
+  const all = counters.map(counterFrom);
+  return all.every((counter) => counter !== undefined) ? all : undefined;
 }

@@ -1,7 +1,12 @@
 /**
  * Holds the client's list of servers, chooses a healthy one, and provides the delays between attempts.
  *
- * The client stays with one server for as long as it is healthy. All delays end early when the visitor leaves the page.
+ * Increments stay with one server, the *current* one, for as long as it is healthy. Reads begin there too, until a read
+ * fails over. Further reads then begin at the server that answered, so that they need not wait for a server that hangs.
+ * A failed read never moves increments, because in a cluster a visitor counts once at each server. Instead, reads
+ * return to the current server whenever an increment counts, so that the client reads its own increments.
+ *
+ * All delays end early when the visitor leaves the page.
  */
 import { onAbort } from './abort.ts';
 import { CounterError } from './counter-error.ts';
@@ -14,6 +19,14 @@ export interface Limits {
   readonly timeoutMs?: number;
 }
 
+/** The servers for one read, and the functions with which the read reports its outcome unless it was aborted. */
+export interface ReadRoute {
+  /** The servers in the order in which to try them. */
+  readonly endpoints: readonly Endpoint[];
+  readonly onAnswer?: (endpoint: Endpoint) => void;
+  readonly onRefusal?: (error: CounterError) => void;
+}
+
 export class Pool {
   readonly endpoints: readonly Endpoint[];
   readonly platform: Platform;
@@ -22,6 +35,11 @@ export class Pool {
   readonly #sleepers = new Set<() => void>();
   readonly #timeoutMs: number;
   #current = 0;
+  /**
+   * `first` is the index of the server at which reads begin after a failover. Each counted batch replaces this object,
+   * so a read that began earlier changes only the discarded object, and cannot lead later reads away from the increment.
+   */
+  #reads: { first?: number } = {};
 
   /** Throws a TypeError if the token or the timeout is invalid. */
   constructor(urls: readonly string[], token: string | undefined, platform: Platform, timeoutMs = Infinity) {
@@ -33,7 +51,32 @@ export class Pool {
 
   /** All servers in the order in which to try them, starting with the current one. */
   get inTurn(): readonly Endpoint[] {
-    return [...this.endpoints.slice(this.#current), ...this.endpoints.slice(0, this.#current)];
+    return this.#startingAt(this.#current);
+  }
+
+  #startingAt(index: number): readonly Endpoint[] {
+    return [...this.endpoints.slice(index), ...this.endpoints.slice(0, index)];
+  }
+
+  /** Returns the route for a read that begins now. */
+  routeForRead(): ReadRoute {
+    const reads = this.#reads;
+    const endpoints = this.#startingAt(reads.first ?? this.#current);
+    return {
+      endpoints,
+      onAnswer: (endpoint) => {
+        if (endpoint !== endpoints[0]) reads.first = this.endpoints.indexOf(endpoint);
+      },
+      // A refused read does not try other servers, so reads would never leave a server whose proxy has lost its route.
+      onRefusal: ({ code }) => {
+        if (code !== 'invalid_key' && code !== 'forbidden') delete reads.first;
+      },
+    };
+  }
+
+  /** Makes reads begin at the current server again. */
+  resetReads(): void {
+    this.#reads = {};
   }
 
   /**

@@ -1,46 +1,70 @@
 /**
  * Reads counters and pages of counters from any server.
  *
- * Reads are safe to repeat, so they are retried for a few seconds.
+ * Reads are safe to repeat, so they are retried for a few seconds. Another service can answer at a server's address with
+ * status 200 and JSON, so a response only counts as an answer if it contains the counters that were asked for.
  */
 import { keyFrom } from './batch.ts';
-import { type Endpoint, retryDelayMs } from './endpoint.ts';
-import { type Counter, counterFrom, listFrom, membersOf } from './json.ts';
-import type { Limits, Pool } from './pool.ts';
+import { CounterError } from './counter-error.ts';
+import { NOT_FROM_A_SERVER, retryDelayMs } from './endpoint.ts';
+import { type Counter, counterFrom, countersFrom, membersOf } from './json.ts';
+import type { Limits, Pool, ReadRoute } from './pool.ts';
 
 const MAX_ATTEMPTS = 8;
 const PAGE = 1000;
 
 /**
- * Sends a GET request to each server in turn until one answers, for up to MAX_ATTEMPTS rounds. Resolves with the
- * response's JSON. Rejects with a CounterError, or with the reason of an aborted signal.
+ * Sends a GET request to each server in turn until one answers, for up to MAX_ATTEMPTS rounds. Resolves with what
+ * `extract` returns for the response's JSON; if that is undefined, the server has not answered. Rejects with a
+ * CounterError, or with the reason of an aborted signal.
  */
-export async function readJson(
+async function readJson<Result>(
   pool: Pool,
   path: string,
+  extract: (json: unknown) => Result | undefined,
   limits: Limits,
-  endpoints: readonly Endpoint[] = pool.inTurn,
-): Promise<unknown> {
+  route: ReadRoute = pool.routeForRead(),
+): Promise<Result> {
   const { signal } = limits;
   const untilMs = pool.platform.nowMs() + pool.timeoutOf(limits);
   for (let attempt = 1; ; attempt++) {
     let retryAfterMs = 0;
     let cause: unknown;
-    for (const endpoint of endpoints) {
+    for (const endpoint of route.endpoints) {
       const answer = await endpoint.ask(path, { signal: signal ?? null }, pool.shareMs(untilMs));
       signal?.throwIfAborted();
-      if (answer.is === 'done') return answer.json;
-      if (answer.is === 'refused') throw answer.error;
-      const { cause: reason } = answer.error;
+      const result = answer.is === 'done' ? extract(answer.json) : undefined;
+      if (result !== undefined) {
+        route.onAnswer?.(endpoint);
+        return result;
+      }
+      if (answer.is === 'refused') {
+        route.onRefusal?.(answer.error);
+        throw answer.error;
+      }
+      const reason = answer.error?.cause;
       // Next.js uses errors with a `digest` for its own control flow, and throws them from `fetch`. They must propagate
       // unchanged.
       if (typeof membersOf(reason)['digest'] === 'string') throw reason;
-      ({ retryAfterMs, error: cause } = answer);
+      retryAfterMs = answer.retryAfterMs;
+      cause = answer.error ?? new CounterError('http_200', NOT_FROM_A_SERVER);
     }
     const waitMs = Math.max(retryAfterMs, retryDelayMs(pool.platform, attempt));
     await pool.pause(attempt < MAX_ATTEMPTS ? waitMs : Infinity, untilMs, cause, signal);
     signal?.throwIfAborted();
   }
+}
+
+/**
+ * Resolves with the value of a counter whose key can be a segment of a URL path. Rejects with a CounterError, or with
+ * the reason of an aborted signal.
+ */
+export function readValue(pool: Pool, key: string, limits: Limits): Promise<number> {
+  const extract = (json: unknown): number | undefined => {
+    const counter = counterFrom(json);
+    return counter?.key === key ? counter.value : undefined;
+  };
+  return readJson(pool, `/counter/${encodeURIComponent(key)}`, extract, limits);
 }
 
 /**
@@ -60,8 +84,14 @@ export async function readValues(
 ): Promise<Map<string, number>> {
   const values = new Map<string, number>();
   const read = async (query: string): Promise<void> => {
-    const page = membersOf(await readJson(pool, `/counters/values?${query}`, limits));
-    for (const counter of listFrom(page['counters']).map(counterFrom)) values.set(counter.key, counter.value);
+    const asked = new URLSearchParams(query).getAll('key');
+    const extract = (json: unknown): readonly Counter[] | undefined => {
+      const counters = countersFrom(json);
+      const found = new Set(counters?.map(({ key }) => key));
+      return asked.every((key) => found.has(key)) ? counters : undefined;
+    };
+    for (const { key, value } of await readJson(pool, `/counters/values?${query}`, extract, limits))
+      values.set(key, value);
   };
   let query = '';
   for (const key of new Set(keys.map(keyFrom))) {
@@ -76,6 +106,12 @@ export async function readValues(
   return values;
 }
 
+interface Page {
+  readonly counters: readonly Counter[];
+  /** The cursor for the next page. It is not a string if this is the last page. */
+  readonly cursor: unknown;
+}
+
 /**
  * Yields the counters whose keys begin with `prefix`, fetching one page at a time. Throws a CounterError, or the reason
  * of an aborted signal.
@@ -84,14 +120,20 @@ export async function* pages(
   pool: Pool,
   prefix: string,
   limits: Limits,
-  endpoints?: readonly Endpoint[],
+  route?: ReadRoute,
 ): AsyncGenerator<Counter, void, void> {
-  let cursor: unknown;
-  do {
-    const query = new URLSearchParams({ prefix, limit: `${PAGE}` });
-    if (typeof cursor === 'string') query.set('cursor', cursor);
-    const page = membersOf(await readJson(pool, `/counters?${query}`, limits, endpoints));
-    for (const counter of listFrom(page['counters'])) yield counterFrom(counter);
-    cursor = page['next_cursor'];
-  } while (typeof cursor === 'string');
+  const query = new URLSearchParams({ prefix, limit: `${PAGE}` });
+  // This differs from `prefix` if that is not a string, or has a lone surrogate.
+  const asked = query.get('prefix') ?? '';
+  const extract = (json: unknown): Page | undefined => {
+    const counters = countersFrom(json);
+    const cursor = membersOf(json)['next_cursor'];
+    return counters?.every(({ key }) => key.startsWith(asked)) === true ? { counters, cursor } : undefined;
+  };
+  for (;;) {
+    const { counters, cursor } = await readJson(pool, `/counters?${query}`, extract, limits, route);
+    for (const counter of counters) yield counter;
+    if (typeof cursor !== 'string') return;
+    query.set('cursor', cursor);
+  }
 }

@@ -366,6 +366,7 @@ export class Sender {
   /** Settles, queues or splits the calls of a batch that will not be retried. `parts` wait to be sent with its key. */
   #carryOut(verdict: Verdict, batch: Batch, parts: Attempts[]): void {
     if (verdict.kind === 'counted') {
+      this.#pool.resetReads();
       if (verdict.freesParts) this.#queueParts(parts.splice(0).map((part) => part.batch.unsent()));
       this.#settleAll(batch, undefined, verdict.values);
     } else if (verdict.kind === 'requeue') {

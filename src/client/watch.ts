@@ -9,7 +9,7 @@ import { abortedWith } from './abort.ts';
 import { CounterError } from './counter-error.ts';
 import { answerFrom, retryDelayMs } from './endpoint.ts';
 import { type Counter, counterFrom } from './json.ts';
-import type { Limits, Pool } from './pool.ts';
+import type { Limits, Pool, ReadRoute } from './pool.ts';
 import { pages } from './reader.ts';
 
 /** Servers send at least a heartbeat every 15 s, so a connection that is silent for this long is considered dead. */
@@ -37,7 +37,9 @@ async function* follow(
   stop: AbortSignal,
 ): AsyncGenerator<Counter, void, void> {
   const { endpoints } = pool;
-  let [endpoint] = pool.inTurn;
+  /** Undefined after the first event, because only the start of a watch decides where further reads begin. */
+  let route: ReadRoute | undefined = pool.routeForRead();
+  let [endpoint] = route.endpoints;
   let lastEventId = '';
   /** The deadline for the first event. */
   let untilMs = pool.platform.nowMs() + pool.timeoutOf(limits);
@@ -56,17 +58,26 @@ async function* follow(
       const response = await within(endpoint.open(`/counters/watch?${query}`, { headers, signal: ended }));
       if (response.status === 200 && response.body !== null) {
         for await (const { type, id, data } of eventsFrom(response.body, within)) {
+          if (!stop.aborted) route?.onAnswer?.(endpoint);
+          route = undefined;
           failures = 0;
           untilMs = Infinity;
           if (type === 'reset') {
             lastEventId = '';
-            yield* pages(pool, prefix, { signal: ended, timeoutMs: Infinity }, [endpoint]);
-          } else yield counterFrom(JSON.parse(data));
+            yield* pages(pool, prefix, { signal: ended, timeoutMs: Infinity }, { endpoints: [endpoint] });
+          } else {
+            const counter = counterFrom(JSON.parse(data));
+            if (counter === undefined) throw new TypeError('the event does not contain a counter');
+            yield counter;
+          }
           lastEventId = id;
         }
       } else {
         const answer = answerFrom(response, await within(response.text()), pool.platform);
-        if (answer.is === 'refused') throw answer.error;
+        if (answer.is === 'refused') {
+          route?.onRefusal?.(answer.error);
+          throw answer.error;
+        }
         ({ retryAfterMs: waitMs, error: cause } = answer);
       }
     } catch (error) {

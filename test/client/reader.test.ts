@@ -2,12 +2,14 @@
 import { expect, test } from 'vitest';
 import type { HttpResponse } from '../../src/client/platform.ts';
 import { Pool } from '../../src/client/pool.ts';
-import { pages, readJson } from '../../src/client/reader.ts';
+import { pages, readValue } from '../../src/client/reader.ts';
 import { watchCounters } from '../../src/client/watch.ts';
 import { VirtualClock } from '../../src/common/sim/virtual-clock.ts';
 import { FakePlatform } from './fake-server.ts';
 
-const TEXT = JSON.stringify({ counters: [{ key: 'a', value: 1 }], next_cursor: null });
+const COUNTER = { key: 'a', value: 1 };
+/** A response that answers both a read and a list. */
+const TEXT = JSON.stringify({ ...COUNTER, counters: [COUNTER], next_cursor: null });
 
 /** Creates a pool of servers that never respond, except that the last server responds while `last.isWell` is true. */
 function begin(servers: number, isWell: boolean) {
@@ -28,7 +30,7 @@ function begin(servers: number, isWell: boolean) {
 }
 
 const calls: [name: string, call: (pool: Pool, timeoutMs: number) => Promise<unknown>][] = [
-  ['a read', (pool, timeoutMs) => readJson(pool, '/counter/a', { timeoutMs })],
+  ['a read', (pool, timeoutMs) => readValue(pool, 'a', { timeoutMs })],
   ['a list', (pool, timeoutMs) => pages(pool, '', { timeoutMs }).next()],
   ['a watch', (pool, timeoutMs) => watchCounters(pool, '', { timeoutMs }).next()],
 ];

@@ -36,6 +36,7 @@ const KEYS = [
   ),
   ' ',
   ' a b ',
+  '\ufeffa',
   'a\u0308',
   '\u2028',
   'x'.repeat(256),
@@ -240,22 +241,30 @@ describe.skipIf(!hasReleases)(`clients and servers of different releases${releas
     expect(found).toEqual([refused, [1, 1, 1], refused, [1, 1, 1]]);
   });
 
-  test.each(VERSIONS)(
-    'the current client reads, lists and watches counters with unusual keys on a server of version %s',
+  test.each([...VERSIONS, ...scaledReleases(ORACLES)])(
+    'the current client reads, lists and watches a server of version %s, without counters and with unusual keys',
     async (version) => {
-      const [server] = serversOf(version);
-      const client = open('today', [await Proxy.open(server?.port, () => 'whole')]);
-      await Promise.all(KEYS.map((key, index) => client.increment(key, index + 1)));
-      const values = await client.readMany(KEYS);
-      for (const key of KEYS) expect((await server?.read(key))?.value).toBe(values.get(key));
+      const server = await startServer(settingsOf(version));
+      const client = open('today', [await Proxy.open(server.port, () => 'whole')]);
       const found = async (counters: AsyncIterable<Counter>): Promise<ReadonlyMap<string, number>> => {
         const all = new Map<string, number>();
-        for await (const { key, value } of counters) {
-          if (KEYS.includes(key) && all.set(key, value).size === KEYS.length) break;
-        }
+        for await (const { key, value } of counters) if (all.set(key, value).size === KEYS.length) break;
         return all;
       };
+      const watched = found(client.watch());
+      expect(await found(client.list())).toEqual(new Map());
+      expect(await client.readMany(KEYS)).toEqual(new Map(KEYS.map((key) => [key, 0])));
+      expect([await client.read('a'), await client.balance('a').read()]).toEqual([0, 0]);
+
+      await Promise.all(KEYS.map((key, index) => client.increment(key, index + 1)));
+      const values = new Map(KEYS.map((key, index) => [key, index + 1]));
+      expect(await client.readMany(KEYS)).toEqual(values);
+      for (const [key, value] of values) {
+        expect([(await server.read(key)).value, await client.read(key)]).toEqual([value, value]);
+        expect((await found(client.list(key))).get(key)).toBe(value);
+      }
       expect(await found(client.list())).toEqual(values);
+      expect(await watched).toEqual(values);
       expect(await found(client.watch())).toEqual(values);
     },
   );
