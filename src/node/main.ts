@@ -3,8 +3,9 @@
  *
  * The program stops when stdin ends or a signal arrives. It first answers every open request with an error, except
  * that with `--store memory`, the end of stdin lets the queued requests finish. It then waits until all output is
- * written, however slow the reader is. Only a signal limits that wait.
+ * written, however slow the reader is. Only a signal limits that wait. The program also stops if stdout fails.
  */
+import { fstatSync, writeFileSync } from 'node:fs';
 import { reportsUsage } from '../common/cli/arguments.ts';
 import { helpOf, optionsFrom } from '../common/cli/settings.ts';
 import { version } from '../common/cli/version.ts';
@@ -35,9 +36,39 @@ const FLUSH_TIMEOUT_MS = 500;
 /** How long the node keeps working after a signal, so that requests which the store is about to answer still succeed. */
 const SIGNAL_GRACE_MS = 20;
 
+/** The errors with which a write to a pipe or a socket fails after its reader has gone away. */
+const READER_GONE: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'ENOTCONN']);
+
+/**
+ * Ends the program if stdout fails, because a node is useless without its replies. A reader that has gone away wants no
+ * more output, so that is a normal end. Any other error, such as a full disk, has lost output that somebody expects.
+ */
+function exitIfStdoutFails(): void {
+  const { stdout, stderr } = process;
+  // If only a part of a write fits on the disk, Node.js drops the rest without an error. `writeFileSync` throws instead.
+  if (fstatSync(stdout.fd).isFile()) {
+    // oxlint-disable-next-line no-underscore-dangle -- This is the method with which a Writable writes.
+    stdout._write = (chunk: Buffer, _encoding, done) => {
+      try {
+        writeFileSync(stdout.fd, chunk);
+      } catch (error) {
+        return done(Object(error));
+      }
+      done();
+    };
+  }
+  stdout.on('error', (error: NodeJS.ErrnoException) => {
+    // Further writes can fail while the report of the first error is being written.
+    if (process.exitCode === 1) return;
+    if (READER_GONE.has(error.code)) process.exit(0);
+    process.exitCode = 1;
+    stderr.write(`g-counter: cannot write to stdout: ${error.message}\n`, () => process.exit());
+  });
+}
+
 function main(args: string[]): void {
-  // A node is useless once nobody reads its replies, but it can do without a reader for its warnings.
-  process.stdout.on('error', () => process.exit(0));
+  exitIfStdoutFails();
+  // The node can do without a reader for its warnings.
   process.stderr.on('error', () => {});
   const options = optionsFrom(args, programFlags);
   if (options.help || options.version) {
@@ -61,13 +92,14 @@ function main(args: string[]): void {
     await new Promise<void>(afterThisTurn);
     node.close();
     await new Promise<void>(afterThisTurn);
-    output.flush(() => process.stderr.write('', () => process.exit(0)));
+    // If the last write fails, its `error` event comes after its callback, so wait for the end of that turn.
+    output.flush(() => afterThisTurn(() => process.stderr.write('', () => process.exit())));
   }
 
   async function stopAtSignal(): Promise<void> {
     await pause(systemClock, SIGNAL_GRACE_MS);
     await stop();
-    systemClock.after(FLUSH_TIMEOUT_MS, () => process.exit(0));
+    systemClock.after(FLUSH_TIMEOUT_MS, () => process.exit());
   }
 
   process.on('SIGTERM', () => void stopAtSignal());

@@ -4,6 +4,7 @@
  * The worker threads of `simulate --seeds` load the same bundle. In a worker thread, this module simulates the seeds
  * that it is sent instead of running a command.
  */
+import { fstatSync, writeFileSync } from 'node:fs';
 import { isMainThread, workerData } from 'node:worker_threads';
 import { eraseLine } from '../../common/runtime/status-line.ts';
 import { stderrLog } from '../../common/runtime/system.ts';
@@ -102,27 +103,49 @@ function statusAfter(error: unknown, command: string | undefined, stop: AbortSig
   return EXIT_HARNESS_FAILED;
 }
 
+/** The errors with which a write to a pipe or a socket fails after its reader has gone away, as after `| head`. */
+const READER_GONE: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'ENOTCONN']);
+
+/**
+ * Keeps the command running if stdout fails, and calls `report` when the process is about to exit, because only then is
+ * the outcome of the last write known. A reader that has gone away is not a failure.
+ */
+function onLostOutput(report: (error: Error) => void): void {
+  const { stdout } = process;
+  // If only a part of a write fits on the disk, Node.js drops the rest without an error. `writeFileSync` throws instead.
+  if (fstatSync(stdout.fd).isFile()) {
+    // oxlint-disable-next-line no-underscore-dangle -- This is the method with which a Writable writes.
+    stdout._write = (chunk: Buffer, _encoding, done) => {
+      try {
+        writeFileSync(stdout.fd, chunk);
+      } catch (error) {
+        return done(Object(error));
+      }
+      done();
+    };
+  }
+  let failure: Error | undefined;
+  stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (!READER_GONE.has(error.code)) failure = error;
+  });
+  process.once('beforeExit', () => {
+    if (failure !== undefined) report(failure);
+  });
+}
+
 function start(): void {
   const args = process.argv.slice(2);
   const [command] = args;
   const stop = new AbortController();
   const end = (error: unknown): void => process.exit(statusAfter(error, command, stop.signal));
-  let stdoutFailure: unknown;
-  process.stdout.on('error', (error) => {
-    // Keep running if stdout fails. A closed pipe, as after `| head`, is ignored. Any other error, such as a full disk,
-    // is reported when the command ends.
-    if (!('code' in error) || error.code !== 'EPIPE') stdoutFailure = error;
-  });
+  onLostOutput((error) => (process.exitCode = statusAfter(error, command, stop.signal)));
   process.stderr.on('error', () => {});
   process.on('uncaughtException', end);
   onStopSignal(
     (signal) => stop.abort(signal),
     () => end(new Interrupted('interrupted')),
   );
-  main(args, stop.signal).then((status) => {
-    process.exitCode =
-      stdoutFailure === undefined ? status : statusAfter(stdoutFailure, command, stop.signal);
-  }, end);
+  main(args, stop.signal).then((status) => (process.exitCode = status), end);
 }
 
 if (isMainThread) start();
