@@ -10,11 +10,12 @@ import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
+import { shellWord } from '../../src/common/runtime/quoting.ts';
 import { filesImportedBy } from '../support/docs/architecture-rules.ts';
 import { allText, documents, filesBelow, textOf } from '../support/docs/documents.ts';
 import { linksOf } from '../support/docs/markdown.ts';
 import { listFrom, objectFrom, textFrom } from '../support/json.ts';
-import { temporaryDirectory } from '../support/process/program.ts';
+import { Program, minimalEnv, temporaryDirectory } from '../support/process/program.ts';
 
 const directory = temporaryDirectory();
 const project = join(directory, 'project');
@@ -206,15 +207,40 @@ test('another program can locate g-counter-server with require.resolve and run i
   expect(await run(found.trim(), ['--version'], project)).toMatch(/^\d+\.\d+\.\d+\n$/);
 });
 
-test('explain runs through npx, from the installed package or from the tarball, and prints the matching npx command to run it again', async () => {
-  const node = resolve('docs/swap-first.mjs');
-  const cache = ['--yes', '--offline', '--cache', join(directory, 'cache')];
-  const again = async (cwd: string, name: string): Promise<string | undefined> => {
-    const failed = await run('npx', [...cache, name, 'explain', node], cwd).catch(objectFrom);
-    return textFrom(objectFrom(failed)['stdout']).match(/^Again: (.*) explain /m)?.[1];
+describe('explain, started through npx, prints a command that shows the failure again', () => {
+  const node = shellWord(resolve('docs/swap-first.mjs'));
+  // With `yes=false`, npx fails where it would otherwise ask whether it may install a package.
+  const env = {
+    ...minimalEnv(),
+    HOME: directory,
+    npm_config_cache: join(directory, 'cache'),
+    npm_config_offline: 'true',
+    npm_config_yes: 'false',
   };
-  expect(await again(project, 'g-counter')).toBe('npx g-counter');
-  expect(await again(directory, `./${basename(packageFile)}`)).toBe(`npx ./${basename(packageFile)}`);
+
+  /** Runs a command and then the command that it prints. Both must find the failure. Resolves with the second one. */
+  async function again(cwd: string, first: string): Promise<string> {
+    const failure = { status: 1, stdout: expect.stringMatching(/^Again: /m) };
+    const exit = await new Program('sh', ['-c', `${first} explain ${node}`], { cwd, env }).exit;
+    expect(exit).toMatchObject(failure);
+    const [, command = ''] = /^Again: (.*)$/m.exec(exit.stdout) ?? [];
+    expect(await new Program('sh', ['-c', command], { cwd, env }).exit).toMatchObject(failure);
+    return command;
+  }
+
+  test('from the installed package', async () => {
+    expect(await again(project, 'npx g-counter')).toMatch(/^npx g-counter explain /);
+  });
+
+  test.each([
+    ['the root', '.', 'npx --yes ./g-counter-*.tgz'],
+    ['a subfolder', 'my node', 'npx --yes -p "$(pwd)"/g-counter-*.tgz g-counter'],
+  ])('from a tarball in %s of an npm project', async (_, folder, first) => {
+    const root = temporaryDirectory();
+    writeFileSync(join(root, 'package.json'), '{}');
+    cpSync(packageFile, join(root, folder, basename(packageFile)));
+    expect(await again(join(root, folder), first)).toContain(basename(packageFile));
+  });
 });
 
 /** Returns the minified bundle that esbuild creates from this module for a browser. */
@@ -270,8 +296,9 @@ describe('a clone without the development tools', () => {
 
 test('npm start and maelstrom.sh work in a copy whose files in bin/ are not executable', () => {
   const copy = join(directory, 'copy');
+  // Other tests create and remove files in dist/test/ meanwhile.
   for (const path of ['src', 'bin', 'dist', 'package.json', 'package-lock.json', 'maelstrom.sh'])
-    cpSync(path, join(copy, path), { recursive: true });
+    cpSync(path, join(copy, path), { recursive: true, filter: (each) => each !== 'dist/test' });
   symlinkSync(resolve('node_modules'), join(copy, 'node_modules'));
   for (const name of readdirSync('bin')) chmodSync(join(copy, 'bin', name), 0o644);
   const version = `${textFrom(objectFrom(parseJson(readFileSync('package.json', 'utf8')))['version'])}\n`;

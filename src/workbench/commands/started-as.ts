@@ -15,8 +15,12 @@ const [, file = ''] = process.argv;
  */
 function command(): string {
   const [folder, name] = [dirname(file), basename(file)];
-  if (folder.endsWith(join('node_modules', '.bin')))
-    return commandLine(['npx', packageFileOf(folder) ?? name]);
+  if (folder.endsWith(join('node_modules', '.bin'))) {
+    const packageFile = packageFileOf(folder);
+    // The path is absolute, because npx resolves a relative path against the root of the enclosing npm project. npx
+    // takes another spelling of the path for another package, and would ask again before it installs the same file.
+    return commandLine(['npx', ...(packageFile === undefined ? [] : ['--yes', '-p', packageFile]), name]);
+  }
   if (!name.startsWith('g-counter')) return NAME;
   const path = fromHere(file);
   if (/\.c?js$/.test(file)) return commandLine(['node', path]);
@@ -25,15 +29,14 @@ function command(): string {
 }
 
 /**
- * If npx was started with a local package file, returns the path of that file. npx installs such a package in its
- * cache, and records the path in a package.json there. Returns undefined otherwise.
+ * If npx was started with a local package file, returns the absolute path of that file. npx installs such a package in
+ * its cache, and records the path in a package.json there. Returns undefined otherwise.
  */
 function packageFileOf(folder: string): string | undefined {
   if (basename(dirname(dirname(dirname(folder)))) !== '_npx') return undefined;
   const project = dirname(dirname(folder));
   const [, path] = /"file:(.*)"/.exec(readFileSync(join(project, 'package.json'), 'utf8')) ?? [];
-  // Begin a relative path with `./`, because npx treats a different spelling of the path as a different package.
-  return path === undefined ? undefined : fromHere(resolve(project, path)).replace(/^(?![./])/, './');
+  return path === undefined ? undefined : resolve(project, path);
 }
 
 function pageOf(docs: string): string | undefined {
