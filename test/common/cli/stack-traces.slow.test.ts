@@ -1,6 +1,6 @@
 /** Tests that the stack traces of the built programs point to the TypeScript sources. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { temporaryDirectory } from '../../support/process/program.ts';
@@ -23,8 +23,7 @@ test('a stack trace names the file, line and column of the TypeScript source', (
 
 test('without a source map, a stack trace names lines of the bundle', () => {
   const directory = temporaryDirectory();
-  for (const folder of ['bin', 'dist']) cpSync(folder, join(directory, folder), { recursive: true });
-  rmSync(join(directory, 'dist/g-counter.cjs.map'));
+  for (const path of ['bin', 'dist/g-counter.cjs']) cpSync(path, join(directory, path), { recursive: true });
   const stack = stackOf(join(directory, 'bin/g-counter'));
   expect(stack).toMatch(/^TypeError: broken\n stdout\n {4}at /m);
   expect(stack).toContain(`    at main (${join(directory, 'dist/g-counter.cjs')}:`);
