@@ -3,8 +3,8 @@
  *
  * Increments stay with one server, the *current* one, for as long as it is healthy. Reads begin there too, until a read
  * fails over. Further reads then begin at the server that answered, so that they need not wait for a server that hangs.
- * A failed read never moves increments, because in a cluster a visitor counts once at each server. Instead, reads
- * return to the current server whenever an increment counts, so that the client reads its own increments.
+ * A failed read never moves increments, because another server of a cluster would count a visitor (`once`) again.
+ * Instead, reads return to the current server whenever an increment counts, so that the next read includes it.
  *
  * All delays end early when the visitor leaves the page.
  */
@@ -68,6 +68,7 @@ export class Pool {
         if (endpoint !== endpoints[0]) reads.first = this.endpoints.indexOf(endpoint);
       },
       // A refused read does not try other servers, so reads would never leave a server whose proxy has lost its route.
+      // The exceptions concern the counter's key, which every server would refuse.
       onRefusal: ({ code }) => {
         if (code !== 'invalid_key' && code !== 'forbidden') delete reads.first;
       },

@@ -20,9 +20,9 @@
  * and the remaining calls return to the queue.
  *
  * **Timeouts.** A call that times out or is aborted while it is still queued is withdrawn, and never counts. If it has
- * been sent, it rejects with `unknown`, and its batch is still retried. But a waiting part is dropped once all its calls
- * have rejected. Otherwise, a batch with thousands of refused calls would be split down to single calls that nobody
- * waits for, and would hold up valid calls meanwhile. Both outcomes are allowed after `unknown`.
+ * been sent, it rejects with `unknown`, and its batch is still retried. But a part is dropped if all its calls have
+ * rejected by the time it would be sent or queued. Otherwise, a batch with thousands of refused calls would be split
+ * down to single calls that nobody waits for, and would hold up valid calls. Both outcomes are allowed after `unknown`.
  *
  * **Leaving a page.** Timers stop when a visitor leaves a page, so everything in the queue is then sent at once.
  * Parts that wait for their turn are not in the queue, and are only sent if the page is restored.
@@ -370,7 +370,7 @@ export class Sender {
       if (verdict.freesParts) this.#queueParts(parts.splice(0).map((part) => part.batch.unsent()));
       this.#settleAll(batch, undefined, verdict.values);
     } else if (verdict.kind === 'requeue') {
-      // Several groups are the parts of a refused batch. A single group is a retry of the whole request.
+      // Several groups are new parts of a refused batch. A single group repeats the last request, like a retry.
       if (verdict.groups.length > 1) this.#queueParts(verdict.groups);
       else this.#groups.push(...verdict.groups);
     } else if (verdict.kind === 'split') parts.push(...verdict.parts);

@@ -7,7 +7,7 @@
  */
 import { abortedWith } from './abort.ts';
 import { CounterError } from './counter-error.ts';
-import { answerFrom, retryDelayMs } from './endpoint.ts';
+import { NOT_FROM_A_SERVER, answerFrom, retryDelayMs } from './endpoint.ts';
 import { type Counter, counterFrom } from './json.ts';
 import type { Limits, Pool, ReadRoute } from './pool.ts';
 import { pages } from './reader.ts';
@@ -72,6 +72,8 @@ async function* follow(
           }
           lastEventId = id;
         }
+        // A server begins every new watch with an event.
+        if (route !== undefined) cause = new CounterError('http_200', NOT_FROM_A_SERVER);
       } else {
         const answer = answerFrom(response, await within(response.text()), pool.platform);
         if (answer.is === 'refused') {

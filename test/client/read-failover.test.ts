@@ -203,12 +203,12 @@ describe.each([
   '{"counters":[{"key":"k","value":7},{"key":"k2"}]}',
   '{"counters":[{"key":"other","value":7}]}',
 ])('the response %s with status 200', (body) => {
-  test.each(Object.entries({ read, readPath, readMany, list, balance }))(
+  test.each(Object.entries({ read, readPath, readMany, list, balance, watch }))(
     'makes %s try the next server, and reject with unavailable if there is none',
     async (_, call) => {
       const expected = await outcomeOf(call(begin('hangs', 'answers').client, {}));
       expect(await outcomeOf(call(begin(sends(200, body), 'answers').client, {}))).toEqual(expected);
-      expect(await outcomeOf(call(begin(sends(200, body)).client, {}))).toMatchObject({
+      expect(await outcomeOf(call(begin(sends(200, body)).client, { timeoutMs: 5000 }))).toMatchObject({
         code: 'unavailable',
         cause: { code: 'http_200' },
       });
