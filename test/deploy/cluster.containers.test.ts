@@ -4,7 +4,7 @@
  * must be counted exactly once, and nothing else may be counted.
  */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
 import {
@@ -34,6 +34,23 @@ async function runAlone(...args: string[]): Promise<string> {
   const id = await docker('run', '--detach', '--rm', ...args);
   onTestFinished(async () => void (await docker('stop', id)));
   return id;
+}
+
+/**
+ * Resolves with the total size of the files in an image. The size that Docker reports depends on its version and its
+ * image store, and can include the compressed layers.
+ */
+async function bytesOfFiles(image: string): Promise<number> {
+  const script = `
+    const fs = require('fs');
+    const bytesOf = (path) => {
+      if (['/dev', '/proc', '/sys'].includes(path)) return 0;
+      const stats = fs.lstatSync(path);
+      if (!stats.isDirectory()) return stats.size;
+      return fs.readdirSync(path).reduce((sum, name) => sum + bytesOf(require('path').join(path, name)), 0);
+    };
+    process.stdout.write(String(bytesOf('/')));`;
+  return Number(await docker('run', '--rm', '--user', '0', '--entrypoint', 'node', image, '-e', script));
 }
 
 describe.skipIf(missing !== undefined)(`three servers in Docker containers${suffix}`, () => {
@@ -137,12 +154,9 @@ describe.skipIf(missing !== undefined)(`three servers in Docker containers${suff
   });
 
   test('use an image that adds less than 1.4 MB to the Node base image, and contains no sources or keys', async () => {
-    const sizes = await Promise.all(
-      [IMAGE, BASE].map(async (name) =>
-        Number(await docker('image', 'inspect', '--format', '{{.Size}}', name)),
-      ),
-    );
-    expect((sizes[0] ?? 0) - (sizes[1] ?? 0)).toBeLessThan(1_400_000);
+    const addedBytes = (await bytesOfFiles(IMAGE)) - (await bytesOfFiles(BASE));
+    expect(addedBytes).toBeGreaterThan(statSync('dist/g-counter-server.cjs').size);
+    expect(addedBytes).toBeLessThan(1_400_000);
     const script = `
       const list = (folder) => require('fs').readdirSync(folder).sort();
       console.log(JSON.stringify([list('.'), list('bin'), list('dist')]));`;

@@ -1,8 +1,10 @@
 /** Checks that the files in deploy/, which operators copy, are valid and match the server. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { rareMetrics } from '../support/http/rare-metrics.ts';
+import { temporaryDirectory } from '../support/process/program.ts';
 import { CLUSTER } from '../support/process/servers.ts';
 import { startServer } from '../support/process/server-process.ts';
 
@@ -98,11 +100,18 @@ test('the systemd unit allows AF_NETLINK, which the server needs to list its net
 });
 
 describe.skipIf(!has('systemd-analyze'))(`systemd-analyze${skipped('systemd-analyze')}`, () => {
+  const unit = 'deploy/g-counter-server.service';
+  // Without `--recursive-errors=no`, the command also warns about this machine's own units.
+  const verify = (file: string) => run('systemd-analyze', ['verify', '--recursive-errors=no', file]);
+
   test('accepts the systemd unit in deploy/', () => {
-    expect(run('systemd-analyze', ['verify', 'deploy/g-counter-server.service'])).toEqual({
-      status: 0,
-      said: '',
-    });
+    expect(verify(unit)).toEqual({ status: 0, said: '' });
+  });
+
+  test('reports an unknown option in that unit, so the test above does not pass vacuously', () => {
+    const copy = join(temporaryDirectory(), basename(unit));
+    writeFileSync(copy, readFileSync(unit, 'utf8').replace('[Service]', '[Service]\nRestartSecs=2'));
+    expect(verify(copy).said).toContain('RestartSecs');
   });
 });
 
