@@ -61,7 +61,8 @@ jobs:
   # Together, these are `npm run test:full`.
   suite:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    # With TEST_SCALE=1, the suite `soak` takes about 30 minutes on two busy cores.
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
@@ -83,7 +84,7 @@ jobs:
   # The job above uses Ubuntu's etcd. This one repeats the etcd tests against the official releases.
   etcd:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
