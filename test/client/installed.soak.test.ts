@@ -45,7 +45,8 @@ describe.each(sources)('the package, installed from %s', (name, makeSource) => {
   beforeAll(async () => {
     mkdirSync(project);
     writeFileSync(join(project, 'package.json'), '{ "name": "empty", "private": true }');
-    await run(project, 'npm', 'install', '--no-audit', '--no-fund', await makeSource());
+    // npm 12 only installs from git if it is allowed to.
+    await run(project, 'npm', 'install', '--no-audit', '--no-fund', '--allow-git=root', await makeSource());
   });
 
   test('g-counter-workbench tests the installed node, and reports it as valid', async () => {

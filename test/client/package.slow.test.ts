@@ -35,7 +35,8 @@ beforeAll(async () => {
     ['pack', '--json', '--ignore-scripts', '--pack-destination', directory],
     '.',
   );
-  const [tarball] = listFrom(parseJson(packed)).map(objectFrom);
+  // npm 12 prints an object of packages, and earlier versions print a list.
+  const [tarball] = Object.values(Object(parseJson(packed))).map(objectFrom);
   files = listFrom(tarball?.['files']).map((file) => textFrom(objectFrom(file)['path']));
   write('package.json', '{ "name": "empty", "private": true }');
   packageFile = join(directory, textFrom(tarball?.['filename']));
