@@ -210,11 +210,15 @@ test('another program can locate g-counter-server with require.resolve and run i
 
 describe('explain, started through npx, prints a command that shows the failure again', () => {
   const node = shellWord(resolve('docs/swap-first.mjs'));
+  // The cache is behind a symbolic link, as if it had been moved to another disk.
+  const cache = join(directory, 'cache');
+  mkdirSync(join(directory, 'other/disk'), { recursive: true });
+  symlinkSync('other/disk', cache);
   // With `yes=false`, npx fails where it would otherwise ask whether it may install a package.
   const env = {
     ...minimalEnv(),
     HOME: directory,
-    npm_config_cache: join(directory, 'cache'),
+    npm_config_cache: cache,
     npm_config_offline: 'true',
     npm_config_yes: 'false',
   };
@@ -235,7 +239,7 @@ describe('explain, started through npx, prints a command that shows the failure 
 
   test.each([
     ['the root', '.', 'npx --yes ./g-counter-*.tgz'],
-    ['a subfolder', 'my node', 'npx --yes -p "$(pwd)"/g-counter-*.tgz g-counter'],
+    ['a subfolder', 'my "first" node', 'npx --yes -p "$(pwd)"/g-counter-*.tgz g-counter'],
   ])('from a tarball in %s of an npm project', async (_, folder, first) => {
     const root = temporaryDirectory();
     writeFileSync(join(root, 'package.json'), '{}');

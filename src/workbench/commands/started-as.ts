@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
+import { parseJson } from '../../common/runtime/json.ts';
 import { NAME, type Reach } from '../explain/smallest-run.ts';
 import { commandLine } from '../run/words.ts';
 
@@ -17,8 +18,8 @@ function command(): string {
   const [folder, name] = [dirname(file), basename(file)];
   if (folder.endsWith(join('node_modules', '.bin'))) {
     const packageFile = packageFileOf(folder);
-    // The path is absolute, because npx resolves a relative path against the root of the enclosing npm project. npx
-    // takes another spelling of the path for another package, and would ask again before it installs the same file.
+    // The path is absolute, because npx resolves a relative path against the root of the enclosing npm project.
+    // Without `--yes`, npx would ask whether it may install the file that the user has just run.
     return commandLine(['npx', ...(packageFile === undefined ? [] : ['--yes', '-p', packageFile]), name]);
   }
   if (!name.startsWith('g-counter')) return NAME;
@@ -34,9 +35,11 @@ function command(): string {
  */
 function packageFileOf(folder: string): string | undefined {
   if (basename(dirname(dirname(dirname(folder)))) !== '_npx') return undefined;
-  const project = dirname(dirname(folder));
-  const [, path] = /"file:(.*)"/.exec(readFileSync(join(project, 'package.json'), 'utf8')) ?? [];
-  return path === undefined ? undefined : resolve(project, path);
+  // The recorded path is relative to the real folder of the cache, which may be behind a symbolic link.
+  const project = realpathSync(dirname(dirname(folder)));
+  const { dependencies } = Object(parseJson(readFileSync(join(project, 'package.json'), 'utf8')));
+  const source = String(Object(dependencies)['g-counter']);
+  return source.startsWith('file:') ? resolve(project, source.slice('file:'.length)) : undefined;
 }
 
 function pageOf(docs: string): string | undefined {
