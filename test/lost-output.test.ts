@@ -18,11 +18,11 @@ const hasDevFull = existsSync('/dev/full');
 const ofNode = { status: 1, line: /^g-counter: cannot write to stdout: E[A-Z]+: .*\n$/ };
 const ofWorkbench = { status: 255, line: /^g-counter-workbench: E[A-Z]+: .*\n$/ };
 
-/** Shell commands that write more than 512 bytes. */
+/** Shell commands that write more than one block of `ulimit -f`, which is 1,024 bytes on a Mac. */
 const long = [
   ['the replies of the node', `cat ${`${FIXTURE} `.repeat(5)}| grep '"src":"c1"' | ${NODE}`, ofNode],
   ['the help of the node', `${NODE} --help`, ofNode],
-  ['the help of the workbench', `${REPLAY} --help`, ofWorkbench],
+  ['the help of the workbench', 'bin/g-counter-workbench test --help', ofWorkbench],
 ] as const;
 
 const commands = [

@@ -208,7 +208,9 @@ describe.each([
     async (_, call) => {
       const expected = await outcomeOf(call(begin('hangs', 'answers').client, {}));
       expect(await outcomeOf(call(begin(sends(200, body), 'answers').client, {}))).toEqual(expected);
-      expect(await outcomeOf(call(begin(sends(200, body)).client, { timeoutMs: 5000 }))).toMatchObject({
+      // Without a timeout, a watch reconnects forever.
+      const options = call === watch ? { timeoutMs: 5000 } : {};
+      expect(await outcomeOf(call(begin(sends(200, body)).client, options))).toMatchObject({
         code: 'unavailable',
         cause: { code: 'http_200' },
       });

@@ -207,6 +207,17 @@ describe('a waiting part whose calls have all been settled', () => {
   });
 });
 
+test.each([
+  ['different counters', FOUR],
+  ['one counter', ['a', 'a', 'b', 'b']],
+])('a part is sent if only some of its calls for %s have timed out', async (_, keys) => {
+  const { clock, start, values } = withFates([REFUSED]);
+  const calls = keys.map((key, index) => start([key], index % 2 === 0 ? { timeoutMs: 1.5 } : {}));
+  const outcomes = (await clock.run(Promise.all(calls))).flat();
+  const [, second, , fourth] = values(keys);
+  expect(outcomes).toEqual(['unknown', second, 'unknown', fourth]);
+});
+
 test.each<[string, Fate[]]>([
   ['a batch whose connection was refused', ['no connection']],
   ['a batch whose request was lost', ['no request']],

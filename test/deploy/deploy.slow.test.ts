@@ -101,17 +101,24 @@ test('the systemd unit allows AF_NETLINK, which the server needs to list its net
 
 describe.skipIf(!has('systemd-analyze'))(`systemd-analyze${skipped('systemd-analyze')}`, () => {
   const unit = 'deploy/g-counter-server.service';
-  // Without `--recursive-errors=no`, the command also warns about this machine's own units.
-  const verify = (file: string) => run('systemd-analyze', ['verify', '--recursive-errors=no', file]);
+
+  /** Returns the status and the warnings about our unit. The command also warns about this machine's own units. */
+  function verify(file: string) {
+    const { status, said } = run('systemd-analyze', ['verify', file]);
+    return { status, warnings: said.split('\n').filter((line) => line.includes(basename(unit))) };
+  }
 
   test('accepts the systemd unit in deploy/', () => {
-    expect(verify(unit)).toEqual({ status: 0, said: '' });
+    expect(verify(unit)).toEqual({ status: 0, warnings: [] });
   });
 
-  test('reports an unknown option in that unit, so the test above does not pass vacuously', () => {
+  test.each([
+    ['an unknown option', 'Descriptions=typo', 'Descriptions'],
+    ['a missing dependency', 'Requires=no-such.service', 'no-such.service'],
+  ])('reports %s in that unit, so the test above does not pass vacuously', (_, line, reported) => {
     const copy = join(temporaryDirectory(), basename(unit));
-    writeFileSync(copy, readFileSync(unit, 'utf8').replace('[Service]', '[Service]\nRestartSecs=2'));
-    expect(verify(copy).said).toContain('RestartSecs');
+    writeFileSync(copy, readFileSync(unit, 'utf8').replace('[Unit]', `[Unit]\n${line}`));
+    expect(verify(copy).warnings.join('\n')).toContain(reported);
   });
 });
 
