@@ -6,6 +6,11 @@
  * A failed read never moves increments, because another server of a cluster would count a visitor (`once`) again.
  * Instead, reads return to the current server whenever an increment counts, so that the next read includes it.
  *
+ * A client that only reads needs another way back, because the other server may be far away, or may have been removed
+ * from its cluster. So during a failover, one read in every 30 s is a *probe*: it begins at the current server, and ends
+ * the failover if that server answers. The time of the next probe is set when a probe begins, not when it ends. Thus no
+ * other read joins a probe that is waiting, and a probe that is aborted needs no cleanup.
+ *
  * All delays end early when the visitor leaves the page.
  */
 import { onAbort } from './abort.ts';
@@ -24,8 +29,21 @@ export interface ReadRoute {
   /** The servers in the order in which to try them. */
   readonly endpoints: readonly Endpoint[];
   readonly onAnswer?: (endpoint: Endpoint) => void;
-  readonly onRefusal?: (error: CounterError) => void;
+  readonly onRefusal?: (endpoint: Endpoint, error: CounterError) => void;
 }
+
+/** Describes reads that have left the current server. */
+interface Failover {
+  /** The index of the server at which reads begin. */
+  readonly first: number;
+  /** The time from which the next read is a probe. */
+  probeAtMs: number;
+}
+
+const PROBE_INTERVAL_MS = 30_000;
+
+/** Whether a refusal concerns the counter's key, which every server would refuse, rather than the server that sent it. */
+const concernsKey = ({ code }: CounterError): boolean => code === 'invalid_key' || code === 'forbidden';
 
 export class Pool {
   readonly endpoints: readonly Endpoint[];
@@ -36,10 +54,10 @@ export class Pool {
   readonly #timeoutMs: number;
   #current = 0;
   /**
-   * `first` is the index of the server at which reads begin after a failover. Each counted batch replaces this object,
-   * so a read that began earlier changes only the discarded object, and cannot lead later reads away from the increment.
+   * Each counted batch and each end of a failover replaces this object. A read that began earlier then changes only the
+   * discarded object, and cannot lead later reads away from the current server.
    */
-  #reads: { first?: number } = {};
+  #reads: { failover?: Failover } = {};
 
   /** Throws a TypeError if the token or the timeout is invalid. */
   constructor(urls: readonly string[], token: string | undefined, platform: Platform, timeoutMs = Infinity) {
@@ -58,19 +76,42 @@ export class Pool {
     return [...this.endpoints.slice(index), ...this.endpoints.slice(0, index)];
   }
 
-  /** Returns the route for a read that begins now. */
-  routeForRead(): ReadRoute {
+  /** Returns the route for a read that begins now. A read whose signal is already aborted is never a probe. */
+  routeForRead({ signal }: Limits): ReadRoute {
     const reads = this.#reads;
-    const endpoints = this.#startingAt(reads.first ?? this.#current);
+    const isCurrent = (endpoint: Endpoint): boolean => endpoint === this.endpoints[this.#current];
+    const endFailover = (): void => {
+      if (reads === this.#reads && reads.failover !== undefined) this.resetReads();
+    };
+
+    const { failover } = reads;
+    if (failover !== undefined && this.platform.nowMs() >= failover.probeAtMs && signal?.aborted !== true) {
+      failover.probeAtMs = this.platform.nowMs() + PROBE_INTERVAL_MS;
+      return {
+        endpoints: this.inTurn,
+        onAnswer: (endpoint) => {
+          if (isCurrent(endpoint)) endFailover();
+        },
+        // A refused key also shows that the server works. A program that polls such a key could use up every probe.
+        onRefusal: (endpoint, error) => {
+          if (isCurrent(endpoint) && concernsKey(error)) endFailover();
+        },
+      };
+    }
+
+    const endpoints = this.#startingAt(failover?.first ?? this.#current);
     return {
       endpoints,
       onAnswer: (endpoint) => {
-        if (endpoint !== endpoints[0]) reads.first = this.endpoints.indexOf(endpoint);
+        if (endpoint === endpoints[0]) return;
+        if (isCurrent(endpoint)) return endFailover();
+        // A move from one other server to the next must not postpone the probe.
+        const probeAtMs = reads.failover?.probeAtMs ?? this.platform.nowMs() + PROBE_INTERVAL_MS;
+        reads.failover = { first: this.endpoints.indexOf(endpoint), probeAtMs };
       },
-      // A refused read does not try other servers, so reads would never leave a server whose proxy has lost its route.
-      // The exceptions concern the counter's key, which every server would refuse.
-      onRefusal: ({ code }) => {
-        if (code !== 'invalid_key' && code !== 'forbidden') delete reads.first;
+      // A refused read does not try other servers, so reads would keep failing at a server whose proxy has lost its route.
+      onRefusal: (_, error) => {
+        if (!concernsKey(error)) endFailover();
       },
     };
   }

@@ -23,7 +23,7 @@ async function readJson<Result>(
   path: string,
   extract: (json: unknown) => Result | undefined,
   limits: Limits,
-  route: ReadRoute = pool.routeForRead(),
+  route: ReadRoute = pool.routeForRead(limits),
 ): Promise<Result> {
   const { signal } = limits;
   const untilMs = pool.platform.nowMs() + pool.timeoutOf(limits);
@@ -39,7 +39,7 @@ async function readJson<Result>(
         return result;
       }
       if (answer.is === 'refused') {
-        route.onRefusal?.(answer.error);
+        route.onRefusal?.(endpoint, answer.error);
         throw answer.error;
       }
       const reason = answer.error?.cause;

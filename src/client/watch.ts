@@ -38,7 +38,7 @@ async function* follow(
 ): AsyncGenerator<Counter, void, void> {
   const { endpoints } = pool;
   /** Undefined after the first event, because only the start of a watch decides where further reads begin. */
-  let route: ReadRoute | undefined = pool.routeForRead();
+  let route: ReadRoute | undefined = pool.routeForRead(limits);
   let [endpoint] = route.endpoints;
   let lastEventId = '';
   /** The deadline for the first event. */
@@ -77,7 +77,7 @@ async function* follow(
       } else {
         const answer = answerFrom(response, await within(response.text()), pool.platform);
         if (answer.is === 'refused') {
-          route?.onRefusal?.(answer.error);
+          route?.onRefusal?.(endpoint, answer.error);
           throw answer.error;
         }
         ({ retryAfterMs: waitMs, error: cause } = answer);

@@ -95,10 +95,12 @@ describe.each(Object.entries({ read, readMany, list, balance, watch }))('%s', (_
   test('moves on again if the server that answered fails too', async () => {
     const { servers, askedBy } = begin('hangs', 'answers', 'answers');
     await askedBy(read);
+    // Without a timeout, a watch would wait for so long that the next read tries the usual server again.
+    const limited = () => askedBy(call, { timeoutMs: 9000 });
     servers[1] = 'hangs';
-    expect([await askedBy(call), await askedBy(call)]).toEqual([[1, 2], [2]]);
+    expect([await limited(), await limited()]).toEqual([[1, 2], [2]]);
     servers.splice(0, 3, 'answers', 'answers', 'hangs');
-    expect([await askedBy(call), await askedBy(call)]).toEqual([[2, 0], [0]]);
+    expect([await limited(), await limited()]).toEqual([[2, 0], [0]]);
   });
 
   test('does not move reads if no server answers', async () => {
@@ -163,6 +165,171 @@ describe.each(Object.entries({ read, readMany, list, balance, watch }))('%s', (_
     servers[1] = 'answers';
     expect(await askedBy(call)).toEqual([next]);
   });
+});
+
+/** Creates a client whose reads have just failed over to the last server. The others then behave as given. */
+async function failedOver(...earlier: Behaviour[]) {
+  const setup = begin(...earlier.map(() => refuses(503, 'starting')), 'answers');
+  await setup.client.read('k');
+  setup.servers.splice(0, earlier.length, ...earlier);
+  setup.reads.length = 0;
+  return setup;
+}
+
+const pass = (seconds: number) => vi.advanceTimersByTimeAsync(1000 * seconds);
+
+/** Returns a signal that is aborted after a delay. `AbortSignal.timeout` ignores the fake timers. */
+function abortedAfter(delayMs: number): AbortSignal {
+  const controller = new AbortController();
+  setTimeout(() => controller.abort(), delayMs);
+  return controller.signal;
+}
+
+describe.each(Object.entries({ read, readMany, list, balance, watch }))('after a failover, %s', (_, call) => {
+  test('tries the usual server after 30 s, and brings further reads back if that server answers', async () => {
+    const { askedBy } = await failedOver('answers');
+    await pass(29.5);
+    expect(await askedBy(call)).toEqual([1]);
+    await pass(0.5);
+    expect([await askedBy(call), await askedBy(call), await askedBy(read)]).toEqual([[0], [0], [0]]);
+  });
+
+  test('leaves further reads where they are if another server than the usual one answers', async () => {
+    const { askedBy } = await failedOver(refuses(503, 'starting'), 'answers');
+    await pass(30);
+    expect([await askedBy(call), await askedBy(read)]).toEqual([[0, 1], [2]]);
+  });
+
+  test('tries the usual server again 30 s after an attempt that was aborted, and not earlier', async () => {
+    const { servers, askedBy } = await failedOver('hangs');
+    await pass(30);
+    expect(await askedBy(call, { signal: abortedAfter(500) })).toEqual([0]);
+    servers[0] = 'answers';
+    await pass(29);
+    expect(await askedBy(call)).toEqual([1]);
+    await pass(0.5);
+    expect([await askedBy(call), await askedBy(read)]).toEqual([[0], [0]]);
+  });
+
+  test('leaves the attempt to the next read if it is aborted before it begins', async () => {
+    const { askedBy } = await failedOver('answers');
+    await pass(30);
+    await askedBy(call, { signal: AbortSignal.abort() });
+    expect(await askedBy(read)).toEqual([0]);
+  });
+
+  test.each<[string, Behaviour]>([
+    ['hangs, and a signal ends each read', 'hangs'],
+    ['refuses reads with forbidden', refuses(403, 'forbidden')],
+  ])('returns after 30 s if the server for reads %s', async (_how, failure) => {
+    const { servers, askedBy } = await failedOver('answers');
+    servers[1] = failure;
+    const limited = () => askedBy(call, { signal: abortedAfter(500) });
+    await pass(28);
+    expect([await limited(), await limited()]).toEqual([[1], [1]]);
+    await pass(2);
+    expect([await limited(), await limited()]).toEqual([[0], [0]]);
+  });
+
+  test.each<[string, Behaviour, number]>([
+    ['brings reads back if the usual server refuses its key as invalid', refuses(400, 'invalid_key'), 0],
+    ['brings reads back if the usual server refuses its key as forbidden', refuses(403, 'forbidden'), 0],
+    ['does not bring reads back to a server whose proxy answers with 404', sends(404, 'no route'), 1],
+    ['does not bring reads back to a server that refuses the token', refuses(401, 'unauthorized'), 1],
+  ])('%s', async (_claim, refusal, next) => {
+    const { askedBy } = await failedOver(refusal);
+    await pass(30);
+    expect([await askedBy(call), await askedBy(read)]).toEqual([[0], [next]]);
+  });
+
+  test('does not bring reads back if another server than the usual one refuses its key', async () => {
+    const { servers, askedBy } = await failedOver('hangs');
+    servers[1] = refuses(400, 'invalid_key');
+    await pass(30);
+    expect([await askedBy(call, { timeoutMs: 4000 }), await askedBy(read)]).toEqual([[0, 1], [1]]);
+  });
+
+  test('does not postpone the return when it moves reads between other servers', async () => {
+    const { servers, askedBy } = await failedOver('answers', 'answers');
+    await pass(20);
+    servers[0] = servers[2] = refuses(503, 'starting');
+    expect(await askedBy(call)).toEqual([2, 0, 1]);
+    servers[0] = 'answers';
+    await pass(10);
+    expect(await askedBy(read)).toEqual([0]);
+  });
+
+  test('does not undo the return of reads if it began before that return', async () => {
+    const { client, servers, askedBy } = await failedOver('answers', 'answers');
+    servers[2] = 'hangs';
+    await pass(29);
+    const slow = call(client, {});
+    await pass(1);
+    expect(await askedBy(read)).toEqual([0]);
+    servers[0] = refuses(503, 'starting');
+    await outcomeOf(slow);
+    servers[0] = 'answers';
+    expect(await askedBy(read)).toEqual([0]);
+  });
+
+  test('does not move increments when it tries the usual server in vain', async () => {
+    const { client, increments, askedBy } = await failedOver('hangs');
+    await pass(30);
+    expect(await askedBy(call)).toEqual([0, 1]);
+    await outcomeOf(client.increment('k'));
+    expect([increments, await askedBy(read)]).toEqual([[0], [0, 1]]);
+  });
+});
+
+test('a usual server that keeps hanging delays one read in every 30 s, however many reads begin at once', async () => {
+  const { client } = await failedOver('hangs');
+  const delayedAt: number[] = [];
+  const values: Promise<number>[] = [];
+  for (let second = 0; second < 140; second++) {
+    const startMs = Date.now();
+    const timed = async () => {
+      const value = await client.read('k');
+      if (Date.now() - startMs > 1000) delayedAt.push(second);
+      return value;
+    };
+    values.push(...Array.from({ length: 10 }, timed));
+    await pass(1);
+  }
+  expect(new Set(await Promise.all(values))).toEqual(new Set([1]));
+  expect(delayedAt).toEqual([30, 60, 90, 120]);
+});
+
+test('a failover lasts 30 s even if an earlier one has ended because the server for reads failed', async () => {
+  const { servers, askedBy } = await failedOver('answers');
+  servers[1] = refuses(503, 'starting');
+  expect(await askedBy(read)).toEqual([1, 0]);
+  await pass(25);
+  servers.splice(0, 2, refuses(503, 'starting'), 'answers');
+  expect(await askedBy(read)).toEqual([0, 1]);
+  await pass(25);
+  expect(await askedBy(read)).toEqual([1]);
+});
+
+test('a slow answer from the usual server does not end a failover that began after its read', async () => {
+  const { client, servers, askedBy } = await failedOver('answers');
+  const { readable, writable } = new TransformStream();
+  servers[0] = () => new Response(readable);
+  await pass(30);
+  const slow = client.read('k');
+  await outcomeOf(client.increment('k'));
+  servers[0] = refuses(503, 'starting');
+  await askedBy(read);
+  await Response.json({ key: 'k', value: 0 }).body?.pipeTo(writable);
+  expect([await outcomeOf(slow), await askedBy(read)]).toEqual([0, [1]]);
+});
+
+test('a refused read does not keep a concurrent read from moving further reads', async () => {
+  const { client, servers, askedBy } = begin('hangs', 'answers');
+  const slow = client.read('k');
+  servers[0] = sends(404, 'no route');
+  await askedBy(read);
+  await outcomeOf(slow);
+  expect(await askedBy(read)).toEqual([1]);
 });
 
 test('a slow answer from the first server does not undo the failover of a later read', async () => {
