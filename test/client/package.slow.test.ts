@@ -246,6 +246,16 @@ describe('explain, started through npx, prints a command that shows the failure 
     cpSync(packageFile, join(root, folder, basename(packageFile)));
     expect(await again(join(root, folder), first)).toContain(basename(packageFile));
   });
+
+  test.each(['save_dev', 'save_optional', 'save_peer'])(
+    'from a tarball, if the setting %s makes npm record it in another field than dependencies',
+    async (setting) => {
+      const root = temporaryDirectory();
+      cpSync(packageFile, join(root, basename(packageFile)));
+      const first = `npm_config_${setting}=true npx --yes ./g-counter-*.tgz`;
+      expect(await again(root, first)).toContain(basename(packageFile));
+    },
+  );
 });
 
 /** Returns the minified bundle that esbuild creates from this module for a browser. */

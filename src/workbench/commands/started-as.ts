@@ -37,9 +37,11 @@ function packageFileOf(folder: string): string | undefined {
   if (basename(dirname(dirname(dirname(folder)))) !== '_npx') return undefined;
   // The recorded path is relative to the real folder of the cache, which may be behind a symbolic link.
   const project = realpathSync(dirname(dirname(folder)));
-  const { dependencies } = Object(parseJson(readFileSync(join(project, 'package.json'), 'utf8')));
-  const source = String(Object(dependencies)['g-counter']);
-  return source.startsWith('file:') ? resolve(project, source.slice('file:'.length)) : undefined;
+  const manifest = Object(parseJson(readFileSync(join(project, 'package.json'), 'utf8')));
+  // Settings of npm such as `save-dev` decide which field has the package.
+  const sources = Object.values(manifest).map((field) => String(Object(field)['g-counter']));
+  const source = sources.find((each) => each.startsWith('file:'));
+  return source === undefined ? undefined : resolve(project, source.slice('file:'.length));
 }
 
 function pageOf(docs: string): string | undefined {
