@@ -1,10 +1,14 @@
-/** Tests how the node and the workbench end if their stdout fails. The two programs follow the same rule. */
+/**
+ * Tests how the node and the workbench end if their stdout fails, and that the programs work with a stdout that has no
+ * file descriptor. test/server/commands/lost-output.slow.test.ts tests the server with a stdout that fails.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { Worker } from 'node:worker_threads';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { objectFrom } from './support/json.ts';
 import { minimalEnv, run, temporaryDirectory } from './support/process/program.ts';
@@ -87,5 +91,26 @@ describe.each(commands)('if nobody reads %s, the program exits silently with sta
     const child = spawn('sh', ['-c', command], { env: minimalEnv(), stdio: ['ignore', stdout, 'pipe'] });
     const [stderr, [status]] = await Promise.all([text(child.stderr), once(child, 'close')]);
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+  });
+});
+
+describe('in a worker thread, whose stdout has no file descriptor,', () => {
+  /** Runs a program in a worker thread, and resolves with its exit status and output. Rejects if the program throws. */
+  async function inWorker(program: string, argv: string[], input = '') {
+    const worker = new Worker(program, { argv, stdin: input !== '', stdout: true, execArgv: [] });
+    worker.stdin?.end(input);
+    const [stdout, [status]] = await Promise.all([text(worker.stdout), once(worker, 'exit')]);
+    return { status, stdout };
+  }
+
+  test('the node sends the same replies as in a process', async () => {
+    const { stdout } = await run('sh', ['-c', `${NODE} <${FIXTURE}`]);
+    const input = readFileSync(FIXTURE, 'utf8');
+    expect(await inWorker('./bin/g-counter', ['--store', 'memory'], input)).toEqual({ status: 0, stdout });
+  });
+
+  test("the server's program prints the same help as in a process", async () => {
+    const { stdout } = await run('bin/g-counter-server', ['--help']);
+    expect(await inWorker('./bin/g-counter-server', ['--help'])).toEqual({ status: 0, stdout });
   });
 });

@@ -5,9 +5,9 @@
  * that with `--store memory`, the end of stdin lets the queued requests finish. It then waits until all output is
  * written, however slow the reader is. Only a signal limits that wait. The program also stops if stdout fails.
  */
-import { fstatSync, writeFileSync } from 'node:fs';
 import { reportsUsage } from '../common/cli/arguments.ts';
 import { helpOf, optionsFrom } from '../common/cli/settings.ts';
+import { guardStdout } from '../common/cli/stdout.ts';
 import { version } from '../common/cli/version.ts';
 import { pause } from '../common/runtime/clock.ts';
 import { LineWriter } from '../common/runtime/lines.ts';
@@ -36,33 +36,22 @@ const FLUSH_TIMEOUT_MS = 500;
 /** How long the node keeps working after a signal, so that requests which the store is about to answer still succeed. */
 const SIGNAL_GRACE_MS = 20;
 
-/** The errors with which a write to a pipe or a socket fails after its reader has gone away. */
-const READER_GONE: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'ENOTCONN']);
-
 /**
- * Ends the program if stdout fails, because a node is useless without its replies. A reader that has gone away wants no
- * more output, so that is a normal end. Any other error, such as a full disk, has lost output that somebody expects.
+ * Ends the program if stdout fails, because a node is useless without its replies. A reader that has gone away is a
+ * normal end.
  */
 function exitIfStdoutFails(): void {
-  const { stdout, stderr } = process;
-  // If only a part of a write fits on the disk, Node.js drops the rest without an error. `writeFileSync` throws instead.
-  if (fstatSync(stdout.fd).isFile()) {
-    // oxlint-disable-next-line no-underscore-dangle -- This is the method with which a Writable writes.
-    stdout._write = (chunk: Buffer, _encoding, done) => {
-      try {
-        writeFileSync(stdout.fd, chunk);
-      } catch (error) {
-        return done(Object(error));
-      }
-      done();
-    };
-  }
-  stdout.on('error', (error: NodeJS.ErrnoException) => {
-    // Further writes can fail while the report of the first error is being written.
-    if (process.exitCode === 1) return;
-    if (READER_GONE.has(error.code)) process.exit(0);
-    process.exitCode = 1;
-    stderr.write(`g-counter: cannot write to stdout: ${error.message}\n`, () => process.exit());
+  // Further writes can fail while the report of the first error is being written.
+  const hasFailed = (): boolean => process.exitCode === 1;
+  guardStdout({
+    onReaderGone() {
+      if (!hasFailed()) process.exit(0);
+    },
+    onLostOutput({ message }) {
+      if (hasFailed()) return;
+      process.exitCode = 1;
+      process.stderr.write(`g-counter: cannot write to stdout: ${message}\n`, () => process.exit());
+    },
   });
 }
 

@@ -1,9 +1,8 @@
 /** Runs `g-counter-server export`, which prints the counters of a server or of etcd. */
 import { stdout } from 'node:process';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import * as flag from '../../common/cli/flags.ts';
 import { type Environment, helpFlag, helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
+import { writeCompletely } from '../../common/cli/stdout.ts';
 import { LOWER_BOUND } from '../../common/crdt/counter-state.ts';
 import { asError } from '../../common/runtime/error.ts';
 import { snapshotText } from '../store/disk/snapshot.ts';
@@ -32,7 +31,8 @@ const exportHelp = `Usage: g-counter-server export --url URL [options] > FILE
 
 Prints the counters, sorted by key. Servers can keep counting during an export. CSV has the columns key and value. JSON
 has the named totals that add up to each value: {"KEY": {"NAME": TOTAL, ...}, ...}. Import reads both formats. If an
-export fails, it exits with status 1, and its output is empty (CSV) or invalid (JSON), so it cannot pass for complete.
+export fails, it exits with status 1. Always check that status: if the disk fills up, a part of the output remains, and
+a part of a CSV file looks like a complete one.
 
 ${helpOf(exportFlags, HELP_COLUMN)}
 
@@ -101,7 +101,7 @@ function unexpected(why: string): never {
 
 async function print(pages: Pages, format: Format): Promise<void> {
   try {
-    await pipeline(Readable.from(exportText(pages, format)), stdout, { end: false });
+    await writeCompletely(exportText(pages, format));
   } catch (error) {
     const state = format === 'json' ? 'incomplete and not valid JSON' : 'incomplete';
     throw new Error(`${reasonOf(error)}; the output is ${state}`, { cause: error });
@@ -112,8 +112,8 @@ export const exportText = (pages: Pages, format: Format): AsyncIterable<string> 
   format === 'csv' ? csvText(pages) : snapshotText(withLowerBounds(pages));
 
 /**
- * Yields the CSV text only after the last page has arrived. If the export failed partway, a truncated CSV file would
- * look complete.
+ * Yields the CSV text only after the last page has arrived. A truncated CSV file looks complete, so a failure of the
+ * server or of etcd must leave the output empty.
  */
 async function* csvText(pages: Pages): AsyncGenerator<string, void, void> {
   const texts = [`${EXPORT_HEADER}\n`];

@@ -22,6 +22,7 @@ import { reportsUsage, UsageError } from '../../common/cli/arguments.ts';
 import { printable } from '../../common/runtime/quoting.ts';
 import type { Environment } from '../../common/cli/settings.ts';
 import { listenErrorText } from '../../common/cli/listen-error.ts';
+import { guardStdout } from '../../common/cli/stdout.ts';
 import { onStopSignal } from '../../common/cli/stop-signals.ts';
 import { version } from '../../common/cli/version.ts';
 import { Credentials } from './credentials.ts';
@@ -50,9 +51,10 @@ const logs: Logs = {
 };
 
 async function main(args: string[]): Promise<void> {
-  // Ignore write errors such as EPIPE. The server must keep running if the reader of its log exits, and `--help | head`
-  // must not fail.
-  for (const output of [process.stderr, process.stdout]) output.on('error', () => {});
+  // Ignore write errors. The server must keep running if its log fails, and the status of a command describes its work.
+  // The work of `export` is its output, so that command checks each write itself.
+  guardStdout();
+  process.stderr.on('error', () => {});
   const command = COMMANDS.get(args[0] ?? '');
   if (command !== undefined) return runCommand(command, args.slice(1));
   // Ignore the environment for --help and --version, so that an invalid variable cannot make them fail.

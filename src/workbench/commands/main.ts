@@ -4,7 +4,6 @@
  * The worker threads of `simulate --seeds` load the same bundle. In a worker thread, this module simulates the seeds
  * that it is sent instead of running a command.
  */
-import { fstatSync, writeFileSync } from 'node:fs';
 import { isMainThread, workerData } from 'node:worker_threads';
 import { eraseLine } from '../../common/runtime/status-line.ts';
 import { stderrLog } from '../../common/runtime/system.ts';
@@ -14,6 +13,7 @@ import { listed } from '../run/words.ts';
 import { serveSeeds } from './seed-search.ts';
 import { EXIT_USAGE, UsageError } from '../../common/cli/arguments.ts';
 import { didYouMean } from '../../common/runtime/near-miss.ts';
+import { guardStdout } from '../../common/cli/stdout.ts';
 import { onStopSignal } from '../../common/cli/stop-signals.ts';
 import { version } from '../../common/cli/version.ts';
 import { compareCommand } from './compare-command.ts';
@@ -103,31 +103,13 @@ function statusAfter(error: unknown, command: string | undefined, stop: AbortSig
   return EXIT_HARNESS_FAILED;
 }
 
-/** The errors with which a write to a pipe or a socket fails after its reader has gone away, as after `| head`. */
-const READER_GONE: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'ENOTCONN']);
-
 /**
  * Keeps the command running if stdout fails, and calls `report` when the process is about to exit, because only then is
  * the outcome of the last write known. A reader that has gone away is not a failure.
  */
 function onLostOutput(report: (error: Error) => void): void {
-  const { stdout } = process;
-  // If only a part of a write fits on the disk, Node.js drops the rest without an error. `writeFileSync` throws instead.
-  if (fstatSync(stdout.fd).isFile()) {
-    // oxlint-disable-next-line no-underscore-dangle -- This is the method with which a Writable writes.
-    stdout._write = (chunk: Buffer, _encoding, done) => {
-      try {
-        writeFileSync(stdout.fd, chunk);
-      } catch (error) {
-        return done(Object(error));
-      }
-      done();
-    };
-  }
   let failure: Error | undefined;
-  stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (!READER_GONE.has(error.code)) failure = error;
-  });
+  guardStdout({ onLostOutput: (error) => (failure = error) });
   process.once('beforeExit', () => {
     if (failure !== undefined) report(failure);
   });
