@@ -88,7 +88,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # docs/etcd.md lists these versions.
+        # docs/upgrading.md lists these versions.
         version: [3.5.36, 3.6.14]
     steps:
       - uses: actions/checkout@v7
