@@ -11,6 +11,9 @@
  * the failover if that server answers. The time of the next probe is set when a probe begins, not when it ends. Thus no
  * other read joins a probe that is waiting, and a probe that is aborted needs no cleanup.
  *
+ * A refusal normally ends a read. A probe goes on instead, as far as the server at which it would otherwise have begun,
+ * so that it does not fail merely because it was chosen as the probe.
+ *
  * All delays end early when the visitor leaves the page.
  */
 import { onAbort } from './abort.ts';
@@ -29,21 +32,33 @@ export interface ReadRoute {
   /** The servers in the order in which to try them. */
   readonly endpoints: readonly Endpoint[];
   readonly onAnswer?: (endpoint: Endpoint) => void;
-  readonly onRefusal?: (endpoint: Endpoint, error: CounterError) => void;
+  /** Says whether the read goes on with the next server. Without this function, a refusal ends the read. */
+  readonly onRefusal?: (endpoint: Endpoint, error: CounterError) => 'continue' | 'reject';
 }
 
 /** Describes reads that have left the current server. */
 interface Failover {
   /** The index of the server at which reads begin. */
-  readonly first: number;
+  first: number;
   /** The time from which the next read is a probe. */
   probeAtMs: number;
 }
 
+/** Holds the failover, which is missing while reads begin at the current server. */
+interface ReadState {
+  failover?: Failover;
+}
+
 const PROBE_INTERVAL_MS = 30_000;
 
-/** Whether a refusal concerns the counter's key, which every server would refuse, rather than the server that sent it. */
-const concernsKey = ({ code }: CounterError): boolean => code === 'invalid_key' || code === 'forbidden';
+/**
+ * Ends the failover after a read has been refused, because reads would keep failing at a server whose proxy has lost its
+ * route. The exceptions concern the counter's key, which other servers probably refuse too.
+ */
+function rejectRead(reads: ReadState, { code }: CounterError): 'reject' {
+  if (code !== 'invalid_key' && code !== 'forbidden') delete reads.failover;
+  return 'reject';
+}
 
 export class Pool {
   readonly endpoints: readonly Endpoint[];
@@ -54,10 +69,10 @@ export class Pool {
   readonly #timeoutMs: number;
   #current = 0;
   /**
-   * Each counted batch and each end of a failover replaces this object. A read that began earlier then changes only the
-   * discarded object, and cannot lead later reads away from the current server.
+   * This object is replaced whenever the current server counts a batch or ends a failover by answering. A read that began
+   * earlier then changes only the discarded object, and cannot lead later reads away from that server.
    */
-  #reads: { failover?: Failover } = {};
+  #reads: ReadState = {};
 
   /** Throws a TypeError if the token or the timeout is invalid. */
   constructor(urls: readonly string[], token: string | undefined, platform: Platform, timeoutMs = Infinity) {
@@ -79,41 +94,52 @@ export class Pool {
   /** Returns the route for a read that begins now. A read whose signal is already aborted is never a probe. */
   routeForRead({ signal }: Limits): ReadRoute {
     const reads = this.#reads;
-    const isCurrent = (endpoint: Endpoint): boolean => endpoint === this.endpoints[this.#current];
-    const endFailover = (): void => {
-      if (reads === this.#reads && reads.failover !== undefined) this.resetReads();
-    };
-
     const { failover } = reads;
-    if (failover !== undefined && this.platform.nowMs() >= failover.probeAtMs && signal?.aborted !== true) {
-      failover.probeAtMs = this.platform.nowMs() + PROBE_INTERVAL_MS;
-      return {
-        endpoints: this.inTurn,
-        onAnswer: (endpoint) => {
-          if (isCurrent(endpoint)) endFailover();
-        },
-        // A refused key also shows that the server works. A program that polls such a key could use up every probe.
-        onRefusal: (endpoint, error) => {
-          if (isCurrent(endpoint) && concernsKey(error)) endFailover();
-        },
-      };
-    }
-
+    if (failover !== undefined && this.platform.nowMs() >= failover.probeAtMs && signal?.aborted !== true)
+      return this.#beginProbe(reads, failover);
     const endpoints = this.#startingAt(failover?.first ?? this.#current);
     return {
       endpoints,
       onAnswer: (endpoint) => {
         if (endpoint === endpoints[0]) return;
-        if (isCurrent(endpoint)) return endFailover();
+        const first = this.endpoints.indexOf(endpoint);
+        if (first === this.#current) return this.#endFailover(reads);
         // A move from one other server to the next must not postpone the probe.
-        const probeAtMs = reads.failover?.probeAtMs ?? this.platform.nowMs() + PROBE_INTERVAL_MS;
-        reads.failover = { first: this.endpoints.indexOf(endpoint), probeAtMs };
+        reads.failover ??= { first, probeAtMs: this.platform.nowMs() + PROBE_INTERVAL_MS };
+        reads.failover.first = first;
       },
-      // A refused read does not try other servers, so reads would keep failing at a server whose proxy has lost its route.
-      onRefusal: (_, error) => {
-        if (!concernsKey(error)) endFailover();
+      onRefusal: (_, error) => rejectRead(reads, error),
+    };
+  }
+
+  #beginProbe(reads: ReadState, failover: Failover): ReadRoute {
+    failover.probeAtMs = this.platform.nowMs() + PROBE_INTERVAL_MS;
+    const endpoints = this.inTurn;
+    const [current] = endpoints;
+    const refusing = new Set<Endpoint | undefined>();
+    return {
+      endpoints,
+      onAnswer: (endpoint) => {
+        if (endpoint === current) this.#endFailover(reads);
+      },
+      onRefusal: (endpoint, error) => {
+        // A server can only refuse a second time if no server has answered in a whole round.
+        if (refusing.has(endpoint)) return 'reject';
+        if (endpoint !== this.endpoints[failover.first]) {
+          refusing.add(endpoint);
+          return 'continue';
+        }
+        // A read that both servers refuse says nothing about the current server, so the next read becomes the probe.
+        // Otherwise, a program that polls a forbidden key could use up every probe.
+        if (refusing.has(current)) failover.probeAtMs = this.platform.nowMs();
+        return rejectRead(reads, error);
       },
     };
+  }
+
+  /** Ends the failover in `reads`, unless it has ended already. */
+  #endFailover(reads: ReadState): void {
+    if (reads === this.#reads && reads.failover !== undefined) this.resetReads();
   }
 
   /** Makes reads begin at the current server again. */

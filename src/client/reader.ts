@@ -38,10 +38,8 @@ async function readJson<Result>(
         route.onAnswer?.(endpoint);
         return result;
       }
-      if (answer.is === 'refused') {
-        route.onRefusal?.(endpoint, answer.error);
+      if (answer.is === 'refused' && route.onRefusal?.(endpoint, answer.error) !== 'continue')
         throw answer.error;
-      }
       const reason = answer.error?.cause;
       // Next.js uses errors with a `digest` for its own control flow, and throws them from `fetch`. They must propagate
       // unchanged.

@@ -76,10 +76,8 @@ async function* follow(
         if (route !== undefined) cause = new CounterError('http_200', NOT_FROM_A_SERVER);
       } else {
         const answer = answerFrom(response, await within(response.text()), pool.platform);
-        if (answer.is === 'refused') {
-          route?.onRefusal?.(endpoint, answer.error);
+        if (answer.is === 'refused' && route?.onRefusal?.(endpoint, answer.error) !== 'continue')
           throw answer.error;
-        }
         ({ retryAfterMs: waitMs, error: cause } = answer);
       }
     } catch (error) {

@@ -33,17 +33,19 @@ function answer({ pathname, searchParams }: URL, value: number): Response {
 
 /**
  * Creates a client for servers that are numbered from 0. `servers` says how each of them treats reads, and a test can
- * change it. Health checks and increments always succeed.
+ * change it. Increments always succeed, and so do the health checks of servers that are not in `unhealthy`.
  */
 function begin(...servers: Behaviour[]) {
   const reads: number[] = [];
   const increments: number[] = [];
+  const unhealthy = new Set<number>();
   const client = new CounterClient({
     endpoints: servers.map((_, n) => `http://server-${n}`),
     async fetch(address, { method, signal }) {
       const url = new URL(address);
       const n = Number(url.hostname.at(-1));
       if (method === 'POST') increments.push(n);
+      if (url.pathname === '/health' && unhealthy.has(n)) return refuses(503, 'starting')();
       if (method === 'POST' || url.pathname === '/health') return answer(url, n);
       reads.push(n);
       const behaviour = servers[n];
@@ -58,7 +60,7 @@ function begin(...servers: Behaviour[]) {
     await outcomeOf(call(client, options));
     return [...new Set(reads)];
   };
-  return { client, servers, reads, increments, askedBy };
+  return { client, servers, reads, increments, unhealthy, askedBy };
 }
 
 /** Lets time pass until the call is settled. Resolves with its value or its error. */
@@ -231,22 +233,67 @@ describe.each(Object.entries({ read, readMany, list, balance, watch }))('after a
     expect([await limited(), await limited()]).toEqual([[0], [0]]);
   });
 
-  test.each<[string, Behaviour, number]>([
-    ['brings reads back if the usual server refuses its key as invalid', refuses(400, 'invalid_key'), 0],
-    ['brings reads back if the usual server refuses its key as forbidden', refuses(403, 'forbidden'), 0],
-    ['does not bring reads back to a server whose proxy answers with 404', sends(404, 'no route'), 1],
-    ['does not bring reads back to a server that refuses the token', refuses(401, 'unauthorized'), 1],
-  ])('%s', async (_claim, refusal, next) => {
-    const { askedBy } = await failedOver(refusal);
-    await pass(30);
-    expect([await askedBy(call), await askedBy(read)]).toEqual([[0], [next]]);
+  describe.each<[string, Behaviour, number[]]>([
+    ['invalid_key', refuses(400, 'invalid_key'), [1]],
+    ['forbidden', refuses(403, 'forbidden'), [1]],
+    ['unauthorized', refuses(401, 'unauthorized'), [0, 1]],
+    ['http_404', sends(404, 'no route'), [0, 1]],
+  ])('if it is refused with %s when it tries the usual order,', (code, refusal, next) => {
+    test('goes on to the server for reads, and leaves further reads there', async () => {
+      const { client, reads, askedBy } = await failedOver(refusal, refusal);
+      await pass(30);
+      expect(await outcomeOf(call(client, {}))).not.toBeInstanceOf(Error);
+      expect([reads.slice(0, 3), await askedBy(read)]).toEqual([[0, 1, 2], [2]]);
+    });
+
+    test('does not keep the next read from returning, if all servers refuse it', async () => {
+      const { client, servers, askedBy } = await failedOver(refusal);
+      servers[1] = refusal;
+      await pass(30);
+      expect(await outcomeOf(call(client, {}))).toMatchObject({ code });
+      servers.fill('answers');
+      expect([await askedBy(read), await askedBy(read)]).toEqual([[0], [0]]);
+    });
+
+    test('rejects with that code if the server for reads is down', async () => {
+      const { client, servers } = await failedOver(refusal);
+      servers[1] = refuses(503, 'starting');
+      await pass(30);
+      expect(await outcomeOf(call(client, { timeoutMs: 60_000 }))).toMatchObject({ code });
+    });
+
+    test('acts like any refused read, if the usual server hangs and the server for reads refuses', async () => {
+      const { servers, askedBy } = await failedOver('hangs');
+      servers[1] = refusal;
+      await pass(30);
+      expect([await askedBy(call, { timeoutMs: 4000 }), await askedBy(read)]).toEqual([[0, 1], next]);
+    });
   });
 
-  test('does not bring reads back if another server than the usual one refuses its key', async () => {
+  test('does not bring reads back to a server that refuses its key, but hangs for other keys', async () => {
     const { servers, askedBy } = await failedOver('hangs');
-    servers[1] = refuses(400, 'invalid_key');
+    servers.fill(refuses(403, 'forbidden'));
     await pass(30);
-    expect([await askedBy(call, { timeoutMs: 4000 }), await askedBy(read)]).toEqual([[0, 1], [1]]);
+    await askedBy(call);
+    servers.splice(0, 2, 'hangs', 'answers');
+    const signal = abortedAfter(500);
+    expect([await askedBy(read, { signal }), await askedBy(read)]).toEqual([[0], [1]]);
+  });
+
+  test('tries the usual server only once after an idle hour', async () => {
+    const { askedBy } = await failedOver(refuses(503, 'starting'));
+    await pass(3600);
+    expect([await askedBy(call), await askedBy(call)]).toEqual([[0, 1], [1]]);
+  });
+
+  test('returns to the server for increments, even if that is not the first endpoint', async () => {
+    const { client, servers, unhealthy, askedBy } = begin('answers', refuses(503, 'starting'), 'answers');
+    unhealthy.add(0).add(2);
+    await outcomeOf(client.increment('k'));
+    expect(await askedBy(call)).toEqual([1, 2]);
+    servers[1] = 'answers';
+    await pass(30);
+    expect([await askedBy(call), await askedBy(read)]).toEqual([[1], [1]]);
   });
 
   test('does not postpone the return when it moves reads between other servers', async () => {
@@ -323,13 +370,27 @@ test('a slow answer from the usual server does not end a failover that began aft
   expect([await outcomeOf(slow), await askedBy(read)]).toEqual([0, [1]]);
 });
 
-test('a refused read does not keep a concurrent read from moving further reads', async () => {
+test('a refusal at the server for reads does not keep a waiting read from moving further reads', async () => {
   const { client, servers, askedBy } = begin('hangs', 'answers');
-  const slow = client.read('k');
-  servers[0] = sends(404, 'no route');
-  await askedBy(read);
-  await outcomeOf(slow);
+  const first = client.read('k');
+  await pass(5);
+  const second = client.read('k');
+  await outcomeOf(first);
+  servers[1] = sends(414, 'too long');
   expect(await askedBy(read)).toEqual([1]);
+  servers[1] = 'answers';
+  await outcomeOf(second);
+  expect(await askedBy(read)).toEqual([1]);
+});
+
+test('a slow read that fails over after an earlier one does not postpone the return', async () => {
+  const { client, servers, askedBy } = begin('hangs', 'answers');
+  const first = client.read('k');
+  await pass(10);
+  await outcomeOf(Promise.all([first, client.read('k')]));
+  servers[0] = 'answers';
+  await pass(20);
+  expect(await askedBy(read)).toEqual([0]);
 });
 
 test('a slow answer from the first server does not undo the failover of a later read', async () => {
