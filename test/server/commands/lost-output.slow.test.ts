@@ -8,6 +8,7 @@ import { closeSync, constants, openSync, readFileSync, statSync, writeFileSync, 
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { beforeAll, describe, expect, test } from 'vitest';
+import { shellWord } from '../../../src/common/runtime/quoting.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { eventually } from '../../support/eventually.ts';
 import { type Exit, minimalEnv, Program, run, temporaryDirectory } from '../../support/process/program.ts';
@@ -45,16 +46,16 @@ beforeAll(async () => {
   server = await filledServer();
 });
 
-/** Creates a file to which a program that runs with `LIMIT` can append only `bytes` more bytes. */
-function fileWithRoom(bytes: number): string {
-  const file = newFile();
-  writeFileSync(file, Buffer.alloc(limitBytes - bytes));
-  return file;
+/**
+ * Starts the server's program with a stdout that has room for only `bytes` more bytes. `redirections` are further
+ * redirections for the shell.
+ */
+function startWithRoom(bytes: number, args: readonly string[], redirections = ''): Program {
+  const script = `exec >"$0" && head -c ${limitBytes - bytes} /dev/zero && exec "$@" ${redirections}`;
+  return new Program('sh', ['-c', script, newFile(), SERVER, ...args], LIMIT);
 }
 
-/** Runs the server's program with a stdout that has room for only `bytes` bytes. */
-const withRoom = (bytes: number, args: readonly string[]): Promise<Exit> =>
-  run('sh', ['-c', '"$@" >>"$0"', fileWithRoom(bytes), SERVER, ...args], LIMIT);
+const withRoom = (...args: Parameters<typeof startWithRoom>): Promise<Exit> => startWithRoom(...args).exit;
 
 const incomplete = (code: string) => ({
   status: 1,
@@ -99,29 +100,35 @@ describe.each([
   });
 });
 
-test('an export fails with one line if its reader goes away while the last write is waiting', async () => {
-  const fifo = newFile();
-  execFileSync('mkfifo', [fifo]);
-  const reader = openSync(fifo, constants.O_RDONLY | constants.O_NONBLOCK);
-  const writer = openSync(fifo, constants.O_WRONLY | constants.O_NONBLOCK);
-  // Fill the pipe, so that even a short export has to wait.
-  expect(() => {
-    for (;;) writeSync(writer, 'x');
-  }).toThrow('EAGAIN');
-  const logging = await startServer({ args: ['--verbose'] });
-  const child = spawn(SERVER, ['export', ...urlOf(logging)], {
-    env: minimalEnv(),
-    stdio: ['ignore', writer, 'pipe'],
-  });
-  closeSync(writer);
-  const exit = Promise.all([child.stderr && text(child.stderr), once(child, 'close')]);
-  // The export writes as soon as it has the response, which is almost always before the server has stopped.
-  await logging.until(() => logging.stderr.includes('GET /counters'));
-  await logging.kill('SIGTERM');
-  closeSync(reader);
-  const [stderr, [status]] = await exit;
-  expect({ status, stderr }).toEqual(incomplete('EPIPE'));
-});
+// macOS does not wake a waiting writer when the reader of a named pipe goes away.
+const isMac = process.platform === 'darwin';
+
+test.skipIf(isMac)(
+  `an export fails with one line if its reader goes away while the last write is waiting${isMac ? ' (skipped on macOS)' : ''}`,
+  async () => {
+    const fifo = newFile();
+    execFileSync('mkfifo', [fifo]);
+    const reader = openSync(fifo, constants.O_RDONLY | constants.O_NONBLOCK);
+    const writer = openSync(fifo, constants.O_WRONLY | constants.O_NONBLOCK);
+    // Fill the pipe, so that even a short export has to wait.
+    expect(() => {
+      for (;;) writeSync(writer, 'x');
+    }).toThrow('EAGAIN');
+    const logging = await startServer({ args: ['--verbose'] });
+    const child = spawn(SERVER, ['export', ...urlOf(logging)], {
+      env: minimalEnv(),
+      stdio: ['ignore', writer, 'pipe'],
+    });
+    closeSync(writer);
+    const exit = Promise.all([child.stderr && text(child.stderr), once(child, 'close')]);
+    // The export writes as soon as it has the response, which is almost always before the server has stopped.
+    await logging.until(() => logging.stderr.includes('GET /counters'));
+    await logging.kill('SIGTERM');
+    closeSync(reader);
+    const [stderr, [status]] = await exit;
+    expect({ status, stderr }).toEqual(incomplete('EPIPE'));
+  },
+);
 
 describe(`when an export syncs its file${straceSuffix}`, { skip: !hasStrace }, () => {
   const exportWith = (code: string): Promise<Exit> => {
@@ -154,8 +161,10 @@ describe('although its output is cut short,', () => {
       backup,
       Buffer.from(await (await fetch(`http://${addressOf(small)}/backup`)).arrayBuffer()),
     );
-    const args = ['-c', `${SERVER} restore "$1" <"$2" >>"$0"`, fileWithRoom(5), dataDir, backup];
-    expect(await run('sh', args, LIMIT)).toMatchObject({ status: 0, stderr: '' });
+    expect(await withRoom(5, ['restore', dataDir], `<${shellWord(backup)}`)).toMatchObject({
+      status: 0,
+      stderr: '',
+    });
     expect((await (await startServer({ dataDir })).read('k')).value).toBe(7);
   });
 
@@ -169,11 +178,7 @@ describe('although its output is cut short,', () => {
   test('the server keeps counting and stops cleanly', async () => {
     const port = await freePort();
     const flags = ['--port', `${port}`, '--data-dir', newFile(), '--disable-discovery', '--verbose'];
-    const program = new Program(
-      'sh',
-      ['-c', 'exec "$@" >>"$0" 2>&1', fileWithRoom(5), SERVER, ...flags],
-      LIMIT,
-    );
+    const program = startWithRoom(5, flags, '2>&1');
     const url = `http://127.0.0.1:${port}`;
     await eventually(async () => expect((await fetch(`${url}/health`)).status).toBe(200));
     const response = await fetch(`${url}/counter/incr/k`, { method: 'POST' });
