@@ -51,12 +51,12 @@ interface ReadState {
 
 const PROBE_INTERVAL_MS = 30_000;
 
-/**
- * Ends the failover after a read has been refused, because reads would keep failing at a server whose proxy has lost its
- * route. The exceptions concern the counter's key, which other servers probably refuse too.
- */
-function rejectRead(reads: ReadState, { code }: CounterError): 'reject' {
-  if (code !== 'invalid_key' && code !== 'forbidden') delete reads.failover;
+/** Whether a refusal concerns the counter's key, which other servers probably refuse too. */
+const concernsKey = ({ code }: CounterError): boolean => code === 'invalid_key' || code === 'forbidden';
+
+/** Ends a refused read. Also ends the failover, or reads would keep failing at a server whose proxy has lost its route. */
+function rejectRead(reads: ReadState, error: CounterError): 'reject' {
+  if (!concernsKey(error)) delete reads.failover;
   return 'reject';
 }
 
@@ -121,18 +121,18 @@ export class Pool {
       endpoints,
       onAnswer: (endpoint) => {
         if (endpoint === current) this.#endFailover(reads);
+        // The refusal was the current server's own fault after all, so the failover goes on.
+        else if (refusing.has(current)) reads.failover ??= failover;
       },
       onRefusal: (endpoint, error) => {
+        // A server that refuses a key is probably healthy. If that did not end the failover, a program that polls a
+        // forbidden key could use up every probe.
+        if (endpoint === current && concernsKey(error)) delete reads.failover;
+        if (endpoint === this.endpoints[failover.first]) return rejectRead(reads, error);
         // A server can only refuse a second time if no server has answered in a whole round.
         if (refusing.has(endpoint)) return 'reject';
-        if (endpoint !== this.endpoints[failover.first]) {
-          refusing.add(endpoint);
-          return 'continue';
-        }
-        // A read that both servers refuse says nothing about the current server, so the next read becomes the probe.
-        // Otherwise, a program that polls a forbidden key could use up every probe.
-        if (refusing.has(current)) failover.probeAtMs = this.platform.nowMs();
-        return rejectRead(reads, error);
+        refusing.add(endpoint);
+        return 'continue';
       },
     };
   }

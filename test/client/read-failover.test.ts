@@ -270,14 +270,36 @@ describe.each(Object.entries({ read, readMany, list, balance, watch }))('after a
     });
   });
 
-  test('does not bring reads back to a server that refuses its key, but hangs for other keys', async () => {
-    const { servers, askedBy } = await failedOver('hangs');
-    servers.fill(refuses(403, 'forbidden'));
+  test.each<[string, Behaviour]>([
+    ['refuses it too', refuses(403, 'forbidden')],
+    ['hangs', 'hangs'],
+  ])(
+    'ends the failover if the usual server refuses its key, and the server for reads %s',
+    async (_how, other) => {
+      const { servers, askedBy } = await failedOver(refuses(403, 'forbidden'));
+      servers[1] = other;
+      await pass(30);
+      await askedBy(call, { signal: abortedAfter(500) });
+      servers.splice(0, 2, refuses(403, 'forbidden'), 'answers');
+      // During a failover, this read would reach the second server.
+      expect(await askedBy(read)).toEqual([0]);
+    },
+  );
+
+  test('keeps other reads away from a usual server whose proxy answers with 404, even while it waits', async () => {
+    const { servers, askedBy } = await failedOver(sends(404, 'no route'));
+    servers[1] = 'hangs';
     await pass(30);
-    await askedBy(call);
-    servers.splice(0, 2, 'hangs', 'answers');
-    const signal = abortedAfter(500);
-    expect([await askedBy(read, { signal }), await askedBy(read)]).toEqual([[0], [1]]);
+    await askedBy(call, { signal: abortedAfter(500) });
+    servers[1] = 'answers';
+    expect(await askedBy(read)).toEqual([1]);
+  });
+
+  test('does not end the failover if only other servers than the usual one refuse its key', async () => {
+    const { servers, askedBy } = await failedOver('hangs', refuses(403, 'forbidden'));
+    servers[2] = refuses(403, 'forbidden');
+    await pass(30);
+    expect([await askedBy(call, { timeoutMs: 6000 }), await askedBy(read)]).toEqual([[0, 1, 2], [2]]);
   });
 
   test('tries the usual server only once after an idle hour', async () => {
