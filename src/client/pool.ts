@@ -12,7 +12,8 @@
  * other read joins a probe that is waiting, and a probe that is aborted needs no cleanup.
  *
  * A refusal normally ends a read. A probe goes on instead, as far as the server at which it would otherwise have begun,
- * so that it does not fail merely because it was chosen as the probe.
+ * so that it does not fail merely because it was chosen as the probe. If the current server refuses the probe's key, the
+ * failover ends, and resumes only if another server accepts that key.
  *
  * All delays end early when the visitor leaves the page.
  */

@@ -392,6 +392,38 @@ test('a slow answer from the usual server does not end a failover that began aft
   expect([await outcomeOf(slow), await askedBy(read)]).toEqual([0, [1]]);
 });
 
+describe('a slow answer from the server for reads does not resume a failover', () => {
+  /** Begins a read that tries the usual order. Returns a function that lets the second server answer that read. */
+  async function beginSlowRead({ client, servers }: ReturnType<typeof begin>) {
+    const { readable, writable } = new TransformStream();
+    servers[1] = () => new Response(readable);
+    await pass(30);
+    const slow = client.read('k');
+    await pass(1);
+    servers.splice(0, 2, 'answers', sends(404, 'no route'));
+    return async () => {
+      await Response.json({ key: 'k', value: 1 }).body?.pipeTo(writable);
+      expect(await outcomeOf(slow)).toBe(1);
+    };
+  }
+
+  test('after an increment has counted', async () => {
+    const setup = await failedOver(refuses(403, 'forbidden'));
+    const finish = await beginSlowRead(setup);
+    await outcomeOf(setup.client.increment('k'));
+    await finish();
+    expect(await setup.askedBy(read)).toEqual([0]);
+  });
+
+  test('after that server has refused another read', async () => {
+    const setup = await failedOver(refuses(503, 'starting'));
+    const finish = await beginSlowRead(setup);
+    expect(await setup.askedBy(read)).toEqual([1]);
+    await finish();
+    expect(await setup.askedBy(read)).toEqual([0]);
+  });
+});
+
 test('a refusal at the server for reads does not keep a waiting read from moving further reads', async () => {
   const { client, servers, askedBy } = begin('hangs', 'answers');
   const first = client.read('k');
