@@ -55,7 +55,10 @@ const PROBE_INTERVAL_MS = 30_000;
 /** Whether a refusal concerns the counter's key, which other servers probably refuse too. */
 const concernsKey = ({ code }: CounterError): boolean => code === 'invalid_key' || code === 'forbidden';
 
-/** Ends a refused read. Also ends the failover, or reads would keep failing at a server whose proxy has lost its route. */
+/**
+ * Ends a refused read. Unless the refusal concerns the key, this also ends the failover, because reads would otherwise
+ * keep failing at a server whose proxy has lost its route.
+ */
 function rejectRead(reads: ReadState, error: CounterError): 'reject' {
   if (!concernsKey(error)) delete reads.failover;
   return 'reject';
