@@ -3,7 +3,7 @@
  * containers of a Compose project.
  */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
@@ -78,10 +78,11 @@ export function ensureImage(
       for (const file of libraries) {
         folders.add(dirname(file));
         mkdirSync(join(image, dirname(file)), { recursive: true });
-        cpSync(file, join(image, file), { dereference: true });
+        // Most libraries are symbolic links, which `cpSync` fails to follow on Node.js 22 and 24.
+        copyFileSync(file, join(image, file));
       }
       mkdirSync(join(image, 'bin'), { recursive: true });
-      cpSync(path, join(image, 'bin', program), { dereference: true });
+      copyFileSync(path, join(image, 'bin', program));
     }
     execFileSync('tar', ['-C', image, '-c', '-f', join(root, 'image.tar'), '.']);
     const environment = `ENV PATH=/bin LD_LIBRARY_PATH=${[...folders].join(':')}`;
