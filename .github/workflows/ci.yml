@@ -4,8 +4,7 @@ on:
     # release.yml checks tags.
     branches: ['**']
   pull_request:
-  schedule:
-    - cron: '17 3 * * 1'
+  # For release.yml and weekly.yml. Do not add a schedule here; weekly.yml says why.
   workflow_call:
 
 permissions:
@@ -58,7 +57,7 @@ jobs:
       - run: bin/g-counter-workbench simulate --seeds 200
       - run: bin/g-counter-workbench simulate -w peers --seeds 100
 
-  # Together, these are `npm run test:full`.
+  # Together, these are `npm run test:full`. `.ci/run` reads the version of Node.js from this job.
   suite:
     runs-on: ubuntu-latest
     # With TEST_SCALE=1, the suite `soak` takes about 30 minutes on two busy cores.
