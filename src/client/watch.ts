@@ -7,7 +7,7 @@
  */
 import { abortedWith } from './abort.ts';
 import { CounterError } from './counter-error.ts';
-import { NOT_FROM_A_SERVER, answerFrom, retryDelayMs } from './endpoint.ts';
+import { type Endpoint, NOT_FROM_A_SERVER, answerFrom, retryDelayMs } from './endpoint.ts';
 import { type Counter, counterFrom } from './json.ts';
 import type { Limits, Pool, ReadRoute } from './pool.ts';
 import { pages } from './reader.ts';
@@ -41,6 +41,8 @@ async function* follow(
   let route: ReadRoute | undefined = pool.routeForRead(limits);
   let [endpoint] = route.endpoints;
   let lastEventId = '';
+  /** When each server's `Retry-After` ends. A server that is full must not delay the attempt at another server. */
+  const notBeforeMs = new Map<Endpoint, number>();
   /** The deadline for the first event. */
   let untilMs = pool.platform.nowMs() + pool.timeoutOf(limits);
   for (let failures = 1; endpoint !== undefined && !stop.aborted; failures++) {
@@ -50,7 +52,7 @@ async function* follow(
       const cancel = pool.platform.after(Math.min(SILENCE_MS, pool.shareMs(untilMs)), () => end.abort());
       return work.finally(cancel);
     };
-    let waitMs = 0;
+    let retryAfterMs = 0;
     let cause: unknown;
     try {
       const headers = lastEventId === '' ? {} : { 'last-event-id': lastEventId };
@@ -78,7 +80,7 @@ async function* follow(
         const answer = answerFrom(response, await within(response.text()), pool.platform);
         if (answer.is === 'refused' && route?.onRefusal?.(endpoint, answer.error) !== 'continue')
           throw answer.error;
-        ({ retryAfterMs: waitMs, error: cause } = answer);
+        ({ retryAfterMs, error: cause } = answer);
       }
     } catch (error) {
       if (error instanceof CounterError && error.code !== 'unavailable') throw error;
@@ -87,11 +89,14 @@ async function* follow(
       end.abort();
       forget();
     }
-    waitMs += retryDelayMs(pool.platform, Math.max(1, failures));
-    await pool.pause(waitMs, untilMs, cause, stop);
+    const nowMs = pool.platform.nowMs();
+    notBeforeMs.set(endpoint, nowMs + retryAfterMs);
     // Only the same server can resume after the last event, so it gets a second attempt.
     if (failures > 1 || lastEventId === '')
-      endpoint = endpoints[(endpoints.indexOf(endpoint) + 1) % endpoints.length];
+      endpoint = endpoints[(endpoints.indexOf(endpoint) + 1) % endpoints.length] ?? endpoint;
+    const requestedMs = Math.max(0, (notBeforeMs.get(endpoint) ?? nowMs) - nowMs);
+    const backoffMs = retryDelayMs(pool.platform, Math.max(1, failures));
+    await pool.pause(requestedMs + backoffMs, untilMs, cause, stop);
   }
 }
 

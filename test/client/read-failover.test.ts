@@ -4,6 +4,8 @@
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { CounterClient } from '../../src/client/client.ts';
+import { errorStatusOf } from '../../src/server/http/errors.ts';
+import { ApiError } from '../../src/server/store/api-error.ts';
 
 beforeEach(() => void vi.useFakeTimers({ now: Date.UTC(1994, 10, 6, 8, 49, 0) }));
 afterEach(() => {
@@ -18,7 +20,10 @@ const sends =
   (status: number, body: string, headers = {}) =>
   () =>
     new Response(body, { status, headers });
-const refuses = (status: number, code: string) => sends(status, JSON.stringify({ error: { code } }));
+
+/** Sends an error with the headers that the real server gives it, such as `Retry-After`. */
+const refuses = (status: number, code: ApiError['code']) =>
+  sends(status, JSON.stringify({ error: { code } }), errorStatusOf(new ApiError(code, '')).headers);
 
 /** Answers like a server on which every counter has the given value. */
 function answer({ pathname, searchParams }: URL, value: number): Response {
@@ -547,4 +552,58 @@ test('a watch still backs off if the date in Retry-After has passed', async () =
   const { client, reads } = begin((): Response => (reads.length < 100 ? busy() : Response.error()));
   expect(await outcomeOf(watch(client, { timeoutMs: 1000 }))).toMatchObject({ code: 'unavailable' });
   expect(reads.length).toBeLessThan(10);
+});
+
+describe('if a server answers a watch with Retry-After,', () => {
+  const full = refuses(503, 'too_many_watchers');
+
+  test('the watch starts at the next server without that delay, even if it is a probe', async () => {
+    const { client, reads } = begin(full, 'answers');
+    for (let round = 0; round < 2; round++) {
+      expect(await outcomeOf(watch(client, { timeoutMs: 1000 }))).toMatchObject({ value: 1 });
+      expect(reads.splice(0)).toEqual([0, 1, 1]);
+      await pass(30);
+    }
+  });
+
+  test('a running watch waits for its second attempt there, but not for the next server', async () => {
+    const { client, servers, reads } = begin('answers', 'answers');
+    const counters = client.watch();
+    await outcomeOf(counters.next());
+    servers[0] = full;
+    reads.length = 0;
+    const next = counters.next();
+    await pass(10);
+    expect(reads).toEqual([0]);
+    await pass(0.5);
+    expect(reads).toEqual([0, 0, 1, 1]);
+    expect(await next).toMatchObject({ value: { value: 1 } });
+    await counters.return();
+  });
+
+  test.each([[[10]], [[10, 1]], [[1, 10]], [[10, 1, 10]]])(
+    'servers that ask for %j seconds are tried in order, and each gets its own delay',
+    async (delays) => {
+      const times = delays.map((): number[] => []);
+      const { client, reads } = begin(
+        ...delays.map((seconds, n) => () => {
+          times[n]?.push(Date.now());
+          return sends(503, '', { 'retry-after': `${seconds}` })();
+        }),
+      );
+      await outcomeOf(watch(client, { signal: abortedAfter(15_000) }));
+      expect(reads).toEqual(reads.map((_, at) => at % delays.length));
+      for (const [n, [firstMs = NaN, secondMs = NaN]] of times.entries())
+        expect(secondMs - firstMs).toBeGreaterThanOrEqual(1000 * (delays[n] ?? NaN));
+    },
+  );
+
+  test('the watch asks every server before it rejects because a delay exceeds its timeout', async () => {
+    const { client, reads } = begin(full, full);
+    expect(await outcomeOf(watch(client, { timeoutMs: 5000 }))).toMatchObject({
+      code: 'unavailable',
+      cause: { code: 'too_many_watchers' },
+    });
+    expect(reads).toEqual([0, 1]);
+  });
 });
