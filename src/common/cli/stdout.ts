@@ -10,8 +10,8 @@ import { asError } from '../runtime/error.ts';
 
 /** The errors with which a write to a pipe or a socket fails after its reader has gone away, as after `| head`. */
 const READER_GONE: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'ENOTCONN']);
-/** The errors with which a file system says that it does not implement syncing. */
-const CANNOT_SYNC: ReadonlySet<unknown> = new Set(['EINVAL', 'ENOTSUP', 'ENOSYS']);
+/** The errors which say that the file system does not implement syncing, or that Node's permission model forbids it. */
+const CANNOT_SYNC: ReadonlySet<unknown> = new Set(['EINVAL', 'ENOTSUP', 'ENOSYS', 'ERR_ACCESS_DENIED']);
 
 /** The functions to call after a failed write. They can be called again for each further write. */
 export interface StdoutListeners {

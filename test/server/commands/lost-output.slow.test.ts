@@ -146,6 +146,22 @@ describe(`when an export syncs its file${straceSuffix}`, { skip: !hasStrace }, (
   );
 });
 
+test("an export to a file succeeds under Node's permission model, which forbids syncing", async () => {
+  const isKnown = (flag: string): boolean => process.allowedNodeEnvironmentFlags.has(flag);
+  const node = [
+    process.execPath,
+    isKnown('--permission') ? '--permission' : '--experimental-permission',
+    ...['--allow-net'].filter(isKnown),
+    '--allow-fs-read=*',
+    '--no-warnings',
+  ];
+  const file = newFile();
+  const args = ['export', ...urlOf(server), '--format', 'csv'];
+  const exit = await run('sh', ['-c', '"$@" >"$0"', file, ...node, SERVER, ...args]);
+  expect(exit).toMatchObject({ status: 0, stderr: '' });
+  expect(readFileSync(file, 'utf8')).toBe(CSV);
+});
+
 describe('although its output is cut short,', () => {
   test('import stores all counters and exits with status 0', async () => {
     const url = urlOf(await startServer());
