@@ -1,10 +1,12 @@
 /** Runs `g-counter-server export`, which prints the counters of a server or of etcd. */
-import { stdout } from 'node:process';
+import { stderr, stdout } from 'node:process';
 import * as flag from '../../common/cli/flags.ts';
 import { type Environment, helpFlag, helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
 import { writeCompletely } from '../../common/cli/stdout.ts';
 import { LOWER_BOUND } from '../../common/crdt/counter-state.ts';
 import { asError } from '../../common/runtime/error.ts';
+import { StatusLine } from '../../common/runtime/status-line.ts';
+import type { RemoteServer } from '../http/remote-server.ts';
 import { snapshotText } from '../store/disk/snapshot.ts';
 import { asApiError, EtcdError } from '../store/etcd/errors.ts';
 import { NODE_ID } from '../store/etcd/log-state.ts';
@@ -12,7 +14,7 @@ import { earlierTotals } from '../store/etcd/upgrade.ts';
 import { listPage } from '../store/named-counter.ts';
 import type { NamedCounter } from '../store/store.ts';
 import { csvCell, EXPORT_HEADER } from './import/counts/csv.ts';
-import { type ConnectedEtcd, connectEtcd, etcdCommandFlags, etcdCommandFrom } from './etcd-command.ts';
+import { type ConnectedEtcd, connectEtcd, etcdCommandFlags, etcdCommandFrom, say } from './etcd-command.ts';
 import { HELP_COLUMN } from './server-options.ts';
 import { prefixFlag, remoteServerFrom, urlFlags, withoutVariable } from './url-command.ts';
 
@@ -61,7 +63,7 @@ export async function exportCounters(args: string[], environment: Environment): 
   const server = remoteServerFrom(settings);
   if (server !== undefined) {
     settings.refuse([forEtcd], 'is for exporting directly from etcd, and cannot be used with --url');
-    return print(server.list(prefix), format);
+    return exportFromServer(server, prefix, format);
   }
   settings.refuse([urlFlags], 'requires --url http://HOST:PORT');
   const etcd = await connectEtcd(etcdCommandFrom('export', settings));
@@ -70,6 +72,20 @@ export async function exportCounters(args: string[], environment: Environment): 
   } finally {
     await etcd.close();
   }
+}
+
+async function exportFromServer(server: RemoteServer, prefix: string, format: Format): Promise<void> {
+  // Only a terminal shows the wait, because a script can take any output on stderr for a problem.
+  const line = stderr.isTTY ? new StatusLine(stderr) : undefined;
+  const { isOut } = await server
+    .untilStarted((status) => line?.show(`export: waiting while the server is ${status}`))
+    .finally(() => line?.erase());
+  await print(server.list(prefix), format);
+  // The warning comes last, so that it does not scroll away, and so that a failed export prints only its error.
+  if (isOut)
+    say(
+      'warning: this server is out of its cluster, so its counts can be outdated; for current counts, export from a server in the cluster',
+    );
 }
 
 const PAGE_COUNTERS = 1000;

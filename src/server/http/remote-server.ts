@@ -28,6 +28,8 @@ interface RemoteOptions {
 }
 
 const LIMITS = { timeoutMs: 30_000, maxBytes: 2 ** 27 };
+/** A proxy may leave `/health` unanswered, which must not hold up an export for long. */
+const HEALTH_LIMITS = { ...LIMITS, timeoutMs: 5000 };
 const BACKOFF = { firstMs: 100, longestMs: 2000 };
 /** How long to keep retrying a request: `busy` if the server answers 429, and `failing` for other temporary errors. */
 const RETRY_TIMEOUT_MS = { failing: 60_000, busy: 600_000 };
@@ -51,6 +53,7 @@ const CounterPage = object({
   cursor: as('next_cursor', nullable(text)),
 });
 const Merged = object({ counters: listOf(object({ value: integer })) });
+const Health = object({ status: text });
 const Refusal = object({ error: object({ message: text }) });
 
 /**
@@ -66,6 +69,40 @@ export class RemoteServer {
   constructor(options: RemoteOptions) {
     this.#options = options;
     this.#agent = new (options.url.protocol === 'https:' ? TlsAgent : Agent)({ keepAlive: true });
+  }
+
+  /**
+   * Waits while `/health` says `starting` or `joining`, because a server that is joining lists only the counters that it
+   * has received so far. Calls `onWait` before each pause, and rejects if the time for retries runs out.
+   *
+   * Any other answer, or none, ends the wait: proxies can hide `/health`, and a server whose disk has failed can still
+   * list its counters. `isOut` is true if the server says that it is out of its cluster.
+   */
+  async untilStarted(onWait: (status: string) => void): Promise<{ readonly isOut: boolean }> {
+    const { url, clock, random } = this.#options;
+    const timeoutMs = RETRY_TIMEOUT_MS.failing;
+    const untilMs = clock.nowMs() + timeoutMs;
+    for (let failures = 0; ; failures++) {
+      const status = await this.#unhealthyStatus();
+      if (status !== 'starting' && status !== 'joining') return { isOut: status === 'out' };
+      const waitMs = backoffMs(random, failures, BACKOFF);
+      if (clock.nowMs() + waitMs > untilMs)
+        throw new Error(
+          `${url.host} is still ${status} after ${timeoutMs / 1000} s: try again when its /health says ok`,
+        );
+      onWait(status);
+      await pause(clock, waitMs);
+    }
+  }
+
+  /** Resolves with the field `status` if `/health` answers with 503, and with undefined after any other answer or none. */
+  async #unhealthyStatus(): Promise<string | undefined> {
+    const response = await this.#send('/health', '', HEALTH_LIMITS).catch(() => undefined);
+    const health = response && decoded(response, Health);
+    // A proxy that answers in place of the server may then drop the connection. The next request must not reuse that
+    // connection, because its failure would be taken for a wrong URL.
+    if (health === undefined) this.#agent.destroy();
+    return response?.status === 503 ? health?.status : undefined;
   }
 
   /** Yields the counters with a prefix, page by page, in the order of their keys. */
@@ -147,7 +184,7 @@ export class RemoteServer {
     }
   }
 
-  #send(path: string, body: string): Promise<HttpResponse> {
+  #send(path: string, body: string, limits = LIMITS): Promise<HttpResponse> {
     const { url, token } = this.#options;
     const request = {
       ...urlToHttpOptions(url),
@@ -159,7 +196,7 @@ export class RemoteServer {
       },
       agent: this.#agent,
     };
-    return exchange(request, body, LIMITS);
+    return exchange(request, body, limits);
   }
 }
 
