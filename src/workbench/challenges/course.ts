@@ -78,8 +78,11 @@ export const stagesNamed = (name: string): readonly Challenge[] =>
   stages.filter(
     (stage) =>
       stage === challengeNamed(name) ||
-      (!stage.hasLimits && (stage.workloads.includes(name) || stage.name.replace(/\D$/, '') === name)),
+      (!stage.hasLimits && (stage.workloads.includes(name) || numberOf(stage) === name)),
   );
+
+/** Returns the number of the challenge that a stage belongs to, such as 5 for 5a. */
+export const numberOf = ({ name }: Challenge): string => name.replace(/\D$/, '');
 
 /** Returns the stage that a run with these options belongs to: the highest one whose conditions the options meet. */
 export const challengeOf = (options: RunOptions): Challenge =>

@@ -13,6 +13,7 @@ import { explain, type Explained } from '../explain/explain.ts';
 import { isDirectory, isFile, isProgram } from '../hosts/files.ts';
 import { programHosts } from '../hosts/program-hosts.ts';
 import { stepsHelp } from '../run/plan.ts';
+import { skippedNotes } from './explain-exits.ts';
 import {
   asJson,
   asJUnit,
@@ -124,6 +125,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
       onJudged: (each) => print(render(named(each), plan !== undefined, printed), named(each)),
     }).finally(() => progress.end());
     all.push(...results.map(named));
+    if (json) for (const note of results.flatMap(skippedNotes)) console.error(`${program} ${note}.`);
     if (!json && programs.length > 1)
       console.log(`${program}: ${results.map(named).map(inShort).join('; ')}`);
   }

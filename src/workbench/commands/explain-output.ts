@@ -24,7 +24,14 @@ import { standalone } from '../report/svg.ts';
 import { isBurst, isLong, type Plan } from '../run/plan.ts';
 import type { Trace } from '../run/trace.ts';
 import { counted, listed, shownInFull } from '../run/words.ts';
-import { exitParagraphs, exitsBeside, haveSameExit, whereItExited } from './explain-exits.ts';
+import {
+  exitParagraphs,
+  exitsBeside,
+  haveSameExit,
+  skippedNotes,
+  skippedParagraphs,
+  whereItExited,
+} from './explain-exits.ts';
 import { causeLines, lossLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
@@ -109,6 +116,7 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
     leftOut === 0 || explained.solved === undefined ? [] : wrap(slow, ''),
     isOnePlan ? [] : fullRunLines(explained),
     isOnePlan ? [] : nextLines(explained, failure),
+    ...skippedParagraphs(explained),
   ];
   return paragraphs.flatMap((lines) => (lines.join('') === '' ? [] : ['', ...lines])).slice(1);
 }
@@ -263,6 +271,7 @@ export const inShort = (explained: NamedResult): string =>
   [
     verdictInShort(explained),
     ...otherExitInShort(explained, failureOf(explained)).map((exit) => `warning: ${exit}`),
+    ...skippedNotes(explained),
   ].join('; ');
 
 function verdictInShort(explained: NamedResult): string {
@@ -339,9 +348,8 @@ export function asJUnit(all: readonly NamedResult[]): string {
     return `<${tag} message="${escapeXml(inShort(explained))}">${escapeXml(story.join('\n'))}</${tag}>`;
   };
   const stderrOf = (explained: NamedResult): string => {
-    const lines = exitParagraphs(
-      exitsBeside(explained, [explained.solved ? undefined : failureOf(explained)]),
-    ).flat();
+    const exits = exitsBeside(explained, [explained.solved ? undefined : failureOf(explained)]);
+    const lines = [...exitParagraphs(exits), ...skippedParagraphs(explained)].flat();
     return lines.length === 0 ? '' : `<system-err>${escapeXml(lines.join('\n'))}</system-err>`;
   };
   const cases = all.map(

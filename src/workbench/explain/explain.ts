@@ -18,7 +18,7 @@ import type { PlannedExit } from '../run/planned-run.ts';
 import { courseOptions } from '../run/workload.ts';
 import { type Context, decides } from './context.ts';
 import { counterexampleIn } from './counterexample.ts';
-import { recognise } from './recognise.ts';
+import { recognise, type Recognition, type SkippedChallenge } from './recognise.ts';
 import { distinct, findCounterexamples, type Findings, NOTHING, searchPlan } from './search.ts';
 import { simulate } from './simulation.ts';
 
@@ -67,6 +67,8 @@ export interface Explained extends Findings {
   readonly otherWorkload?: string;
   /** Every exit of a node in a plan of any stage, whether or not it decided the verdict. `measured` has its own. */
   readonly exits?: readonly PlannedExit[];
+  /** The challenges that are not judged. Only the last result of a program lists them, so that they are reported once. */
+  readonly skipped?: readonly SkippedChallenge[] | undefined;
 }
 
 /** Resolves with a result for each challenge. */
@@ -77,13 +79,14 @@ export async function explain(
   const { stages, stop, hostsOn, inRealTime = hostsOn } = task;
   const exits: PlannedExit[] = [];
   const onExit = (exit: PlannedExit): void => void exits.push(exit);
-  const known =
+  const known: Recognition =
     stages === undefined
       ? await recognise({ hostsOn, inRealTime, onExit }, stop)
-      : ({ kind: 'course', challenges: [stages] } as const);
+      : { kind: 'course', challenges: [stages] };
   const all: Explained[] = [];
   const add = (result: Explained): void => {
-    const explained = { ...result, exits: exits.splice(0) };
+    const isLast = known.kind === 'other' || all.length === known.challenges.length - 1;
+    const explained = { ...result, exits: exits.splice(0), skipped: isLast ? known.skipped : undefined };
     all.push(explained);
     task.onJudged?.(explained);
   };

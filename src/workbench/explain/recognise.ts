@@ -4,12 +4,16 @@
  * Programs handle an unknown request in many ways: they exit, return an error, stay silent, or even acknowledge it. So
  * we first send a nonsense request. A program knows a request type if it treats that type differently. Starting a
  * process can be slow, so one process gets all the requests unless it exits or hangs.
+ *
+ * A program can also know a request without implementing it. For example, the programs of a Rust project can share one
+ * message enum for the whole course, and exit at each other's requests. So if a program returns results for one
+ * challenge, and exits at every request that we try of another, that other challenge is skipped.
  */
 import type { Body, OutgoingBody } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
-import { challenges, otherWorkloads } from '../challenges/course.ts';
+import { challenges, numberOf, otherWorkloads } from '../challenges/course.ts';
 import { missingHandlerIn } from '../facts/facts.ts';
 import { messagesOf } from '../facts/messages.ts';
 import type { Hosts } from '../hosts/host.ts';
@@ -20,7 +24,17 @@ import type { Context } from './context.ts';
 import { Queue } from './scheduler.ts';
 import { playStepped } from './stepped.ts';
 
-export type Recognition =
+/** A challenge that is not judged, because the program exited at each of its requests that we tried. */
+export interface SkippedChallenge {
+  /** The value of `--challenge` that judges it, such as 5. */
+  readonly name: string;
+  /** The types of the requests. */
+  readonly requests: readonly string[];
+}
+
+export type Recognition = Workloads & { readonly skipped?: readonly SkippedChallenge[] };
+
+type Workloads =
   /**
    * The challenges that the program implements, each as a list of stages. If it implements none, it is assumed to be a
    * counter.
@@ -131,7 +145,15 @@ function findingOf({ requests, returns }: Probe, reactions: readonly Reaction[],
   const isMisnamed =
     known.length > 0 && Object.values(fields).some((value) => returns?.valueOf(value) !== undefined);
   const score = known.length + (isMisnamed ? 0.5 : 0);
-  return { type: requests.at(-1)?.type, hasResult, isKnown, isSolved: hasResult && isKnown, score };
+  const onlyExits = reactions.every(({ reply, fate }) => reply === undefined && fate !== 'silent');
+  return {
+    type: requests.at(-1)?.type,
+    onlyExits,
+    hasResult,
+    isKnown,
+    isSolved: hasResult && isKnown,
+    score,
+  };
 }
 
 export async function recognise(
@@ -201,9 +223,16 @@ export async function recognise(
     }),
   );
   const [other] = others.flat();
-  const sure = answered.filter((each) => !isLike(each, other?.like));
-  if (sure.length > 0) return { kind: 'course', challenges: sure.map(({ stages }) => stages) };
-  if (other !== undefined) return { kind: 'other', workload: other.name };
+  const inCourse = answered.filter((each) => !isLike(each, other?.like));
+  const sure = inCourse.filter(({ findings }) => !findings.every(({ onlyExits }) => onlyExits));
+  const skipped = inCourse
+    .filter((each) => !sure.includes(each))
+    .map(({ stages, findings }) => ({
+      name: numberOf(stages[0] ?? counter),
+      requests: findings.flatMap(({ type }) => type ?? []),
+    }));
+  if (sure.length > 0) return { kind: 'course', challenges: sure.map(({ stages }) => stages), skipped };
+  if (other !== undefined) return { kind: 'other', workload: other.name, skipped };
   // Nothing matched clearly, so choose the closest challenge. Some programs give the same reply to every request.
   const scoreOf = ({ findings }: (typeof all)[number]): number =>
     findings.reduce((sum, { score }) => sum + score, 0);

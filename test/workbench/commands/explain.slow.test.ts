@@ -1,5 +1,5 @@
 /** `explain` runs programs in any language step by step, and prints the smallest run that fails. */
-import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { machineMs, systemClock } from '../../../src/common/runtime/system.ts';
@@ -310,3 +310,38 @@ test.skipIf(!canSeeThreads)(
     void host.kill();
   },
 );
+
+describe('a correct echo server that exits at the requests of challenge 5', () => {
+  const path = program(
+    'one-enum/echo',
+    `if body["type"] in ("send", "poll"): sys.exit("unexpected message")
+if body["type"] == "init": return {"type": "init_ok"}
+if body["type"] == "echo": return {"type": "echo_ok", "echo": body["echo"]}`,
+  );
+  const note =
+    'exited at the requests send and poll, so challenge 5 is not judged unless you add --challenge 5';
+
+  test('passes, with one sentence about those exits in the output and in JUnit XML', async () => {
+    const { status, stdout } = await explain(path, '--junit', 'one-enum.xml');
+    expect(status).toBe(0);
+    for (const text of [stdout, readFileSync(join(directory.path, 'one-enum.xml'), 'utf8')])
+      expect(text.replaceAll('\n', ' ').split(`The program ${note}.`)).toHaveLength(2);
+  });
+
+  test('gets the sentence on stderr with --json', async () => {
+    const { status, stdout, stderr } = await explain(path, '--json');
+    expect([status, parseJson(stdout)]).toMatchObject([0, [{ solved: '1' }]]);
+    expect(stderr).toContain(`one-enum/echo ${note}.\n`);
+  });
+
+  test('gets the sentence in its line for a folder', async () => {
+    symlinkSync(crashing, join(path, '../other'));
+    expect((await explain('one-enum')).stdout).toContain(`one-enum/echo: solves 1; ${note}\n`);
+  });
+
+  test('fails with --challenge 5', async () => {
+    const { status, stdout } = await explain(path, '--challenge', '5');
+    expect([status, stdout]).toEqual([3, expect.stringContaining('unexpected message')]);
+    expect(stdout).not.toContain('judged');
+  });
+});

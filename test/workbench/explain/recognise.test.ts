@@ -57,26 +57,84 @@ const programs: readonly (readonly [what: string, handlers: Handlers, expected: 
   ],
 ];
 
+/** Resolves with the first stage of each challenge to judge, and with the requests of each skipped challenge. */
+async function recognised(handlers: Handlers, unknown: (body: Body) => Body | undefined) {
+  const node: Node = () => {
+    const kept: unknown[] = [];
+    return (body) => {
+      const handle = handlers[String(body['type'])];
+      if (handle === undefined) return unknown(body);
+      const fields = handle(body, kept);
+      return fields && { ...fields, type: `${String(body['type'])}_ok` };
+    };
+  };
+  const known = await recognise({ hostsOn: hosted(node) }, new AbortController().signal);
+  return {
+    judged:
+      known.kind === 'other' ? known.workload : known.challenges.map(([first]) => first?.name).join(' '),
+    skipped: (known.skipped ?? []).map(({ name, requests }) => `${name}: ${requests.join(' ')}`),
+  };
+}
+
 describe.each(Object.entries(otherwise))(
   'if a program %s when it receives an unknown request',
   (_, unknown) => {
     test.each(programs)('the workload of %s is recognised', async (__, handlers, expected) => {
-      const node: Node = () => {
-        const kept: unknown[] = [];
-        return (body) => {
-          const handle = handlers[String(body['type'])];
-          if (handle === undefined) return unknown(body);
-          const fields = handle(body, kept);
-          return fields && { ...fields, type: `${String(body['type'])}_ok` };
-        };
-      };
-      const known = await recognise({ hostsOn: hosted(node) }, new AbortController().signal);
-      expect(
-        known.kind === 'other' ? known.workload : known.challenges.map(([first]) => first?.name).join(' '),
-      ).toBe(expected);
+      expect(await recognised(handlers, unknown)).toEqual({ judged: expected, skipped: [] });
     });
   },
 );
+
+function exits(): never {
+  throw new Error('unexpected message');
+}
+const exitsAtLog: Handlers = { send: exits, poll: exits };
+
+describe.each(Object.entries(otherwise))('if a program %s at an unknown request,', (_, unknown) => {
+  test('a challenge is skipped if the program exits at all its requests, and has results for another', async () => {
+    expect(await recognised({ ...counter, ...exitsAtLog }, unknown)).toEqual({
+      judged: '4',
+      skipped: ['5: send poll'],
+    });
+  });
+});
+
+test("a program's only challenge is judged although the program exits at all its requests", async () => {
+  // `hosted` acknowledges topology, so the program would look like a broadcast if it did not acknowledge other types too.
+  const result = await recognised(exitsAtLog, ({ type }) => ({ type: `${String(type)}_ok` }));
+  expect(result).toEqual({ judged: '5a', skipped: [] });
+});
+
+describe('for a program that has results for one challenge,', () => {
+  const notSupported = () => ({ type: 'error', code: 10 });
+
+  test.each<[string, Handlers, string]>([
+    ['answers the first request', { send: () => ({}), poll: exits }, '1 5a'],
+    ['answers the last request', { send: exits, poll: () => ({}) }, '1 5a'],
+    ['hangs at the first request', { send: () => undefined, poll: exits }, '1 5a'],
+    ['hangs at the last request', { send: exits, poll: () => undefined }, '1 5a'],
+    ['only answers topology', { broadcast: exits, read: exits }, '3a 1'],
+  ])(
+    'another challenge is judged if the program %s, and exits at the others',
+    async (_, handlers, judged) => {
+      expect(await recognised({ ...echo, ...handlers }, notSupported)).toEqual({
+        judged,
+        skipped: [],
+      });
+    },
+  );
+
+  test('several other challenges can be skipped', async () => {
+    expect(await recognised({ ...echo, ...exitsAtLog, add: exits, read: exits }, notSupported)).toEqual({
+      judged: '1',
+      skipped: ['4: read add', '5: send poll'],
+    });
+  });
+
+  test('no challenge is reported as skipped if the program exits at every unknown request', async () => {
+    expect(await recognised(counter, exits)).toEqual({ judged: '4', skipped: [] });
+  });
+});
 
 test('a program that answers every request with a copy of its body is recognised only as an echo server', async () => {
   const node: Node = () => (body) => ({ ...body, type: `${String(body['type'])}_ok` });
