@@ -1,19 +1,21 @@
 /**
  * Holds the client's list of servers, chooses a healthy one, and provides the delays between attempts.
  *
- * Increments stay with one server, the *current* one, for as long as it is healthy. Reads begin there too, until a read
- * fails over. Further reads then begin at the server that answered, so that they need not wait for a server that hangs.
+ * Increments stay with one server, the *usual server*, for as long as it is healthy. Reads begin there too, until a read
+ * fails over. Further reads then begin at the server that answered, the *server for reads*, so that they need not wait
+ * for a server that hangs.
+ *
  * A failed read never moves increments, because another server of a cluster would count a visitor (`once`) again.
- * Instead, reads return to the current server whenever an increment counts, so that the next read includes it.
+ * Instead, reads return to the usual server whenever an increment counts, so that the next read includes it.
  *
- * A client that only reads needs another way back, because the other server may be far away, or may have been removed
- * from its cluster. So during a failover, one read in every 30 s is a *probe*: it begins at the current server, and ends
- * the failover if that server answers. The time of the next probe is set when a probe begins, not when it ends. Thus no
- * other read joins a probe that is waiting, and a probe that is aborted needs no cleanup.
+ * A client that only reads needs another way back, because the server for reads may be far away, or may have been
+ * removed from its cluster. So during a failover, one read in every 30 s is a *probe*: it begins at the usual server, and
+ * ends the failover if that server answers. The time of the next probe is set when a probe begins, not when it ends. Thus
+ * no other read joins a probe that is waiting, and a probe that is aborted needs no cleanup.
  *
- * A refusal normally ends a read. A probe goes on instead, as far as the server at which it would otherwise have begun,
- * so that it does not fail merely because it was chosen as the probe. If the current server refuses the probe's key, the
- * failover ends, and resumes only if another server accepts that key.
+ * A refusal normally ends a read. A probe goes on instead, as far as the server for reads, so that it does not fail
+ * merely because it was chosen as the probe. If the usual server refuses the probe's key, the failover ends, and resumes
+ * only if another server accepts that key.
  *
  * All delays end early when the visitor leaves the page.
  */
@@ -37,15 +39,15 @@ export interface ReadRoute {
   readonly onRefusal?: (endpoint: Endpoint, error: CounterError) => 'continue' | 'reject';
 }
 
-/** Describes reads that have left the current server. */
+/** Describes reads that have left the usual server. */
 interface Failover {
-  /** The index of the server at which reads begin. */
+  /** The index of the server for reads. */
   first: number;
   /** The time from which the next read is a probe. */
   probeAtMs: number;
 }
 
-/** Holds the failover, which is missing while reads begin at the current server. */
+/** Holds the failover, which is missing while reads begin at the usual server. */
 interface ReadState {
   failover?: Failover;
 }
@@ -71,9 +73,9 @@ export class Pool {
   readonly closing = new AbortController();
   readonly #sleepers = new Set<() => void>();
   readonly #timeoutMs: number;
-  #current = 0;
+  #usual = 0;
   /**
-   * This object is replaced whenever the current server counts a batch or ends a failover by answering. A read that began
+   * This object is replaced whenever the usual server counts a batch or ends a failover by answering. A read that began
    * earlier then changes only the discarded object, and cannot lead later reads away from that server.
    */
   #reads: ReadState = {};
@@ -86,9 +88,9 @@ export class Pool {
     this.platform = platform;
   }
 
-  /** All servers in the order in which to try them, starting with the current one. */
+  /** All servers in the order in which to try them, starting with the usual server. */
   get inTurn(): readonly Endpoint[] {
-    return this.#startingAt(this.#current);
+    return this.#startingAt(this.#usual);
   }
 
   #startingAt(index: number): readonly Endpoint[] {
@@ -101,13 +103,13 @@ export class Pool {
     const { failover } = reads;
     if (failover !== undefined && this.platform.nowMs() >= failover.probeAtMs && signal?.aborted !== true)
       return this.#beginProbe(reads, failover);
-    const endpoints = this.#startingAt(failover?.first ?? this.#current);
+    const endpoints = this.#startingAt(failover?.first ?? this.#usual);
     return {
       endpoints,
       onAnswer: (endpoint) => {
         if (endpoint === endpoints[0]) return;
         const first = this.endpoints.indexOf(endpoint);
-        if (first === this.#current) return this.#endFailover(reads);
+        if (first === this.#usual) return this.#endFailover(reads);
         // A move from one other server to the next must not postpone the probe.
         reads.failover ??= { first, probeAtMs: this.platform.nowMs() + PROBE_INTERVAL_MS };
         reads.failover.first = first;
@@ -119,19 +121,19 @@ export class Pool {
   #beginProbe(reads: ReadState, failover: Failover): ReadRoute {
     failover.probeAtMs = this.platform.nowMs() + PROBE_INTERVAL_MS;
     const endpoints = this.inTurn;
-    const [current] = endpoints;
+    const [usual] = endpoints;
     const refusing = new Set<Endpoint | undefined>();
     return {
       endpoints,
       onAnswer: (endpoint) => {
-        if (endpoint === current) this.#endFailover(reads);
-        // The refusal was the current server's own fault after all, so the failover goes on.
-        else if (refusing.has(current)) reads.failover ??= failover;
+        if (endpoint === usual) this.#endFailover(reads);
+        // The refusal was the usual server's own fault after all, so the failover goes on.
+        else if (refusing.has(usual)) reads.failover ??= failover;
       },
       onRefusal: (endpoint, error) => {
         // A server that refuses a key is probably healthy. If that did not end the failover, a program that polls a
         // forbidden key could use up every probe.
-        if (endpoint === current && concernsKey(error)) delete reads.failover;
+        if (endpoint === usual && concernsKey(error)) delete reads.failover;
         if (endpoint === this.endpoints[failover.first]) return rejectRead(reads, error);
         // A server can only refuse a second time if no server has answered in a whole round.
         if (refusing.has(endpoint)) return 'reject';
@@ -146,22 +148,22 @@ export class Pool {
     if (reads === this.#reads && reads.failover !== undefined) this.resetReads();
   }
 
-  /** Makes reads begin at the current server again. */
+  /** Makes reads begin at the usual server again. */
   resetReads(): void {
     this.#reads = {};
   }
 
   /**
-   * Whether the current server discards its record of a batch as soon as a later batch reports that batch as finished.
+   * Whether the usual server discards its record of a batch as soon as a later batch reports that batch as finished.
    */
   get freesNumbered(): boolean {
-    return this.endpoints[this.#current]?.freesNumbered ?? false;
+    return this.endpoints[this.#usual]?.freesNumbered ?? false;
   }
 
-  /** Returns the first healthy server, and makes it the current one. Returns undefined if no server is healthy. */
+  /** Returns the first healthy server, and makes it the usual server. Returns undefined if no server is healthy. */
   choose(): Endpoint | undefined {
     const found = this.inTurn.find(({ isReady }) => isReady);
-    if (found !== undefined) this.#current = this.endpoints.indexOf(found);
+    if (found !== undefined) this.#usual = this.endpoints.indexOf(found);
     return found;
   }
 
